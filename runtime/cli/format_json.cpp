@@ -5,6 +5,7 @@
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/resource.hpp"
+#include "runtime/model/idle_settings.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -68,6 +69,9 @@ std::string render_json(const command_result& r, const invocation* inv, std::str
   if (r.ok() || has_result) out["result"] = result_json(r, inv);
   if (r.ok() && inv != nullptr)
     for (auto& warning : unit_warnings(*inv)) out["warnings"].push_back(std::move(warning));
+  if (r.ok() && r.answer && r.answer->has_vm())
+    for (auto& warning : model::idle_setting_warnings(r.answer->vm()))
+      out["warnings"].push_back(std::move(warning));
   auto text = out.dump(-1, ' ', false, json::error_handler_t::replace);
   if (!id.empty()) text.insert(1, "\"id\":" + std::string(id) + ",");
   return text;

@@ -33,6 +33,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
+#include "runtime/model/idle_settings.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -226,7 +227,6 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   constexpr std::uint32_t standard_priority = 500;
   if (spec.has_priority() && spec.priority() != standard_priority)
     f.add("priority", std::to_string(spec.priority()));
-  f.add("preempted", spec.not_preemptible() ? "never" : "");
 }
 
 /// Lists the disks that are being attached to, detached from or enlarged in the running VM, and why
@@ -258,6 +258,12 @@ std::string misplaced_text(const pb::Vm& vm, const node_names& names) {
       out += std::exchange(separator, "; ") + printable(reason);
     out += "\n";
   }
+  return out;
+}
+
+std::string idle_settings_text(const pb::Vm& vm) {
+  std::string out;
+  for (const auto& warning : model::idle_setting_warnings(vm)) out += "warning: " + warning + "\n";
   return out;
 }
 
@@ -445,7 +451,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
                            format_utc(vm.retry_ms()));
   f.add("id", std::to_string(vm.id()) + ", generation " + std::to_string(vm.generation()));
   f.add("uuid", guest_uuid(spec, uuid_text(vm.uuid())));
-  auto out = f.str() + misplaced_text(vm, names) + rejected_text(vm.rejected(), names);
+  auto out = f.str() + idle_settings_text(vm) + misplaced_text(vm, names) +
+             rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   out += last_day_text(vm.figures());
   return out + history_text(vm.events());
@@ -462,7 +469,7 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
     out += "; at the next start: " + waits;
   if (const auto disks = pending_disks_text(vm); !disks.empty()) out += "; " + disks;
   if (const auto when = job_text(vm); !when.empty()) out += "; will be deleted " + when;
-  out += pending_action_text(vm, names) + undelete_hint_text(vm) + "\n" +
+  out += pending_action_text(vm, names) + undelete_hint_text(vm) + "\n" + idle_settings_text(vm) +
          rejected_text(vm.rejected(), names);
   // Only `vm show` warns about a pinned VM, which is not expected to fail over.
   if (vm.spec().placement().node() == 0) out += misplaced_text(vm, names);

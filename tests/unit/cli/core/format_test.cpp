@@ -286,7 +286,7 @@ TEST(text, text_shows_non_default_placement_and_json_shows_all_of_it) {
   EXPECT_THAT(text, HasSubstr("requires       zone=a gpu !old disk!=hdd\n"));
   EXPECT_THAT(text, HasSubstr("anti-affinity  db, at most 2 per node, if possible\n"));
   EXPECT_THAT(text, HasSubstr("priority       700\n"));
-  EXPECT_THAT(text, HasSubstr("preempted      never\n"));
+  EXPECT_THAT(text, HasSubstr("warning: --no-preempt has no effect"));
   const auto vm = shown(a, "vm show web")["result"];
   EXPECT_EQ(vm["placement"], unordered_json::parse(R"({"strategy":"round_robin","node":2,
       "require":["zone=a","gpu","!old","disk!=hdd"],"anti_affinity":"db","max_per_node":2,

@@ -1,0 +1,48 @@
+// Tests the warnings about VM settings that have no effect.
+#include "runtime/model/idle_settings.hpp"
+
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include "tests/unit/cli/answers.hpp"
+
+namespace blixard::cli {
+namespace {
+
+pb::Answer answer_with_spec(const std::string& spec) {
+  pb::Answer out;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString("vm { spec { " + spec + " } }", &out));
+  return out;
+}
+
+TEST(idle_settings, each_is_reported_until_the_setting_that_it_needs_is_given) {
+  struct sample {
+    std::string flag, idle, effective;
+  };
+  for (const auto& [flag, idle, effective] : std::vector<sample>{
+           {"--boot cdrom", "cdrom_first: true", "cdrom_first: true cdroms: ''"},
+           {"--boot cdrom", "cdrom_first: true cdroms: 'a' qemu { kernel: '/k' }", "cdroms: 'a'"},
+           {"--append", "boots_own_disk: true qemu { append: 'a' }", "qemu { append: 'a' }"},
+           {"--append", "cdrom_first: true cdroms: 'a' qemu { append: 'a' }",
+            "boots_own_disk: true qemu { append: 'a' kernel: '/k' }"},
+           {"--iops", "io { iops: 10 }", "io { iops: 10 } disk_bytes: 1"},
+           {"--no-preempt", "not_preemptible: true", ""}}) {
+    EXPECT_THAT(model::idle_setting_warnings(answer_with_spec(idle).vm()),
+                testing::ElementsAre(testing::StartsWith(flag)))
+        << idle;
+    EXPECT_THAT(model::idle_setting_warnings(answer_with_spec(effective).vm()), testing::IsEmpty())
+        << effective;
+  }
+}
+
+TEST(idle_settings, appear_in_text_and_json) {
+  const auto answer = answer_with_spec("name: 'a' cdrom_first: true");
+  for (const char* line : {"vm create a", "vm set a --boot cdrom", "vm show a"}) {
+    EXPECT_THAT(test::text_of(answer, line), testing::HasSubstr("warning: --boot cdrom has no"));
+    EXPECT_EQ(test::shown(answer, line)["warnings"].size(), 1U) << line;
+  }
+}
+
+}  // namespace
+}  // namespace blixard::cli
