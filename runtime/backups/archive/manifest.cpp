@@ -197,6 +197,7 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   how.ignore_unknown_fields = true;  // a newer release may have added fields
   if (!google::protobuf::util::JsonStringToMessage(j["spec"].dump(), &out.spec, how).ok())
     return unusable_backup(manifest_of(path) + " does not describe a VM");
+  out.taken_ms = parse_utc(text_at(j, "taken")).value_or(0);
   out.had = parse_identity(j);
   out.files.push_back(parse_file(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cmath>
 #include <cstdio>
+#include <ctime>
 
 namespace blixard {
 namespace {
@@ -237,6 +238,13 @@ std::string missing_unit_warning(std::string_view name, std::string_view placeho
   return start + (ms == 1000 ? " second" : " seconds") +
          (ms < 60'000 ? "" : " (" + format_duration_ms(ms) + ")") +
          "; for another unit, add m, h or d";
+}
+
+std::optional<std::int64_t> parse_utc(const std::string& text) {
+  std::tm parts{};
+  const char* end = ::strptime(text.c_str(), "%Y-%m-%d %H:%M:%SZ", &parts);
+  if (end == nullptr || *end != '\0') return std::nullopt;
+  return std::int64_t{::timegm(&parts)} * 1000;
 }
 
 std::string format_utc(std::int64_t unix_ms) {

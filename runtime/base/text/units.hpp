@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -42,6 +43,8 @@ namespace blixard {
 
 /// Formats milliseconds since the Unix epoch as "2026-11-24 02:10:33Z". Returns "-" for 0 or less.
 [[nodiscard]] std::string format_utc(std::int64_t unix_ms);
+/// The inverse of format_utc.
+[[nodiscard]] std::optional<std::int64_t> parse_utc(const std::string& text);
 
 /// Parses a decimal number of at most `max`. Rejects signs, spaces and trailing characters.
 [[nodiscard]] tl::expected<std::uint64_t, error> parse_unsigned(std::string_view text,

@@ -230,6 +230,12 @@ TEST_F(backup_test, a_failed_vm_backup_keeps_all_files_of_the_previous_backup) {
   EXPECT_EQ(files().size(), 3U) << "the previous backup's attached disk should be deleted";
 }
 
+TEST_F(backup_test, the_time_of_a_backup_is_read_from_its_manifest) {
+  const auto read =
+      archive::parse_manifest(R"({"taken": "2026-12-26 01:02:03Z", "spec": {}})", "a");
+  EXPECT_EQ(read.value().taken_ms, 1'798'246'923'000);
+}
+
 TEST_F(backup_test, a_mistyped_file_name_is_not_reported_as_missing_settings) {
   const auto missing = directory + "/wbe.qcow2";
   EXPECT_EQ(archive::read_manifest(missing).error().message, "there is no file " + missing);
