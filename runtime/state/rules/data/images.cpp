@@ -60,8 +60,11 @@ const char* image_kind(const pb::Image& image) {
 }
 std::string label(const pb::Image& image) { return image_kind(image) + quote(image.name()); }
 
-void refuse_unknown_image(std::string_view name, pb::Answer& answer) {
-  refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
+void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer) {
+  if (level >= describe::codes_level && name.find('@') != std::string_view::npos)
+    refuse(answer, errc::not_found, "there is no snapshot " + quote(name), "see `snapshot list`");
+  else
+    refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
 }
 
 bool node_has_file(const pb::ImageFile& file, std::uint64_t node) {
@@ -104,7 +107,11 @@ std::set<vm_id> vms_using_image(const fleet& all, const pb::Image& image) {
 }
 
 pb::Image with_source_status(const vm_tree& vms, pb::Image image) {
-  if (const vm_id source{image.source().vm_id()}; source && vms.find(source) == nullptr)
+  const vm_id source{image.source().vm_id()};
+  if (!source) return image;
+  if (const auto* vm = vms.find(source))  // `vm undelete --as` may have renamed it
+    image.mutable_source()->set_vm(vm->vm->spec().name());
+  else
     image.mutable_source()->set_vm_deleted(true);
   return image;
 }
@@ -300,7 +307,7 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
 
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
   const auto* old = find_visible_image(tables, name, tables.caller_permissions);
-  if (old == nullptr) return refuse_unknown_image(name, answer);
+  if (old == nullptr) return refuse_unknown_image(level(), name, answer);
   if (!check_not_in_drive(*this, *old, answer)) return;
   const bool own_copies = level() >= independent_disks_level;
   const auto exclusive = own_copies ? without_shared_files(*old) : *old;
@@ -413,7 +420,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   const auto* image = find_visible_image(tables, request.image(), tables.caller_permissions);
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
-  if (image == nullptr) return refuse_unknown_image(request.image(), answer);
+  if (image == nullptr) return refuse_unknown_image(level(), request.image(), answer);
   if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
       !may_restore(*vm, *image, answer) || !check_firmware_for_restore(*this, *vm, *image, answer))
     return;
@@ -450,7 +457,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
 void show_image(const machine::tables& t, const std::string& name, const permissions& caller,
                 pb::Answer& out) {
   const auto* image = find_visible_image(t, name, caller);
-  if (image == nullptr) return refuse_unknown_image(name, out);
+  if (image == nullptr) return refuse_unknown_image(limits::level, name, out);
   *out.mutable_images()->add_items() = shown(t, *image, caller);
 }
 
@@ -497,7 +504,7 @@ bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* 
     return false;
   };
   if (image == nullptr) {
-    refuse_unknown_image(spec.image(), answer);
+    refuse_unknown_image(w.level(), spec.image(), answer);
     return false;
   }
   if (pending_image != nullptr &&

@@ -49,6 +49,18 @@ struct rollback : testing::named_disks {
   }
 };
 
+TEST_F(rollback, a_missing_snapshot_is_not_called_an_image) {
+  EXPECT_EQ(restore("db@nope").message(), "there is no snapshot 'db@nope'");
+}
+
+TEST_F(rollback, a_snapshot_shows_the_new_name_of_its_vm) {
+  snapshot("db@good");
+  act("db", pb::VM_DELETE);
+  ASSERT_EQ(execute("vm_undelete { which { name: 'db' } name: 'old-db' force: true }").message(),
+            "");
+  EXPECT_EQ(f.ask(from_text<pb::Query>("image_list {}")).images().items(0).source().vm(), "old-db");
+}
+
 TEST_F(rollback, a_snapshot_of_an_earlier_vm_with_the_same_name_requires_force) {
   snapshot("db@good");
   act("db", pb::VM_DELETE);
