@@ -1,6 +1,7 @@
 #include "runtime/base/text/calendar.hpp"
 
 #include <date/tz.h>
+#include <strings.h>
 
 #include <algorithm>
 #include <chrono>
@@ -106,6 +107,18 @@ std::optional<std::uint32_t> parse_time_of_day(std::string_view text) {
 }
 
 bool is_known_zone(std::string_view zone) { return zone == "UTC" || find_zone(zone) != nullptr; }
+
+std::optional<std::string> zone_named(std::string_view name) {
+  const std::string given{name};
+  if (is_known_zone(given)) return given;
+  try {
+    for (const auto& zone : date::get_tzdb().zones)
+      if (::strcasecmp(zone.name().c_str(), given.c_str()) == 0) return zone.name();
+  } catch (const std::exception&) {  // the host has no time zone database
+    return std::nullopt;
+  }
+  return std::nullopt;
+}
 
 std::string local_zone_name() {
   std::string name;

@@ -41,6 +41,8 @@ struct occurrence {
 [[nodiscard]] std::optional<std::uint32_t> parse_time_of_day(std::string_view text);
 
 [[nodiscard]] bool is_known_zone(std::string_view zone);
+/// Returns the zone's exact name, given that name in any letter case.
+[[nodiscard]] std::optional<std::string> zone_named(std::string_view name);
 /// Returns the time zone of this process: $TZ if valid, otherwise the host's zone, otherwise "UTC".
 [[nodiscard]] std::string local_zone_name();
 

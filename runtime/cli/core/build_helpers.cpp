@@ -127,4 +127,14 @@ tl::expected<std::uint32_t, error> limit_flag(const invocation& i) {
   });
 }
 
+std::vector<std::string> comma_parts(std::string_view text) {
+  std::vector<std::string> out(1);
+  for (const char c : text)
+    if (c == ',')
+      out.emplace_back();
+    else if (c != ' ')
+      out.back() += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  return out;
+}
+
 }  // namespace blixard::cli::build

@@ -32,7 +32,7 @@ constexpr std::array rule_flags{
               .help = "source: an IPv4 address or range instead of VMs, such as 192.168.0.0/16"},
     flag_spec{.name = "--port",
               .value = "N",
-              .help = "destination port, or a range N-M [all]",
+              .help = "destination ports, such as 443, 8000-8100, 80,443 or 53/udp [all]",
               .repeated = true},
     flag_spec{.name = "--protocol",
               .value = "P",
@@ -69,19 +69,39 @@ checked add_labels(const invocation& i, std::string_view flag,
   return {};
 }
 
-checked add_port_ranges(const invocation& i, pb::Rule& rule) {
-  for (const std::string_view text : i.values("--port")) {
-    const auto dash = text.find('-');
-    const auto first = parse_unsigned(text.substr(0, dash), 65535);
-    const auto last =
-        dash == std::string_view::npos ? first : parse_unsigned(text.substr(dash + 1), 65535);
-    if (!first || !last || *first == 0 || *last < *first)
-      return refuse("--port: " + build::quoted(text) + " is not a valid port or port range",
-                    "such as 443 or 8000-8100");
-    auto& range = *rule.add_ports();
-    range.set_first(static_cast<std::uint32_t>(*first));
-    range.set_last(static_cast<std::uint32_t>(*last));
+/// Parses N or N-M, optionally followed by /tcp or /udp.
+checked add_port_range(std::string_view text, pb::Rule& rule) {
+  auto numbers = text;
+  if (text.ends_with("/tcp") || text.ends_with("/udp")) {
+    const std::string protocol{text.substr(text.size() - 3)};
+    if (!rule.protocol().empty() && rule.protocol() != protocol)
+      return refuse("--port " + std::string{text} + " conflicts with protocol " + rule.protocol(),
+                    "create one rule for each protocol");
+    rule.set_protocol(protocol);
+    numbers.remove_suffix(4);
   }
+  const auto dash = numbers.find('-');
+  const auto first = parse_unsigned(numbers.substr(0, dash), 65535);
+  const auto last =
+      dash == std::string_view::npos ? first : parse_unsigned(numbers.substr(dash + 1), 65535);
+  if (!first || !last || *first == 0 || *last < *first)
+    return refuse("--port: " + build::quoted(text) + " is not a valid port or port range",
+                  "such as 443, 8000-8100 or 80,443");
+  auto& range = *rule.add_ports();
+  range.set_first(static_cast<std::uint32_t>(*first));
+  range.set_last(static_cast<std::uint32_t>(*last));
+  return {};
+}
+
+checked add_port_ranges(const invocation& i, pb::Rule& rule) {
+  bool has_bare_port = false;
+  for (const auto& list : i.values("--port"))
+    for (const auto& text : comma_parts(list)) {
+      if (auto ok = add_port_range(text, rule); !ok) return ok;
+      has_bare_port = has_bare_port || text.find('/') == std::string::npos;
+    }
+  if (has_bare_port && rule.protocol() == "udp" && !i.has("--protocol"))
+    return refuse("--port mixes UDP ports with TCP ports", "create one rule for each protocol");
   return {};
 }
 

@@ -121,17 +121,6 @@ constexpr std::array forget_flags{yes};
 
 // ---------------------------------------------------------------- flag values
 
-/// Splits `text` at commas, removes spaces, and converts it to lower case.
-std::vector<std::string> comma_parts(std::string_view text) {
-  std::vector<std::string> out(1);
-  for (const char c : text)
-    if (c == ',')
-      out.emplace_back();
-    else if (c != ' ')
-      out.back() += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  return out;
-}
-
 checked read_time(std::string_view text, P& to) {
   const auto minute = calendar::parse_time_of_day(text);
   if (!minute)
@@ -169,10 +158,11 @@ checked read_days(std::string_view text, P& to) {
 }
 
 checked read_zone(const std::string& text, P& to) {
-  if (!calendar::is_known_zone(text))
+  const auto zone = calendar::zone_named(text);
+  if (!zone)
     return refuse("--zone: " + build::quoted(text) + " is not a known time zone on this machine",
                   "such as Europe/Berlin or UTC; `timedatectl list-timezones` lists all zones");
-  to.set_zone(text);
+  to.set_zone(*zone);
   return {};
 }
 

@@ -40,6 +40,12 @@ TEST(spellings, of_quantities_and_addresses_build_the_same_request) {
   expect_same_request("node invite --hours 30m", "node invite --hours 0.5");
   expect_same_request("rule create r --from-address 10.1.2.3",
                       "rule create r --from-address 10.1.2.3/32");
+  expect_same_request("rule create r --port 80,443", "rule create r --port 80 --port 443");
+  expect_same_request("rule create r --port 53/UDP", "rule create r --port 53 --protocol udp");
+  for (const char* ports : {"22/tcp,53/udp", "22,53/udp", "53/udp --protocol tcp"})
+    EXPECT_THAT(request_or_error_of(std::string{"rule create r --port "} + ports),
+                HasSubstr("one rule for each protocol"));
+  expect_same_request("policy set p --zone europe/berlin", "policy set p --zone Europe/Berlin");
   expect_same_request("network set n --reserve 10.1.2.16/28 --reserve 10.1.2.3/32",
                       "network set n --reserve 10.1.2.16-10.1.2.31 --reserve 10.1.2.3");
   expect_same_request("vm create a --ip 10.1.2.3/32", "vm create a --ip 10.1.2.3");
