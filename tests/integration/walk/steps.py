@@ -4,17 +4,15 @@ An operation must work in every situation: if the VM, disk or snapshot does not 
 subsequence of a walk is a valid walk, which shrinking relies on. It raises Refused if it was rightly refused.
 """
 import dataclasses
-import random
-import shlex
 import signal
 import time
 
 import checks
-from expected import REASONS, UNKNOWN, Copy, Disk, Slot, Vm, World, read_table
-from marker_guest import NO_MARKER, markers_in, with_marker
-from rig import SECONDS, Mismatch, Rig
+from expected import SLOTS, UNKNOWN, Copy, Disk, Slot, Vm
+from marker_guest import NO_MARKER, markers_in
+from rig import Mismatch
+from step import ALLOWED, Refused
 
-ALLOWED = read_table()
 OPERATIONS = {}
 # These also run while a node is down, unless the VM depends on that node. Before any other, the node is started again.
 WITH_A_NODE_DOWN = {"create", "create_stopped", "delete", "delete_now", "undelete", "purge", "start", "stop",
@@ -23,92 +21,9 @@ WITH_A_NODE_DOWN = {"create", "create_stopped", "delete", "delete_now", "undelet
                     "snapshot_delete", "backup_create", "backup_run"}
 
 
-class Refused(Exception):
-    pass
-
-
 def operation(function):
     OPERATIONS[function.__name__] = function
     return function
-
-
-@dataclasses.dataclass
-class Step:
-    rig: Rig
-    world: World
-    slot: Slot
-    random: random.Random
-
-    @property
-    def vm(self):
-        return self.world.vms.get(self.slot)
-
-    def shown(self, slot=None):
-        return self.rig.read("vm", "show", *(slot or self.slot).words)
-
-    def attempt(self, *words, row=None, slot=None, must=(), may=()):
-        """Runs a command and returns its result.
-
-        `row` names the command in the table of allowed operations. `must` and `may` are further reasons, as words of
-        the error message, for which the command must or may be refused. False entries are ignored.
-        """
-        must, may = [reason for reason in must if reason], [reason for reason in may if reason]
-        if row:
-            slot = slot or self.slot
-            states = [self.world.state_of(slot), *getattr(self.world.vms.get(slot), "passing", ())]
-            reasons = [REASONS[state] for state in states if state not in ALLOWED[row]]
-            could_pass = any(state in ALLOWED[row] for state in states if state != "migrating")
-            (may if could_pass else must).extend(reasons)
-        answer = self.rig.run(*words)
-        command = " ".join(words[:2])
-        if answer["op"] == "ok" and must:
-            raise Mismatch(f"`{command}` was not refused", f"{shlex.join(words)}; expected: {must}")
-        if answer["op"] == "ok":
-            return answer["result"]
-        if answer["op"] == "fail" and any(reason in answer["error"]["message"] for reason in must + may):
-            raise Refused
-        kind = "gave the wrong reason" if must else "was refused"
-        raise Mismatch(f"`{command}` {kind}", f"{shlex.join(words)}: {answer['error']}; expected: {must + may}")
-
-    def act(self, command, *flags, row=None, **reasons):
-        """Runs a command that takes the VM's name."""
-        return self.attempt(*command.split(), *self.slot.words, *flags, row=row or command, **reasons)
-
-    def settle(self, seconds=SECONDS):
-        checks.wait_until_equal(lambda: checks.of_world(self.rig, self.world), seconds)
-        for vm in self.world.vms.values():
-            vm.passing = ()
-
-    def enter(self, state, *passing, boots=False):
-        """Records the VM's new state, and the states through which it gets there."""
-        vm = self.vm
-        if boots:
-            vm.memory = UNKNOWN if vm.passing else NO_MARKER
-        vm.passing = (*vm.passing, *passing) if passing and (state != vm.state or boots) else vm.passing
-        vm.state = state
-
-    def has_partner(self):
-        """Returns true if the VM shares an anti-affinity group, which can leave it without a node."""
-        others = [vm for slot, vm in self.world.vms.items() if slot != self.slot and slot.tenant == self.slot.tenant]
-        return bool(self.vm and self.vm.group) and any(vm.group == self.vm.group for vm in others)
-
-    def no_node(self):
-        return self.has_partner() and "no node can"
-
-    def write_marker(self, slot=None):
-        """Has the running guest write a marker, and checks what it remembers."""
-        slot = slot or self.slot
-        vm = self.world.vms[slot]
-        self.world.last_marker += 1
-        number = self.world.last_marker
-        remembered, written = self.rig.write_marker(slot, number)
-        if vm.memory is not UNKNOWN and remembered != vm.memory:
-            raise Mismatch("wrong guest memory", f"{slot.key} remembers marker {remembered} instead of {vm.memory}")
-        if written not in (1, len(vm.disks)):
-            raise Mismatch("wrong disks in the guest", f"{slot.key} has {written} instead of {len(vm.disks)}")
-        vm.memory = number
-        for disk in list(vm.disks.values())[:written]:
-            disk.markers = with_marker(disk.markers, number)
 
 
 # ---------------------------------------------------------------- creating and deleting VMs
@@ -157,24 +72,44 @@ def delete_now(s):
     delete_vm(s, "--now")
 
 
+@operation
+def delete_keeping_disk(s):
+    """The kept disk has the VM's name, so it is deleted before that name is used again."""
+    s.world.detached[s.slot.name] = delete_vm(s, "--keep-disk").system
+    s.world.detached[s.slot.name].replicas = 0
+    s.settle()
+    s.rig.ok("disk", "delete", *s.slot.words)
+    del s.world.detached[s.slot.name]
+
+
 def not_in_trash(s):
     return s.slot not in s.world.trash and "in the trash"
 
 
-@operation
-def undelete(s):
+def undelete_to(s, slot, *flags):
     vm = s.world.trash.get(s.slot)
     lacks_disk = vm and any(s.world.detached.get(name) is not disk for name, disk in vm.attached.items())
-    s.attempt("vm", "undelete", *s.slot.words,
-              must=[not_in_trash(s), vm and s.vm and "another VM is called", lacks_disk and "had disk",
+    s.attempt("vm", "undelete", *s.slot.words, *flags,
+              must=[not_in_trash(s), vm and slot in s.world.vms and "another VM is called", lacks_disk and "had disk",
                     vm and vm.network != "default" and not s.world.has_network and "network"],
               may=[vm and vm.attached and "had disk", s.rig.down() and "which is not up"])
-    s.world.vms[s.slot] = s.world.trash.pop(s.slot)
+    s.world.vms[slot] = s.world.trash.pop(s.slot)
     for name in vm.attached:
         del s.world.detached[name]
     vm.state, vm.memory, vm.passing = "stopped", NO_MARKER, ()
-    if not any(disk["copies"] for disk in s.shown()["disks"]):
+    if not any(disk["copies"] for disk in s.shown(slot)["disks"]):
         vm.state = "new"
+
+
+@operation
+def undelete(s):
+    undelete_to(s, s.slot)
+
+
+@operation
+def undelete_renamed(s):
+    other = SLOTS[{"web": "db", "db": "web"}.get(s.slot.key, s.slot.key)]
+    undelete_to(s, other, "--as", other.name)
 
 
 @operation
@@ -262,6 +197,12 @@ def migrate_cold(s):
     migrate_vm(s, "--cold")
 
 
+@operation
+def migrate_and_abort(s):
+    migrate_vm(s)
+    s.attempt("vm", "migrate", *s.slot.words, "--abort", may=["not migrating", "can no longer"])
+
+
 # ---------------------------------------------------------------- settings
 
 @operation
@@ -287,6 +228,16 @@ def set_group(s):
     group = "" if s.vm and s.vm.group else "pair"
     s.act("vm set", *(("--anti-affinity", group) if group else ("--no-anti-affinity",)), may=[group and "may not stay"])
     s.vm.group = group
+
+
+@operation
+def pin_and_unpin(s):
+    if s.vm:
+        s.settle()
+    node = s.shown()["node"] if s.vm else 0
+    s.act("vm set", "--node", str(node or "any"))
+    s.settle()
+    s.act("vm set", "--node", "any")
 
 
 @operation
@@ -385,12 +336,11 @@ def disk_delete(s):
     del s.world.detached[name]
 
 
-@operation
-def disk_verify(s):
+def verify_disk(s, *flags):
     if s.vm and (s.vm.passing or s.rig.down()):
         revive_all(s)
     has_one = s.vm and len(s.shown()["disks"][0]["copies"]) < 2
-    disk = s.attempt("disk", "verify", *s.slot.words, row=s.vm and "disk verify",
+    disk = s.attempt("disk", "verify", *s.slot.words, *flags, row=s.vm and " ".join(("disk verify", *flags)),
                      must=[not s.vm and "there is no disk", has_one and "nothing to compare"])
 
     def differences():
@@ -399,6 +349,16 @@ def disk_verify(s):
             yield "a verification does not succeed", shown
 
     checks.wait_until_equal(differences)
+
+
+@operation
+def disk_verify(s):
+    verify_disk(s)
+
+
+@operation
+def disk_repair(s):
+    verify_disk(s, "--repair")
 
 
 # ---------------------------------------------------------------- snapshots and backups
@@ -465,6 +425,8 @@ def check_copy(s, copy, *command):
     shown = s.shown(clone)
     s.world.vms[clone] = Vm("running", disks.pop(""), shown["copies"], shown["placement"]["anti_affinity"] or "",
                             attached=disks, memory=UNKNOWN)
+    if shown["desired"] == "stopped":
+        s.rig.ok("vm", "start", *clone.words)
     s.settle()
     s.write_marker(clone)
     s.rig.ok("vm", "delete", *clone.words, "--now")
@@ -504,6 +466,17 @@ def backup_restore(s):
 
 
 @operation
+def import_disk(s):
+    """Imports the system disk of a backup as if it came from another hypervisor."""
+    revive_all(s)
+    backup = s.world.files.get(s.slot)
+    if not backup:
+        raise Refused
+    copy = Copy(Vm("new", Disk()), {"": backup.disks[""]})
+    check_copy(s, copy, "vm", "import", str(backup_file(s)), "clone", "--memory", "32M")
+
+
+@operation
 def backup_run(s):
     s.act("backup run", may=[s.vm and not s.vm.system.markers and "has not used its disk"])
     s.world.backups[s.slot] = Copy.made_of(s.vm)
@@ -513,6 +486,16 @@ def backup_run(s):
 def backup_restore_from_target(s):
     revive_all(s)
     check_copy(s, s.world.backups.get(s.slot), "backup", "restore", "--vm", s.slot.name, "--as", "clone")
+
+
+@operation
+def backup_delete_all(s):
+    """The newest backup of an existing VM is kept."""
+    revive_all(s)
+    s.attempt("backup", "delete", *s.slot.words, "--all", "--yes",
+              may=[s.slot not in s.world.backups and "no backup", s.vm and "is kept", s.vm and "earlier VM"])
+    if not s.vm:
+        s.world.backups.pop(s.slot, None)
 
 
 # ---------------------------------------------------------------- networks
@@ -533,6 +516,12 @@ def network_delete(s):
               must=[not s.world.has_network and "there is no network", s.world.has_rule and "rule",
                     any(map(is_on_lab, s.rig.vms().values())) and "in use"])
     s.world.has_network = False
+
+
+@operation
+def network_set(s):
+    s.attempt("network", "set", "lab", "--nat", s.random.choice(("on", "off")),
+              must=[not s.world.has_network and "there is no network"])
 
 
 @operation
@@ -584,6 +573,18 @@ def drain(s):
 
     checks.wait_until_equal(vms_left)
     s.rig.ok("node", "undrain", str(node), *s.random.choice(((), ("--back",))))
+
+
+@operation
+def restart_on_cordoned_node(s):
+    """A cordon keeps new VMs away, but leaves the node's VMs and replicas alone."""
+    node = str(node_of_vm(s))
+    s.rig.ok("node", "cordon", node)
+    try:
+        restart(s)
+        s.settle()
+    finally:
+        s.rig.ok("node", "uncordon", node)
 
 
 @operation

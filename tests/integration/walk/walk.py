@@ -19,11 +19,13 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import steps  # noqa: E402
 from expected import SLOTS, World  # noqa: E402
 from rig import Mismatch, Rig  # noqa: E402
+from step import Refused, Step  # noqa: E402
 from suite import SEED, Timeout  # noqa: E402
 
 EPISODE_STEPS = 200  # then everything is deleted, and the walk continues on a new cluster
 NAMES = list(steps.OPERATIONS)
-SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3}
+SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
+        "backup_delete_all": 0.3}
 
 
 class Move(typing.NamedTuple):
@@ -93,7 +95,7 @@ class Coverage:
 
 def make_move(rig, world, move):
     """Runs one step and checks the cluster afterwards. Returns true if the operation was carried out."""
-    step = steps.Step(rig, world, SLOTS[move.slot], random.Random(move.seed))
+    step = Step(rig, world, SLOTS[move.slot], random.Random(move.seed))
     was_down = rig.down()
     if any(vm.passing for slot, vm in world.vms.items() if slot != step.slot):
         step.settle()
@@ -101,7 +103,7 @@ def make_move(rig, world, move):
         steps.revive_all(step)
     try:
         steps.OPERATIONS[move.operation](step)
-    except steps.Refused:
+    except Refused:
         return False
     if step.vm and step.vm.passing and not rig.down() and step.random.random() < 0.3:
         return True  # the next step meets the VM in transition
@@ -129,7 +131,7 @@ def run(moves, on_step=lambda move, is_done: None):
             for move in moves(world):
                 made.append(move)
                 on_step(move, make_move(rig, world, move))
-            steps.delete_everything(steps.Step(rig, world, None, None))
+            steps.delete_everything(Step(rig, world, None, None))
         except (Mismatch, Timeout) as failed:
             return Failure(getattr(failed, "kind", "timeout"), str(failed), made, [*rig.script, *rig.diagnostics()])
     return None
