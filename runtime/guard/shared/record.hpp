@@ -72,6 +72,26 @@ struct warm_plan {
   bool is_held = false;  // the guest's programs are still frozen; it does not count as running
 };
 
+/// What a confined program may reach besides its descriptors and the installed software
+/// (confinement.hpp). Paths name files or directories, and need not exist.
+struct confinement_plan {
+  bool is_enabled = false;
+  std::vector<std::string> readable;
+  std::vector<std::string> writable;
+  /// The node's private files and directories. Nothing that contains one of them is made readable.
+  std::vector<std::string> secrets;
+  bool has_network = false;  // IP sockets, for QEMU's user-mode network
+  bool has_usb = false;      // the kernel's device events, for USB passthrough
+};
+
+/// A file or socket that the guard opens for QEMU.
+struct passed_file {
+  enum class kind : std::uint8_t { readable, writable, listener };
+  kind type = kind::readable;
+  std::string path;  // a listener's path is relative to the VM's directory
+  friend bool operator==(const passed_file&, const passed_file&) = default;
+};
+
 /// Everything that is needed for one start of a VM, including the complete command line.
 struct launch_plan {
   std::uint64_t vm = 0;
@@ -126,6 +146,8 @@ struct launch_plan {
   /// starts without the locks of the disks.
   std::uint64_t incoming_attempt = 0;
   std::uint64_t node = 0;  // qemu: the local node's id; 0: the guard does not support migration
+  std::vector<passed_file> passed;  // qemu: QEMU gets them from first_passed_fd on
+  confinement_plan confinement;     // qemu
 };
 
 /// The descriptor at which QEMU inherits its end of the guard's monitor.
@@ -134,6 +156,8 @@ inline constexpr int guard_monitor_fd = 3;
 inline constexpr int tpm_fd = 99;
 /// QEMU's descriptor for warm_plan::ram.
 inline constexpr int ram_fd = 98;
+/// QEMU's descriptor for the first of launch_plan::passed: above those of the disks, below ram_fd.
+inline constexpr int first_passed_fd = 48;
 
 enum class guard_phase : std::uint8_t { starting, running, paused, exited };
 /// What caused a VM to exit.
