@@ -1,8 +1,13 @@
+add_custom_target(blixard_version_source BYPRODUCTS version.cpp COMMENT "Checking the version" VERBATIM
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=version.cpp -DRELEASE=${PROJECT_VERSION} -DPROFILE=${BLIXARD_PROFILE}
+    -P ${CMAKE_CURRENT_SOURCE_DIR}/version.cmake)
+add_library(blixard_version STATIC ${CMAKE_CURRENT_BINARY_DIR}/version.cpp)
+add_dependencies(blixard_version blixard_version_source)
+
 # The programs. blixard_cli_programs holds the subcommands that do not run a node.
 blixard_library(cli_programs HOT histogram.cpp load.cpp
   SOURCES cli/*.cpp
-  LINK blixard_api blixard_state blixard_stats blixard_client blixard_shell blixard_base blixard_proto)
-target_compile_definitions(blixard_cli_programs PUBLIC BLIXARD_VERSION="${PROJECT_VERSION}" BLIXARD_PROFILE="${BLIXARD_PROFILE}")
+  LINK blixard_api blixard_state blixard_stats blixard_client blixard_shell blixard_base blixard_version blixard_proto)
 target_link_libraries(blixard_cli_programs PRIVATE nlohmann_json::nlohmann_json)
 
 add_subdirectory(page)

@@ -1,13 +1,13 @@
-// The program's version and build profile.
+// The program's version and build profile. The build generates their definitions (version.cmake).
 #pragma once
-
-#include <string_view>
 
 namespace blixard {
 
-/// Reported to peers in the handshake, in the ready line and in blixard_build_info.
-inline constexpr const char* version = BLIXARD_VERSION;
+/// The release, followed by the time and hash of the commit: "0.1.0+20261228.012212.f441e80".
+/// Reported to peers in the handshake, in the ready line and in blixard_build_info. It is also the
+/// version of the Debian package. Only for display: decisions depend on the feature level.
+extern const char* const version;
 /// The build profile, such as release or dev (scripts/build).
-inline constexpr const char* build_profile = BLIXARD_PROFILE;
+extern const char* const build_profile;
 
 }  // namespace blixard

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <cstring>
 
 #include "apps/cli/commands.hpp"
 #include "apps/cli/credentials.hpp"
@@ -63,8 +64,9 @@ int run_repl(const strings& args) {
     std::fputs(cli::render_failure(status, nullptr).c_str(), stderr);
     return cli::ctl_exit_code(status.failure.code);
   }
+  const std::string release{version, std::strcspn(version, "+")};
   std::printf("blixard %s, connected to node %s. Type help for commands, Ctrl-D to exit.\n",
-              version, to_string(client.connected_node()).c_str());
+              release.c_str(), to_string(client.connected_node()).c_str());
   return shell::run_shell(client, {});
 }
 

@@ -625,7 +625,7 @@ class NodeFlags(unittest.TestCase):
             self.assertGreater(len(out), 40)
         profile = pathlib.Path(BIN).parents[1].name  # build/PROFILE/apps/blixard
         note = "" if profile == "release" else rf" \({profile} build\)"
-        self.assertRegex(run("version")[1], rf"\Ablixard \d+\.\d+\.\d+{note}\n\Z")
+        self.assertRegex(run("version")[1], rf"\Ablixard \d+\.\d+\.\d+\+\d{{8}}\.\d{{6}}[.\w]*{note}\n\Z")
         code, _, err = run("ndoe")
         self.assertEqual(code, 2)
         self.assertIn("did you mean node?", err)

@@ -96,11 +96,12 @@ def picture():
     return "\n".join([*drawn, "</g>", "</svg>", ""])
 
 
-# The only values that may differ between runs and hosts: the cluster ID, the host's capacity, the
-# accelerator and log indexes. Indexes vary because joining nodes become voters either together or
-# one at a time, which takes one more entry.
+# The only values that may differ between runs and hosts: the cluster ID, the build, the host's
+# capacity, the accelerator and log indexes. Indexes vary because joining nodes become voters either
+# together or one at a time, which takes one more entry.
 VARIES = [
     (r"\b[0-9a-f]{16}\b", "ID"),
+    (r"\+\d{8}\.\d{6}[.\w]*", "+BUILD"),
     (r"^(term|commit|applied) +\d+$", r"\1 N"),
     (r"^vcpus +0/\d+ used$", "vcpus 0/N used"),
     (r"^(memory|disk) +0/[\d.]+[MGTP]? used$", r"\1 0/N used"),
@@ -331,10 +332,11 @@ class OneNodePerMachine(Case):
             self.assertEqual(self.start([*line, "--id", host], None, bind=())[1]["event"], "ready")
             return output
 
-        init, join, invite, create = shell_lines(README, "sudo", "blixard")
+        init, join, invite, selftest, create = shell_lines(README, "sudo", "blixard")
         token = re.compile(r"sudo blixard join (blx1\w+)")
         set_up("2", [*join[:-1], token.search(set_up("1", init))[1]])
         self.assertRegex(run_on("2", invite), token)
+        self.assertIn("test every node", run_on("1", selftest, "--help"))  # vm/selftest_test.py runs it
         self.assertIn("scheduled", run_on("1", create, "--backend", "process", "--command", "true"))
 
     def test_the_example_configuration_starts_a_node(self):
