@@ -58,6 +58,9 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
   if (std::ranges::count(n->backends(), pb::BACKEND_QEMU) != 0) {
     auto& offer = *n->mutable_qemu();
     offer.set_version(qemu.version);
+    offer.set_confines(qemu.why_unconfined.empty());
+    offer.set_why_unconfined(qemu.why_unconfined);
+    if (!offer.confines()) spdlog::warn("QEMU is not confined: {}", qemu.why_unconfined);
     offer.set_swtpm(!qemu.swtpm.empty());
     offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
     offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());

@@ -135,9 +135,9 @@ std::vector<std::string> unknown_variables(const config_sources& sources) {
     known.push_back(variable_of(s.name));
     if (!s.alias.empty()) known.push_back(variable_of(s.alias));
   }
-  for (const char* other :
-       {"ACCEL", "CONFIG", "CONNECT", "FAULTS", "GUEST_DIR", "HISTORY", "OVMF_DIR", "QEMU", "TOKEN",
-        "RUN_DIR", "RUN_PROFILE", "VIEWER", "VM"})  // variables that other components read
+  for (const char* other : {"ACCEL", "CONFIG", "CONFINE", "CONNECT", "FAULTS", "GUEST_DIR",
+                            "HISTORY", "OVMF_DIR", "QEMU", "TOKEN", "RUN_DIR", "RUN_PROFILE",
+                            "VIEWER", "VM"})  // variables that other components read
     known.push_back("BLIXARD_" + std::string(other));
   std::vector<std::string> out;
   for (const auto& [name, value] : sources.variables) {

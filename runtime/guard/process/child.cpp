@@ -19,6 +19,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/guard/process/cgroup.hpp"
+#include "runtime/guard/process/confinement.hpp"
 #include "runtime/guard/process/ram_protection.hpp"
 #include "runtime/guard/shared/tap.hpp"
 
@@ -33,6 +34,7 @@ struct exec_request {
   const char* program;
   const char* directory;
   const child_files& files;
+  const confinement& confined;
   pid_t guard;
   int cgroup_procs;   // descriptor of cgroup.procs, or -1
   rlim_t open_files;  // soft limit; 0: unchanged
@@ -77,7 +79,8 @@ void place_files(const child_files& files, int error_pipe) {
   int next = guard_monitor_fd;
   for (const int disk : files.disks) move(disk, ++next);
   if (files.tpm >= 0) move(files.tpm, tpm_fd);
-  if (files.ram >= 0) move(files.ram, ram_fd);
+  next = first_passed_fd;
+  for (const int file : files.passed) move(file, next++);
   next = first_tap_fd;
   for (const int tap : files.taps) move(tap, next++);
   // A lock is held as long as any descriptor for it is open.
@@ -104,6 +107,7 @@ void place_files(const child_files& files, int error_pipe) {
   if (::chdir(r.directory) != 0 || ::dup2(r.files.input, 0) < 0 || ::dup2(r.files.output, 1) < 0 ||
       ::dup2(r.files.errors, 2) < 0)
     fail_exec(r.error_pipe);
+  if (!r.confined.enter()) fail_exec(r.error_pipe);
   const int errors = ::fcntl(r.error_pipe, F_DUPFD_CLOEXEC, free_fds);
   if (errors < 0) fail_exec(r.error_pipe);
   place_files(r.files, errors);
@@ -176,6 +180,8 @@ tl::expected<child_process, error> start_child(const launch_plan& plan,
                                                const std::string& directory,
                                                const child_files& files, const vm_cgroup& group) {
   const std::string program = find_program(plan.argv.front(), plan.env);
+  const auto confined = confinement::prepare(plan.confinement, program);
+  if (!confined) return tl::unexpected(confined.error());
   const auto argv = pointers_to(plan.argv);
   const auto envp = pointers_to(plan.env);
   std::array<int, 2> pipe{};
@@ -187,8 +193,9 @@ tl::expected<child_process, error> start_child(const launch_plan& plan,
   unique_fd procs;
   if (!group.path().empty())
     procs = unique_fd{::open((group.path() + "/cgroup.procs").c_str(), O_WRONLY | O_CLOEXEC)};
-  const exec_request request{argv.data(), envp.data(), program.c_str(), directory.c_str(), files,
-                             ::getpid(),  procs.get(), plan.open_files, write_end.get()};
+  const exec_request request{argv.data(),     envp.data(),    program.c_str(), directory.c_str(),
+                             files,           *confined,      ::getpid(),      procs.get(),
+                             plan.open_files, write_end.get()};
   const pid_t pid = ::fork();
   if (pid < 0) return tl::unexpected(system_error("cannot fork"));
   if (pid == 0) run_child(request);

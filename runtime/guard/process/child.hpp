@@ -73,7 +73,7 @@ struct child_files {
   std::vector<int> disks;       // QEMU's NBD sockets; numbered after guard_monitor_fd
   std::vector<int> taps;        // numbered from first_tap_fd
   int tpm = -1;                 // becomes tpm_fd
-  int ram = -1;                 // becomes ram_fd
+  std::vector<int> passed;      // numbered from first_passed_fd
   int protection = -1;          // the socket for ram_protection::install_filter()
 };
 
@@ -83,9 +83,9 @@ struct child_process {
   std::string limits;  // describes the limits in effect, for the user
 };
 
-/// Forks and executes `plan` in `directory`, and blocks until the exec has succeeded or failed.
-/// Errors, such as errc::not_found, include the program's name. The child is killed when the
-/// calling thread exits.
+/// Forks and executes `plan` in `directory`, confined as the plan says, and blocks until the exec
+/// has succeeded or failed. Errors, such as errc::not_found, include the program's name. The child
+/// is killed when the calling thread exits.
 [[nodiscard]] tl::expected<child_process, error> start_child(const launch_plan& plan,
                                                              const std::string& directory,
                                                              const child_files& files,

@@ -186,7 +186,6 @@ tl::expected<unique_fd, error> guard::start_tpm() {
 tl::expected<void, error> guard::open_ram(child_files& files) {
   if (plan_.warm.ram.empty()) return {};
   return ram_protection::open(plan_.warm.ram).map([&](ram_protection protection) {
-    files.ram = protection.ram();
     files.protection = protection.socket();
     ram_protection_ = std::move(protection);
   });
@@ -235,7 +234,7 @@ bool guard::start() {
   for (const auto& tap : *taps) files.taps.push_back(tap.get());
   const auto child = start_tpm().and_then([&](const unique_fd& tpm) {
     files.tpm = tpm.get();
-    return open_ram(files).and_then([&] { return start_child(plan_, *directory, files, cgroup_); });
+    return open_ram(files).and_then([&] { return start_vm(*directory, files); });
   });
   if (!child) {
     record_failed_start(ended_by::start, child.error().message);

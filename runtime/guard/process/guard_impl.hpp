@@ -1,5 +1,6 @@
-// The guard's event loop (guard.hpp). It is implemented in two files: guard.cpp manages the VM's
-// lifecycle, and guard_control.cpp communicates with the supervisor.
+// The guard's event loop (guard.hpp). It is implemented in three files: guard.cpp manages the VM's
+// lifecycle, guard_files.cpp passes files to QEMU, and guard_control.cpp communicates with the
+// supervisor.
 #pragma once
 
 #include <csignal>
@@ -52,6 +53,8 @@ class guard {
   tl::expected<unique_fd, error> start_tpm();
   /// For a warm start, opens the file that backs the guest's initial memory.
   tl::expected<void, error> open_ram(child_files& files);
+  /// Starts the VM's process with `files` and those of launch_plan::passed.
+  tl::expected<child_process, error> start_vm(const std::string& directory, child_files files);
   bool start();
   void turn();
   void finish_after_exit();

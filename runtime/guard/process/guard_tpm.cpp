@@ -19,7 +19,7 @@
 namespace blixard::vm {
 namespace {
 
-constexpr const char* tpm_directory = "tpm";
+constexpr const char* tpm_directory = name_of::tpm;
 constexpr const char* tpm_state_file = "tpm/tpm2-00.permall";
 constexpr const char* tpm_slot_file = "tpm/slot";  // the data for QEMU to write
 
@@ -105,6 +105,9 @@ tl::expected<unique_fd, error> guard_tpm::start(int lock, const vm_cgroup& group
                 "--ctrl",          "type=unixio,clientfd=" + std::to_string(guard_monitor_fd),
                 "--tpmstate",      std::string{"dir="} + tpm_directory + ",mode=0600"};
   swtpm.env = plan_.env;
+  swtpm.confinement = {.is_enabled = plan_.confinement.is_enabled,
+                       .writable = {tpm_directory},
+                       .secrets = plan_.confinement.secrets};
   // Pass the socket as `monitor`, so that swtpm, like QEMU, blocks the host's shutdown signals.
   const child_files files{.input = STDIN_FILENO,
                           .output = output_writer.get(),

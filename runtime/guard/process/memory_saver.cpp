@@ -39,16 +39,21 @@ bool is_cd(const std::string& node, const nlohmann::json& all) {
 
 }  // namespace
 
-std::vector<std::string> disk_files_in(const std::string& nodes) {
+std::vector<std::string> disk_files_in(const std::string& nodes,
+                                       const std::vector<std::string>& passed) {
   std::vector<std::string> out;
   const auto all = nlohmann::json::parse(nodes, nullptr, false);
   for (const auto& node : all) {
     const auto text = node.dump();
     // The guest has the firmware code in its memory, so the host's file may be updated meanwhile.
     if (json_text(text, "node-name") == "uefi-code") continue;
-    if (json_text(text, "drv") == "file" && json_text(text, "node-name") != "seed-file" &&
-        !is_cd(text, all))
-      out.push_back(json_text(text, "file"));
+    if (json_text(text, "node-name").starts_with("snapshot-")) continue;  // a temporary file
+    if (json_text(text, "drv") != "file" || json_text(text, "node-name") == "seed-file" ||
+        is_cd(text, all))
+      continue;
+    const auto name = json_text(text, "file");
+    const auto disk = std::ranges::find(passed, name, fdset_path);
+    out.push_back(disk == passed.end() ? name : *disk);
   }
   return out;
 }
@@ -121,7 +126,7 @@ void memory_saver::query_machine() {
     if (answer) header_.qemu = qemu_version_in(*answer);
   });
   qemu_.execute_qmp("query-named-block-nodes", {}, -1, [this](const auto& answer) {
-    if (answer) disk_files_ = disk_files_in(*answer);
+    if (answer) disk_files_ = disk_files_in(*answer, qemu_.passed_disks);
   });
   describe_machine(
       [this](const char* command, const std::string& arguments, auto done) {

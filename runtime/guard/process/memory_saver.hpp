@@ -25,8 +25,10 @@
 namespace blixard::vm {
 
 /// Returns the files that back the guest's disks, given QEMU's reply to `query-named-block-nodes`.
-/// Omits the seed image, which is recreated for each start. Pure.
-[[nodiscard]] std::vector<std::string> disk_files_in(const std::string& nodes);
+/// Omits the seed image, which is recreated for each start. `passed` has the paths of the
+/// disks that QEMU got as descriptors. Pure.
+[[nodiscard]] std::vector<std::string> disk_files_in(const std::string& nodes,
+                                                     const std::vector<std::string>& passed = {});
 
 class memory_saver {
  public:

@@ -35,6 +35,13 @@ void guard_monitor::execute_qmp(std::string_view command, std::string_view argum
   pending_.emplace(id, std::move(done));
 }
 
+void guard_monitor::execute_qmp(const file_command& what, answer_handler done) {
+  const auto send = [this](const char* command, const std::string& arguments, int file, auto then) {
+    execute_qmp(command, arguments, file, std::move(then));
+  };
+  send_file_command(send, ".", what, std::move(done));
+}
+
 void guard_monitor::press_power_button() {
   release_guest(cause::user);
   send_command("system_wakeup");

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/guard/shared/passed_files.hpp"
 #include "runtime/guard/shared/qmp.hpp"
 
 namespace blixard::vm {
@@ -30,6 +31,8 @@ class guard_monitor {
 
   /// QEMU's socket, for child_files::monitor. Close it once QEMU has inherited it.
   unique_fd remote;
+  /// The paths of the disks that QEMU has as descriptors, and so reports by their fdset_path().
+  std::vector<std::string> passed_disks;
 
   /// The reasons for keeping the guest paused. The guest runs when none of them is set.
   enum class cause : std::uint8_t { user, replicas, lease, memory };
@@ -64,6 +67,8 @@ class guard_monitor {
   /// to pass with the command, or -1.
   void execute_qmp(std::string_view command, std::string_view arguments, int file,
                    answer_handler done);
+  /// Like the above, for a command that makes QEMU open a file or listen on a socket.
+  void execute_qmp(const file_command& what, answer_handler done);
   /// Drops the handlers of all unanswered commands.
   void drop_pending() noexcept { pending_.clear(); }
   /// Reads from QEMU, calls reply handlers and returns the events. Closes the socket at EOF.

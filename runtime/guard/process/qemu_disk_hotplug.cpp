@@ -31,9 +31,10 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
   const char* const zeroes = disk.replicas ? "unmap" : "off";
   add("blockdev-add", {{"driver", "file"},
                        {"node-name", file_node(node)},
-                       {"filename", disk.path},
+                       {"filename", fdset_path(disk.path)},
                        {"discard", "unmap"},
                        {"detect-zeroes", zeroes}});
+  out.back().disk = disk.path;
   if (disk.replicas) {
     add("blockdev-add", {{"driver", "nbd"},
                          {"node-name", replicas_node(node)},
@@ -72,11 +73,12 @@ void qemu_disk_hotplug::run(std::shared_ptr<const steps> all, std::size_t at, bo
                             outcome then) {
   if (at == all->size()) return then({});
   const auto& now = (*all)[at];
-  qemu_.execute_qmp(now.command, now.arguments, now.file,
-                    [this, all, at, stop_on_error, then](const auto& answer) {
-                      if (!answer && stop_on_error) return then(answer.error().message);
-                      run(all, at + 1, stop_on_error, then);
-                    });
+  const auto next = [this, all, at, stop_on_error, then](const auto& answer) {
+    if (!answer && stop_on_error) return then(answer.error().message);
+    run(all, at + 1, stop_on_error, then);
+  };
+  if (now.file >= 0) return qemu_.execute_qmp(now.command, now.arguments, now.file, next);
+  qemu_.execute_qmp({now.command, now.arguments, {passed_file::kind::writable, now.disk}}, next);
 }
 
 void qemu_disk_hotplug::plug(plugged_disk disk) {
@@ -93,6 +95,7 @@ void qemu_disk_hotplug::plug(plugged_disk disk) {
   run(std::move(what), 0, true, [this, shared_disk](const std::string& failure) {
     if (failure.empty()) {
       why_.clear();
+      qemu_.passed_disks.push_back(shared_disk->path);
       return disks_.push_back(shared_disk->id);
     }
     why_ = "QEMU rejected disk " + shared_disk->name + ": " + failure;
@@ -122,6 +125,8 @@ void qemu_disk_hotplug::finish_unplug(const std::string& id) {
   if (unplugging_.erase(id) == 0) return;
   run(std::make_shared<const steps>(unplug_steps(id)), 0, false, [this, id](const std::string&) {
     std::erase(disks_, id);
+    std::erase_if(qemu_.passed_disks,
+                  [&id](const auto& path) { return path.ends_with("/" + id + "/data"); });
     std::ranges::replace(ports_, id, std::string{});
     why_.clear();
   });

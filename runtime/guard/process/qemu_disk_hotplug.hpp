@@ -58,6 +58,7 @@ class qemu_disk_hotplug {
     const char* command;
     std::string arguments;
     int file = -1;
+    std::string disk = {};  // the path of the file that the command opens
   };
   using steps = std::vector<step>;
   using outcome = std::function<void(const std::string& failure)>;

@@ -13,6 +13,7 @@
 #include <array>
 #include <cerrno>
 #include <cstddef>
+#include <cstdint>
 #include <utility>
 #include <vector>
 
@@ -24,8 +25,7 @@ namespace blixard::vm {
 tl::expected<ram_protection, error> ram_protection::open(const std::string& path) {
   ram_protection out;
   out.ram_ = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  if (!out.ram_ || ::fstat(out.ram_.get(), &out.file_) != 0)
-    return tl::unexpected(system_error("cannot open its memory file"));
+  if (!out.ram_) return tl::unexpected(system_error("cannot open its memory file"));
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
     return tl::unexpected(system_error("cannot create a socket"));
@@ -35,10 +35,13 @@ tl::expected<ram_protection, error> ram_protection::open(const std::string& path
 }
 
 bool ram_protection::install_filter(int socket) noexcept {
-  std::array<sock_filter, 4> rules{{{BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)},
-                                    {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, SYS_fallocate},
-                                    {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_USER_NOTIF},
-                                    {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_ALLOW}}};
+  std::array<sock_filter, 6> rules{
+      {{BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)},
+       {BPF_JMP | BPF_JEQ | BPF_K, 0, 3, SYS_openat},
+       {BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, args[2])},
+       {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, O_RDWR},
+       {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_USER_NOTIF},
+       {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_ALLOW}}};
   const sock_fprog filter{static_cast<unsigned short>(rules.size()), rules.data()};
   if (::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) return false;
   const auto listener = static_cast<int>(
@@ -51,28 +54,20 @@ void ram_protection::listen() {
   std::vector<unique_fd> files;
   if (receive_with_files(guard_socket_.get(), byte, files) == 1 && files.size() == 1)
     listener_ = std::move(files.front());
-  for (auto* fd : {&ram_, &guard_socket_, &child_socket_}) fd->reset();
+  for (auto* fd : {&guard_socket_, &child_socket_}) fd->reset();
 }
 
 void ram_protection::answer(short events) {
   if ((events & POLLIN) == 0) return listener_.reset();  // QEMU has exited
   seccomp_notif request{};
   if (::ioctl(listener_.get(), SECCOMP_IOCTL_NOTIF_RECV, &request) != 0) return;  // interrupted
-  const auto path = "/proc/" + std::to_string(request.pid) + "/fd/" +
-                    std::to_string(static_cast<int>(request.data.args[0]));
-  struct stat file {};
-  const bool is_other = ::stat(path.c_str(), &file) == 0 &&
-                        (file.st_dev != file_.st_dev || file.st_ino != file_.st_ino);
+  seccomp_notif_addfd file{};
+  file.id = request.id;
+  file.srcfd = static_cast<std::uint32_t>(ram_.get());
   seccomp_notif_resp response{};
   response.id = request.id;
-  if (is_other)
-    response.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
-  else
-    response.error = -EOPNOTSUPP;
-  if (::ioctl(listener_.get(), SECCOMP_IOCTL_NOTIF_SEND, &response) == 0 || errno != EINVAL) return;
-  // Linux before 5.5 cannot continue the call, so deny it. QEMU works without fallocate.
-  response.flags = 0;
-  response.error = -EOPNOTSUPP;
+  response.val = ::ioctl(listener_.get(), SECCOMP_IOCTL_NOTIF_ADDFD, &file);
+  if (response.val < 0) response.error = -errno;
   ::ioctl(listener_.get(), SECCOMP_IOCTL_NOTIF_SEND, &response);
 }
 

@@ -12,6 +12,7 @@
 
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/json_depth.hpp"
+#include "runtime/guard/shared/files.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -154,21 +155,20 @@ tl::expected<qmp_client, error> qmp_client::connect(const std::string& directory
 }
 
 void qmp_client::execute(std::string_view command, answer_handler done, std::uint64_t now_ms,
-                         std::string_view arguments) {
+                         std::string_view arguments, int file) {
   const std::uint64_t id = next_id_++;
   outstanding_.emplace(id, outstanding{std::move(done), now_ms + options_.deadline_ms});
   std::string line = encode_qmp(command, id, arguments);
   if (ready_)
-    send(line);  // a failure shows up as EOF or as a timeout
+    send(line, file);  // a failure shows up as EOF or as a timeout
   else
     queued_lines_.push_back(std::move(line));
 }
 
-bool qmp_client::send(const std::string& line) {
+bool qmp_client::send(const std::string& line, int file) {
   // Commands are short and QEMU reads them immediately. A full socket buffer means that QEMU hangs,
   // which the deadline handles.
-  return fd_ && ::send(fd_.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT) ==
-                    static_cast<ssize_t>(line.size());
+  return fd_ && send_with_files(fd_.get(), line, {&file, file < 0 ? 0U : 1U});
 }
 
 bool qmp_client::on_readable() {

@@ -94,9 +94,10 @@ class qmp_client {
   qmp_client& operator=(qmp_client&&) = default;
 
   /// Queues a command; commands wait for the handshake. `done` is called exactly once, from
-  /// on_readable(), tick() or close().
+  /// on_readable(), tick() or close(). `file` is a descriptor to pass, or -1; passing one requires
+  /// ready().
   void execute(std::string_view command, answer_handler done, std::uint64_t now_ms,
-               std::string_view arguments = {});
+               std::string_view arguments = {}, int file = -1);
   /// Reads the available data. Returns false if the connection has closed; all outstanding commands
   /// have then failed.
   [[nodiscard]] bool on_readable();
@@ -115,7 +116,7 @@ class qmp_client {
   qmp_client(unique_fd fd, options opts, std::uint64_t now_ms);
   void handle(const qmp_message& m);
   void finish(std::uint64_t id, answer a);
-  bool send(const std::string& line);
+  bool send(const std::string& line, int file = -1);
 
   struct outstanding {
     answer_handler done;

@@ -16,6 +16,7 @@ constexpr std::array ended_names{"itself", "command", "lease", "start"};
 constexpr std::array problem_names{"none", "loader_refused", "no_loader"};
 constexpr std::array saver_step_names{"none",    "saving",  "saved",      "not_saved",
                                       "loading", "resumed", "not_loaded", "warm"};
+constexpr std::array passed_names{"readable", "writable", "listener"};
 constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
 
 template <class Enum, std::size_t N>
@@ -88,6 +89,35 @@ json json_of(const warm_plan& w) {
 warm_plan warm_in(const json& j) {
   return {integer_in(j, "index", std::uint64_t{0}), j.value("ram", ""), j.value("state", ""),
           j.value("why_cold", ""), j.value("is_held", false)};
+}
+
+json json_of(const confinement_plan& c) {
+  return {{"is_enabled", c.is_enabled}, {"readable", c.readable},       {"writable", c.writable},
+          {"secrets", c.secrets},       {"has_network", c.has_network}, {"has_usb", c.has_usb}};
+}
+
+confinement_plan confinement_in(const json& j) {
+  const auto paths = [&j](const char* key) { return j.value(key, std::vector<std::string>{}); };
+  return {
+      j.value("is_enabled", false),  paths("readable"),        paths("writable"), paths("secrets"),
+      j.value("has_network", false), j.value("has_usb", false)};
+}
+
+json json_of(const std::vector<passed_file>& files) {
+  json out = json::array();
+  for (const auto& file : files)
+    out.push_back(
+        {{"type", passed_names.at(static_cast<std::size_t>(file.type))}, {"path", file.path}});
+  return out;
+}
+
+std::vector<passed_file> passed_files_in(const json& j) {
+  using kind = passed_file::kind;
+  std::vector<passed_file> out;
+  for (const auto& file : j)
+    out.push_back({by_name<kind>(passed_names, file.value("type", "")).value_or(kind::readable),
+                   file.value("path", "")});
+  return out;
 }
 
 json json_of(const saver_state& k) {
@@ -173,6 +203,8 @@ std::string encode(const launch_plan& p) {
                    {"incoming", p.incoming},
                    {"arrives_as", p.incoming_attempt},
                    {"node", p.node},
+                   {"passed", json_of(p.passed)},
+                   {"confinement", json_of(p.confinement)},
                    {"copied", json_of(p.copied)}});
 }
 
@@ -277,6 +309,8 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.incoming_attempt = integer_in(j, "arrives_as", std::uint64_t{0});
   if (const auto copied = j.find("copied"); copied != j.end())
     p.copied = replicated_disks_in(*copied);
+  p.passed = passed_files_in(j.value("passed", json::array()));
+  p.confinement = confinement_in(j.value("confinement", json::object()));
   if (p.argv.empty()) return tl::unexpected(malformed("no argv"));
   return p;
 } catch (const json::exception& e) {

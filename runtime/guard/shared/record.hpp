@@ -35,11 +35,13 @@ inline constexpr const char* qmp = "qmp.sock";
 inline constexpr const char* agent = "agent.sock";    // the guest agent's socket
 inline constexpr const char* screen = "screen.sock";  // VNC; only the node connects to it
 inline constexpr const char* console = "console.log";
-inline constexpr const char* typed = "console.in";     // console input, a named pipe
-inline constexpr const char* errors = "stderr.log";    // QEMU's own messages
-inline constexpr const char* guard_log = "guard.log";  // the guard's own messages
-inline constexpr const char* work = "work";            // working directory of a process VM
-inline constexpr const char* memory = "memory";        // a suspended guest (memory_file.hpp)
+inline constexpr const char* typed = "console.in";         // console input, a named pipe
+inline constexpr const char* errors = "stderr.log";        // QEMU's own messages
+inline constexpr const char* guard_log = "guard.log";      // the guard's own messages
+inline constexpr const char* work = "work";                // working directory of a process VM
+inline constexpr const char* tpm = "tpm";                  // swtpm's directory
+inline constexpr const char* screenshots = "screenshots";  // the only directory QEMU writes to
+inline constexpr const char* memory = "memory";            // a suspended guest (memory_file.hpp)
 }  // namespace name_of
 
 /// Disks whose writes are replicated to other nodes (runtime/disks). QEMU starts paused and
@@ -154,9 +156,7 @@ struct launch_plan {
 inline constexpr int guard_monitor_fd = 3;
 /// QEMU's descriptor for the socket to swtpm: above those of the disks, below those of the taps.
 inline constexpr int tpm_fd = 99;
-/// QEMU's descriptor for warm_plan::ram.
-inline constexpr int ram_fd = 98;
-/// QEMU's descriptor for the first of launch_plan::passed: above those of the disks, below ram_fd.
+/// QEMU's descriptor for the first of launch_plan::passed: above those of the disks, below tpm_fd.
 inline constexpr int first_passed_fd = 48;
 
 enum class guard_phase : std::uint8_t { starting, running, paused, exited };

@@ -28,8 +28,8 @@ class screenshots {
   static constexpr std::size_t kept_max = 8;
   static constexpr std::uint64_t kept_ms = 30'000;  // counted from the last request for a chunk
   static constexpr std::uint64_t pause_ms = 250;
-  /// Relative to QEMU's working directory.
-  static constexpr const char* file_name = "screen.png";
+  /// Relative to QEMU's working directory, and in name_of::screenshots.
+  static constexpr const char* file_name = "screenshots/screen.png";
 
   /// `directory` is QEMU's working directory. `execute` must call its handlers before this object
   /// is destroyed.

@@ -83,7 +83,7 @@ void devices_hook::change_machine() {
     if (blocks)
       for (const auto& step : steps_to_apply(wanted, *blocks)) {
         ++pending_;
-        qemu_.execute(step.command, step.arguments, [this](const auto& a) { on_command_done(a); });
+        qemu_.execute(step, [this](const auto& a) { on_command_done(a); });
       }
     on_command_done(blocks);
   });

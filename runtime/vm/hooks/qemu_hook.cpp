@@ -226,8 +226,16 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
 
 void qemu_hook::execute(const char* command, const std::string& arguments,
                         qmp_client::answer_handler done) {
-  if (is_ready()) return qmp_->execute(command, std::move(done), vm_.now_ms, arguments);
-  done(tl::unexpected(make_error(errc::connection_lost, "its QEMU has exited")));
+  execute({command, arguments}, std::move(done));
+}
+
+void qemu_hook::execute(const file_command& what, qmp_client::answer_handler done) {
+  if (!is_ready())
+    return done(tl::unexpected(make_error(errc::connection_lost, "its QEMU has exited")));
+  const auto send = [this](const char* command, const std::string& arguments, int file, auto then) {
+    qmp_->execute(command, std::move(then), vm_.now_ms, arguments, file);
+  };
+  send_file_command(send, vm_.directory, what, std::move(done));
 }
 
 qmp_execute qemu_hook::executor() {

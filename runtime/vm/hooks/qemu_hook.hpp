@@ -11,6 +11,7 @@
 #include <string>
 
 #include "runtime/guard/shared/machine_shape.hpp"
+#include "runtime/guard/shared/passed_files.hpp"
 #include "runtime/guard/shared/qmp.hpp"
 #include "runtime/vm/hooks/guard_hook.hpp"
 
@@ -25,6 +26,8 @@ class qemu_hook final : public vm_hook {
   /// Sends a QMP command. `done` is called once; if QEMU is not ready, it is called immediately
   /// with errc::connection_lost.
   void execute(const char* command, const std::string& arguments, qmp_client::answer_handler done);
+  /// Like the above, for a command that makes QEMU open a file or listen on a socket.
+  void execute(const file_command& what, qmp_client::answer_handler done);
   /// Wraps execute() for code that does not depend on this class.
   [[nodiscard]] qmp_execute executor();
 

@@ -147,7 +147,9 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs, bool wit
   for (const auto& disk : vm_.files.attached)
     if (disk.name != firmware_disk_name) add(node_of_disk(disk.id));
   disk_snapshot::guest guest;
-  guest.execute = qemu_.executor();
+  guest.execute = [this](const file_command& what, auto done) {
+    qemu_.execute(what, std::move(done));
+  };
   if (runs) guest.pause_guest = [this](bool pause) { qemu_.hold(pause); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();

@@ -66,6 +66,13 @@ tl::expected<void, error> check_usb(const std::string& name, const device_addres
   return {};
 }
 
+/// Returns an empty string if the PCI function is in no IOMMU group.
+std::string iommu_group_of(const std::string& function, const std::string& root) {
+  std::error_code absent;
+  return fs::read_symlink(root + "/sys/bus/pci/devices/" + function + "/iommu_group", absent)
+      .filename();
+}
+
 tl::expected<void, error> check_function(const std::string& name, const std::string& function,
                                          const std::string& root) {
   const auto reject = [&](errc code, const std::string& why, std::string hint) {
@@ -75,7 +82,7 @@ tl::expected<void, error> check_function(const std::string& name, const std::str
   std::error_code absent;
   if (!fs::exists(directory, absent))
     return reject(errc::not_found, "this host has no PCI device " + function, "see lspci -D");
-  const auto group = fs::read_symlink(directory / "iommu_group", absent).filename().string();
+  const auto group = iommu_group_of(function, root);
   if (group.empty())
     return reject(errc::unsupported, "this host has no IOMMU for " + function,
                   "turn on VT-d or AMD-Vi in its firmware, and boot it with intel_iommu=on");
@@ -112,19 +119,22 @@ std::string device_in(std::string_view qdev) {
 
 /// Changes or ejects a CD. The user's request overrides a tray that the guest has locked.
 void change_medium(const std::string& drive, const std::string& file, const json& inserted,
-                   std::vector<block_step>& steps) {
-  if (inserted.value("file", json("")) == file) return;
+                   std::vector<file_command>& steps) {
+  const auto name = file.empty() ? file : fdset_path(file);
+  // A QEMU that an earlier release started has opened the file by its path.
+  if (const auto has = inserted.value("file", json("")); has == name || has == file) return;
   json what{{"id", drive}, {"force", true}};
   if (!file.empty())
-    what.update({{"filename", file}, {"format", "raw"}, {"read-only-mode", "read-only"}});
+    what.update({{"filename", name}, {"format", "raw"}, {"read-only-mode", "read-only"}});
   steps.push_back({file.empty() ? "eject" : "blockdev-change-medium",
-                   what.dump(-1, ' ', false, json::error_handler_t::replace)});
+                   what.dump(),
+                   {passed_file::kind::readable, file}});
 }
 
 /// Sets a disk's I/O limit. It applies to the guest device only, not to replication or snapshots.
 /// Devices in one throttle group share their limit.
 void change_limit(const std::string& qdev, const desired_block_state& desired, const json& inserted,
-                  std::vector<block_step>& steps) {
+                  std::vector<file_command>& steps) {
   const auto own = desired.own.find(device_in(qdev));
   const auto limit = own == desired.own.end() ? desired.shared : own->second;
   const std::string group = own == desired.own.end() ? "shared" : own->first;
@@ -152,6 +162,24 @@ tl::expected<void, error> check_host_device(const std::string& name, const std::
   for (const auto& function : at->functions)
     if (auto ok = check_function(name, function, root); !ok) return ok;
   return {};
+}
+
+void allow_host_device(confinement_plan& plan, const std::string& address,
+                       const std::string& root) {
+  const auto at = parse_device_address(address);
+  if (!at) return;
+  plan.readable.insert(plan.readable.end(), {"/sys/bus", "/sys/class", "/sys/devices"});
+  if (at->type != device_address::kind::pci) {
+    // A USB device gets a new file each time that it is plugged in.
+    plan.has_usb = true;
+    plan.readable.emplace_back("/run/udev/data");
+    plan.writable.emplace_back("/dev/bus/usb");
+    return;
+  }
+  plan.writable.emplace_back("/dev/vfio/vfio");
+  for (const auto& function : at->functions)
+    if (const auto group = iommu_group_of(function, root); !group.empty())
+      plan.writable.push_back("/dev/vfio/" + group);
 }
 
 tl::expected<qemu_devices, error> devices_of(const pb::Vm& vm, const launch_context& context) {
@@ -198,9 +226,9 @@ std::optional<desired_block_state> desired_block_state_of(const pb::Vm& vm,
   return out;
 }
 
-std::vector<block_step> steps_to_apply(const desired_block_state& desired,
-                                       std::string_view blocks) {
-  std::vector<block_step> out;
+std::vector<file_command> steps_to_apply(const desired_block_state& desired,
+                                         std::string_view blocks) {
+  std::vector<file_command> out;
   for (const auto& block : json::parse(blocks, nullptr, false)) {
     if (!block.is_object() || !block.value("qdev", json{}).is_string()) continue;
     const auto qdev = block["qdev"].get<std::string>();

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
+#include "runtime/guard/shared/passed_files.hpp"
 #include "runtime/vm/host/launch.hpp"
 #include "runtime/vm/qemu/qemu_devices.hpp"
 
@@ -32,6 +33,10 @@ namespace blixard::vm {
                                                           const std::string& address,
                                                           const std::string& root = {});
 
+/// Adds what QEMU needs for the passthrough device at `address` to `plan`. `root` is as above.
+void allow_host_device(confinement_plan& plan, const std::string& address,
+                       const std::string& root = {});
+
 /// The desired block device settings that can change while a guest runs.
 struct desired_block_state {
   struct limit {
@@ -48,13 +53,9 @@ struct desired_block_state {
 [[nodiscard]] std::optional<desired_block_state> desired_block_state_of(
     const pb::Vm& vm, const std::string& data_dir);
 
-struct block_step {
-  const char* command;  // QMP command
-  std::string arguments;
-};
 /// Returns the commands that apply `desired` to a QEMU whose `query-block` response is `blocks`.
 /// Pure.
-[[nodiscard]] std::vector<block_step> steps_to_apply(const desired_block_state& desired,
-                                                     std::string_view blocks);
+[[nodiscard]] std::vector<file_command> steps_to_apply(const desired_block_state& desired,
+                                                       std::string_view blocks);
 
 }  // namespace blixard::vm

@@ -29,6 +29,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/env_value.hpp"
 #include "runtime/guard/process/cgroup.hpp"
+#include "runtime/guard/process/confinement.hpp"
 #include "runtime/vm/host/disks.hpp"
 #include "runtime/vm/qemu/qemu.hpp"
 
@@ -176,6 +177,9 @@ qemu_info find_qemu() {
   info.version = version.output.substr(begin, version.output.find_first_of(" (\n", begin) - begin);
   info.binary = std::filesystem::absolute(binary).string();
   info.swtpm = find_program("swtpm");
+  info.why_unconfined = trim_and_unquote(variable("BLIXARD_CONFINE")) == "off"
+                            ? "turned off with BLIXARD_CONFINE"
+                            : why_host_cannot_confine();
   const std::string forced{trim_and_unquote(variable("BLIXARD_ACCEL"))};
   if (forced == "kvm" || forced == "tcg") {
     info.accelerator = forced;

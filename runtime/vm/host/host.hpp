@@ -60,12 +60,14 @@ struct qemu_info {
   std::string swtpm;        // path of swtpm; empty if it is not installed
   std::string accelerator;  // "kvm" if a test VM runs under KVM, otherwise "tcg"
   qemu_capabilities offer;
-  std::string why;  // message: why QEMU or KVM is unavailable
+  std::string why;             // message: why QEMU or KVM is unavailable
+  std::string why_unconfined;  // empty if QEMU and swtpm are confined
 };
 
 /// Finds QEMU in PATH and tests KVM by opening /dev/kvm, creating a VM and starting one in QEMU.
 /// Blocks, usually for less than a second; the result is cached for the process. Thread-safe.
 /// BLIXARD_QEMU selects another binary, and BLIXARD_ACCEL=tcg|kvm skips the test.
+/// BLIXARD_CONFINE=off turns the confinement off.
 [[nodiscard]] const qemu_info& detect_qemu();
 
 /// A kernel and an initrd that boot without a disk (built by scripts/guest).

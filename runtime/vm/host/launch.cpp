@@ -18,6 +18,7 @@
 #include "runtime/guard/shared/tap.hpp"
 #include "runtime/vm/host/devices.hpp"
 #include "runtime/vm/host/host.hpp"
+#include "runtime/vm/host/qemu_access.hpp"
 #include "runtime/vm/host/user_network.hpp"
 #include "runtime/vm/qemu/firmware.hpp"
 #include "runtime/vm/qemu/image.hpp"
@@ -324,6 +325,16 @@ tl::expected<void, error> apply_incoming(qemu_request& r, const launch_context& 
   return apply_shape(r, *context.incoming);
 }
 
+tl::expected<void, error> plan_access(launch_plan& plan, const qemu_request& r,
+                                      const launch_context& context) {
+  plan.passed = passed_files_of(r);
+  plan.confinement = access_of(r, {absolute(context.data_dir), context.copied.tls.key},
+                               context.info == nullptr || !context.info->image_trusted);
+  plan.confinement.is_enabled = detect_qemu().why_unconfined.empty();
+  if (!r.screen) return {};
+  return make_directory(context.directory + "/" + name_of::screenshots);
+}
+
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
                                     const launch_context& context) {
   const auto& spec = vm.spec();
@@ -393,7 +404,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   plan.argv = std::move(*argv);
   record_machine(plan, r);
   if (context.incoming != nullptr) record_resumed_run(plan, *context.incoming);
-  return {};
+  return plan_access(plan, r, context);
 }
 
 tl::expected<void, error> plan_process(launch_plan& plan, const pb::VmSpec& spec,

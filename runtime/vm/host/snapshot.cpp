@@ -70,9 +70,10 @@ disk_snapshot::steps disk_snapshot::filter_steps() const {
     out.push_back({"blockdev-add",
                    json{{"driver", "file"},
                         {"node-name", name("saved", i)},
-                        {"filename", file_of(request_.saved, i)}}
+                        {"filename", fdset_path(file_of(request_.saved, i))}}
                        .dump(),
-                   {}});
+                   {},
+                   {passed_file::kind::writable, file_of(request_.saved, i)}});
     out.push_back({"blockdev-add",
                    json{{"driver", "copy-before-write"},
                         {"node-name", name("filter", i)},
@@ -87,8 +88,11 @@ disk_snapshot::steps disk_snapshot::filter_steps() const {
 }
 
 disk_snapshot::steps disk_snapshot::export_steps() const {
-  const json address{{"type", "unix"}, {"data", {{"path", snapshot_copy::socket_name}}}};
-  steps out{{"nbd-server-start", json{{"addr", address}}.dump(), {}}};
+  const json address{{"type", "fd"}, {"data", {{"str", snapshot_copy::socket_name}}}};
+  steps out{{"nbd-server-start",
+             json{{"addr", address}}.dump(),
+             {},
+             {passed_file::kind::listener, snapshot_copy::socket_name}}};
   for (std::size_t i = 0; i < block_names_.size(); ++i) {
     out.push_back({"blockdev-add",
                    json{{"driver", "snapshot-access"},
@@ -110,11 +114,11 @@ void disk_snapshot::connect_device(std::size_t disk, const std::string& to,
                                    qmp_client::answer_handler done) {
   json where{{"path", block_names_[disk].device}, {"property", "drive"}};
   const auto asked = where.dump();
-  guest_.execute("qom-get", asked,
+  guest_.execute({"qom-get", asked},
                  [this, to, where = std::move(where), done](const auto& a) mutable {
                    if (!a || json::parse(*a, nullptr, false) == to) return done(a);
                    where["value"] = to;
-                   guest_.execute("qom-set", where.dump(), done);
+                   guest_.execute({"qom-set", where.dump()}, done);
                  });
 }
 
@@ -128,7 +132,7 @@ void disk_snapshot::run(steps all, std::size_t at, bool stop_on_error,
   };
   if (now.command == connect_device_to)
     return connect_device(std::stoul(now.arguments), now.to, next);
-  guest_.execute(now.command, now.arguments, next);
+  guest_.execute({now.command, now.arguments, now.file}, next);
 }
 
 // ------------------------------------------------------------------ stages
@@ -156,7 +160,7 @@ void disk_snapshot::start(snapshot_request order, snapshot_info info) {
 /// repeated until no node is left.
 void disk_snapshot::clear() {
   enter(stage::steps, copy_poll_ms);
-  guest_.execute("query-named-block-nodes", R"({"flat":true})", [this](const auto& a) {
+  guest_.execute({"query-named-block-nodes", R"({"flat":true})"}, [this](const auto& a) {
     const bool has_nodes = a && a->find(node_prefix) != std::string::npos;
     if (!has_nodes || clear_attempts_++ >= clear_attempts_max)
       return enter(agent_ ? stage::thawing : stage::ended, 0);
@@ -169,7 +173,7 @@ void disk_snapshot::clear() {
 
 /// Uses the agent only if it is listening, because each request would otherwise time out.
 void disk_snapshot::find_agent(const std::function<void()>& then) {
-  guest_.execute("query-chardev", {}, [this, then](const auto& a) {
+  guest_.execute({"query-chardev", {}}, [this, then](const auto& a) {
     if (a && agent_listens(*a)) agent_ = guest_.agent;
     then();
   });
@@ -194,7 +198,7 @@ void disk_snapshot::pause_if_needed() {
 
 void disk_snapshot::poll_guest() {
   enter(stage::settling, guest_every_ms);
-  guest_.execute("query-status", {}, [this](const auto& a) {
+  guest_.execute({"query-status", {}}, [this](const auto& a) {
     if (stage_ != stage::settling) return;
     if (a && json_text(*a, "status") == "paused") return insert_filters();
     if (a && guest_.now_ms() < hold_until_ms_) return;

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
+#include "runtime/guard/shared/passed_files.hpp"
 #include "runtime/guard/shared/qmp.hpp"
 #include "runtime/vm/guest/agent.hpp"
 #include "runtime/vm/host/snapshot_copy.hpp"
@@ -70,8 +71,7 @@ class disk_snapshot {
     std::string device;
   };
   struct guest {
-    std::function<void(const char* command, std::string arguments, qmp_client::answer_handler)>
-        execute;
+    std::function<void(const file_command&, qmp_client::answer_handler)> execute;
     // False resumes the guest; unset if the guest is not running.
     std::function<void(bool pause)> pause_guest;
     std::function<std::uint64_t()> now_ms;
@@ -108,6 +108,7 @@ class disk_snapshot {
     const char* command;
     std::string arguments;
     std::string to;
+    passed_file file = {};
   };
   using steps = std::vector<step>;
   [[nodiscard]] steps cleanup_steps() const;

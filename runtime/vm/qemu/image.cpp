@@ -224,4 +224,22 @@ tl::expected<void, error> check_named_files(const std::string& path,
       make_error(errc::unsupported, "disk image " + path + " has too many backing files"));
 }
 
+image_files files_of_image(const std::string& path) {
+  image_files out;
+  std::string image = path;
+  for (std::size_t depth = 0; depth < chain_max; ++depth) {
+    const auto head = read_file(image, head_bytes).value_or("");
+    if (!is_qcow2(head)) break;
+    const auto names = named_files(image, head).value_or(std::vector<std::string>{});
+    const bool has_backing = !names.empty() && header_number(head, 8, 8) != 0;
+    for (const auto& name : names) {
+      const bool is_data = !has_backing || &name != &names.front();
+      (is_data && depth == 0 ? out.writable : out.readable).push_back(resolve(image, name));
+    }
+    if (!has_backing) break;
+    image = resolve(image, names.front());
+  }
+  return out;
+}
+
 }  // namespace blixard::vm

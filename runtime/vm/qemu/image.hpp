@@ -22,4 +22,12 @@ namespace blixard::vm {
 [[nodiscard]] tl::expected<void, error> check_named_files(const std::string& path,
                                                           const std::vector<std::string>& allowed);
 
+/// The other files that QEMU opens for a qcow2 image, as absolute paths.
+struct image_files {
+  std::vector<std::string> readable;  // the backing chain
+  std::vector<std::string> writable;  // the image's own data file
+};
+/// Follows the backing chain as far as it is readable.
+[[nodiscard]] image_files files_of_image(const std::string& path);
+
 }  // namespace blixard::vm

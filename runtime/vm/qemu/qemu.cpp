@@ -11,6 +11,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/passed_files.hpp"
 #include "runtime/guard/shared/qemu_names.hpp"
 #include "runtime/guard/shared/record.hpp"
 #include "runtime/guard/shared/tap.hpp"
@@ -24,7 +25,9 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::uint64_t memory_min_bytes = 16 * limits::MiB;
-constexpr int memory_slots = 16;  // how often memory can be hot-plugged
+constexpr int memory_slots = 16;                  // how often memory can be hot-plugged
+constexpr int qmp_listener_fd = first_passed_fd;  // see passed_files_of()
+constexpr int agent_listener_fd = first_passed_fd + 1;
 
 using arguments = std::vector<std::string>;
 
@@ -159,9 +162,9 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
                              : is_attached    ? node_of_disk(disk.id)
                                               : "scratch";
     if (r.copied)
-      add_replicated_disk(argv, node, disk.path, ++socket, r.incoming);
+      add_replicated_disk(argv, node, fdset_path(disk.path), ++socket, r.incoming);
     else
-      add_disk(argv, node, disk.path, "raw");
+      add_disk(argv, node, fdset_path(disk.path), "raw");
     if (is_firmware_disk) continue;
     if (r.windows.is && disk.name.empty()) {
       argv.insert(argv.end(), {"-device", windows_disk_device(r, node)});
@@ -218,10 +221,11 @@ void add_detached_cards(arguments& argv, const qemu_request& r, bool microvm) {
 /// Adds the guest agent's port. It follows the disks and NICs, so that their addresses do not
 /// change.
 void add_agent(arguments& argv, bool microvm) {
-  argv.insert(argv.end(),
-              {"-chardev", std::string{"socket,id=agent,server=on,wait=off,path="} + name_of::agent,
-               "-device", microvm ? "virtio-serial-device" : "virtio-serial-pci", "-device",
-               "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"});
+  argv.insert(
+      argv.end(),
+      {"-chardev", "socket,id=agent,server=on,wait=off,fd=" + std::to_string(agent_listener_fd),
+       "-device", microvm ? "virtio-serial-device" : "virtio-serial-pci", "-device",
+       "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"});
 }
 
 /// Adds the balloon, which only reports memory use and is never inflated. It follows the other
@@ -260,14 +264,23 @@ void add_plugged(arguments& argv, const qemu_request& r) {
   }
 }
 
-/// Maps the RAM file through its descriptor: given the path of an unlinked file, QEMU would create
-/// a new, empty one.
+/// Maps the RAM file, which the guard opens for QEMU (ram_protection.hpp). The path cannot exist,
+/// so QEMU fails if the guard does not step in.
 void add_mapped_ram(arguments& argv, std::uint64_t mebibytes, bool microvm) {
   const std::string id = microvm ? microvm_ram : q35_ram;
   argv.insert(argv.end(), {"-object",
                            "memory-backend-file,id=" + id + ",size=" + std::to_string(mebibytes) +
-                               "M,share=off,mem-path=/proc/self/fd/" + std::to_string(ram_fd),
+                               "M,share=off,mem-path=/dev/null/ram",
                            "-machine", "memory-backend=" + id});
+}
+
+/// QEMU ignores `opaque`, which shows the path to anyone who reads the command line.
+void add_fdsets(arguments& argv, const std::vector<passed_file>& files) {
+  for (std::size_t i = 0; i < files.size(); ++i)
+    if (files[i].type != passed_file::kind::listener)
+      argv.insert(argv.end(), {"-add-fd", "fd=" + std::to_string(first_passed_fd + i) +
+                                              ",set=" + std::to_string(fdset_of(files[i].path)) +
+                                              ",opaque=" + escape_option(files[i].path)});
 }
 
 void add_kernel(arguments& argv, const qemu_request& r) {
@@ -321,6 +334,15 @@ std::string escape_option(std::string_view value) {
   return result;
 }
 
+std::vector<passed_file> passed_files_of(const qemu_request& r) {
+  using kind = passed_file::kind;
+  std::vector<passed_file> out{{kind::listener, name_of::qmp}, {kind::listener, name_of::agent}};
+  for (const auto& disk : r.disks) out.push_back({kind::writable, disk.path});
+  for (const auto& cd : r.devices.drives)
+    if (!cd.empty()) out.push_back({kind::readable, cd});
+  return out;
+}
+
 tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   if (auto ok = check(r); !ok) return tl::unexpected(ok.error());
   const bool microvm = is_microvm(r);
@@ -356,7 +378,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
                  "-serial",
                  "chardev:console",
                  "-chardev",
-                 std::string{"socket,id=qmp,server=on,wait=off,path="} + name_of::qmp,
+                 "socket,id=qmp,server=on,wait=off,fd=" + std::to_string(qmp_listener_fd),
                  "-mon",
                  "chardev=qmp,mode=control",
                  "-chardev",
@@ -366,6 +388,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
                  "-sandbox",
                  "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"};
   if (!r.kernel.empty()) add_kernel(argv, r);
+  add_fdsets(argv, passed_files_of(r));
   add_disks(argv, r, microvm);
   add_uefi(argv, r);
   if (r.user_network || !r.ports.empty()) add_network(argv, r, microvm);

@@ -15,6 +15,7 @@
 
 #include "messages/errc.hpp"
 #include "runtime/guard/shared/machine_shape.hpp"
+#include "runtime/guard/shared/record.hpp"
 #include "runtime/vm/qemu/qemu_devices.hpp"
 
 namespace blixard::vm {
@@ -83,7 +84,7 @@ struct qemu_request {
   /// The id of the disk in each root port; if empty, the disks are in order.
   std::vector<std::string> disk_ports;
   bool user_network = false;  // adds the port-forwarding NIC even if `ports` is empty
-  bool maps_ram = false;      // guest RAM is a private mapping of the file on ram_fd
+  bool maps_ram = false;      // guest RAM is a private mapping of warm_plan::ram
   /// The guest is offered ACPI S3 (suspend to RAM). Only guests that an earlier release booted are.
   bool offers_s3 = false;
 };
@@ -97,6 +98,9 @@ inline constexpr unsigned emulated_address_bits = 40;
 /// neither a kernel nor a disk, 0 or more than 255 vCPUs, less than 16 MiB, a zero or duplicate
 /// port).
 [[nodiscard]] tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r);
+
+/// Returns the files and sockets that the command line expects from first_passed_fd on. Pure.
+[[nodiscard]] std::vector<passed_file> passed_files_of(const qemu_request& r);
 
 /// Returns the shape of the machine as it starts. Pure.
 [[nodiscard]] machine_shape shape_of(const qemu_request& r);

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "runtime/base/text/device_address.hpp"
+#include "runtime/guard/shared/passed_files.hpp"
 #include "runtime/vm/qemu/pci_addresses.hpp"
-#include "runtime/vm/qemu/qemu.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -36,7 +36,7 @@ void add_drives(command_line& argv, const qemu_devices& d) {
     const auto& file = d.drives[i];
     argv.insert(argv.end(),
                 {"-drive", "if=none,id=" + id + "-drive,media=cdrom,readonly=on" +
-                               (file.empty() ? "" : ",format=raw,file=" + escape_option(file))});
+                               (file.empty() ? "" : ",format=raw,file=" + fdset_path(file))});
     plug(argv, "ide-cd,id=" + id + ",bus=" + sata_port::cdrom(i) + ",drive=" + id +
                    "-drive,bootindex=" + std::to_string(boot_index::first_cdrom + i));
   }

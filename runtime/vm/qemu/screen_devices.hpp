@@ -1,17 +1,16 @@
 // Adds a screen to QEMU's command line. Pure.
 //
-// VNC listens on a Unix socket in the VM's directory, protected like the monitor socket, so it
-// needs no port or password. With `share=ignore`, a viewer that requests exclusive access does not
-// disconnect the others. There is no `-k`, because viewers send key positions and the guest applies
-// its own layout. The keyboard is the q35's built-in PS/2 keyboard. The tablet makes the guest's
-// pointer follow the viewer's.
+// VNC listens on a Unix socket in the VM's directory, which the guard passes once QEMU runs. It is
+// protected like the monitor socket, so it needs no port or password. With `share=ignore`, a viewer
+// that requests exclusive access does not disconnect the others. There is no `-k`, because viewers
+// send key positions and the guest applies its own layout. The keyboard is the q35's built-in PS/2
+// keyboard. The tablet makes the guest's pointer follow the viewer's.
 #pragma once
 
 #include <algorithm>
 #include <string>
 #include <vector>
 
-#include "runtime/guard/shared/record.hpp"
 #include "runtime/vm/qemu/pci_addresses.hpp"
 
 namespace blixard::vm {
@@ -22,7 +21,7 @@ inline void add_screen(std::vector<std::string>& argv) {
   argv.insert(argv.end(),
               {"-device", std::string{"VGA,id=screen,vgamem_mb=16,addr="} + pci_address::screen,
                "-device", std::string{"usb-tablet,id=tablet,bus=usb.0,port="} + usb_port::tablet,
-               "-vnc", std::string{"unix:"} + name_of::screen + ",share=ignore"});
+               "-vnc", "none,share=ignore"});
 }
 
 }  // namespace blixard::vm

@@ -33,6 +33,7 @@ class qemu_guard : public ::testing::Test {
     plan.name = r.name;
     plan.backend = backend_kind::qemu;
     plan.argv = qemu_argv(r).value();
+    plan.passed = passed_files_of(r);
     plan.env = {"PATH=/usr/bin:/bin"};
     plan.memory_bytes = memory_bytes;
     plan.guard_qmp = true;

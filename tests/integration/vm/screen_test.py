@@ -242,7 +242,7 @@ class Screen(Case):
             return False
         own = {path.readlink().name for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir()}
         rows = [line.split() for line in pathlib.Path(f"/proc/{vm['pid']}/net/unix").read_text().splitlines()]
-        return any(row[-1] == "screen.sock" and row[5] == "03" and f"socket:[{row[6]}]" in own for row in rows)
+        return any(row[-1].endswith("screen.sock") and row[5] == "03" and f"socket:[{row[6]}]" in own for row in rows)
 
     def check_screen_off_at_next_start(self):
         viewer = self.viewer().greet()

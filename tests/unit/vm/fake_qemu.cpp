@@ -12,7 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
-#include "runtime/guard/shared/qmp.hpp"
+#include "messages/unique_fd.hpp"
 #include "runtime/guard/shared/record.hpp"
 
 namespace blixard::vm::test {
@@ -25,16 +25,13 @@ class fake_qemu {
   fake_qemu(std::string name, std::string uuid) : name_(std::move(name)), uuid_(std::move(uuid)) {}
 
   int run() {
-    const auto listener = listen_unix(".", name_of::qmp);
-    if (!listener) return 1;
+    const int listener = first_passed_fd;
     for (;;) {
-      pollfd fds[]{{listener->get(), POLLIN, 0},
-                   {client_.fd.get(), POLLIN, 0},
-                   {guard_.fd.get(), POLLIN, 0}};
+      pollfd fds[]{
+          {listener, POLLIN, 0}, {client_.fd.get(), POLLIN, 0}, {guard_.fd.get(), POLLIN, 0}};
       const int n = ::poll(fds, 3, is_restless() ? 2 : -1);
       if (n == 0) toggle_suspend();
-      if (fds[0].revents != 0)
-        accept_client(unique_fd{::accept(listener->get(), nullptr, nullptr)});
+      if (fds[0].revents != 0) accept_client(unique_fd{::accept(listener, nullptr, nullptr)});
       if (fds[1].revents != 0 && !read(client_)) client_.fd.reset();
       if (fds[2].revents != 0 && !read(guard_)) guard_.fd.reset();
     }

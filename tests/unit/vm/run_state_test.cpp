@@ -21,6 +21,7 @@ class run_states : public ::testing::Test {
   static void SetUpTestSuite() {
     ::setenv("BLIXARD_QEMU", VM_TEST_HELPER, 1);
     ::setenv("BLIXARD_ACCEL", "tcg", 1);
+    ::setenv("BLIXARD_CONFINE", "off", 1);  // the fake writes to the VM's directory
     ASSERT_EQ(detect_qemu().version, "7.2.0") << detect_qemu().why;
   }
   void SetUp() override {

@@ -131,6 +131,13 @@ std::string cpus_text(const pb::QemuOffer& qemu) {
   return out;
 }
 
+std::string confinement_text(const pb::Node& n) {
+  if (!n.has_qemu()) return {};
+  if (n.qemu().confines()) return "yes";
+  const auto& why = n.qemu().why_unconfined();
+  return "no: " + (why.empty() ? "the node runs an older version" : printable(why));
+}
+
 /// Nodes of the first releases do not report a condition, so fall back to the stored state.
 std::string shown_state(const pb::Node& n) {
   if (!n.condition().empty()) return n.condition();
@@ -161,6 +168,7 @@ std::string node_text(const pb::Node& n) {
   const auto& qemu = n.qemu();
   f.add("qemu",
         printable(qemu.version() + (qemu.types().empty() ? "" : ", machine " + qemu.types(0))));
+  f.add("confined", confinement_text(n));
   f.add("cpu models", cpus_text(qemu));
   f.add("firmware", firmware_text(n));
   f.add("network", n.network() + (n.network_reason().empty() ? "" : ": " + n.network_reason()));

@@ -69,6 +69,8 @@ json qemu_json(const pb::Node& node) {
   return {{"version", has.version()},
           {"firmware", firmware_ids(has)},
           {"tpm", has.swtpm()},
+          {"confined", has.confines()},
+          {"unconfined_reason", has.why_unconfined()},
           {"cpus", json(std::vector(has.cpus().begin(), has.cpus().end()))},
           {"machines", json(std::vector(has.types().begin(), has.types().end()))}};
 }

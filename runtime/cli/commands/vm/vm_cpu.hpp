@@ -5,6 +5,7 @@
 #include <string>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
 namespace blixard::cli {

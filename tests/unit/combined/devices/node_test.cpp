@@ -66,6 +66,9 @@ TEST_F(fake_host_files, a_pci_device_is_rejected_with_its_first_missing_prerequi
   EXPECT_THAT(problem("pci:03:00.0"), HasSubstr("/dev/vfio/14"));
   write("dev/vfio/14", "");
   EXPECT_EQ(problem("pci:03:00.0"), "");
+  confinement_plan access;
+  allow_host_device(access, "pci:03:00.0+03:00.1", root);
+  EXPECT_THAT(access.writable, ElementsAre("/dev/vfio/vfio", "/dev/vfio/14"));
   EXPECT_THAT(problem("pci:03:00.0+03:00.1"), HasSubstr("0000:03:00.1"));
 }
 
@@ -125,10 +128,12 @@ TEST(qemu_devices, get_fixed_addresses_and_do_not_change_other_arguments) {
                     "vfio-pci,host=0000:03:00.1,bus=passed0,addr=0.1"}));
   r.devices.drives = {"/a,b", ""};
   r.devices.drives_first = true;
-  EXPECT_THAT(*qemu_argv(r),
-              IsSupersetOf({"if=none,id=cd0-drive,media=cdrom,readonly=on,format=raw,file=/a,,b",
-                            "ide-cd,id=cd1,bus=ide.3,drive=cd1-drive,bootindex=3",
-                            "virtio-blk-pci,drive=scratch,id=disk-scratch,bootindex=4"}));
+  EXPECT_THAT(*qemu_argv(r), IsSupersetOf<std::string>(
+                                 {"if=none,id=cd0-drive,media=cdrom,readonly=on,format=raw,file=" +
+                                      fdset_path("/a,b"),
+                                  "fd=51,set=" + std::to_string(fdset_of("/a,b")) + ",opaque=/a,,b",
+                                  "ide-cd,id=cd1,bus=ide.3,drive=cd1-drive,bootindex=3",
+                                  "virtio-blk-pci,drive=scratch,id=disk-scratch,bootindex=4"}));
   r.kernel = "/kernel";
   EXPECT_FALSE(is_microvm(r));
 }
@@ -150,9 +155,10 @@ TEST(qemu_devices, a_running_qemu_receives_only_the_necessary_changes) {
   EXPECT_THAT(commands_for(desired), ElementsAre());
   desired.own["disk-d1"] = {.iops = 10};
   desired.drives = {"", "/b"};
-  EXPECT_THAT(commands_for(desired),
-              ElementsAre(HasSubstr(R"("group":"disk-d1")"), HasSubstr("eject"),
-                          HasSubstr(R"("filename":"/b")")));
+  EXPECT_THAT(commands_for(desired), ElementsAre(HasSubstr(R"("group":"disk-d1")"),
+                                                 HasSubstr("eject"), HasSubstr(fdset_path("/b"))));
+  const auto passed = R"([{"qdev": "cd0", "inserted": {"file": ")" + fdset_path("/a") + "\"}}]";
+  EXPECT_TRUE(steps_to_apply({.drives = {"/a"}, .shared = {}, .own = {}}, passed).empty());
   EXPECT_THAT(commands_for({.drives = {std::nullopt}, .shared = {}, .own = {}}),
               ElementsAre(HasSubstr(R"("iops":0)"), HasSubstr(R"("iops":0)")));
 }

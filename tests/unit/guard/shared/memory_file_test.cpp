@@ -167,6 +167,8 @@ TEST(disk_files, are_the_underlying_files_except_the_seed_and_cds) {
                                 {"drv": "file", "node-name": "#block1", "file": "/base"},
                                 {"drv": "file", "node-name": "seed-file", "file": "/seed"}])"),
               ElementsAre("/a", "/base"));
+  const auto passed = R"([{"drv": "file", "file": ")" + fdset_path("/b") + "\"}]";
+  EXPECT_THAT(disk_files_in(passed, {"/a", "/b"}), ElementsAre("/b"));
 }
 
 }  // namespace

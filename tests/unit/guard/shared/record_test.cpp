@@ -24,10 +24,13 @@ TEST(record, plan_and_state_survive_a_round_trip_with_every_field) {
   p.ready_text = "up";
   p.stop_timeout_ms = 8;
   p.guard_qmp = true;
+  p.passed = {{passed_file::kind::listener, "s"}, {passed_file::kind::writable, "/d"}};
+  p.confinement = {true, {"/r"}, {"/w"}, {"/s"}, true, true};
   const auto q = decode_plan(encode(p));
   ASSERT_TRUE(q);
   EXPECT_EQ(encode(*q), encode(p));
   EXPECT_EQ(q->argv, p.argv);
+  EXPECT_EQ(q->passed, p.passed);
   EXPECT_EQ(q->backend, backend_kind::qemu);
   EXPECT_EQ(q->stop_timeout_ms, 8U);
   EXPECT_TRUE(q->guard_qmp);

@@ -12,6 +12,7 @@
 
 #include "messages/domain/vm_screen.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/record.hpp"
 #include "runtime/vm/guest/screen_budget.hpp"
 #include "runtime/vm/guest/screen_viewers.hpp"
 #include "runtime/vm/guest/screenshots.hpp"
@@ -209,7 +210,7 @@ TEST_F(screenshot_requests, are_never_older_than_the_request_and_are_shared_by_w
   qemu_dumps("second");
   EXPECT_EQ(updates(), std::vector<std::string>(screenshots::waiting_max, "second"));
   EXPECT_FALSE(all.deadline());
-  EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
+  EXPECT_TRUE(std::filesystem::is_empty(dir / name_of::screenshots));
 }
 
 TEST_F(screenshot_requests, with_several_chunks_are_kept_unchanged_for_a_limited_time) {

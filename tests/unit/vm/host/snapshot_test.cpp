@@ -155,8 +155,9 @@ struct snapshots : ::testing::Test {
     return std::make_unique<disk_snapshot>(
         std::move(places),
         disk_snapshot::guest{
-            [this](const char* command, const std::string& a,
-                   const qmp_client::answer_handler& done) { qemu.execute(command, a, done); },
+            [this](const file_command& what, const qmp_client::answer_handler& done) {
+              qemu.execute(what.command, what.arguments, done);
+            },
             [this](bool offline_locks) {
               qemu.paused = offline_locks;
               qemu.events.emplace_back(offline_locks ? "stop" : "cont");

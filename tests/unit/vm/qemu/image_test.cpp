@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/vm/host/qemu_access.hpp"
 #include "tests/unit/vm/support.hpp"
 
 namespace blixard::vm {
@@ -132,6 +133,24 @@ TEST_F(images, a_file_referenced_by_the_header_is_allowed_only_if_the_user_lists
   ASSERT_TRUE(qemu_img("rebase -u -b alone -F qcow2 top"));
   EXPECT_FALSE(check_named_files(dir_ / "top", {dir_ / "top", dir_ / "alone"}))
       << "a cycle is rejected";
+}
+
+TEST_F(images, a_confined_qemu_gets_the_files_in_the_header_but_not_the_nodes_own) {
+  using paths = std::vector<std::string>;
+  if (!qemu_img("create -f raw base.raw 1M")) GTEST_SKIP() << "qemu-img is not installed";
+  ASSERT_TRUE(qemu_img("create -f qcow2 -b base.raw -F raw middle"));
+  ASSERT_TRUE(qemu_img("create -f qcow2 -b middle -F qcow2 -o data_file=outside top"));
+  qemu_request r;
+  r.disk_image = dir_ / "top";
+  r.disk_format = "qcow2";
+  const auto access = [&](bool is_checked) { return access_of(r, {dir_.path()}, is_checked); };
+  EXPECT_EQ(access(false).readable, (paths{dir_ / "middle", dir_ / "base.raw"}));
+  EXPECT_EQ(access(false).writable, (paths{dir_ / "top", dir_ / "outside"}));
+  ASSERT_TRUE(qemu_img("rebase -u -b tls/key -F raw middle"));
+  EXPECT_EQ(access(false).readable, paths{dir_ / "middle"});
+  EXPECT_EQ(access(true).readable, (paths{dir_ / "middle", dir_ / "tls/key"}));
+  ASSERT_TRUE(qemu_img("rebase -u -b / -F raw middle"));
+  EXPECT_EQ(access(true).readable, paths{dir_ / "middle"});
 }
 
 }  // namespace

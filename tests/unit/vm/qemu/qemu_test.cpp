@@ -1,5 +1,6 @@
 // Tests how a qemu_request is turned into QEMU's command line, and which requests are rejected.
 #include "runtime/vm/qemu/qemu.hpp"
+#include "runtime/guard/shared/passed_files.hpp"
 
 #include <algorithm>
 #include <functional>
@@ -63,7 +64,7 @@ TEST(qemu_argv, builds_the_complete_command_line_for_the_default_guest) {
       "-serial",
       "chardev:console",
       "-chardev",
-      "socket,id=qmp,server=on,wait=off,path=qmp.sock",
+      "socket,id=qmp,server=on,wait=off,fd=48",
       "-mon",
       "chardev=qmp,mode=control",
       "-chardev",
@@ -80,7 +81,7 @@ TEST(qemu_argv, builds_the_complete_command_line_for_the_default_guest) {
       "console=ttyS0 panic=1 no_timer_check",
       "-no-reboot",
       "-chardev",
-      "socket,id=agent,server=on,wait=off,path=agent.sock",
+      "socket,id=agent,server=on,wait=off,fd=49",
       "-device",
       "virtio-serial-pci",
       "-device",
@@ -152,16 +153,17 @@ TEST(qemu_argv, user_input_cannot_inject_options) {
 TEST(qemu_argv, blocks_that_the_guest_discards_are_freed_where_possible) {
   auto r = request();
   r.disks.push_back({"/d/disks/1/data", {}});
-  const auto has_argument = [&](const char* text) {
+  const auto has_argument = [&](const std::string& text) {
     return std::ranges::any_of(
-        *qemu_argv(r), [text](const auto& word) { return word.find(text) != std::string::npos; });
+        *qemu_argv(r), [&text](const auto& word) { return word.find(text) != std::string::npos; });
   };
-  EXPECT_TRUE(has_argument("filename=/d/disks/1/data,discard=unmap"));
+  const auto file = "filename=" + fdset_path("/d/disks/1/data");
+  EXPECT_TRUE(has_argument(file + ",discard=unmap"));
   EXPECT_FALSE(has_argument("discard=off"));
   r.copied = true;
   EXPECT_TRUE(has_argument("drive=scratch,id=disk-scratch,discard=off"))
       << "QEMU would drop the discard request";
-  EXPECT_TRUE(has_argument("filename=/d/disks/1/data,discard=unmap,detect-zeroes=unmap"));
+  EXPECT_TRUE(has_argument(file + ",discard=unmap,detect-zeroes=unmap"));
 }
 
 TEST(qemu_argv, ports_are_forwarded_from_loopback_only_and_without_ports_there_is_no_network) {
