@@ -10,6 +10,14 @@ std::string attempts_text(std::uint64_t n) {
   return std::to_string(n) + (n == 1 ? " attempt" : " attempts");
 }
 
+std::string downtime_too_long_text(const reason& why) {
+  const auto limit = "the downtime limit of " + std::to_string(number_of(why, 0)) + " ms";
+  const auto needed_ms = number_of(why, 1);
+  if (needed_ms == 0) return "the last of its memory was not sent within " + limit;
+  return "even when throttled, its guest writes to memory too fast for " + limit +
+         "; it needs about " + std::to_string((needed_ms - 1) / 1000 + 1) + " s";
+}
+
 }  // namespace
 
 std::string migration_sentence(const text_context& v, const reason& why, const std::string& cause) {
@@ -27,6 +35,8 @@ std::string migration_sentence(const text_context& v, const reason& why, const s
     case reason::MEMORY_DIFFERS:
       return "its memory differed between the two nodes" +
              (why.said().empty() ? "" : ": " + why.said());
+    case reason::DOWNTIME_TOO_LONG:
+      return downtime_too_long_text(why);
     case reason::TARGET_IS_AWAY:
       return node(0) + " is down";
     case reason::TARGET_COPY_OUT:
@@ -35,6 +45,9 @@ std::string migration_sentence(const text_context& v, const reason& why, const s
     case reason::MOVED_LIVE:
       return "migrated live from " + node(0) + " to " + node(1) +
              "; downtime: " + std::to_string(number_of(why, 2)) + " ms" +
+             (number_of(why, 4) == 0
+                  ? ""
+                  : ", over the limit of " + std::to_string(number_of(why, 4)) + " ms") +
              (number_of(why, 3) == 0 ? "" : "; its memory was verified");
     case reason::MOVED_WITHOUT:
       return "migrated from " + node(0) + " to " + node(1) +

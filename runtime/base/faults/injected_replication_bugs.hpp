@@ -111,6 +111,14 @@ enum class replication_bug : std::uint8_t {
   /// The target resumes from the migrated memory although the VM arrived by a cold migration or a
   /// failover.
   any_memory_resumes,
+  /// A busy guest is paused for the rest of its memory although it has a downtime limit.
+  pauses_despite_limit,
+  /// QEMU's pause for the last pass may last longer than the downtime limit.
+  last_pass_unbounded,
+  /// A drain's migration fails instead of exceeding the downtime limit.
+  drain_gives_up,
+  /// A migration fails before the guest has been throttled fully.
+  gives_up_unthrottled,
 
   // --- Detached disks (tests/sim/detached)
   /// A new replica is marked as in sync even if the disk has changed since it was copied.

@@ -32,6 +32,9 @@ struct vm_location {
   node_id to;                // the migration target; unset: no live migration is requested
   bool verify = false;
   std::uint64_t arrived_attempt = 0;  // the attempt whose memory may run on `node`; 0: none
+  std::uint32_t max_downtime_ms = 0;  // 0: no limit
+  bool may_exceed_downtime = false;   // the alternative is a restart of the guest
+  bool is_urgent = false;             // there is no time to wait for the throttling
   friend bool operator==(const vm_location&, const vm_location&) = default;
 };
 

@@ -46,7 +46,10 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
           .placed = vm.placed_index(),
           .to = node_id{is_migrating_live(vm) ? vm.move_to() : 0},
           .verify = vm.moving().verify(),
-          .arrived_attempt = vm.arrival().generation()};
+          .arrived_attempt = vm.arrival().generation(),
+          .max_downtime_ms = vm.moving().max_downtime_ms(),
+          .may_exceed_downtime = vm.moving().else_cold() || vm.moving().urgent(),
+          .is_urgent = vm.moving().urgent()};
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
     const auto address = where.find(node_id{c.node()});
@@ -106,6 +109,11 @@ pb::Why why_of(const migration_failure& f) {
     case migration_failure::cause::replica_out:
       out.set_code(pb::Why::TARGET_COPY_OUT);
       out.add_n(f.to.value());
+      break;
+    case migration_failure::cause::downtime:
+      out.set_code(pb::Why::DOWNTIME_TOO_LONG);
+      out.add_n(f.max_downtime_ms);
+      out.add_n(f.needed_downtime_ms);
       break;
   }
   return out;

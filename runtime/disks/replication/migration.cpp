@@ -1,5 +1,6 @@
 #include "runtime/disks/replication/migration.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "runtime/base/faults/injected_replication_bugs.hpp"
@@ -10,6 +11,7 @@ namespace blixard::replication {
 
 void migration_source::decide(const vm_location& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
+  if (vm.max_downtime_ms != vm_.max_downtime_ms) throttled_at_bytes_ = progress_.sent_bytes;
   vm_ = vm;
   if (failure_ && failure_->generation < vm.generation) failure_.reset();
   if (!vm.to && !injected(replication_bug::handed_to_old_replica))
@@ -28,21 +30,68 @@ bool migration_source::begin(std::uint64_t generation, std::uint64_t now_ms) {
     return false;
   attempt_ = vm_;
   cancelled_ = false;
-  sent_bytes_ = stopped_ms_ = 0;
+  progress_ = {};
+  throttled_at_bytes_ = dirty_bytes_ = stopped_ms_ = 0;
+  began_ms_ = now_ms;
   steps_.push_back(migration_step::suppress_pauses);
   enter(stage::waiting, now_ms);
   settle(now_ms);
   return true;
 }
 
-void migration_source::sent(std::uint64_t bytes, std::uint64_t total_bytes, std::uint64_t now_ms) {
-  if (stage_ != stage::sending || bytes <= sent_bytes_) return;
-  sent_bytes_ = bytes;
+void migration_source::sent(const transfer_progress& progress, std::uint64_t now_ms) {
+  if (stage_ != stage::sending || progress.sent_bytes <= progress_.sent_bytes) return;
+  progress_ = progress;
   progress_ms_ = now_ms;
-  if (total_bytes != 0 && bytes / sent_memory_multiple_max >= total_bytes) hold();
+  if (progress.throttle_percent < throttle_max_percent &&
+      !injected(replication_bug::gives_up_unthrottled)) {
+    throttled_at_bytes_ = progress.sent_bytes;
+    dirty_bytes_ = 0;
+  }
+  dirty_bytes_ = std::max(dirty_bytes_, progress.left_bytes);
+  limit_transfer(now_ms);
   if (injected(replication_bug::closed_while_it_may_run) && disks_ != disk_status::none)
     steps_.push_back(migration_step::close_disks);
   if (injected(replication_bug::handed_over_early)) completed(now_ms);
+}
+
+/// Ends a transfer that does not converge, by pausing the guest or by failing.
+void migration_source::limit_transfer(std::uint64_t now_ms) {
+  if (pauses_first_ || stopped_ms_ != 0) return;
+  if (vm_.max_downtime_ms == 0 || vm_.is_urgent ||
+      injected(replication_bug::pauses_despite_limit)) {
+    if (has_sent(sent_memory_multiple_max)) hold();
+    return;
+  }
+  const auto elapsed_ms = std::max<std::uint64_t>(now_ms - began_ms_, 1);
+  if (holds_guest_ || (!has_sent(throttled_multiple_max, throttled_at_bytes_) &&
+                       !(has_sent(total_multiple_max) && elapsed_ms >= migration_timeout_ms)))
+    return;
+  if (vm_.may_exceed_downtime && !injected(replication_bug::drain_gives_up)) return hold();
+  const auto bytes_per_ms = std::max<std::uint64_t>(progress_.sent_bytes / elapsed_ms, 1);
+  fail_downtime(std::max<std::uint64_t>(dirty_bytes_ / bytes_per_ms * 100 / switchover_percent,
+                                        std::uint64_t{vm_.max_downtime_ms} + 1));
+  settle(now_ms);
+}
+
+bool migration_source::has_sent(std::uint64_t multiple, std::uint64_t since_bytes) const noexcept {
+  return progress_.total_bytes != 0 &&
+         (progress_.sent_bytes - since_bytes) / multiple >= progress_.total_bytes;
+}
+
+std::uint64_t migration_source::switchover_ms() const noexcept {
+  const std::uint64_t most_ms =
+      vm_.max_downtime_ms == 0 ? 1000 : vm_.max_downtime_ms * switchover_percent / 100;
+  if (progress_.rounds >= 6) return most_ms;
+  return std::min<std::uint64_t>(most_ms, progress_.rounds < 4 ? 50 : 300);
+}
+
+/// Returns when QEMU's pause for the last pass reaches a limit that must not be exceeded.
+std::optional<std::uint64_t> migration_source::pause_deadline_ms() const noexcept {
+  if (stage_ != stage::sending || stopped_ms_ == 0 || holds_guest_ || vm_.max_downtime_ms == 0 ||
+      vm_.may_exceed_downtime || injected(replication_bug::last_pass_unbounded))
+    return {};
+  return stopped_ms_ + vm_.max_downtime_ms;
 }
 
 void migration_source::completed(std::uint64_t now_ms) {
@@ -74,6 +123,7 @@ void migration_source::lost(std::string why, std::uint64_t now_ms) {
 }
 
 void migration_source::tick(std::uint64_t now_ms) {
+  if (const auto deadline = pause_deadline_ms(); deadline && *deadline <= now_ms) fail_downtime(0);
   if (const auto wake = wake_ms(); wake && *wake <= now_ms) fail(migration_failure::cause::stalled);
   settle(now_ms);
 }
@@ -82,8 +132,8 @@ void migration_source::tick(std::uint64_t now_ms) {
 std::optional<std::uint64_t> migration_source::wake_ms() const noexcept {
   const bool waiting =
       stage_ == stage::waiting || stage_ == stage::sending || stage_ == stage::comparing;
-  return waiting && !is_aborted() ? std::optional{progress_ms_ + migration_timeout_ms}
-                                  : std::nullopt;
+  if (!waiting || is_aborted()) return {};
+  return std::min(progress_ms_ + migration_timeout_ms, pause_deadline_ms().value_or(UINT64_MAX));
 }
 
 std::optional<proposal> migration_source::wanted() const {
@@ -140,6 +190,15 @@ void migration_source::fail(migration_failure::cause why, std::string message) {
               .why = why,
               .to = attempt_.to,
               .message = std::move(message)};
+}
+
+void migration_source::fail_downtime(std::uint64_t needed_ms) {
+  if (is_aborted()) return;
+  failure_ = {.generation = attempt_.generation,
+              .why = migration_failure::cause::downtime,
+              .to = attempt_.to,
+              .max_downtime_ms = vm_.max_downtime_ms,
+              .needed_downtime_ms = needed_ms};
 }
 
 void migration_source::enter(stage next, std::uint64_t now_ms) noexcept {

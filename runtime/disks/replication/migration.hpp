@@ -14,6 +14,14 @@
 // attempt, including the handover, increments the generation, so only the first such entry takes
 // effect. Once the source has proposed the handover, it resumes its guest only after a different
 // entry has ended the attempt. The target resumes its guest only after the handover.
+//
+// Under KVM the guest runs while its memory is sent. QEMU pauses it once the rest can be sent in
+// switchover_ms(), and throttles it more and more until then. If that does not happen:
+//
+//   no downtime limit, or urgent   pause the guest after sent_memory_multiple_max
+//   the limit may be exceeded      pause the guest once the throttling has failed
+//   otherwise                      fail once the throttling has failed, or if QEMU's pause
+//                                  reaches the limit
 #pragma once
 
 #include <cstdint>
@@ -29,9 +37,28 @@ namespace blixard::replication {
 
 /// An attempt fails if it makes no progress for this long.
 inline constexpr std::uint64_t migration_timeout_ms = 60'000;
-/// A guest that dirties memory faster than it can be sent is paused once this multiple of its
-/// memory size has been sent.
+/// Without a downtime limit, the guest is paused once this multiple of its memory size has been
+/// sent.
 inline constexpr std::uint64_t sent_memory_multiple_max = 3;
+/// QEMU withholds at most this share of a guest's processor time.
+inline constexpr std::uint32_t throttle_max_percent = 99;
+/// The throttling has failed once this multiple of the memory size has been sent at full throttle.
+inline constexpr std::uint64_t throttled_multiple_max = 2;
+/// It has also failed, whatever QEMU reports, once this multiple has been sent in total and
+/// migration_timeout_ms has passed. QEMU needs about ten passes, and ten seconds, for full
+/// throttle.
+inline constexpr std::uint64_t total_multiple_max = 30;
+/// The share of the downtime limit for the last pass. The rest is for devices and the handover.
+inline constexpr std::uint64_t switchover_percent = 70;
+
+/// QEMU's statistics of a transfer.
+struct transfer_progress {
+  std::uint64_t sent_bytes = 0;
+  std::uint64_t total_bytes = 0;  // the memory size; 0 if unknown
+  std::uint64_t left_bytes = 0;   // of the current pass
+  std::uint32_t rounds = 0;
+  std::uint32_t throttle_percent = 0;
+};
 
 /// The state of the VM's relay; `none` if the VM has no replicated disks.
 enum class disk_status : std::uint8_t {
@@ -62,11 +89,15 @@ enum class migration_step : std::uint8_t {
 
 /// Why an attempt has failed. It is reported until the cluster increments the generation.
 struct migration_failure {
-  enum class cause : std::uint8_t { message, stalled, differs, replica_out };
+  enum class cause : std::uint8_t { message, stalled, differs, replica_out, downtime };
   std::uint64_t generation = 0;
   cause why = cause::message;
   node_id to;
   std::string message;
+  // For cause::downtime: the limit, and the limit that the guest would need. The latter is 0 if
+  // only the last pass was too slow, so that another attempt may succeed.
+  std::uint64_t max_downtime_ms = 0;
+  std::uint64_t needed_downtime_ms = 0;
   friend bool operator==(const migration_failure&, const migration_failure&) = default;
 };
 
@@ -85,10 +116,10 @@ class migration_source {
   /// Starts an attempt, once there is a stream to a target QEMU that waits for it. Returns false
   /// and does nothing if `generation` is not the requested attempt or was already started.
   [[nodiscard]] bool begin(std::uint64_t generation, std::uint64_t now_ms);
-  /// Reports QEMU's counts of the bytes sent and of the total memory size.
-  void sent(std::uint64_t bytes, std::uint64_t total_bytes, std::uint64_t now_ms);
-  /// Reports QEMU's STOP event.
+  void sent(const transfer_progress& progress, std::uint64_t now_ms);
+  /// These report QEMU's STOP and RESUME events.
   void stopped(std::uint64_t now_ms) noexcept { stopped_ms_ = now_ms; }
+  void resumed() noexcept { stopped_ms_ = 0; }
   /// Reports QEMU's final status `completed`: the guest is paused and the target has all its
   /// memory.
   void completed(std::uint64_t now_ms);
@@ -110,6 +141,8 @@ class migration_source {
   /// Returns the handover proposal, which the caller must resend while it is set. The relay has no
   /// proposal during that time.
   [[nodiscard]] std::optional<proposal> wanted() const;
+  /// Returns QEMU's `downtime-limit`. It starts low, so that an idle guest gets a short pause.
+  [[nodiscard]] std::uint64_t switchover_ms() const noexcept;
   /// The failure to report to the cluster, if any.
   [[nodiscard]] const std::optional<migration_failure>& failure() const noexcept {
     return failure_;
@@ -131,6 +164,10 @@ class migration_source {
 
   void settle(std::uint64_t now_ms);
   void fail(migration_failure::cause why, std::string message = {});
+  void fail_downtime(std::uint64_t needed_ms);
+  void limit_transfer(std::uint64_t now_ms);
+  [[nodiscard]] bool has_sent(std::uint64_t multiple, std::uint64_t since_bytes = 0) const noexcept;
+  [[nodiscard]] std::optional<std::uint64_t> pause_deadline_ms() const noexcept;
   void enter(stage next, std::uint64_t now_ms) noexcept;
   void close(std::uint64_t now_ms);
   void hold();
@@ -147,7 +184,10 @@ class migration_source {
   stage stage_ = stage::idle;
   bool holds_guest_ = false;
   bool cancelled_ = false;
-  std::uint64_t sent_bytes_ = 0;
+  transfer_progress progress_;
+  std::uint64_t throttled_at_bytes_ = 0;  // bytes sent before full throttle under the current limit
+  std::uint64_t dirty_bytes_ = 0;         // the largest pass since then
+  std::uint64_t began_ms_ = 0;
   std::uint64_t progress_ms_ = 0;  // the time of the last progress
   std::uint64_t stopped_ms_ = 0;
   std::uint64_t downtime_ms_ = 0;

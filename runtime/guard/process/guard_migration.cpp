@@ -74,8 +74,10 @@ void guard_migration::decide(const replication::vm_location& vm, std::uint64_t n
 }
 
 void guard_migration::handle(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
-  for (const auto& event : events)
+  for (const auto& event : events) {
     if (event.name == "STOP") source_.stopped(now_ms);
+    if (event.name == "RESUME") source_.resumed();
+  }
 }
 
 /// Passes the current state of the relay and of QEMU to the state machines.
@@ -93,7 +95,13 @@ void guard_migration::poll_inputs(std::uint64_t now_ms) {
     if (memory.status == memory_state::step::failed) target_->failed();
   }
   if (is_sending_) {
-    source_.sent(memory.sent_bytes, memory.total_bytes, now_ms);
+    source_.sent({.sent_bytes = memory.sent_bytes,
+                  .total_bytes = memory.total_bytes,
+                  .left_bytes = memory.left_bytes,
+                  .rounds = memory.rounds,
+                  .throttle_percent = memory.throttle_percent},
+                 now_ms);
+    memory_.set_switchover(source_.switchover_ms());
     is_sending_ = memory.status == memory_state::step::flowing;
     if (memory.status == memory_state::step::complete) source_.completed(now_ms);
     if (memory.status == memory_state::step::failed) source_.failed(memory.reason, now_ms);
@@ -146,7 +154,10 @@ void guard_migration::execute_step(migration_step step, std::uint64_t now_ms) {
     case migration_step::send:
       if (memory_.holds_guest()) return source_.failed("its memory is being saved", now_ms);
       is_sending_ = true;
-      return memory_.send(std::move(stream_), {.answers = true, .pauses_first = pauses_first_},
+      return memory_.send(std::move(stream_),
+                          {.answers = true,
+                           .pauses_first = pauses_first_,
+                           .switchover_ms = source_.switchover_ms()},
                           now_ms);
     case migration_step::cancel:
       return memory_.cancel("the migration was aborted");
@@ -187,6 +198,7 @@ void guard_migration::update_state() {
   state_.migration_failure.reset();
   if (failure) state_.migration_failure = static_cast<std::uint32_t>(failure->why);
   state_.migration_error = failure ? failure->message : std::string{};
+  state_.needed_downtime_ms = failure ? failure->needed_downtime_ms : 0;
 }
 
 }  // namespace blixard::vm

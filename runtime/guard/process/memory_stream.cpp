@@ -34,11 +34,6 @@ std::uint64_t statistic(const json& object, const char* key) {
 
 }  // namespace
 
-std::uint32_t pause_ms_after(std::uint32_t rounds) noexcept {
-  if (rounds < 5) return 50;
-  return rounds < 15 ? 300 : 1000;
-}
-
 memory_stream::memory_stream(guard_monitor& qemu, memory_state& state, bool incoming)
     : qemu_(qemu), state_(state), holds_guest_(incoming), published_holds_(incoming) {
   if (incoming) qemu_.mark_paused_for_memory();
@@ -53,10 +48,10 @@ void memory_stream::send(unique_fd to, send_options how, std::uint64_t now_ms) {
   stream_ = std::move(to);
   now_ms_ = progress_ms_ = now_ms;
   poll_ms_ = now_ms + poll_interval_ms;
-  pause_ms_ = pause_ms_after(0);
+  switchover_ms_ = how.switchover_ms;
   how.pauses_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.hold_for_memory();
   const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // the default is 1 Gbit/s
-                        {"downtime-limit", pause_ms_},
+                        {"downtime-limit", switchover_ms_},
                         {"cpu-throttle-initial", 30},
                         {"cpu-throttle-increment", 20}};
   run({{"migrate-set-capabilities", capabilities_for(how.answers, !how.pauses_first)},
@@ -156,10 +151,11 @@ void memory_stream::parse_stats(std::string_view text) {
   state_.total_bytes = statistic(*ram, "total");
   state_.rounds = static_cast<std::uint32_t>(statistic(*ram, "dirty-sync-count"));
   state_.throttle_percent = static_cast<std::uint32_t>(statistic(all, "cpu-throttle-percentage"));
-  if (state_.status != step::flowing) return;
-  const auto allowed = pause_ms_after(state_.rounds);
-  if (std::exchange(pause_ms_, allowed) != allowed)
-    qemu_.execute_qmp("migrate-set-parameters", json{{"downtime-limit", allowed}}.dump(), -1,
+}
+
+void memory_stream::set_switchover(std::uint64_t ms) {
+  if (is_sending() && std::exchange(switchover_ms_, ms) != ms)
+    qemu_.execute_qmp("migrate-set-parameters", json{{"downtime-limit", ms}}.dump(), -1,
                       [](const auto&) {});
 }
 

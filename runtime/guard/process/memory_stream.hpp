@@ -21,10 +21,6 @@
 
 namespace blixard::vm {
 
-/// Returns QEMU's downtime limit after `rounds` passes over the memory. The limit grows, so that a
-/// busy guest's migration converges. Pure.
-[[nodiscard]] std::uint32_t pause_ms_after(std::uint32_t rounds) noexcept;
-
 class memory_stream {
  public:
   using step = memory_state::step;
@@ -41,8 +37,11 @@ class memory_stream {
   struct send_options {
     bool answers = false;      // the receiver is a QEMU, which must confirm that it has loaded
     bool pauses_first = true;  // if false, the guest runs until the last pass, throttled if needed
+    std::uint64_t switchover_ms = 50;  // see set_switchover()
   };
   void send(unique_fd to, send_options how, std::uint64_t now_ms);
+  /// While sending: QEMU starts the last pass once it expects that to take at most `ms`.
+  void set_switchover(std::uint64_t ms);
   /// Starts loading memory. QEMU exits if that fails. `answers` must match the sender's option.
   void receive(unique_fd from, bool answers);
   /// Makes the current send fail soon, unless it completes first.
@@ -90,7 +89,7 @@ class memory_stream {
   std::uint64_t now_ms_ = 0;
   std::uint64_t poll_ms_ = 0;
   std::uint64_t progress_ms_ = 0;  // the time of the last progress
-  std::uint32_t pause_ms_ = 0;
+  std::uint64_t switchover_ms_ = 0;
   unique_fd dump_;
   memory_digest digest_;
 };

@@ -52,7 +52,10 @@ std::string encode(const replication::decision& d) {
                           {"placed", d.vm.placed},
                           {"to", d.vm.to.value()},
                           {"verify", d.vm.verify},
-                          {"came_with", d.vm.arrived_attempt}}}}
+                          {"came_with", d.vm.arrived_attempt},
+                          {"max_downtime_ms", d.vm.max_downtime_ms},
+                          {"may_exceed_downtime", d.vm.may_exceed_downtime},
+                          {"is_urgent", d.vm.is_urgent}}}}
       .dump();
 }
 
@@ -98,7 +101,10 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
               .placed = vm->at("placed").get<std::uint64_t>(),
               .to = node_id{vm->at("to").get<std::uint64_t>()},
               .verify = vm->at("verify").get<bool>(),
-              .arrived_attempt = vm->at("came_with").get<std::uint64_t>()};
+              .arrived_attempt = vm->at("came_with").get<std::uint64_t>(),
+              .max_downtime_ms = vm->value("max_downtime_ms", 0U),
+              .may_exceed_downtime = vm->value("may_exceed_downtime", false),
+              .is_urgent = vm->value("is_urgent", false)};
     for (const auto& c : j.at("copies"))
       d.replicas.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
                             .state = enum_from_json<replica_state>(state_names, c.at("state")),

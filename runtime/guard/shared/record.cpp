@@ -256,6 +256,7 @@ std::string encode(const guard_state& s) {
                    {"move_try", s.migration_attempt},
                    {"move_failure", s.migration_failure ? json(*s.migration_failure) : json{}},
                    {"move_said", s.migration_error},
+                   {"needed_downtime_ms", s.needed_downtime_ms},
                    {"wants_digest", s.wants_digest},
                    {"still_ms", s.downtime_ms ? json(*s.downtime_ms) : json{}},
                    {"is_leaving", s.is_migrating_out},
@@ -363,6 +364,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   if (!j.value("move_failure", json{}).is_null())
     s.migration_failure = integer_in(j, "move_failure", 0U);
   s.migration_error = j.value("move_said", "");
+  s.needed_downtime_ms = integer_in(j, "needed_downtime_ms", std::uint64_t{0});
   s.wants_digest = j.value("wants_digest", false);
   if (!j.value("still_ms", json{}).is_null())
     s.downtime_ms = integer_in(j, "still_ms", std::uint64_t{0});

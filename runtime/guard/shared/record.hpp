@@ -266,7 +266,8 @@ struct guard_state {
   /// Why the attempt failed: a replication::migration_failure::cause, and its message.
   std::optional<std::uint32_t> migration_failure;
   std::string migration_error;
-  bool wants_digest = false;  // the guard needs the digest of the target's memory
+  std::uint64_t needed_downtime_ms = 0;  // as in replication::migration_failure
+  bool wants_digest = false;             // the guard needs the digest of the target's memory
   std::optional<std::uint64_t>
       downtime_ms;               // on the target, once resumed: its share of the downtime
   bool is_migrating_in = false;  // on the target: the guest has not resumed yet

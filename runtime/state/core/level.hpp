@@ -101,6 +101,9 @@ inline constexpr std::uint32_t node_update_level = 3;
 /// Ports, firewall rules and network settings that conflict or can have no effect are refused.
 inline constexpr std::uint32_t network_checks_level = 3;
 
+/// The live migration of a guest under KVM has a downtime limit.
+inline constexpr std::uint32_t downtime_limit_level = 3;
+
 /// A VM can start after other VMs, and a group can be spread over zones.
 inline constexpr std::uint32_t start_order_level = 2;
 

@@ -47,6 +47,7 @@ void hand_over(pb::Vm& vm, const pb::CopiesChange& change) {
   moved.set_still_ms(change.still_ms());
   moved.set_sent_bytes(vm.moving().progress().sent_bytes());
   moved.set_verified(vm.moving().verify());
+  moved.set_max_downtime_ms(vm.moving().max_downtime_ms());
   vm.set_node(vm.move_to());
   vm.set_generation(vm.generation() + 1);
   vm.set_pid(0);

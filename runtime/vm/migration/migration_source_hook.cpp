@@ -189,7 +189,9 @@ describe::reason migration_source_hook::failure() const {
       {.generation = *attempt_,
        .why = static_cast<replication::migration_failure::cause>(*state.migration_failure),
        .to = target_,
-       .message = as_one_line(state.migration_error)});
+       .message = as_one_line(state.migration_error),
+       .max_downtime_ms = vm_.wanted ? vm_.wanted->moving().max_downtime_ms() : 0,
+       .needed_downtime_ms = state.needed_downtime_ms});
 }
 
 void migration_source_hook::on_guard_state(const guard_state& before) {

@@ -16,7 +16,8 @@ if(BLIXARD_PROFILE STREQUAL release)
   # Each bug must be found within 4,000 seeds. README.md lists how many seeds each one needed.
   set(migration_bugs handed_over_early handed_over_open closed_while_it_may_run handed_to_old_replica
     handed_over_late source_resumes_early source_of_another_stay source_keeps_locks resumes_unopened
-    any_memory_resumes started_while_moving)
+    any_memory_resumes started_while_moving pauses_despite_limit last_pass_unbounded drain_gives_up
+    gives_up_unthrottled)
   foreach(name ${migration_bugs}
       copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_replicas
       old_writer_starts lost_is_out proposed_is_decided in_sync_proposal_is_void unsynced_forgotten

@@ -36,7 +36,7 @@ guard::guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits)
       number_(++w.last_process),
       assignment_(assignment),
       guest_(w, on, *this),
-      source_(on.id, w.o.seed % 2 == 0),
+      source_(on.id, w.o.emulates()),
       awaits_(awaits) {
   begin_relay();
   if (awaits == 0) return;
@@ -131,6 +131,7 @@ void guard::tick() {
 }
 
 void guard::decide(const replication::decision& d) {
+  if (d.vm.generation >= location_.generation) location_ = d.vm;
   source_.decide(d.vm, now_ms());
   if (target_) target_->decide(d.vm, now_ms());
   if (world_.has_disk)

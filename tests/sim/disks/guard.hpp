@@ -78,6 +78,9 @@ class guard {
     process to_node = 0;
     std::uint64_t sent = 0;
     std::uint64_t converges_at = 0;
+    std::uint32_t needed_throttle_percent = 0;  // 100: no throttling is enough
+    std::uint64_t last_pass_chunks = 0;         // left to send after QEMU has paused the guest
+    std::optional<std::uint64_t> paused_ms;
     bool is_loaded = false;
     bool is_closed = false;
   };
@@ -118,6 +121,8 @@ class guard {
   void watch_stream();
   [[nodiscard]] bool is_broken(const stream& s) const;
   void send_memory();
+  [[nodiscard]] bool must_keep_downtime_limit() const noexcept;
+  void check_cancellation() const;
   void end_sending(bool completed);
 
   world& world_;
@@ -137,6 +142,7 @@ class guard {
   std::optional<us> frozen_at_;
   us frozen_for_ = 0;  // total time spent frozen
 
+  replication::vm_location location_;  // as last passed to source_
   replication::migration_source source_;
   std::optional<replication::migration_target> target_;
   std::uint64_t awaits_;

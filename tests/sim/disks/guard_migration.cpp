@@ -1,10 +1,12 @@
 // The guard's role in a live migration. It executes the steps of the source and target state
 // machines (runtime/disks/replication/migration.hpp) and simulates QEMU's memory transfer.
+#include <algorithm>
 #include <memory>
 #include <utility>
 
 #include "tests/sim/disks/guard.hpp"
 #include "tests/sim/disks/host.hpp"
+#include "tests/sim/failure.hpp"
 
 namespace blixard::sim::disks {
 namespace {
@@ -12,6 +14,18 @@ namespace {
 using replication::migration_step;
 
 constexpr std::uint64_t memory_chunks = 8;
+constexpr std::uint64_t chunk_bytes = std::uint64_t{1} << 20U;
+
+/// Returns QEMU's statistics after `chunks` of a guest that dirties all its memory in each pass.
+replication::transfer_progress progress_after(std::uint64_t chunks) {
+  const auto rounds = static_cast<std::uint32_t>(chunks / memory_chunks + 1);
+  return {.sent_bytes = chunks * chunk_bytes,
+          .total_bytes = memory_chunks * chunk_bytes,
+          .left_bytes = (memory_chunks - chunks % memory_chunks) * chunk_bytes,
+          .rounds = rounds,
+          .throttle_percent =
+              rounds < 3 ? 0 : std::min(20 * rounds - 30, replication::throttle_max_percent)};
+}
 
 }  // namespace
 
@@ -24,14 +38,18 @@ void guard::learn_placement(const pb::Vm& vm) {
 }
 
 void guard::leave_for(host& target, std::uint64_t generation) {
-  // Some guests dirty their memory faster than it is sent.
-  const auto needed =
-      world_.chance.one_in(6) ? UINT64_MAX : world_.chance.between(1, 2) * memory_chunks;
+  const auto needed = world_.chance.between(1, 2) * memory_chunks;
   auto way = std::make_shared<stream>(stream{.to = &target,
                                              .target = target.vm->number(),
                                              .from_node = host_.daemon,
                                              .to_node = target.daemon,
                                              .converges_at = needed});
+  // Some guests dirty their memory faster than it is sent, and some even when throttled fully.
+  if (world_.chance.one_in(3))
+    way->needed_throttle_percent = static_cast<std::uint32_t>(world_.chance.between(30, 99));
+  if (!world_.is_healed && world_.chance.one_in(6)) way->needed_throttle_percent = 100;
+  // QEMU's estimate of the last pass can be far too low.
+  if (!world_.is_healed && world_.chance.one_in(8)) way->last_pass_chunks = 10 * memory_chunks;
   target.vm->in_ = way;
   if (!source_.begin(generation, now_ms())) return;
   world_.note("host %d: sends the memory to host %d, attempt %d", int(host_.id.value()),
@@ -67,10 +85,13 @@ void guard::execute(migration_step step) {
     case migration_step::suppress_pauses:
       return core_->suppress_pauses(true, now_ms());
     case migration_step::hold_guest:
+      if (must_keep_downtime_limit() && out_ && !out_->is_loaded)
+        throw failure("the downtime limit holds", "the guest is paused for the rest of its memory");
       return guest_.hold(true);
     case migration_step::send:
       return send_memory();
     case migration_step::cancel:
+      check_cancellation();
       out_->is_closed = true;
       return;
     case migration_step::compare:
@@ -108,6 +129,20 @@ void guard::release_guest() {
   guest_.hold(false);
 }
 
+bool guard::must_keep_downtime_limit() const noexcept {
+  return !world_.o.emulates() && location_.max_downtime_ms != 0 && !location_.may_exceed_downtime;
+}
+
+void guard::check_cancellation() const {
+  const auto& failed = source_.failure();
+  if (!failed || failed->why != replication::migration_failure::cause::downtime) return;
+  if (!must_keep_downtime_limit())
+    throw failure("a drain keeps a busy guest", "the migration fails because of its downtime");
+  if (failed->needed_downtime_ms != 0 &&
+      out_->needed_throttle_percent <= replication::throttle_max_percent)
+    throw failure("a busy guest is throttled", "the migration fails before full throttle");
+}
+
 // --- QEMU's migration
 
 bool guard::is_broken(const stream& s) const {
@@ -133,12 +168,24 @@ void guard::send_memory() {
     if (s.is_loaded) return end_sending(true);
     send_memory();
     if (s.to->is_stalled()) return;
-    const bool is_last = s.sent >= (guest_.is_held() ? memory_chunks : s.converges_at);
-    if (!is_last) {
-      source_.sent(++s.sent, memory_chunks, now_ms());
+    const bool has_converged = s.sent >= s.converges_at &&
+                               progress_after(s.sent).throttle_percent >= s.needed_throttle_percent;
+    if (guest_.is_held() ? s.sent < memory_chunks : !has_converged) {
+      source_.sent(progress_after(++s.sent), now_ms());
       return act();
     }
     guest_.switch_over(true);
+    if (!s.paused_ms) source_.stopped(s.paused_ms.emplace(now_ms()));
+    source_.tick(now_ms());
+    act();
+    if (s.is_closed || is_dead_) return;
+    if (must_keep_downtime_limit() && !guest_.is_held() &&
+        now_ms() > *s.paused_ms + location_.max_downtime_ms)
+      throw failure("the downtime limit holds", "the last pass continues beyond the limit");
+    if (s.last_pass_chunks > 0) {
+      --s.last_pass_chunks;
+      return;
+    }
     if (!guest_.is_idle()) return;
     s.is_loaded = true;
     auto& there = *s.to->vm;

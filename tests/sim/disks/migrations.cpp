@@ -21,6 +21,9 @@ namespace blixard::sim::disks {
 bool world::move_to(const host& target) {
   const bool verifies = chance.one_in(4);
   const bool else_cold = chance.one_in(2);
+  const bool urgent = else_cold && chance.one_in(3);
+  // The final migration must succeed, even if the simulated host is slow at the wrong moment.
+  const std::uint32_t max_downtime_ms = verifies ? 0 : is_healed ? 50'000 : 1000;
   return state.commit([&](view& v) {
     auto& vm = v.vm;
     if (vm.node() == 0 || vm.node() == target.id.value() || v.leaving || is_leaving(vm) ||
@@ -36,6 +39,8 @@ bool world::move_to(const host& target) {
     vm.mutable_moving()->set_live(true);
     vm.mutable_moving()->set_verify(verifies);
     vm.mutable_moving()->set_else_cold(else_cold);
+    vm.mutable_moving()->set_urgent(urgent);
+    vm.mutable_moving()->set_max_downtime_ms(max_downtime_ms);
     return true;
   });
 }

@@ -65,6 +65,10 @@ constexpr std::array<std::string_view, replication_bug_count> bugs{
     "source_keeps_locks",
     "resumes_unopened",
     "any_memory_resumes",
+    "pauses_despite_limit",
+    "last_pass_unbounded",
+    "drain_gives_up",
+    "gives_up_unthrottled",
     "detached_any_generation",
     "detached_unstamped",
 };

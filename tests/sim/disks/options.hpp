@@ -59,6 +59,9 @@ struct options {
   bool moves = false;  // enables live migration; a third of the seeds then have no disk
   mutant environment_bug = mutant::none;
   replication_bug decisions = replication_bug::none;
+
+  /// Returns true if the guest is emulated, and false if it runs under KVM.
+  [[nodiscard]] bool emulates() const noexcept { return seed % 2 == 0; }
 };
 
 /// Returns the names of all bugs that this program can inject.

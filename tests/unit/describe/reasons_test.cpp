@@ -333,6 +333,8 @@ std::vector<row> migration_texts() {
       {so(make(reason::COLD_AFTER_FAILURES, {3})), "live migration failed after 3 attempts: so"},
       {make(reason::MOVE_STALLED, {60'000}), "no progress for 60 s"},
       {make(reason::MEMORY_DIFFERS), "its memory differed between the two nodes"},
+      {make(reason::DOWNTIME_TOO_LONG, {1000, 0}),
+       "the last of its memory was not sent within the downtime limit of 1000 ms"},
       {make(reason::TARGET_IS_AWAY, {2}), "node 2 is down"},
       {make(reason::TARGET_COPY_OUT, {2}), "the replica on node 2 went out of sync"},
       {make(reason::MOVED_LIVE, {1, 2, 42, 1}),

@@ -6,6 +6,7 @@
 // The cluster performs the migration, so it continues if the client stops waiting.
 #include "runtime/cli/commands/vm/vm_migrate.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -19,10 +20,13 @@ namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t live_migration_level = 2;
+constexpr std::uint32_t downtime_limit_level = 3;
 
 /// Returns true if the flags require a live migration. Nodes of earlier releases would ignore them
 /// and migrate cold.
-bool requires_live(const invocation& i) { return i.has("--live") || i.has("--verify"); }
+bool requires_live(const invocation& i) {
+  return i.has("--live") || i.has("--verify") || i.has("--max-downtime");
+}
 
 tl::expected<pb::VmMove, error> migration_request_of(const invocation& i) {
   if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
@@ -32,6 +36,9 @@ tl::expected<pb::VmMove, error> migration_request_of(const invocation& i) {
                              {"--verify", "--abort"},
                              {"--cold", "--live"},
                              {"--cold", "--verify"},
+                             {"--max-downtime", "--abort"},
+                             {"--max-downtime", "--cold"},
+                             {"--max-downtime", "--verify"},
                              {"--until-done", "--no-wait"}})
     if (i.has(a) && i.has(b))
       return build::refuse(std::string{a} + " and " + b + " cannot be combined");
@@ -48,6 +55,13 @@ tl::expected<pb::VmMove, error> migration_request_of(const invocation& i) {
   migration.set_cold(i.has("--cold"));
   migration.set_only_live(i.has("--live"));
   migration.set_verify(i.has("--verify"));
+  if (const auto text = i.value("--max-downtime")) {
+    const auto limit_ms = parse_duration_ms(*text);
+    if (!limit_ms) return build::at_flag("--max-downtime", limit_ms.error());
+    // The cluster checks the range. It would take 0 for the default.
+    migration.set_max_downtime_ms(
+        static_cast<std::uint32_t>(std::clamp<std::uint64_t>(*limit_ms, 1, UINT32_MAX)));
+  }
   return migration;
 }
 
@@ -84,8 +98,10 @@ std::string step_text(const pb::Vm& vm, const node_names& names) {
 }
 
 std::string downtime_text(const pb::Moved& moved) {
-  return "downtime: " + std::to_string(moved.still_ms()) + " ms" +
-         (moved.verified() ? "; the memory was identical on both nodes" : "");
+  auto out = "downtime: " + std::to_string(moved.still_ms()) + " ms";
+  if (moved.max_downtime_ms() != 0 && moved.still_ms() > moved.max_downtime_ms())
+    out += ", over the limit of " + std::to_string(moved.max_downtime_ms()) + " ms";
+  return out + (moved.verified() ? "; the memory was identical on both nodes" : "");
 }
 
 /// Returns true if the VM stopped before the target had its disk. The disk of a stopped VM is not
@@ -157,6 +173,9 @@ class migration_watch final : public procedure {
       return planned.ok() || planned.failure.code == errc::unsupported
                  ? finish_with(feature_level_error())
                  : finish_with(std::move(planned));
+    if (inv_.has("--max-downtime") && planned.answer->move_plan().max_downtime_ms() == 0 &&
+        planned.answer->move_plan().to() != planned.answer->move_plan().from())
+      return finish_with(feature_level_error());
     std::string note;
     if (has_plan && planned.answer->move_plan().to() != planned.answer->move_plan().from()) {
       const auto& plan = planned.answer->move_plan();
@@ -202,7 +221,10 @@ class migration_watch final : public procedure {
           errc::conflict,
           request_.name() + " stays on node " + inv_.names().of(moved.from()) + ": " +
               printable(moved.reason()),
-          "`" + command_for_vm("vm migrate") + " --cold` shuts down the VM and migrates it"));
+          (moved.why().code() == pb::Why::DOWNTIME_TOO_LONG
+               ? "--max-downtime allows a longer pause; `"
+               : "`") +
+              command_for_vm("vm migrate") + " --cold` shuts down the VM and migrates it"));
     if (moved.outcome() != pb::Moved::ARRIVED)
       return finish_with(make_error(
           errc::conflict, request_.name() + " was migrated, but lost its memory and is restarting",
@@ -248,6 +270,7 @@ std::unique_ptr<procedure> make_migration(const procedure_plan& plan) {
   const bool is_human_output = plan.who == caller::person && inv.value("-o") != "json";
   if (!inv.has("--abort") && (inv.has("--until-done") || (is_human_output && inv.has("--no-wait"))))
     return std::make_unique<migration_watch>(plan);
+  if (inv.has("--max-downtime")) return make_level_gated(plan, downtime_limit_level);
   return requires_live(inv) ? make_level_gated(plan, live_migration_level) : nullptr;
 }
 

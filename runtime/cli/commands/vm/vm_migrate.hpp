@@ -27,6 +27,9 @@ inline constexpr std::array migrate_flags{
     flag_spec{
         .name = "--verify",
         .help = "migrate live, and compare the memory on both nodes before the guest resumes"},
+    flag_spec{.name = "--max-downtime",
+              .value = "DURATION",
+              .help = "migrate live, and fail if a guest under KVM needs a longer pause [1s]"},
     flag_spec{.name = "--abort",
               .help = "cancel the migration, if the VM is still on the source node"},
     flag_spec{.name = "--until-done",

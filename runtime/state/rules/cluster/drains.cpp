@@ -325,12 +325,17 @@ void evacuate(const command_context& w, node_id id, bool on) {
   }
   node.set_evacuating(on);
   all.put_node(std::move(node));
-  if (on) return;
-  // The guests shut down now. That completes any cold migration whose disks are on the target.
   const std::set<vm_id> here = all.vms_on(id);
-  for (const vm_id each : here)
-    if (const auto vm = all.vm(each); vm->move_to() != 0 && !is_leaving(*vm))
-      cancel_drain_migration(w, *vm);
+  for (const vm_id each : here) {
+    const auto vm = all.vm(each);
+    if (on && vm->moving().max_downtime_ms() != 0) {
+      pb::Vm next = *vm;
+      next.mutable_moving()->set_urgent(true);
+      all.put_vm(std::move(next));
+    }
+    // The guests shut down now. That completes any cold migration whose disks are on the target.
+    if (!on && vm->move_to() != 0 && !is_leaving(*vm)) cancel_drain_migration(w, *vm);
+  }
 }
 
 void carry_over_drain(const pb::Node* old, pb::Node& now) {

@@ -33,6 +33,12 @@ namespace {
 /// Cap on reported downtime. A larger value can only be an error on the node.
 constexpr std::uint64_t reported_downtime_max_ms = std::uint64_t{24} * 3'600'000;
 
+constexpr std::string_view kvm_accelerator = "kvm";
+constexpr std::uint32_t default_downtime_limit_ms = 1000;
+/// The handover alone takes about as long as the lowest limit. QEMU accepts up to 2,000 s.
+constexpr std::uint32_t downtime_limit_min_ms = 100;
+constexpr std::uint32_t downtime_limit_max_ms = 1'800'000;
+
 std::string node_text(std::uint64_t id) { return "node " + std::to_string(id); }
 
 /// Returns the hint for the obstacle that node_binding_text() reports.
@@ -100,18 +106,25 @@ class migration_planner {
     auto why = cold_reason_for(to);
     out.set_live(why.code() == reason::NOTHING);
     if (!out.live()) *out.mutable_why() = std::move(why);
+    // An emulated guest is paused for the whole transfer, and any guest for the comparison.
+    if (level_ >= downtime_limit_level && out.live() && vm_.accelerator() == kvm_accelerator &&
+        !request_.verify())
+      out.set_max_downtime_ms(has_own_limit() ? request_.max_downtime_ms()
+                                              : default_downtime_limit_ms);
     return out;
   }
 
   /// Returns false and sets the error in the answer if the plan conflicts with the request: the
-  /// caller requires a live migration but the plan is cold, or --verify cannot work.
+  /// caller requires a live migration but the plan is cold, or --verify or --max-downtime cannot
+  /// work.
   [[nodiscard]] bool satisfies_request(const pb::MovePlan& plan) const {
     // QEMU discards returned pages on the source node without informing the target.
     if (request_.verify() && vm_.spec().returns_memory())
       return reject(
           "returns free memory to its host, so its memory differs between source and target",
           "migrate it without --verify");
-    if (plan.live() || !(request_.only_live() || request_.verify())) return true;
+    if (plan.live()) return !has_own_limit() || check_own_limit(plan);
+    if (!request_.only_live() && !request_.verify() && !has_own_limit()) return true;
     return reject("cannot migrate live: " +
                       describe::sentence_for(plan.why(), limits::level, names_of(all_.inventory())),
                   "with --cold the VM is shut down and started on the target node");
@@ -121,6 +134,20 @@ class migration_planner {
   [[nodiscard]] const std::string& name() const { return vm_.spec().name(); }
   [[nodiscard]] bool reject(const std::string& why, std::string hint) const {
     refuse(answer_, errc::invalid_state, "VM " + quote(name()) + " " + why, std::move(hint));
+    return false;
+  }
+
+  [[nodiscard]] bool has_own_limit() const {
+    return level_ >= downtime_limit_level && request_.max_downtime_ms() != 0;
+  }
+  [[nodiscard]] bool check_own_limit(const pb::MovePlan& plan) const {
+    const auto limit_ms = plan.max_downtime_ms();
+    if (limit_ms == 0)
+      return reject(request_.verify() ? "is paused for as long as the comparison takes"
+                                      : "is emulated, so it is paused for the whole transfer",
+                    "migrate it without --max-downtime");
+    if (limit_ms >= downtime_limit_min_ms && limit_ms <= downtime_limit_max_ms) return true;
+    refuse(answer_, errc::invalid_argument, "--max-downtime must be between 100ms and 30m");
     return false;
   }
 
@@ -209,6 +236,9 @@ void set_migration_mode(const command_context& w, const pb::MovePlan& plan,
   moving.set_live(plan.live());
   moving.set_verify(request.verify());
   moving.set_else_cold(request.else_cold());
+  moving.set_max_downtime_ms(plan.max_downtime_ms());
+  moving.set_urgent(plan.max_downtime_ms() != 0 &&
+                    w.vms_and_nodes.node(node_id{vm.node()})->evacuating());
   if (plan.live()) return;
   *moving.mutable_why() = plan.why();
   if (!is_obvious_cold_reason(plan.why()))
@@ -281,6 +311,13 @@ void fail_migration_attempt(const command_context& w, pb::Vm vm, const reason& w
     vm.clear_move_to();
   }
   w.vms_and_nodes.put_vm(std::move(vm));
+}
+
+/// Returns true if the guest writes to its memory too fast for the downtime limit of this
+/// migration, so that another attempt would only throttle it again.
+bool is_too_busy(const pb::Moving& moving, const reason& why) {
+  return moving.max_downtime_ms() != 0 && !moving.else_cold() && !moving.urgent() &&
+         why.code() == reason::DOWNTIME_TOO_LONG && why.n_size() > 1 && why.n(1) != 0;
 }
 
 }  // namespace
@@ -373,11 +410,13 @@ void apply_arrival_report(const command_context& w, const pb::Vm& vm,
                                        std::min(report.move().still_ms(), reported_downtime_max_ms)
                                  : 0);
   moved.set_sent_bytes(std::max(moved.sent_bytes(), report.move().sent_bytes()));
-  emit_event(next, w.now(),
-             has_resumed
-                 ? make_reason(reason::MOVED_LIVE, {moved.from(), moved.to(), moved.still_ms(),
-                                                    moved.verified() ? 1U : 0U})
-                 : make_reason(reason::MOVED_WITHOUT, {moved.from(), moved.to()}));
+  auto event = has_resumed
+                   ? make_reason(reason::MOVED_LIVE, {moved.from(), moved.to(), moved.still_ms(),
+                                                      moved.verified() ? 1U : 0U})
+                   : make_reason(reason::MOVED_WITHOUT, {moved.from(), moved.to()});
+  if (moved.max_downtime_ms() != 0 && moved.still_ms() > moved.max_downtime_ms())
+    event.add_n(moved.max_downtime_ms());
+  emit_event(next, w.now(), std::move(event));
   w.vms_and_nodes.put_vm(std::move(next));
 }
 
@@ -385,7 +424,8 @@ void apply_attempt_report(const command_context& w, const pb::Vm& vm,
                           const pb::MoveProgress& reported_progress) {
   if (!may_be_handed_over(vm) || reported_progress.generation() != vm.generation()) return;
   if (reported_progress.has_failed())
-    return fail_migration_attempt(w, vm, bounded_reason(reported_progress.failed()), false);
+    return fail_migration_attempt(w, vm, bounded_reason(reported_progress.failed()),
+                                  is_too_busy(vm.moving(), reported_progress.failed()));
   pb::Vm next = vm;
   auto& progress = *next.mutable_moving()->mutable_progress();
   progress.set_generation(reported_progress.generation());

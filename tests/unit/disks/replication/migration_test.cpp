@@ -120,8 +120,8 @@ TEST(source_of_migration, aborts_when_the_targets_replica_is_marked_out) {
 
 TEST(source_of_migration, aborts_when_the_transfer_stalls) {
   auto s = sending();
-  s.sent(10, 100, 1'000);
-  s.sent(10, 100, 2'000);
+  s.sent({10, 100}, 1'000);
+  s.sent({10, 100}, 2'000);
   ASSERT_EQ(s.wake_ms(), 1'000 + migration_timeout_ms);
   s.tick(*s.wake_ms() - 1);
   EXPECT_THAT(s.take_steps(), IsEmpty());
@@ -130,12 +130,85 @@ TEST(source_of_migration, aborts_when_the_transfer_stalls) {
   EXPECT_EQ(s.failure()->why, cause::stalled);
 }
 
-TEST(source_of_migration, pauses_a_guest_that_dirties_memory_faster_than_it_is_sent) {
+TEST(source_of_migration, without_a_downtime_limit_pauses_a_busy_guest) {
   auto s = sending();
-  s.sent(sent_memory_multiple_max * 100 - 1, 100, 1);
+  s.sent({sent_memory_multiple_max * 100 - 1, 100}, 1);
   EXPECT_THAT(s.take_steps(), IsEmpty());
-  s.sent(sent_memory_multiple_max * 100, 100, 2);
+  s.sent({sent_memory_multiple_max * 100, 100}, 2);
   EXPECT_THAT(s.take_steps(), ElementsAre(step::hold_guest));
+}
+
+/// A guest that dirties all of its memory during each pass, which takes 7 s.
+struct busy_guest : ::testing::Test {
+  static constexpr std::uint64_t memory_bytes = 7'000'000;
+
+  void limit(std::uint32_t ms, bool may_exceed = false, bool is_urgent = false) {
+    auto vm = in_attempt;
+    vm.max_downtime_ms = ms;
+    vm.may_exceed_downtime = may_exceed;
+    vm.is_urgent = is_urgent;
+    s.decide(vm, now_ms());
+  }
+  std::vector<step> send(std::uint64_t count, std::uint32_t throttle_percent) {
+    passes += static_cast<std::uint32_t>(count);
+    s.sent({passes * memory_bytes, memory_bytes, memory_bytes, passes, throttle_percent}, now_ms());
+    return s.take_steps();
+  }
+  [[nodiscard]] std::uint64_t now_ms() const { return std::uint64_t{passes} * 7000; }
+
+  migration_source s = sending();
+  std::uint32_t passes = 0;
+};
+
+TEST_F(busy_guest, is_throttled_fully_and_then_stays_on_the_source) {
+  limit(1000);
+  EXPECT_EQ(s.switchover_ms(), 50U);
+  EXPECT_THAT(send(10, 90), IsEmpty());
+  EXPECT_EQ(s.switchover_ms(), 700U);
+  EXPECT_THAT(send(throttled_multiple_max - 1, throttle_max_percent), IsEmpty());
+  EXPECT_THAT(send(1, throttle_max_percent), ElementsAre(step::cancel));
+  EXPECT_EQ(s.failure(), (migration_failure{7, cause::downtime, target, "", 1000, 10'000}));
+}
+
+TEST_F(busy_guest, stays_on_the_source_even_if_qemu_never_throttles_it) {
+  limit(1000);
+  EXPECT_THAT(send(total_multiple_max - 1, 0), IsEmpty());
+  EXPECT_THAT(send(1, 0), ElementsAre(step::cancel));
+}
+
+TEST_F(busy_guest, gets_another_chance_when_the_limit_is_raised) {
+  limit(1000);
+  EXPECT_THAT(send(10, 90), IsEmpty());
+  EXPECT_THAT(send(throttled_multiple_max - 1, throttle_max_percent), IsEmpty());
+  limit(20'000);
+  EXPECT_EQ(s.switchover_ms(), 14'000U);
+  EXPECT_THAT(send(1, throttle_max_percent), IsEmpty());
+}
+
+TEST_F(busy_guest, is_paused_for_a_drain_once_the_throttling_has_failed) {
+  limit(1000, true);
+  EXPECT_THAT(send(10, 90), IsEmpty());
+  EXPECT_THAT(send(throttled_multiple_max, throttle_max_percent), ElementsAre(step::hold_guest));
+  s.stopped(now_ms());
+  s.tick(now_ms() + 5000);
+  EXPECT_FALSE(s.failure());
+}
+
+TEST_F(busy_guest, is_paused_early_for_a_host_shutdown) {
+  limit(1000, true, true);
+  EXPECT_THAT(send(sent_memory_multiple_max, 30), ElementsAre(step::hold_guest));
+}
+
+TEST_F(busy_guest, resumes_on_the_source_if_the_last_pass_reaches_the_limit) {
+  limit(1000);
+  s.stopped(100);
+  s.resumed();
+  s.tick(2000);
+  s.stopped(2000);
+  ASSERT_EQ(s.wake_ms(), 3000U);
+  s.tick(3000);
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::cancel));
+  EXPECT_EQ(s.failure(), (migration_failure{7, cause::downtime, target, "", 1000, 0}));
 }
 
 TEST(source_of_migration, does_not_hand_over_if_the_memory_differs) {

@@ -27,6 +27,7 @@ using ::testing::HasSubstr;
 /// Three identical nodes with 8 GiB of memory each. The VM "web" has 3 GiB and runs on node 1.
 struct live_migration : ::testing::Test {
   fixture f;
+  bool is_kvm = false;  // what report_running() reports
 
   void SetUp() override {
     if (testing::tested_level() < live_migration_level)
@@ -60,6 +61,7 @@ struct live_migration : ::testing::Test {
   void report_running(const std::string& name, const std::string& progress = {}) {
     auto one = f.vm_report_for(name, pb::PHASE_RUNNING);
     one.set_live(true);
+    if (is_kvm) one.set_accelerator("kvm");
     *one.mutable_started_as() = from_text<pb::Machine>("cpu: 'Nehalem-v1' type: 'pc-q35-7.2'");
     if (!progress.empty()) *one.mutable_move() = from_text<pb::MoveProgress>(progress);
     ASSERT_THAT(f.report(f.vm(name).node(), one).lines().lines(), ::testing::IsEmpty());
@@ -169,6 +171,30 @@ TEST_F(live_migration, fails_after_three_attempts_and_the_vm_stays_on_its_node) 
   EXPECT_EQ(last_event(),
             "stays on node 1 after 3 attempts to migrate it live to node 2: broken pipe");
   EXPECT_EQ(allocated_on(2), 0U);
+}
+
+TEST_F(live_migration, has_a_downtime_limit_only_under_kvm_and_without_verification) {
+  EXPECT_THAT(migrate("to: 2 max_downtime_ms: 500").message(), HasSubstr("is emulated"));
+  EXPECT_EQ(migrate().vm().moving().max_downtime_ms(), 0U);
+  is_kvm = true;
+  report_running("web");
+  EXPECT_EQ(migrate().vm().moving().max_downtime_ms(), 1000U);
+  EXPECT_EQ(migrate("to: 2 max_downtime_ms: 100").vm().moving().max_downtime_ms(), 100U);
+  EXPECT_EQ(code_of(migrate("to: 2 max_downtime_ms: 99")), errc::invalid_argument);
+  EXPECT_EQ(code_of(migrate("to: 2 max_downtime_ms: 1800001")), errc::invalid_argument);
+  EXPECT_EQ(migrate("to: 2 verify: true").vm().moving().max_downtime_ms(), 0U);
+}
+
+TEST_F(live_migration, is_not_retried_for_a_guest_that_is_too_busy_for_the_downtime_limit) {
+  is_kvm = true;
+  report_running("web");
+  migrate();
+  report_running("web", "generation: " + std::to_string(web().generation()) +
+                            " failed { code: DOWNTIME_TOO_LONG n: 1000 n: 7300 }");
+  EXPECT_EQ(last_event(),
+            "stays on node 1 after 1 attempt to migrate it live to node 2: even when throttled, "
+            "its guest writes to memory too fast for the downtime limit of 1000 ms; it needs "
+            "about 8 s");
 }
 
 TEST_F(live_migration, does_not_fall_back_to_cold_for_an_anonymous_client) {
