@@ -23,6 +23,9 @@ guard_migration::guard_migration(const launch_plan& plan, guard_monitor& qemu,
       disks_(disks),
       state_(state),
       pauses_first_(plan.accelerator != "kvm"),
+      tolerated_pages_(plan.accelerator == "kvm"
+                           ? pages_written_by_kvm(std::max(plan.vcpus, plan.vcpus_max))
+                           : 0),
       source_(node_id{plan.node}, pauses_first_) {
   if (plan.incoming_attempt != 0)
     target_.emplace(node_id{plan.node}, plan.incoming_attempt, !plan.copied.directories.empty());
@@ -118,9 +121,9 @@ void guard_migration::compare(std::uint64_t now_ms) {
   if (memory.digest.empty() || target_digest_.empty()) return;
   is_comparing_ = false;
   const auto pages = count_differing_pages(memory.digest, target_digest_);
-  source_.compared(pages == 0   ? std::string{}
-                   : pages == 1 ? "at least 1 page"
-                                : "at least " + std::to_string(pages) + " pages",
+  source_.compared(pages <= tolerated_pages_ ? std::string{}
+                   : pages == 1              ? "at least 1 page"
+                                             : "at least " + std::to_string(pages) + " pages",
                    now_ms);
 }
 

@@ -60,6 +60,7 @@ class guard_migration {
   const std::unique_ptr<guard_disks>& disks_;
   guard_state& state_;
   const bool pauses_first_;
+  const std::size_t tolerated_pages_;  // how many pages may differ in a comparison
   replication::migration_source source_;
   std::optional<replication::migration_target>
       target_;               // set until the guest has resumed on this host

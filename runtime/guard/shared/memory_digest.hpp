@@ -5,6 +5,7 @@
 // digests therefore also gives a lower bound for the number of pages that differ.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -36,5 +37,12 @@ class memory_digest {
 /// Returns a lower bound for the number of differing pages: 0 if the digests are equal, and at most
 /// memory_digest::sums.
 [[nodiscard]] std::size_t count_differing_pages(std::string_view a, std::string_view b) noexcept;
+
+/// Returns how many pages may differ after a correct migration under KVM. KVM writes to guest
+/// memory while the guest is paused: the wall clock and Hyper-V's time page when the target loads
+/// the registers, and each vCPU's steal time. QEMU does not reveal the addresses of these pages.
+[[nodiscard]] constexpr std::size_t pages_written_by_kvm(std::uint32_t vcpus) noexcept {
+  return std::min(std::size_t{2} + vcpus, memory_digest::sums / 4);
+}
 
 }  // namespace blixard::vm

@@ -97,11 +97,14 @@ std::string step_text(const pb::Vm& vm, const node_names& names) {
   return out;
 }
 
-std::string downtime_text(const pb::Moved& moved) {
+std::string downtime_text(const pb::Vm& vm) {
+  const auto& moved = vm.moved();
   auto out = "downtime: " + std::to_string(moved.still_ms()) + " ms";
   if (moved.max_downtime_ms() != 0 && moved.still_ms() > moved.max_downtime_ms())
     out += ", over the limit of " + std::to_string(moved.max_downtime_ms()) + " ms";
-  return out + (moved.verified() ? "; the memory was identical on both nodes" : "");
+  if (!moved.verified()) return out;
+  return out + "; the memory was identical on both nodes" +
+         (vm.accelerator() == "kvm" ? ", apart from as many pages as KVM itself may write" : "");
 }
 
 /// Returns true if the VM stopped before the target had its disk. The disk of a stopped VM is not
@@ -229,7 +232,7 @@ class migration_watch final : public procedure {
       return finish_with(make_error(
           errc::conflict, request_.name() + " was migrated, but lost its memory and is restarting",
           "`" + command_for_vm("vm show") + "` shows the VM's history"));
-    auto note = downtime_text(moved);
+    auto note = downtime_text(vm);
     auto step = finish_with(std::move(got));
     step.note = std::move(note);
     return step;
@@ -296,7 +299,7 @@ std::string last_migration_text(const pb::Vm& vm, const node_names& names) {
                    ", " + format_utc(moved.time_ms()) + "; ";
   if (moved.outcome() == pb::Moved::FAILED) return out + "failed: " + printable(moved.reason());
   if (moved.outcome() != pb::Moved::ARRIVED) return out + "the VM lost its memory and restarted";
-  return out + downtime_text(moved);
+  return out + downtime_text(vm);
 }
 
 json migration_json(const pb::Vm& vm) {

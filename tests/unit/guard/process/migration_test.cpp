@@ -230,6 +230,31 @@ TEST_F(migrating_guard, the_guest_stays_on_the_source_if_the_targets_memory_diff
   EXPECT_EQ(state_.proposal, "");
 }
 
+struct verifying_guard : migrating_guard {
+  /// Returns the error of a migration under KVM after which this many pages differ.
+  std::string compare(std::size_t differing_pages) {
+    start("kvm");
+    (void)start_outgoing(true);
+    (void)qemu_reports("completed");
+    std::string memory(10 * memory_digest::page_bytes, 'm');
+    state_.memory.digest = digest_of(dump_of(memory));
+    for (std::size_t i = 0; i < differing_pages; ++i) memory[i * memory_digest::page_bytes] = 'x';
+    migration_->set_target_digest(attempt_generation, digest_of(dump_of(memory)));
+    (void)commands();
+    return state_.migration_error;
+  }
+};
+
+TEST_F(verifying_guard, accepts_as_many_differing_pages_as_kvm_writes) {
+  EXPECT_EQ(compare(pages_written_by_kvm(0)), "");
+  EXPECT_EQ(decode_proposal(state_.proposal).value().what, replication::change::hand_over);
+}
+
+TEST_F(verifying_guard, rejects_one_more_differing_page) {
+  EXPECT_EQ(compare(pages_written_by_kvm(0) + 1), "at least 3 pages");
+  EXPECT_EQ(state_.proposal, "");
+}
+
 TEST_F(migrating_guard, an_arrived_guest_resumes_after_the_handover_of_its_own_attempt) {
   start("tcg", attempt_generation);
   migration_->start_incoming(new_stream());
