@@ -370,7 +370,8 @@ std::vector<awake_thread> awake_threads_of(pid_t pid) {
   std::vector<awake_thread> result;
   for (const auto& thread : threads_of(pid))
     if (const auto stat = read_stat(thread); stat && !is_stopped_or_frozen(stat->state))
-      result.push_back({std::stoi(thread.substr(thread.rfind('/') + 1)), stat->state == 'D'});
+      result.push_back({std::stoi(thread.substr(thread.rfind('/') + 1)), stat->state == 'D',
+                        stat->state == 'R'});
   return result;
 }
 

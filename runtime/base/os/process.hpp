@@ -77,6 +77,7 @@ struct descendant {
 struct awake_thread {
   pid_t id = 0;
   bool is_in_kernel = false;  // in uninterruptible sleep, for example waiting for a disk
+  bool is_runnable = false;
 };
 /// Returns the threads of a process that have neither stopped nor exited.
 [[nodiscard]] std::vector<awake_thread> awake_threads_of(pid_t pid);

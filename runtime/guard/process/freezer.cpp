@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <vector>
 
@@ -27,6 +28,12 @@ bool wait_for(Done&& done) {
   return true;
 }
 
+bool is_any_thread_runnable() {
+  return std::ranges::any_of(descendants_of(::getpid()), [](const descendant& process) {
+    return std::ranges::any_of(awake_threads_of(process.pid), &awake_thread::is_runnable);
+  });
+}
+
 }  // namespace
 
 bool freezer::freeze() {
@@ -48,7 +55,9 @@ bool freezer::freeze_cgroup() const {
   if (cgroup_.empty() || !write_control(cgroup_ + "/cgroup.freeze", "1")) return false;
   const bool frozen = wait_for([this] {
     const auto events = read_file(cgroup_ + "/cgroup.events", 256);
-    return events && events->find("frozen 1") != std::string::npos;
+    // The kernel never reports a group as frozen that contains a thread of KVM or vhost. But a
+    // thread that has slept since the request cannot return to user space before the thaw.
+    return events && (events->find("frozen 1") != std::string::npos || !is_any_thread_runnable());
   });
   if (!frozen) write_control(cgroup_ + "/cgroup.freeze", "0");
   return frozen;
