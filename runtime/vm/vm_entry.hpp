@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "runtime/vm/hooks/agent_hook.hpp"
+#include "runtime/vm/hooks/clock_hook.hpp"
 #include "runtime/vm/hooks/devices_hook.hpp"
 #include "runtime/vm/hooks/disks_hook.hpp"
 #include "runtime/vm/hooks/guard_hook.hpp"
@@ -125,6 +126,7 @@ class vm_entry {
   agent_hook agent_{vm_, qemu_};
   migration_target_hook migration_target_{vm_, guard_, qemu_};
   post_migration_hook post_migration_{vm_, guard_, qemu_, agent_};
+  clock_hook guest_clock_{vm_, qemu_, agent_};
   warm_hook warm_{vm_, guard_, qemu_, agent_};
   memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
   snapshots_hook snapshots_{vm_, qemu_, agent_, memory_};

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <array>
-#include <chrono>
 #include <utility>
 
 #include "messages/domain/vm_replicas.hpp"
@@ -206,7 +205,7 @@ void migration_target_hook::add_to_report(pb::VmReport_One& report) const {
 
 void post_migration_hook::on_guard_state(const guard_state& before) {
   if (!vm_.state.wants_locks) claim_ms_ = 0;
-  // A clone's clock is set when its identity is renewed.
+  // A clone must not announce the addresses of its source.
   if (vm_.plan.warm.is_held && !(vm_.wanted && vm_.wanted->warm().itself())) return;
   was_paused_ = was_paused_ || before.memory.status == memory_state::step::complete ||
                 before.memory.status == memory_state::step::flowing;
@@ -224,7 +223,6 @@ void post_migration_hook::reconcile() {
   if (!was_paused_ || vm_.state.halted || !agent_.guest_runs() || !qemu_.is_ready()) return;
   was_paused_ = false;
   qemu_.announce();
-  set_clock();
 }
 
 void post_migration_hook::on_disks_claimed(const claimed_disks& locks) {
@@ -246,17 +244,6 @@ void post_migration_hook::on_exit() {
 std::optional<std::uint64_t> post_migration_hook::deadline() const {
   const bool waits = vm_.state.wants_locks && claim_ms_ > vm_.now_ms && claim_ms_ != UINT64_MAX;
   return waits ? std::optional{claim_ms_} : std::nullopt;
-}
-
-/// Sets the guest's clock, which is behind by the downtime. A guest without an agent must correct
-/// its clock itself.
-void post_migration_hook::set_clock() {
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const auto ns = std::chrono::duration_cast<std::chrono::nanoseconds>(now).count();
-  agent_.submit({.command = "guest-set-time",
-                 .arguments = R"({"time": )" + std::to_string(ns) + "}",
-                 .within_ms = 1000},
-                [](const agent_response&) {});
 }
 
 }  // namespace blixard::vm

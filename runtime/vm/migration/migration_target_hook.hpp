@@ -77,7 +77,7 @@ class migration_target_hook final : public vm_hook {
 };
 
 /// Completes a live migration on whichever node the guest resumes, the target or (after a failure)
-/// the source. It gives the guard the disk locks and corrects the guest's clock.
+/// the source. It gives the guard the disk locks and announces the guest's NICs.
 class post_migration_hook final : public vm_hook {
  public:
   static constexpr std::uint64_t claim_retry_ms = 200;
@@ -95,14 +95,12 @@ class post_migration_hook final : public vm_hook {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
-  void set_clock();
-
   guard_hook& guard_;
   qemu_hook& qemu_;
   agent_hook& agent_;
   bool is_claiming_ = false;
   std::uint64_t claim_ms_ = 0;  // earliest time for the next claim
-  bool was_paused_ = false;     // the guest was paused, so its clock is behind
+  bool was_paused_ = false;     // the guest's memory was sent or received
 };
 
 }  // namespace blixard::vm
