@@ -44,6 +44,10 @@ constexpr const char* default_command =
 /// The number of spare ports for hot-plugged disks. Each adds a few milliseconds to the boot.
 constexpr std::uint32_t free_ports = 4;
 
+/// For a PCI device, the kernel clears and pins all of the guest's memory before QEMU responds. The
+/// start timeout allows for this rate, 4 s per GiB.
+constexpr std::uint64_t pinned_bytes_per_ms = limits::GiB / 4000;
+
 /// Sets the limits for hot-plugging vCPUs and memory. A guest reserves 0.5 MiB for each possible
 /// vCPU. It also reserves 64 MiB if memory may be added above 4 GiB, unless it has memory there
 /// anyway, as on a q35 with 2.75 GiB or more. Smaller guests therefore get no memory hot-plug.
@@ -466,6 +470,8 @@ desired_state desired_of(const pb::Vm& vm) {
     d.policy.backoff_max_ms = policy.backoff_max_seconds() * 1000ULL;
   d.policy.when = when_of(policy.when());
   d.stop_timeout_ms = vm.spec().stop_timeout_seconds() * 1000ULL;
+  if (!vm.spec().devices().empty())
+    d.extra_start_ms = vm.spec().memory_bytes() / pinned_bytes_per_ms;
   return d;
 }
 

@@ -35,6 +35,7 @@ void lifecycle::set_desired(const desired_state& d, std::uint64_t now_ms) {
   const bool first = !desired_;
   desired_ = d;
   if (fresh) pause_pending_ = false;
+  if (first && adopting_ && deadline_) *deadline_ += d.extra_start_ms;
   if (const auto exit = std::exchange(early_exit_, std::nullopt)) ended(*exit, now_ms);
   const bool idle = condition_ == condition::waiting || condition_ == condition::restart_pending ||
                     condition_ == condition::gave_up || condition_ == condition::failed ||
@@ -60,7 +61,7 @@ void lifecycle::adopt(const adopted_state& found, std::uint64_t now_ms) {
   honoured_restarts_ = found.restarts;
   failures_ = found.failures;
   up_since_ms_ = now_ms;
-  if (found.now == condition::starting) deadline_ = now_ms + limits_.start_deadline_ms;
+  if (found.now == condition::starting) deadline_ = now_ms + start_timeout_ms();
   adopting_ = found.now == condition::starting;
   settle(now_ms);
 }
@@ -68,7 +69,7 @@ void lifecycle::adopt(const adopted_state& found, std::uint64_t now_ms) {
 void lifecycle::preparing(const std::string& progress_text, std::uint64_t now_ms) {
   if (condition_ != condition::starting || booting_) return;
   why_ = verbatim_reason(progress_text);
-  deadline_ = now_ms + limits_.start_deadline_ms;
+  deadline_ = now_ms + start_timeout_ms();
 }
 
 void lifecycle::booting(std::uint64_t now_ms) {
@@ -302,7 +303,7 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
   others_deadline_ms_.reset();
   outlived_lease_ = false;
   honoured_restarts_ = desired_->restarts;
-  deadline_ = now_ms + limits_.start_deadline_ms;
+  deadline_ = now_ms + start_timeout_ms();
   booting_ = false;
   enter(condition::starting);
   act(action::start);
@@ -330,7 +331,7 @@ bool lifecycle::step_up(std::uint64_t now_ms) {
   if (is_starting) {
     if (now_ms < *deadline_) return false;
     stop_failure_ = booting_ ? make_reason(pb::Why::NOT_BOOTED, {limits_.boot_deadline_ms})
-                             : make_reason(pb::Why::NOT_UP, {limits_.start_deadline_ms});
+                             : make_reason(pb::Why::NOT_UP, {start_timeout_ms()});
     begin_stop(action::kill, now_ms);
     return true;
   }

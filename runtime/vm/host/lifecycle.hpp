@@ -57,6 +57,7 @@ struct desired_state {
   /// A VM that must start first and is not running yet; empty if there is none.
   std::string waits_for = {};
   bool suspends = false;  // with want::stopped: the guard saves the memory and then stops the VM
+  std::uint64_t extra_start_ms = 0;  // added to lifecycle_limits::start_deadline_ms
 };
 
 enum class condition : std::uint8_t {
@@ -207,6 +208,10 @@ class lifecycle {
   }
   [[nodiscard]] bool wants_removal() const {
     return desired_->state == want::deleted || desired_->state == want::elsewhere;
+  }
+
+  [[nodiscard]] std::uint64_t start_timeout_ms() const noexcept {
+    return limits_.start_deadline_ms + (desired_ ? desired_->extra_start_ms : 0);
   }
 
   lifecycle_limits limits_;

@@ -592,5 +592,17 @@ TEST_F(vm_lifecycle, an_adopted_vm_waits_for_its_desired_state_and_keeps_its_cou
   EXPECT_EQ(lifecycle_.failures(), 3U);
 }
 
+TEST(start_timeout, includes_the_extra_time_of_the_vm) {
+  lifecycle started{lifecycle_limits{}};
+  started.lease(true, 0);
+  started.set_desired({.generation = 1, .extra_start_ms = 500'000}, 0);
+  EXPECT_EQ(started.deadline(), 530'000U);
+  lifecycle adopted{lifecycle_limits{}};
+  adopted.lease(true, 0);
+  adopted.adopt({condition::starting, 0, 0}, 0);
+  adopted.set_desired({.generation = 1, .extra_start_ms = 500'000}, 0);
+  EXPECT_EQ(adopted.deadline(), 530'000U);
+}
+
 }  // namespace
 }  // namespace blixard::vm
