@@ -64,6 +64,7 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
     offer.set_swtpm(!qemu.swtpm.empty());
     offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
     offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
+    offer.mutable_cpu_flags()->Add(qemu.offer.cpu_flags.begin(), qemu.offer.cpu_flags.end());
     offer.set_vendor(qemu.offer.vendor);
     offer.set_address_bits(qemu.offer.address_bits);
     const auto ovmf = vm::find_ovmf();

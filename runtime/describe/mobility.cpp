@@ -27,10 +27,14 @@ std::string cold_text(const text_context& v, const reason& why) {
     case reason::COLD_VENDOR:
       return differ(" has a CPU from ");
     case reason::COLD_HOST_CPU:
+      if (number_of(why, 0) == 2)
+        return "it uses the host's CPU model, because its node supports no named model";
       return number_of(why, 0) == 0 ? "it uses the host's CPU model"
                                     : "it uses the host's CPU model until its next start";
     case reason::COLD_NO_CPU:
       return node(0) + " does not support its CPU model " + name_of(why, 0);
+    case reason::COLD_NO_CPU_FLAG:
+      return node(0) + " does not support its CPU flag " + name_of(why, 0);
     case reason::COLD_ADDRESS_BITS:
       return "the CPU of " + node(0) + " has " + std::to_string(number_of(why, 1)) +
              " address bits, but the guest needs " + std::to_string(number_of(why, 2));
@@ -71,6 +75,9 @@ std::string mobility_sentence(const text_context& v, const reason& why) {
              (name_of(why, 1).empty() ? "" : " (its best is " + name_of(why, 1) + ")");
     case reason::GETS_MACHINE:
       return gets_machine_text(v, why);
+    case reason::GETS_HOST_CPU:
+      return "gets the host's CPU model and cannot migrate live: " + node() +
+             " supports no named model";
     case reason::HAS_LEFT:
       if (number_of(why, 0) == 0) return "has left the node, and is waiting for another one";
       return (number_of(why, 1) == 0 ? "is not yet running on " : "has failed on ") + node();

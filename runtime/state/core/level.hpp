@@ -104,6 +104,9 @@ inline constexpr std::uint32_t network_checks_level = 3;
 /// The live migration of a guest under KVM has a downtime limit.
 inline constexpr std::uint32_t downtime_limit_level = 3;
 
+/// A named CPU model gets the flags for mitigations, and a VM reports if it gets no named model.
+inline constexpr std::uint32_t cpu_flags_level = 3;
+
 /// A VM can start after other VMs, and a group can be spread over zones.
 inline constexpr std::uint32_t start_order_level = 2;
 

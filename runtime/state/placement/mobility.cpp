@@ -18,14 +18,22 @@
 namespace blixard::state {
 namespace {
 
+constexpr int cpu_flags_max = 32;
+
 bool lists(const google::protobuf::RepeatedPtrField<std::string>& names, const std::string& name) {
   return std::find(names.begin(), names.end(), name) != names.end();
 }
 
 bool has_network(const pb::Node& node) { return reach_of(node).who != pb::Node::REACH_NONE; }
 
+/// Returns true if --cpu auto cannot give the VM a named model on this node.
+bool lacks_any_model(const pb::Vm& vm, const pb::Node& node, std::uint32_t level) {
+  return level >= cpu_flags_level && vm.has_machine() && vm.spec().cpu().empty() &&
+         !node.qemu().types().empty() && node.qemu().cpus().empty();
+}
+
 /// Returns a reason that prevents live migration to any node.
-reason vm_cold_reason(const pb::Vm& vm, const pb::Node& from) {
+reason vm_cold_reason(const pb::Vm& vm, const pb::Node& from, std::uint32_t level) {
   if (vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS)
     return make_reason(reason::COLD_PROCESS);
   const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
@@ -36,6 +44,8 @@ reason vm_cold_reason(const pb::Vm& vm, const pb::Node& from) {
   const auto& ports = (vm.has_runs_as() ? vm.runs_as() : vm.spec()).ports();
   if (!ports.empty() && !has_network(from))
     return make_reason(reason::COLD_RESTRICTED, {from.id()});
+  if (vm.started_as().cpu().empty() && lacks_any_model(vm, from, level))
+    return make_reason(reason::COLD_HOST_CPU, {2U});
   if (vm.started_as().cpu().empty())
     return make_reason(reason::COLD_HOST_CPU, {vm.machine().cpu().empty() ? 0U : 1U});
   if (vm.live()) return {};
@@ -100,12 +110,15 @@ std::string best_common_option(const std::vector<const pb::QemuOffer*>& peers, N
 reason cold_migration_reason(const pb::Vm& vm, const pb::Node& from, const pb::Node& to,
                              std::uint32_t level) {
   if (level < machines_level) return make_reason(reason::COLD_BY_LEVEL);
-  if (auto why = vm_cold_reason(vm, from); why.code() != reason::NOTHING) return why;
+  if (auto why = vm_cold_reason(vm, from, level); why.code() != reason::NOTHING) return why;
   if (!to.has_qemu()) return make_reason(reason::COLD_NO_QEMU, {to.id()});
   if (!vm.nics().empty() && has_network(from) != has_network(to))
     return has_network(to) ? make_reason(reason::COLD_NO_NETWORK, {from.id(), to.id()})
                            : make_reason(reason::COLD_NO_NETWORK, {to.id(), from.id()});
-  return incompatibility_reason(vm.started_as(), from, to);
+  if (auto why = incompatibility_reason(vm.started_as(), from, to); why.code() != reason::NOTHING)
+    return why;
+  const auto flag = missing_cpu_flag(vm.started_as(), to, level);
+  return flag.empty() ? reason{} : make_reason(reason::COLD_NO_CPU_FLAG, {to.id()}, {flag});
 }
 
 bool can_migrate_live(const inventory& in, const pb::Vm& vm, node_id to) {
@@ -114,7 +127,7 @@ bool can_migrate_live(const inventory& in, const pb::Vm& vm, node_id to) {
 }
 
 bool can_ever_migrate_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t level) {
-  return level >= machines_level && vm_cold_reason(vm, from).code() == reason::NOTHING;
+  return level >= machines_level && vm_cold_reason(vm, from, level).code() == reason::NOTHING;
 }
 
 bool has_cpu(const pb::Node& node, const std::string& wanted) {
@@ -127,6 +140,14 @@ reason lacks_cpu(const pb::Node& node, const std::string& wanted) {
   return out;
 }
 
+std::string missing_cpu_flag(const pb::Machine& machine, const pb::Node& node,
+                             std::uint32_t level) {
+  if (level < cpu_flags_level) return {};
+  for (const auto& flag : machine.cpu_flags())
+    if (!lists(node.qemu().cpu_flags(), flag)) return flag;
+  return {};
+}
+
 void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   if (!vm.has_machine() || vm.node() == 0) return;
   const auto& home = *in.find(node_id{vm.node()})->info;
@@ -137,7 +158,13 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   const bool keeps_cpu = wanted == host_cpu || (lists(offer.cpus(), had.cpu()) &&
                                                 had.address_bits() <= offer.address_bits());
   const bool keeps_type = lists(offer.types(), had.type());
-  if (keeps_cpu && keeps_type) return;
+  // A VM without flags chooses again at each start, because older releases offered none.
+  const bool keeps_flags =
+      now.level < cpu_flags_level ||
+      (had.cpu_flags().empty()
+           ? wanted == host_cpu || offer.cpu_flags().empty()
+           : wanted != host_cpu && keeps_cpu && missing_cpu_flag(had, home, now.level).empty());
+  if (keeps_cpu && keeps_type && keeps_flags) return;
   const auto peers = peers_of(in, home, vm.spec());
   auto& machine = *vm.mutable_machine();
   if (!keeps_cpu) {
@@ -148,19 +175,31 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   }
   const auto types = [](const pb::QemuOffer& o) -> const auto& { return o.types(); };
   if (!keeps_type) machine.set_type(best_common_option(peers, types));
-  if ((!had.cpu().empty() && had.cpu() != machine.cpu()) ||
-      (!had.type().empty() && had.type() != machine.type()))
+  if (!keeps_flags) machine.clear_cpu_flags();
+  if (!keeps_flags && !machine.cpu().empty())
+    for (const auto& flag : offer.cpu_flags())
+      if (machine.cpu_flags_size() < cpu_flags_max &&
+          std::ranges::all_of(peers, [&](const auto* p) { return lists(p->cpu_flags(), flag); }))
+        machine.add_cpu_flags(bounded(flag, limits::name_max_bytes));
+  if (lacks_any_model(vm, home, now.level))
+    emit_event(vm, now, make_reason(reason::GETS_HOST_CPU, {vm.node()}));
+  else if ((!had.cpu().empty() && had.cpu() != machine.cpu()) ||
+           (!had.type().empty() && had.type() != machine.type()))
     emit_event(vm, now,
                make_reason(reason::GETS_MACHINE, {vm.node()}, {machine.cpu(), machine.type()}));
 }
 
-void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report) {
+void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report, std::uint32_t level) {
   vm.clear_started_as();
   if (!report.has_started_as()) return;
   auto& has = *vm.mutable_started_as();
   has.set_cpu(bounded(report.started_as().cpu(), limits::name_max_bytes));
   has.set_address_bits(report.started_as().address_bits());
   has.set_type(bounded(report.started_as().type(), limits::name_max_bytes));
+  if (level < cpu_flags_level) return;
+  for (const auto& flag : report.started_as().cpu_flags())
+    if (has.cpu_flags_size() < cpu_flags_max)
+      has.add_cpu_flags(bounded(flag, limits::name_max_bytes));
 }
 
 bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept {

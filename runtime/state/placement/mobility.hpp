@@ -34,12 +34,16 @@ namespace blixard::state {
 /// Builds the LACKS_CPU reason for a node that does not support the model.
 [[nodiscard]] describe::reason lacks_cpu(const pb::Node& node, const std::string& wanted);
 
+/// Returns the first of the machine's CPU flags that the node lacks, or an empty string.
+[[nodiscard]] std::string missing_cpu_flag(const pb::Machine& machine, const pb::Node& node,
+                                           std::uint32_t level);
+
 /// Sets pb::Vm.machine before the VM starts on its node. Keeps the CPU model and machine type if
 /// that node supports them; otherwise chooses the best that all eligible nodes support, in
 /// O(nodes).
 void fit_machine(const inventory& in, pb::Vm& vm, const moment& now);
 /// Records the CPU model and machine type with which the node has started the VM.
-void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report);
+void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report, std::uint32_t level);
 
 /// Returns true if the node has the firmware that the VM needs.
 [[nodiscard]] bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept;

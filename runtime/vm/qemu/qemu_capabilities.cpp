@@ -53,6 +53,12 @@ constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
                                                              "Westmere-v1",
                                                              "Nehalem-v1"});
 
+/// The features with which a guest mitigates Spectre, Speculative Store Bypass and MDS, on Intel
+/// and then on AMD. They depend on the host's microcode, so most named models lack them.
+constexpr auto mitigation_flags =
+    std::to_array<const char*>({"spec-ctrl", "stibp", "ssbd", "md-clear", "ibpb", "ibrs",
+                                "amd-stibp", "amd-ssbd", "virt-ssbd"});
+
 constexpr std::string_view q35_prefix = "pc-q35-";
 constexpr std::size_t types_max = 24;  // eight years of QEMU releases
 constexpr std::string_view bits_option = ",phys-bits=";
@@ -91,9 +97,14 @@ std::string_view value_of_option(const std::vector<std::string>& argv, std::stri
 qemu_capabilities parse_capabilities(std::string_view answers) {
   std::set<std::string, std::less<>> whole;
   std::map<std::pair<unsigned, unsigned>, std::string, std::greater<>> types;
+  qemu_capabilities out;
   std::istringstream lines{std::string{answers}};
   for (std::string line; std::getline(lines, line);) {
     const auto answer = nlohmann::json::parse(line, nullptr, false);
+    for (const char* flag : mitigation_flags) {
+      const nlohmann::json::json_pointer at{std::string{"/return/model/props/"} + flag};
+      if (answer.contains(at) && answer.at(at) == true) out.cpu_flags.emplace_back(flag);
+    }
     if (!answer.contains("return") || !answer["return"].is_array()) continue;
     for (const auto& item : answer["return"]) {
       if (!item.contains("name") || !item["name"].is_string()) continue;
@@ -103,7 +114,6 @@ qemu_capabilities parse_capabilities(std::string_view answers) {
       if (const auto version = q35_version(name)) types.emplace(*version, name);
     }
   }
-  qemu_capabilities out;
   for (const auto model : cpu_ladder)
     if (whole.contains(model)) out.cpus.emplace_back(model);
   for (const auto& each : types)
@@ -113,8 +123,14 @@ qemu_capabilities parse_capabilities(std::string_view answers) {
 
 qemu_capabilities query_capabilities(const std::string& binary, const std::string& accelerator) {
   std::string commands;
-  for (const char* what : {"qmp_capabilities", "query-cpu-definitions", "query-machines", "quit"})
+  for (const char* what : {"qmp_capabilities", "query-cpu-definitions", "query-machines"})
     commands += nlohmann::json{{"execute", what}}.dump() + "\n";
+  if (accelerator == "kvm")
+    commands += R"({"execute": "query-cpu-model-expansion",)"
+                R"( "arguments": {"type": "full", "model": {"name": "host"}}})"
+                "\n";
+  commands += R"({"execute": "quit"})"
+              "\n";
   return parse_capabilities(run_program({binary, "-M", "none", "-accel", accelerator, "-nodefaults",
                                          "-no-user-config", "-display", "none", "-qmp", "stdio"},
                                         {.input = commands, .limit = std::chrono::seconds{30}})
@@ -136,10 +152,13 @@ unsigned choose_machine(const pb::Vm& vm, const qemu_capabilities& offer, qemu_r
   const auto& machine = vm.machine();
   if (!is_microvm(r) && is_offered(offer.types, machine.type())) r.machine = machine.type();
   const bool is_named = !machine.cpu().empty() && machine.cpu() == vm.spec().cpu();
-  if (!is_named && !is_offered(offer.cpus, machine.cpu())) return offer.address_bits;
+  const bool is_supported = is_named || is_offered(offer.cpus, machine.cpu());
+  if (!is_supported && (machine.cpu().empty() || offer.cpus.empty())) return offer.address_bits;
   const auto bits = std::min(machine.address_bits(), offer.address_bits);
   // Without `enforce`, QEMU would silently drop features that the host lacks.
-  r.cpu = escape_option(machine.cpu()) + ",enforce";
+  r.cpu = escape_option(is_supported ? machine.cpu() : offer.cpus.front()) + ",enforce";
+  for (const auto& flag : machine.cpu_flags())
+    if (is_offered(offer.cpu_flags, flag)) r.cpu += ",+" + flag;
   if (r.accelerator == "tcg") r.cpu += when_emulated;
   r.cpu += std::string{bits_option} + std::to_string(bits);
   return bits;
@@ -157,6 +176,8 @@ pb::Machine machine_in(const std::vector<std::string>& argv) {
   std::from_chars(cpu.data() + at + bits_option.size(), cpu.data() + cpu.size(), bits);
   out.set_cpu(std::string{cpu.substr(0, cpu.find(','))});
   out.set_address_bits(bits);
+  for (const char* flag : mitigation_flags)
+    if (cpu.find(std::string{",+"} + flag + ",") != std::string_view::npos) out.add_cpu_flags(flag);
   return out;
 }
 

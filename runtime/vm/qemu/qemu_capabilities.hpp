@@ -20,19 +20,20 @@ struct qemu_capabilities {
   std::vector<std::string> types;  // q35 versions, newest first
   std::string vendor;              // the host CPU's vendor; set only under KVM
   unsigned address_bits = 0;
+  std::vector<std::string> cpu_flags;  // see pb::Machine.cpu_flags
 };
 
 /// Queries a QEMU that has no machine. Blocks for about 50 ms. If QEMU does not respond, the result
 /// is empty and VMs get the host's CPU.
 [[nodiscard]] qemu_capabilities query_capabilities(const std::string& binary,
                                                    const std::string& accelerator);
-/// Parses QEMU's responses to `query-cpu-definitions` and `query-machines`, one per line. Pure.
+/// Parses QEMU's responses to the queries of query_capabilities(), one per line. Pure.
 [[nodiscard]] qemu_capabilities parse_capabilities(std::string_view answers);
 /// Returns the vendor in /proc/cpuinfo, such as "AuthenticAMD". Pure.
 [[nodiscard]] std::string vendor_in(std::string_view cpuinfo);
 
 /// Sets the CPU model and machine type that the cluster has chosen for the VM. A choice that this
-/// host does not support falls back to the host's default. The exception is a CPU model that the
+/// host does not support falls back to the host's best. The exception is a CPU model that the
 /// user named, for which QEMU reports the error. Returns the guest's physical address bits.
 [[nodiscard]] unsigned choose_machine(const pb::Vm& vm, const qemu_capabilities& offer,
                                       qemu_request& r);

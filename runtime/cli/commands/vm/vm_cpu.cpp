@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "messages/machines.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/vm/firmware.hpp"
 
 namespace blixard::cli {
@@ -44,9 +45,13 @@ std::string cpu_text(const pb::Vm& vm) {
   if (is_cpu_undecided(vm)) return requested_cpu(vm);
   const auto& has = machine_of(vm);
   auto out = printable(model_in(has));
+  for (const auto& flag : has.cpu_flags()) out += " +" + printable(flag);
   if (!has.type().empty()) out += ", machine " + printable(has.type());
   if (requested_cpu(vm) == host_cpu && has.cpu().empty())
     return out + "; live migration requires `--cpu auto`";
+  if (requested_cpu(vm) == auto_cpu && has.cpu().empty() && vm.machine().cpu().empty() &&
+      has_started_guest(vm))
+    return out + "; its node supports no named model, so it cannot migrate live";
   return vm.spec().cpu().empty() ? out : out + "; --cpu " + printable(vm.spec().cpu());
 }
 

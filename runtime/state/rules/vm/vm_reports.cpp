@@ -205,7 +205,7 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   out.set_pid(one.pid());
   auto why = reported(one, level());
   out.set_accelerator(bounded(one.accelerator(), limits::name_max_bytes));
-  if (level() >= machines_level) record_started_machine(out, one);
+  if (level() >= machines_level) record_started_machine(out, one, level());
   if (level() >= tpm_level) apply_tpm_and_windows_report(out, now(), one);
   const bool is_down = phase == pb::PHASE_STOPPED || phase == pb::PHASE_FAILED;
   // Saved memory resumes with the same virtual hardware and disks as before.

@@ -17,6 +17,7 @@
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
@@ -107,7 +108,8 @@ reason warm_spec_mismatch(const pb::Vm& vm, const pb::SavedMemory& memory, bool 
 }
 
 /// Returns why the node cannot resume the saved memory, or an empty reason if it can.
-reason warm_node_mismatch(const pb::Node& node, const pb::SavedMemory& memory) {
+reason warm_node_mismatch(const pb::Node& node, const pb::SavedMemory& memory,
+                          std::uint32_t level) {
   const auto contains_name = [](const auto& names, const std::string& name) {
     return std::ranges::find(names, name) != names.end();
   };
@@ -123,6 +125,8 @@ reason warm_node_mismatch(const pb::Node& node, const pb::SavedMemory& memory) {
   if (!machine.cpu().empty() && (!contains_name(offer.cpus(), machine.cpu()) ||
                                  offer.address_bits() < machine.address_bits()))
     return other("processor", machine.cpu(), {});
+  if (const auto flag = missing_cpu_flag(machine, node, level); !flag.empty())
+    return other("CPU flag", flag, {});
   const bool has_version = !machine.type().empty() && machine.type() != microvm_type;
   if (has_version && !contains_name(offer.types(), machine.type()))
     return other("machine", machine.type(), {});
@@ -178,7 +182,8 @@ reason warm_start_obstacle(const command_context& w, const pb::Vm& vm, node_id n
       why.code() != reason::NOTHING)
     return why;
   if (!has_fresh_disks(vm, node)) return make_reason(reason::WARM_DISK_USED);
-  return warm_node_mismatch(*w.vms_and_nodes.inventory().find(node)->info, start.memory());
+  return warm_node_mismatch(*w.vms_and_nodes.inventory().find(node)->info, start.memory(),
+                            w.level());
 }
 
 }  // namespace
@@ -331,7 +336,8 @@ node_id node_for_warm_start(const command_context& w, const pb::Vm& vm,
         (best != nullptr && c.score() < best->score() - memory_locality_margin))
       break;
     if (!fits(in, vm.spec(), node, options) ||
-        warm_node_mismatch(*in.find(node)->info, vm.warm().memory()).code() != reason::NOTHING)
+        warm_node_mismatch(*in.find(node)->info, vm.warm().memory(), in.level).code() !=
+            reason::NOTHING)
       continue;
     if (std::ranges::find(holders, c.node()) != holders.end()) return node;
     if (best == nullptr) best = &c;

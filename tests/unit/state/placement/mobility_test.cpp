@@ -81,6 +81,31 @@ TEST_F(mixed_cluster, a_vm_from_an_earlier_release_keeps_its_cpu_until_vm_set_ch
             "it uses the host's CPU model until its next start");
 }
 
+TEST_F(mixed_cluster, a_vm_gets_the_common_cpu_flags_at_its_next_start) {
+  const auto host_with = [](const std::string& flags) {
+    return new_host.substr(0, new_host.size() - 1) + "cpu_flags: " + flags + " }";
+  };
+  join_node(1, host_with("['spec-ctrl', 'ssbd']"));
+  join_node(2);
+  create_running("web", 1);
+  EXPECT_THAT(f.vm("web").machine().cpu_flags(), ::testing::IsEmpty());
+  join_node(2, host_with("['ssbd', 'md-clear']"));
+  f.act("web", pb::VM_RESTART);
+  EXPECT_THAT(f.vm("web").machine().cpu_flags(), ::testing::ElementsAre("ssbd"));
+  EXPECT_THAT(set_cpu("web", "host").vm().machine().cpu_flags(), ::testing::IsEmpty());
+}
+
+TEST_F(mixed_cluster, a_vm_reports_that_its_node_supports_no_named_cpu_model) {
+  join_node(1, "accelerator: 'kvm' qemu { version: '7.2.0' types: 'pc-q35-7.2' }");
+  create_running("web", 1);
+  const auto vm = f.vm("web");
+  EXPECT_THAT(vm.events(),
+              ::testing::Contains(::testing::ResultOf(
+                  [](const auto& event) { return event.text(); },
+                  "gets the host's CPU model and cannot migrate live: node 1 supports no named "
+                  "model")));
+}
+
 TEST_F(mixed_cluster, an_explicit_cpu_model_is_a_placement_requirement) {
   join_node(1, old_host);
   const auto refused = f.create(from_text<pb::VmSpec>("name: 'web' cpu: 'Skylake'"));
@@ -132,6 +157,7 @@ TEST(live_migration_blocker, names_the_node_and_the_reason) {
       {"", "accelerator: 'kvm' qemu { vendor: 'AMD' }",
        "node 1 has a CPU from Intel, and node 2 has a CPU from AMD"},
       {"started_as { cpu: 'Skylake' }", old_host, "node 2 does not support its CPU model Skylake"},
+      {"started_as { cpu_flags: 'ssbd' }", old_host, "node 2 does not support its CPU flag ssbd"},
       {"started_as { address_bits: 46 }", old_host,
        "the CPU of node 2 has 39 address bits, but the guest needs 46"},
       {"started_as { type: 'pc-q35-9.2' }", old_host,

@@ -73,8 +73,23 @@ TEST(qemu_capabilities, determine_the_machine_which_can_be_read_back_from_the_co
   };
   EXPECT_EQ(started("Haswell-v4", "pc-q35-7.2"), "Haswell-v4 39 pc-q35-7.2");
   EXPECT_EQ(started("", ""), " 46 ") << "as in earlier releases";
-  EXPECT_EQ(started("EPYC-v1", "pc-q35-9.0"), " 46 ")
+  EXPECT_EQ(started("EPYC-v1", "pc-q35-9.0"), "Haswell-v4 39 ")
       << "the host does not support the recorded machine";
+}
+
+TEST(qemu_capabilities, give_a_guest_the_recorded_cpu_flags_that_the_host_supports) {
+  auto offer = parse_capabilities(
+      R"({"return": {"model": {"props": {"ssbd": true, "md-clear": false, "vmx": true,)"
+      R"( "spec-ctrl": true}}}})");
+  EXPECT_THAT(offer.cpu_flags, ElementsAre("spec-ctrl", "ssbd"));
+  offer.cpus = {"Haswell-v4"};
+  pb::Vm vm;
+  vm.mutable_machine()->set_cpu("Haswell-v4");
+  for (const char* flag : {"ssbd", "md-clear"}) vm.mutable_machine()->add_cpu_flags(flag);
+  qemu_request r;
+  r.accelerator = "kvm";
+  (void)choose_machine(vm, offer, r);
+  EXPECT_THAT(machine_in({"-cpu", r.cpu}).cpu_flags(), ElementsAre("ssbd"));
 }
 
 }  // namespace
