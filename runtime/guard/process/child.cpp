@@ -60,7 +60,7 @@ void reset_signals(bool block_shutdown) {
 
 /// Descriptors from this number up have no fixed meaning in the child.
 constexpr int free_fds = 128;
-static_assert(free_fds > first_tap_fd + 8);
+static_assert(free_fds > first_tap_fd + 2 * taps_max);
 
 /// Moves descriptors to the numbers at which the VM expects them. Any source descriptor, including
 /// a lock, may occupy one of those numbers, so all are first duplicated to high numbers. This must

@@ -174,6 +174,11 @@ tl::expected<std::vector<unique_fd>, error> guard::open_taps() {
     if (!tap) return tl::unexpected(tap.error());
     taps.emplace_back(::fcntl(tap->get(), F_DUPFD_CLOEXEC, first_tap_fd + taps_max));
   }
+  for (std::size_t i = 0; plan_.uses_vhost && i < plan_.taps.size(); ++i) {
+    auto vhost = open_vhost_net();
+    if (!vhost) return tl::unexpected(vhost.error());
+    taps.emplace_back(::fcntl(vhost->get(), F_DUPFD_CLOEXEC, first_tap_fd + 2 * taps_max));
+  }
   drop_capabilities();
   return taps;
 }

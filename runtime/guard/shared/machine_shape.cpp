@@ -134,6 +134,7 @@ std::string encode(const machine_shape& shape) {
   json out = shape;
   out[detached_cards_key] = shape.detached_cards;
   if (!shape.offers_s3) out["offers_s3"] = false;
+  if (shape.vhost_compatible) out["vhost_compatible"] = true;
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -149,6 +150,7 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
     s = all.get<machine_shape>();
     all.at(detached_cards_key).get_to(s.detached_cards);
     s.offers_s3 = all.value("offers_s3", true);
+    s.vhost_compatible = all.value("vhost_compatible", false);
   } catch (const json::exception& e) {
     return malformed(e.what());
   }

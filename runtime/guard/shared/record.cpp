@@ -191,6 +191,7 @@ std::string encode(const launch_plan& p) {
                    {"resumes", p.resumes},
                    {"suspends_with_host", p.suspends_with_host},
                    {"taps", p.taps},
+                   {"uses_vhost", p.uses_vhost},
                    {"has_user_links", p.has_user_mode_nics},
                    {"nat_ports", p.nat_ports},
                    {"tpm", json_of(p.tpm)},
@@ -296,6 +297,7 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.resumes = j.value("resumes", false);
   p.suspends_with_host = j.value("suspends_with_host", false);
   p.taps = j.value("taps", std::vector<std::string>{});
+  p.uses_vhost = j.value("uses_vhost", false);
   p.has_user_mode_nics = j.value("has_user_links", false);
   p.nat_ports = j.value("nat_ports", std::vector<std::string>{});
   if (const auto tpm = j.find("tpm"); tpm != j.end()) p.tpm = tpm_in(*tpm);

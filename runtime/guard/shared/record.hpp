@@ -135,6 +135,7 @@ struct launch_plan {
   std::vector<std::string> disks;
   std::vector<std::string> ports;
   std::vector<std::string> taps;  // tap names (tap.hpp); QEMU gets them from first_tap_fd on
+  bool uses_vhost = false;        // QEMU also gets one vhost-net descriptor per tap, after the taps
   std::string network_space;      // the taps' network namespace; empty: the host's
   /// qemu: the NICs use QEMU's user-mode network instead of taps
   /// (runtime/vm/host/user_network.hpp).

@@ -43,6 +43,12 @@ std::string tap_name(std::string_view mac) { return "bxt" + hex_encode(mac.subst
 
 tl::expected<unique_fd, error> open_tap(const std::string& name) { return open(name, tries); }
 
+tl::expected<unique_fd, error> open_vhost_net() {
+  unique_fd fd{::open("/dev/vhost-net", O_RDWR | O_CLOEXEC)};
+  if (!fd) return tl::unexpected(system_error("/dev/vhost-net"));
+  return fd;
+}
+
 bool set_tap_owner(const std::string& name) { return open(name, 1).has_value(); }
 
 bool remove_idle_tap(const std::string& name) {

@@ -29,6 +29,9 @@ inline constexpr int taps_max = 8;
 [[nodiscard]] tl::expected<unique_fd, error> open_tap(const std::string& name,
                                                       const std::string& space);
 
+/// Opens a vhost-net device, with which the kernel moves the packets of one tap instead of QEMU.
+[[nodiscard]] tl::expected<unique_fd, error> open_vhost_net();
+
 /// Sets the owner of a tap that has none, such as one created by the first release. Returns false
 /// if its VM has it open, in which case no other process can open it either.
 bool set_tap_owner(const std::string& name);

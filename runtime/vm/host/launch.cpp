@@ -401,7 +401,9 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (vm.has_test()) mimic_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;
+  r.vhost_compatible = r.accelerator == "kvm" && host.offer.has_queue_reset && !r.windows.e1000e;
   if (auto same = apply_incoming(r, context); !same) return same;
+  plan.uses_vhost = r.uses_vhost = r.vhost_compatible && !plan.taps.empty() && open_vhost_net();
   auto argv = qemu_argv(r);
   if (!argv) return tl::unexpected(argv.error());
   info.opened = info.opened || !r.disk_image.empty() || !r.disks.empty();

@@ -200,11 +200,13 @@ void add_links(arguments& argv, const qemu_request& r, bool microvm) {
   for (std::size_t number = 0; number < r.links.size(); ++number) {
     const auto& link = r.links[number];
     const auto id = "net" + std::to_string(number);
-    const auto card = card_of(r, number, microvm);
+    const auto card = card_of(r, number, microvm) + (r.vhost_compatible ? ",queue_reset=off" : "");
     const bool sets_mtu = link.mtu != 0 && !r.windows.e1000e;  // an e1000e gets it by DHCP
     const auto fd = first_tap_fd + static_cast<int>(number);
-    const auto backend = r.user_links.empty() ? "tap,id=" + id + ",fd=" + std::to_string(fd)
-                                              : "user,id=" + id + "," + r.user_links.at(number);
+    auto backend = r.user_links.empty() ? "tap,id=" + id + ",fd=" + std::to_string(fd)
+                                        : "user,id=" + id + "," + r.user_links.at(number);
+    if (r.uses_vhost)
+      backend += ",vhost=on,vhostfd=" + std::to_string(fd + static_cast<int>(r.links.size()));
     argv.insert(argv.end(), {"-netdev", backend, "-device",
                              card + ",netdev=" + id + ",mac=" + link.address +
                                  (sets_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});

@@ -114,6 +114,7 @@ qemu_capabilities parse_capabilities(std::string_view answers) {
       if (const auto version = q35_version(name)) types.emplace(*version, name);
     }
   }
+  out.has_queue_reset = !types.empty() && types.begin()->first >= std::pair{7U, 2U};
   for (const auto model : cpu_ladder)
     if (whole.contains(model)) out.cpus.emplace_back(model);
   for (const auto& each : types)

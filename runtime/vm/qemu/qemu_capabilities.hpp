@@ -21,6 +21,7 @@ struct qemu_capabilities {
   std::string vendor;              // the host CPU's vendor; set only under KVM
   unsigned address_bits = 0;
   std::vector<std::string> cpu_flags;  // see pb::Machine.cpu_flags
+  bool has_queue_reset = false;        // virtio devices have this property, from QEMU 7.2 on
 };
 
 /// Queries a QEMU that has no machine. Blocks for about 50 ms. If QEMU does not respond, the result

@@ -40,6 +40,7 @@ machine_shape shape_of(const qemu_request& r) {
   s.copied = r.copied;
   s.tpm = r.tpm;
   s.offers_s3 = r.offers_s3;
+  s.vhost_compatible = r.vhost_compatible;
   s.windows = r.windows;
   s.user_network = r.user_network || !r.ports.empty();
   s.links = r.links;
@@ -83,6 +84,7 @@ tl::expected<void, error> apply_shape(qemu_request& r, const machine_shape& shap
   r.user_network = shape.user_network;
   r.screen = shape.screen;
   r.offers_s3 = shape.offers_s3;
+  r.vhost_compatible = shape.vhost_compatible;
   r.ports.clear();
   for (const auto& text : shape.forwards) r.ports.push_back(forward_in(text));
   r.more_processors = shape.more_processors;

@@ -107,6 +107,21 @@ TEST(qemu_argv, a_guest_that_was_booted_with_s3_keeps_it_when_its_memory_is_resu
   EXPECT_FALSE(resumes_without_s3(shape.erase(shape.find(key), key.size())));
 }
 
+TEST(qemu_argv, a_guest_sees_the_same_nic_with_and_without_vhost_net) {
+  auto r = request();
+  r.links = {{"02:00:00:00:00:01", 0}};
+  const auto older = shape_of(r);
+  r.vhost_compatible = true;
+  const std::string nic = "virtio-net-pci,queue_reset=off,netdev=net0,mac=02:00:00:00:00:01";
+  EXPECT_TRUE(has(qemu_argv(r).value(), nic));
+  r.uses_vhost = true;
+  EXPECT_TRUE(has(qemu_argv(r).value(), nic));
+  EXPECT_EQ(option(qemu_argv(r).value(), "-netdev"), "tap,id=net0,fd=100,vhost=on,vhostfd=101");
+  EXPECT_TRUE(decode_shape(encode(shape_of(r))).value().vhost_compatible);
+  ASSERT_TRUE(apply_shape(r, decode_shape(encode(older)).value()));
+  EXPECT_FALSE(r.vhost_compatible) << "a guest that an earlier release booted keeps its NIC";
+}
+
 TEST(qemu_argv, a_microvm_without_a_free_slot_starts_without_the_balloon) {
   auto r = request();
   r.accelerator = "kvm";
