@@ -1,6 +1,8 @@
 #include "runtime/network/plan/tunnel.hpp"
 
 #include <net/if.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <optional>
@@ -36,6 +38,21 @@ std::string format_peer(const std::string& key, const tunnel_peer& end) {
          "\nAllowedIPs = " + end.addresses + "\n";
 }
 
+/// Returns the name under which wireguard-go is started in this thread's network namespace. It
+/// names its socket after the interface, in a directory that all namespaces share.
+std::string userspace_name() {
+  struct stat space {};
+  ::stat("/proc/thread-self/ns/net", &space);
+  return "bxw" + std::to_string(space.st_ino);
+}
+
+/// Returns the name by which `wg` finds the tunnel. The wireguard-go of an earlier release has the
+/// interface's name, like the kernel's WireGuard.
+std::string control_name() {
+  const auto name = userspace_name();
+  return ::access(("/var/run/wireguard/" + name + ".sock").c_str(), F_OK) == 0 ? name : tunnel_link;
+}
+
 }  // namespace
 
 /// Creates the interface. Returns an error message, or an empty string on success.
@@ -45,10 +62,18 @@ std::string tunnel::make_link() const {
   const auto userspace = find_tool("wireguard-go");
   if (userspace.empty())
     return "the kernel has no WireGuard (" + made.reason() + "), and wireguard-go is not installed";
-  const auto started = run_tool({userspace, tunnel_link});
-  return started.ok() && ::if_nametoindex(tunnel_link) != 0
-             ? std::string{}
-             : "wireguard-go does not work: " + started.reason();
+  const auto name = userspace_name();
+  auto done = run_tool({userspace, name});
+  // `wg` waits until wireguard-go has finished starting, for which it needs the first name.
+  if (done.ok()) done = run_tool({wg_, "show", name, "listen-port"});
+  if (done.ok()) done = run_tool({ip_, "link", "set", "dev", name, "name", tunnel_link});
+  if (!done.ok()) {
+    (void)run_tool({ip_, "link", "del", "dev", name});
+    return "wireguard-go does not work: " + done.reason();
+  }
+  // wireguard-go reads the MTU by the first name. Without this, it only pads packets differently.
+  (void)run_tool({ip_, "link", "property", "add", "dev", tunnel_link, "altname", name});
+  return {};
 }
 
 tl::expected<tunnel, error> tunnel::open() {
@@ -60,7 +85,7 @@ tl::expected<tunnel, error> tunnel::open() {
   // Check that the interface exists here: `wg` finds wireguard-go by interface name alone, even in
   // another network namespace.
   if (::if_nametoindex(tunnel_link) != 0)
-    key = parse_key(run_tool({out.wg_, "show", tunnel_link, "private-key"}));
+    key = parse_key(run_tool({out.wg_, "show", control_name(), "private-key"}));
   if (!key) key = parse_key(run_tool({out.wg_, "genkey"}));
   if (!key) return unsupported("wg could not generate a private key");
   out.private_key_ = *key;
@@ -82,7 +107,7 @@ std::string tunnel::restore() {
 
 bool tunnel::is_intact() {
   if (!is_in_sync_) return true;  // the next connect() rewrites everything anyway
-  std::istringstream lines{run_tool({wg_, "show", tunnel_link, "dump"}).output};
+  std::istringstream lines{run_tool({wg_, "show", control_name(), "dump"}).output};
   std::string line;
   std::getline(lines, line);
   const bool is_ours = line.starts_with(private_key_ + "\t");
@@ -110,7 +135,7 @@ std::string tunnel::connect(const std::map<std::string, tunnel_peer>& wanted) {
     if (const auto old = applied_peers_.find(key);
         old == applied_peers_.end() || old->second != end)
       changed += format_peer(key, end);
-  std::vector<std::string> remove_command{wg_, "set", tunnel_link};
+  std::vector<std::string> remove_command{wg_, "set", control_name()};
   for (const auto& [key, end] : applied_peers_)
     if (!wanted.contains(key))
       remove_command.insert(remove_command.end(), {"peer", base64_encode(key), "remove"});
@@ -123,7 +148,7 @@ std::string tunnel::connect(const std::map<std::string, tunnel_peer>& wanted) {
     if (const auto done = run_tool(remove_command); !done.ok())
       return describe_tool_failure("wg", done);
   if (!changed.empty())
-    if (const auto done = run_tool({wg_, how, tunnel_link, "/dev/stdin"}, changed); !done.ok())
+    if (const auto done = run_tool({wg_, how, control_name(), "/dev/stdin"}, changed); !done.ok())
       return describe_tool_failure("wg", done);
   applied_peers_ = wanted;
   is_in_sync_ = true;

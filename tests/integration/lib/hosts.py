@@ -109,13 +109,7 @@ class Hosts(Cluster):
         sh("ip", "-n", name, "-batch", "-", input="link set lo up\nlink add br0 type bridge\n"
            f"link set eth0 master br0 up\nlink set br0 up\naddr add {lan.PREFIX}{number}/24 dev br0\n"
            f"route add default via {lan.TEST}\n")
-        # wireguard-go names its socket after the interface, so each host needs a private socket directory.
-        sockets, own = pathlib.Path("/run/wireguard"), self.directory / f"wireguard{number}"
-        sockets.mkdir(exist_ok=True)
-        own.mkdir()
-        mounts = f"mount --bind {own} {sockets}"
-        if number in self.without_wireguard:
-            mounts += f" && mount --bind /dev/null {shutil.which('wg')}"
+        mounts = f"mount --bind /dev/null {shutil.which('wg')}" if number in self.without_wireguard else "true"
         program = self.directory / f"blixard{number}"
         program.write_text(f"#!/bin/sh\nexec nsenter --net=/run/netns/{name} unshare -m sh -c '{mounts}"
                            f""" && exec "$0" "$@"' "{BIN}" "$@"\n""")
