@@ -68,6 +68,10 @@ void empty_holding(const text& group) {
 failure freezer::find_groups() {
   for (const char* usual : {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"})
     if (root_.empty() && exists(text{usual, "/cgroup.controllers"})) root_ = text{usual};
+  if (root_.empty() && exists(text{directory, "/groups/cgroup.controllers"})) {
+    root_ = text{directory, "/groups"};  // mounted by a dead instance
+    has_mounted_ = true;
+  }
   if (root_.empty()) {
     root_ = text{directory, "/groups"};
     call(__NR_mkdir, root_.c_str(), 0700);
@@ -101,6 +105,7 @@ long freezer::freeze(const text& group) {
   if (frozen_bytes_ + control_file.view().size() >= frozen_.size()) return -ENOMEM;
   for (const char c : control_file.view()) frozen_[frozen_bytes_++] = c;
   frozen_[frozen_bytes_++] = '\n';
+  file{frozen_path, O_WRONLY | O_CREAT | O_APPEND}.write(text{control_file, "\n"}.view());
   const long result = write_file(control_file, "1");
   return result < 0 && exists(group) ? result : 1;
 }
@@ -158,6 +163,15 @@ failure freezer::freeze_all(long agent) {
   return failure{"new processes keep starting"};
 }
 
+bool freezer::inherit() {
+  const file list{frozen_path, O_RDONLY};
+  if (list.fd() < 0) return false;
+  const long bytes = call(__NR_read, list.fd(), frozen_.data(), frozen_.size());
+  frozen_bytes_ = bytes < 0 ? 0 : static_cast<std::size_t>(bytes);
+  (void)find_groups();
+  return true;
+}
+
 void freezer::thaw() {
   if (root_.empty()) return;
   // Empty the holding cgroups before thawing, so that no process ever sees them in use.
@@ -169,6 +183,7 @@ void freezer::thaw() {
   }
   for (std::string_view rest{frozen_.data(), frozen_bytes_}; !rest.empty();)
     write_file(text{take_until(rest, '\n')}, "0");
+  call(__NR_unlink, frozen_path);
   constexpr int lazily = 2;
   if (has_mounted_) call(__NR_umount2, root_.c_str(), lazily);
   call(__NR_rmdir, text{directory, "/groups"}.c_str());

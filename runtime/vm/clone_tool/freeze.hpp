@@ -23,6 +23,8 @@ class freezer {
   /// `agent` is the guest agent's pid. Even after a failure, some processes stay frozen until
   /// thaw().
   [[nodiscard]] failure freeze_all(long agent);
+  /// Takes over the cgroups that a dead instance has left frozen. Returns false if there are none.
+  bool inherit();
   void thaw();
 
  private:

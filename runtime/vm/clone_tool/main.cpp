@@ -3,7 +3,8 @@
 //   PROGRAM REQUEST SCRIPT
 //
 // REQUEST is a hex-encoded `hold` request that lists the guest's NICs (protocol.hpp). SCRIPT is the
-// text of renew.sh.
+// text of renew.sh. If REQUEST is `release` instead, the tool only thaws what an earlier instance
+// has frozen, even if that instance has died.
 //
 // The tool freezes the guest's processes, prints `done` or an error, and waits in the background.
 // It is therefore already running in every clone of the saved memory, and needs no disk access or
@@ -181,6 +182,12 @@ void report(std::string_view what) {
 void serve(const order& source, const char* renew_sh, long agent) {
   const file lock{directory, O_RDONLY | O_DIRECTORY};
   if (!acquire_lock(lock)) return report("they are already frozen for another snapshot");
+  const bool has_died = processes.inherit();
+  if (source.what == verb::release) {
+    for (const char* path : {orders_path, answer_path, output_path}) call(__NR_unlink, path);
+    processes.thaw();
+    return report(has_died ? recovered : done);
+  }
   constexpr int named_pipe = 0010600;
   call(__NR_mknod, orders_path, named_pipe, 0);
   const file orders{orders_path, O_RDWR | O_NONBLOCK};
@@ -202,7 +209,7 @@ bool parse(std::string_view hex, order& into) {
   auto* bytes = reinterpret_cast<unsigned char*>(&into);
   for (std::size_t i = 0; i < sizeof into; ++i)
     bytes[i] = static_cast<unsigned char>(16 * digit(hex[2 * i]) + digit(hex[2 * i + 1]));
-  return into.what == verb::hold && into.link_count <= links_max;
+  return (into.what == verb::hold || into.what == verb::release) && into.link_count <= links_max;
 }
 
 int begin(long argc, const char* const* argv) {

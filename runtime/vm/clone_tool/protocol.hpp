@@ -18,7 +18,11 @@ inline constexpr const char* directory = "/dev/.blixard";
 inline constexpr const char* orders_path = "/dev/.blixard/orders";
 /// Empty until the request has been executed. Then holds `done` or an error, from a single write.
 inline constexpr const char* answer_path = "/dev/.blixard/answer";
+/// Lists the frozen cgroups, so that another instance can thaw them if the tool dies.
+inline constexpr const char* frozen_path = "/dev/.blixard/frozen";
 inline constexpr const char* done = "done";
+/// Printed instead of `done` after thawing the processes that a dead instance had frozen.
+inline constexpr const char* recovered = "the clone tool died";
 inline constexpr std::size_t answer_max_bytes = 512;
 
 using mac_address = std::array<std::uint8_t, 6>;

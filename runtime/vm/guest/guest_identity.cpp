@@ -112,12 +112,13 @@ std::string forbidden_command(const std::string& info) {
 
 std::string_view first_line_of(std::string_view text) { return text.substr(0, text.find('\n')); }
 
-/// The prepare step: checks `guest-info`, then runs the command that starts the clone tool.
-class preparation final : public identity_step::step_impl {
+/// Checks `guest-info`, then runs the command that starts the clone tool with a request.
+class tool_start final : public identity_step::step_impl {
  public:
-  preparation(agent_sender by, const guest_identity& source, std::uint64_t now_ms)
+  tool_start(agent_sender by, clone_tool::verb what, const guest_identity& source,
+             std::uint64_t now_ms)
       : by_(std::move(by)), call_(by_), until_ms_(now_ms + identity_step::within_ms) {
-    const auto order = order_for(clone_tool::verb::hold, source);
+    const auto order = order_for(what, source);
     for (const char* word : {"/bin/sh", "-c", loader, clone_tool::directory}) exec_.add_argv(word);
     exec_.add_argv(hex_encode(bytes_of_order(order)));
     exec_.add_argv(std::string{clone_tool::script()});
@@ -201,6 +202,9 @@ class tool_request final : public identity_step::step_impl {
     return call_.is_open() ? until_ms() : std::min(next_ms_, until_ms());
   }
 
+  /// Returns true if the request was delivered, but has had no answer for too long.
+  [[nodiscard]] bool is_unanswered() const noexcept { return is_unanswered_; }
+
  private:
   enum class stage : std::uint8_t { opening_answer, opening_orders, writing, closing, reading };
   static constexpr std::uint64_t pause_min_ms = 25;
@@ -251,11 +255,15 @@ class tool_request final : public identity_step::step_impl {
       case stage::closing:
         orders_.reset();
         stage_ = stage::reading;
+        delivered_ms_ = now_ms;
         return pause(now_ms);
       case stage::reading: {
         const auto data = field_of(parsed, "buf-b64");
         const auto text = base64_decode(data.is_string() ? data.get<std::string>() : "");
-        if (!text || text->empty()) return pause(now_ms);
+        const bool is_empty = !text || text->empty();
+        is_unanswered_ =
+            is_empty && !renews() && now_ms >= delivered_ms_ + identity_step::release_answer_ms;
+        if (is_empty) return is_unanswered_ ? fail_step("no answer") : pause(now_ms);
         return *text == clone_tool::done ? succeed() : fail_step(*text);
       }
     }
@@ -296,9 +304,38 @@ class tool_request final : public identity_step::step_impl {
   clone_tool::order order_;
   std::uint64_t began_ms_;
   std::uint64_t next_ms_ = 0;
+  std::uint64_t delivered_ms_ = 0;
+  bool is_unanswered_ = false;
   stage stage_ = stage::opening_answer;
   std::optional<std::int64_t> answer_;  // the agent's file handles
   std::optional<std::int64_t> orders_;
+};
+
+/// The release step. If the clone tool does not answer, it may have died, so a second instance
+/// thaws the processes.
+class tool_release final : public identity_step::step_impl {
+ public:
+  tool_release(agent_sender by, const clone_tool::order& order, std::uint64_t now_ms)
+      : by_(std::move(by)), request_(by_, order, now_ms) {}
+
+  void work(std::uint64_t now_ms) override {
+    if (!recovery_) request_.work(now_ms);
+    if (!recovery_ && request_.is_unanswered())
+      recovery_.emplace(by_, clone_tool::verb::release, guest_identity{}, now_ms);
+    if (recovery_ && !recovery_->end) recovery_->work(now_ms);
+    end = recovery_ ? recovery_->end : request_.end;
+    if (recovery_ && end && !*end && end->error().said() != clone_tool::recovered)
+      end->error().set_code(pb::Why::GUEST_NOT_RELEASED);
+  }
+
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const override {
+    return recovery_ ? recovery_->deadline() : request_.deadline();
+  }
+
+ private:
+  agent_sender by_;
+  tool_request request_;
+  std::optional<tool_start> recovery_;
 };
 
 }  // namespace
@@ -325,14 +362,15 @@ clone_entropy clone_entropy::now() {
 
 identity_step identity_step::prepare(agent_sender by, const guest_identity& source,
                                      std::uint64_t now_ms) {
-  return identity_step{std::make_unique<preparation>(std::move(by), source, now_ms)};
+  return identity_step{
+      std::make_unique<tool_start>(std::move(by), clone_tool::verb::hold, source, now_ms)};
 }
 
 identity_step identity_step::release(agent_sender by, std::uint64_t now_ms) {
   const auto fresh = clone_entropy::now();
   clone_tool::order order{.what = clone_tool::verb::release, .unix_ms = fresh.unix_ms};
   put(order.entropy, fresh.random);
-  return identity_step{std::make_unique<tool_request>(std::move(by), order, now_ms)};
+  return identity_step{std::make_unique<tool_release>(std::move(by), order, now_ms)};
 }
 
 identity_step identity_step::renew(agent_sender by, const guest_identity& clone,

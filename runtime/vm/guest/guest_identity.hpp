@@ -62,13 +62,16 @@ class identity_step {
   static constexpr std::uint64_t hold_ms = 60'000;
   /// The timeout of each step.
   static constexpr std::uint64_t within_ms = 120'000;
+  /// After this long without an answer to `release`, the clone tool is presumed dead.
+  static constexpr std::uint64_t release_answer_ms = 5'000;
 
   /// Freezes the guest's processes. Pause the guest as soon as this succeeds. If it fails, the
   /// memory must not be used for clones.
   [[nodiscard]] static identity_step prepare(agent_sender by, const guest_identity& source,
                                              std::uint64_t now_ms);
   /// Thaws the processes. Call it after every prepare(), once the guest is running again. If it
-  /// fails, the processes thaw after hold_ms. Harmless if nothing is frozen.
+  /// fails, the processes thaw after hold_ms. Harmless if nothing is frozen. The error
+  /// Why::GUEST_NOT_HELD means that the processes are thawed, but the clone tool had died.
   [[nodiscard]] static identity_step release(agent_sender by, std::uint64_t now_ms);
   /// Renews the identity of a running clone. If this fails, the clone's processes stay frozen and
   /// it has to be booted instead.

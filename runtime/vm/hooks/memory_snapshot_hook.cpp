@@ -221,7 +221,13 @@ void memory_snapshot_hook::release() {
 void memory_snapshot_hook::on_released(const identity_step::outcome& guest) {
   stage_ = stage::idle;
   if (!guest) vm_.log("warn", describe::sentence_for(guest.error()));
-  releases_left_ = guest ? 0 : std::max(releases_left_ - 1, 0);
+  // A clone tool that has died may be missing from the saved memory too.
+  const bool has_died = !guest && guest.error().code() == pb::Why::GUEST_NOT_HELD;
+  if (has_died) {
+    files_.info.set_prepared(false);
+    *files_.info.mutable_unprepared() = guest.error();
+  }
+  releases_left_ = guest || has_died ? 0 : std::max(releases_left_ - 1, 0);
   if (releases_left_ == 0) ::unlink(vm_.path(release_marker).c_str());
   auto files = std::exchange(files_, {});
   if (const auto then = std::exchange(on_resumed_, nullptr)) return then(std::move(files));

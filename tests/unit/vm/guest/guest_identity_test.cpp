@@ -235,6 +235,20 @@ TEST_F(identity, release_succeeds_if_nothing_is_frozen_and_keeps_trying_on_a_pau
   EXPECT_EQ(release(), "");
 }
 
+TEST_F(identity, release_starts_a_second_clone_tool_if_the_first_does_not_answer) {
+  clone_tool_replies_ms = UINT64_MAX;
+  set_command_result(0, clone_tool::recovered);
+  EXPECT_EQ(release(), "the guest's processes could not be frozen: the clone tool died");
+  EXPECT_LT(now_ms, 2 * identity_step::release_answer_ms);
+  EXPECT_THAT(open_files, IsEmpty());
+  ASSERT_EQ(commands.size(), 1U);
+  const auto& words = commands[0].at("arg");
+  EXPECT_EQ(decode_order(hex_decode(words.at(words.size() - 2).get<std::string>())).what,
+            clone_tool::verb::release);
+  set_command_result(0, clone_tool::done);
+  EXPECT_EQ(release(), "") << "the first instance was only slow";
+}
+
 TEST(identity_of_a_vm, contains_the_hostname_and_the_guests_nics) {
   pb::Vm vm;
   vm.mutable_spec()->set_name("web");
