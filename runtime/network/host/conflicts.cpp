@@ -1,5 +1,7 @@
 #include "runtime/network/host/conflicts.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <charconv>
 #include <filesystem>
@@ -11,7 +13,6 @@
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/network/host/kernel_settings.hpp"
 #include "runtime/network/host/links.hpp"
-#include "runtime/network/plan/tools.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
 
 namespace blixard::network {
@@ -110,62 +111,31 @@ std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted) 
 
 namespace {
 
-struct foreign_route {
-  ipv4_range to;
-  std::optional<ipv4> gateway;
-  std::string line;
-};
-
-/// Parses a line of `ip route`. Returns nullopt if the route is ours or discards its packets.
-std::optional<foreign_route> parse_route(const std::string& line) {
-  std::istringstream words{line};
-  std::string to, word, shown;
-  words >> to;
-  for (const char* discarding : {"unreachable", "blackhole", "prohibit", "throw"})
-    if (to == discarding) return std::nullopt;
-  for (const char* kind : {"local", "broadcast", "multicast", "anycast", "unicast", "nat"})
-    if (to == kind) words >> to;
-  if (to == "default") to = "0.0.0.0/0";
-  const auto one = parse_ipv4(to);
-  const auto range = one ? std::optional{ipv4_range{*one, *one}} : parse_subnet(to);
-  if (!range) return std::nullopt;
-  foreign_route out{.to = *range, .gateway = {}, .line = to};
-  for (std::string before; words >> word; before = word) {
-    if (before == "proto" && word == std::to_string(route_protocol)) return std::nullopt;
-    if (before == "via") out.gateway = parse_ipv4(word);
-    if (before == "via") out.line += " via " + word;
-    if (before != "dev") continue;
-    if (is_our_link(word)) return std::nullopt;
-    out.line += " dev " + word;
-  }
-  return out;
-}
-
 /// The most specific route wins, so a route that is wider than the subnet conflicts only if its
 /// gateway is inside the subnet.
-bool conflicts_with(const foreign_route& r, const ipv4_range& subnet) {
-  return (subnet.has(r.to.first) && subnet.has(r.to.last)) || (r.gateway && subnet.has(*r.gateway));
+bool conflicts_with(const host_route& r, const ipv4_range& subnet) {
+  if (r.is_ours || is_our_link(r.link)) return false;
+  const auto one = parse_ipv4(r.to);
+  const auto to = one ? std::optional{ipv4_range{*one, *one}} : parse_subnet(r.to);
+  const auto gateway = parse_ipv4(r.gateway);
+  return (to && subnet.has(to->first) && subnet.has(to->last)) || (gateway && subnet.has(*gateway));
+}
+
+std::string route_text(const host_route& r) {
+  return r.to + (r.gateway.empty() ? "" : " via " + r.gateway) +
+         (r.link.empty() ? "" : " dev " + r.link);
 }
 
 }  // namespace
 
-std::string routes_of_host() {
-  return run_tool({find_tool("ip"), "-4", "-o", "route", "show", "table", "all"}).output;
-}
-
-std::set<std::string> default_route_links(std::string_view routes) {
+std::set<std::string> default_route_links(const host_routes& routes) {
   std::set<std::string> out;
-  std::istringstream lines{std::string{routes}};
-  for (std::string line; std::getline(lines, line);) {
-    if (!line.starts_with("default ") || line.find(" table ") != std::string::npos) continue;
-    std::istringstream words{line};
-    for (std::string word, before; words >> word; before = word)
-      if (before == "dev") out.insert(word);
-  }
+  for (const auto& route : routes)
+    if (route.is_default && !route.link.empty()) out.insert(route.link);
   return out;
 }
 
-std::vector<std::string> conflicting_settings(std::string_view routes) {
+std::vector<std::string> conflicting_settings(const host_routes& routes) {
   std::vector<std::string> out;
   for (const auto& link : default_route_links(routes)) {
     // Read the interface's setting first. When ip_forward is turned off, the interface's setting
@@ -185,18 +155,15 @@ std::vector<std::string> conflicting_settings(std::string_view routes) {
 }
 
 std::map<std::string, std::string> conflicting_networks(
-    const std::vector<std::shared_ptr<const pb::Network>>& networks, std::string_view routes) {
+    const std::vector<std::shared_ptr<const pb::Network>>& networks, const host_routes& routes) {
   std::map<std::string, std::string> out;
-  std::istringstream lines{std::string{routes}};
-  for (std::string line; std::getline(lines, line);) {
-    const auto route = parse_route(line);
-    if (!route) continue;
+  for (const auto& route : routes) {
     for (const auto& n : networks)
-      if (const auto subnet = parse_subnet(n->subnet()); subnet && conflicts_with(*route, *subnet))
+      if (const auto subnet = parse_subnet(n->subnet()); subnet && conflicts_with(route, *subnet))
         out.try_emplace(n->name(),
                         "the network '" + n->name() + "' (" + n->subnet() +
                             ") is not available on this host, which has a conflicting route: " +
-                            route->line + "; choose another subnet, or remove that route");
+                            route_text(route) + "; choose another subnet, or remove that route");
   }
   if (out.contains(std::string{state::default_network}))
     for (const auto& n : networks)

@@ -6,10 +6,10 @@
 #include <map>
 #include <set>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "runtime/network/plan/desired_state.hpp"
+#include "runtime/network/plan/host_routes.hpp"
 
 namespace blixard::network {
 
@@ -23,20 +23,17 @@ namespace blixard::network {
 /// A node in a private namespace cannot distinguish the two cases, so the published port wins.
 [[nodiscard]] std::set<std::uint16_t> hidden_ports(const desired_state& all, node_id self);
 
-/// Returns the output of `ip route` for all routing tables, which includes the host's own
-/// addresses. Blocks.
-[[nodiscard]] std::string routes_of_host();
-/// Returns the interfaces that have a default route. `routes` comes from routes_of_host().
-[[nodiscard]] std::set<std::string> default_route_links(std::string_view routes);
+/// Returns the interfaces that have a default route.
+[[nodiscard]] std::set<std::string> default_route_links(const host_routes& routes);
 /// Returns one message for each sysctl that disconnects VMs and that the node must not change.
-[[nodiscard]] std::vector<std::string> conflicting_settings(std::string_view routes);
+[[nodiscard]] std::vector<std::string> conflicting_settings(const host_routes& routes);
 
 /// Returns the networks whose subnet conflicts with a host route, each with a message. A route
 /// conflicts if it is as specific as the subnet or more so, because our routes would then divert
 /// its traffic. If the default network conflicts, all routed networks are unavailable, because the
 /// nodes have their addresses in it.
 [[nodiscard]] std::map<std::string, std::string> conflicting_networks(
-    const std::vector<std::shared_ptr<const pb::Network>>& networks, std::string_view routes);
+    const std::vector<std::shared_ptr<const pb::Network>>& networks, const host_routes& routes);
 
 /// Returns the bridges to which VMs on this host are attached.
 [[nodiscard]] std::set<std::string> wanted_bridges(const desired_state& all, node_id self);

@@ -16,6 +16,7 @@
 #include "runtime/network/host/private_namespace.hpp"
 #include "runtime/network/host/reconciler.hpp"
 #include "runtime/network/host/responder.hpp"
+#include "runtime/network/plan/host_routes.hpp"
 #include "runtime/network/plan/desired_state.hpp"
 
 namespace blixard::network {
@@ -91,7 +92,7 @@ class host_network {
   interference_tracker interference_;
   std::string last_error_;
   bool firewalls_checked_ = false, firewalls_changed_ = false;
-  std::string routes_;  // output of routes_of_host() at the last check
+  host_routes routes_;  // at the last check
   bool kernel_probed_ = false;
   std::uint64_t refused_flows_ = 0;  // connections rejected by the per-VM limit, at the last check
   // The problems last reported: conflicts, blocking firewalls, interference by other programs, and

@@ -163,8 +163,11 @@ bool reconciler::remove_leftovers(node_id self) {
   if (std::ranges::none_of(tunnel_links, exists)) return false;
   auto old = acquire();
   if (!old) return false;
-  const auto shown = run_tool({old->ip_, "-o", "link", "show"}).output;
-  if (shown.find(owner_mark(self)) == std::string::npos) return false;
+  const auto is_marked = [&](const auto& link) {
+    return link.second.alias.find(owner_mark(self)) != std::string::npos;
+  };
+  if (std::ranges::none_of(read_kernel_state().value_or(kernel_state{}).links, is_marked))
+    return false;
   old->remove_all();
   return true;
 }
@@ -217,7 +220,7 @@ void reconciler::adopt_existing() {
 bool reconciler::make_overlay(const host& here) {
   const std::pair known{::if_nametoindex(overlay), here.address};
   if (known.first != 0 && known == overlay_) return true;
-  const auto shown = run_tool({ip_, "-d", "-o", "link", "show", "dev", overlay});
+  const auto shown = run_tool({ip_, "-json", "-details", "link", "show", "dev", overlay});
   // `ip link show` omits the local address if it is 0.0.0.0.
   const bool any = here.address.empty() || here.address == "0.0.0.0" || here.address == "::";
   const auto local = any ? std::string{} : " local " + here.address;
@@ -226,10 +229,12 @@ bool reconciler::make_overlay(const host& here) {
   // Use a single source port: slirp4netns needs a socket per source port and has only a few.
   const auto source =
       here.in_private_namespace ? " srcport " + port + " " + std::to_string(overlay_port + 1) : "";
-  const auto has = [&](const std::string& what) {
-    return shown.output.find(what) != std::string::npos;
-  };
-  const bool matches = shown.ok() && has(id + local + " ") && !(any && has(id + " local"));
+  const auto vxlan = value_at<nlohmann::json>(nlohmann::json::parse(shown.output, nullptr, false),
+                                              "/0/linkinfo/info_data");
+  const bool matches =
+      value_at<std::uint32_t>(vxlan, "/id") == overlay_id &&
+      value_at<std::string>(vxlan, "/local") + value_at<std::string>(vxlan, "/local6") ==
+          (any ? "" : here.address);
   if (!matches) {
     if (shown.ok()) (void)run_tool({ip_, "link", "del", "dev", overlay});
     const auto made =

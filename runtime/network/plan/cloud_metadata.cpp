@@ -4,16 +4,14 @@
 
 namespace blixard::network {
 
-std::string cloud_router(std::string_view routes, std::string_view product) {
-  constexpr std::string_view begin = "default via ";
-  const auto at = routes.find(begin);
-  if (product.find("CloudStack") == std::string_view::npos || at == std::string_view::npos)
-    return {};
-  const auto router = routes.substr(at + begin.size());
-  return std::string{router.substr(0, router.find(' '))};
+std::string cloud_router(const host_routes& routes, std::string_view product) {
+  if (product.find("CloudStack") == std::string_view::npos) return {};
+  for (const auto& route : routes)
+    if (route.to == "0.0.0.0/0" && !route.gateway.empty()) return route.gateway;
+  return {};
 }
 
-std::string cloud_router(std::string_view routes) {
+std::string cloud_router(const host_routes& routes) {
   constexpr std::size_t name_max_bytes = 256;
   return cloud_router(routes,
                       read_file("/sys/class/dmi/id/product_name", name_max_bytes).value_or(""));

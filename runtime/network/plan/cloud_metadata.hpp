@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include "runtime/network/plan/host_routes.hpp"
+
 namespace blixard::network {
 
 /// The link-local range covers AWS, Azure, DigitalOcean, Google, Hetzner, OpenStack, Oracle,
@@ -30,9 +32,9 @@ inline constexpr std::array<std::string_view, 8> cloud_services6{
 };
 
 /// Returns the default gateway if the host is a CloudStack instance, or else an empty string.
-/// CloudStack serves metadata on ports 80 and 8080 of each network's router. `routes` is the output
-/// of `ip route`, and `product` is the host's DMI product name.
-[[nodiscard]] std::string cloud_router(std::string_view routes, std::string_view product);
-[[nodiscard]] std::string cloud_router(std::string_view routes);
+/// CloudStack serves metadata on ports 80 and 8080 of each network's router. `product` is the
+/// host's DMI product name.
+[[nodiscard]] std::string cloud_router(const host_routes& routes, std::string_view product);
+[[nodiscard]] std::string cloud_router(const host_routes& routes);
 
 }  // namespace blixard::network

@@ -5,7 +5,6 @@
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <linux/netlink.h>
 
-#include <charconv>
 #include <vector>
 
 #include "runtime/network/plan/netlink.hpp"
@@ -74,16 +73,12 @@ std::size_t delete_flows(const std::function<bool(const flow&)>& should_delete) 
 }
 
 std::uint64_t refused_flows() {
-  constexpr std::string_view begin = "packets ";
   std::uint64_t all = 0;
   for (const char* family : {"ip", "ip6"}) {
-    const auto output =
-        run_tool({find_tool("nft"), "list", "counter", family, "blixard", "crowded"}).output;
-    const auto at = output.find(begin);
-    std::uint64_t refused = 0;
-    if (at != std::string::npos)
-      std::from_chars(output.data() + at + begin.size(), output.data() + output.size(), refused);
-    all += refused;
+    const auto listed =
+        run_tool({find_tool("nft"), "--json", "list", "counter", family, "blixard", "crowded"});
+    all += value_at<std::uint64_t>(nlohmann::json::parse(listed.output, nullptr, false),
+                                   "/nftables/1/counter/packets");
   }
   return all;
 }

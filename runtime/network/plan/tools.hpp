@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -30,6 +31,17 @@ using outcome = program_result;
   return run_program(
       argv, {.input = input,
              .limit = std::chrono::seconds{10 + static_cast<long>(input.size() / bytes_a_second)}});
+}
+
+/// Returns the value at a JSON pointer in a tool's output, or T{} if there is no value of that type.
+template <class T>
+[[nodiscard]] T value_at(const nlohmann::json& output, const char* pointer) {
+  try {
+    const nlohmann::json::json_pointer at{pointer};
+    return output.contains(at) ? output.at(at).get<T>() : T{};
+  } catch (const nlohmann::json::exception&) {
+    return {};
+  }
 }
 
 /// Formats a tool's failure for the log. The output is truncated, because the tools echo input

@@ -411,20 +411,26 @@ TEST_F(host_plan, detects_foreign_routes_that_conflict_with_a_vm_network) {
   EXPECT_EQ(on(1).steps.at("5 10.77.0.0/16").make,
             "route replace unreachable 10.77.0.0/16 metric 4294967295 proto 77");
   const auto conflicts_with = [&](const std::string& route) {
-    return conflicting_networks(all().networks, route).size();
+    return conflicting_networks(all().networks, parse_routes("[{" + route + "}]")).size();
   };
   for (const char* route :
-       {"10.77.0.0/16 dev eth0 proto kernel scope link src 10.77.3.4",
-        "default via 10.77.0.254 dev eth0", "10.0.0.0/8 via 10.77.3.9 dev eth0",
-        "local 10.77.3.4 dev eth0 table local proto kernel", "10.77.3.0/24 dev wg0 table 52"})
+       {R"("dst":"10.77.0.0/16","dev":"eth0","protocol":"2","prefsrc":"10.77.3.4")",
+        R"("dst":"default","gateway":"10.77.0.254","dev":"eth0")",
+        R"("dst":"10.0.0.0/8","gateway":"10.77.3.9","dev":"eth0")",
+        R"("dst":"default","nexthops":[{"gateway":"10.77.0.9"},{"gateway":"10.99.0.9"}])",
+        R"("type":"2","dst":"10.77.3.4","dev":"eth0","table":"255","protocol":"2")",
+        R"("dst":"10.77.3.0/24","dev":"wg0","table":"52")"})
     EXPECT_EQ(conflicts_with(route), 1U) << route;
   for (const char* route :
-       {"default via 10.99.0.254 dev eth0", "0.0.0.0/1 via 10.8.0.1 dev tun0",
-        "10.0.0.0/8 via 10.99.0.9", "10.76.0.0/15 dev tun0", "10.99.0.0/24 dev eth0 proto kernel",
-        "10.77.0.2 dev bxt0a4d0002 proto 77",
-        "local 10.77.0.1 dev bxt0a4d0002 table local proto kernel",
-        "local 10.77.255.1 dev bx1 table local proto kernel", "blackhole 10.0.0.0/8",
-        "unreachable 10.77.0.0/16 proto 77 metric 4294967295"})
+       {R"("dst":"default","gateway":"10.99.0.254","dev":"eth0")",
+        R"("dst":"0.0.0.0/1","gateway":"10.8.0.1","dev":"tun0")",
+        R"("dst":"10.0.0.0/8","gateway":"10.99.0.9")", R"("dst":"10.76.0.0/15","dev":"tun0")",
+        R"("dst":"10.99.0.0/24","dev":"eth0","protocol":"2")",
+        R"("dst":"10.77.0.2","dev":"eth0","protocol":"77")",
+        R"("type":"2","dst":"10.77.0.1","dev":"bxt0a4d0002","table":"255","protocol":"2")",
+        R"("type":"2","dst":"10.77.255.1","dev":"bx1","table":"255","protocol":"2")",
+        R"("type":"6","dst":"10.77.0.0/24")", R"("type":"7","dst":"10.77.0.0/16")", R"("dst":7)",
+        "not JSON"})
     EXPECT_EQ(conflicts_with(route), 0U) << route;
 }
 
@@ -456,7 +462,7 @@ TEST_F(host_plan, cloud_metadata_services_are_blocked_for_guests) {
   const auto filter = plan_for(all(), here).filter;
   for (const auto one : cloud_services4) EXPECT_THAT(filter, HasSubstr(std::string{one}));
   for (const auto one : cloud_services6) EXPECT_THAT(filter, HasSubstr(std::string{one}));
-  const auto* const routes = "default via 10.1.1.1 dev eth0 proto dhcp\n10.1.1.0/24 dev eth0\n";
+  const host_routes routes{{"10.1.1.0/24", "", "eth0"}, {"0.0.0.0/0", "10.1.1.1", "eth0"}};
   EXPECT_EQ(cloud_router(routes, "CloudStack KVM Hypervisor"), "10.1.1.1");
   EXPECT_EQ(cloud_router(routes, "Standard PC (Q35 + ICH9, 2009)"), "");
   here.cloud_router = "10.1.1.1";
