@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Tests scripts/guest and scripts/build on differently configured hosts. Packages come from a test directory, and
-nothing is downloaded.
+"""Tests scripts/guest, scripts/deps and scripts/build on differently configured hosts. Packages come from a test
+directory, and nothing is downloaded.
 """
 import gzip
 import lzma
@@ -34,9 +34,9 @@ class Case(unittest.TestCase):
 
 
 class Guest(Case):
-    def apt_with(self, modules, suffix, pack):
+    def apt_with(self, modules, suffix, pack, builtin=()):
         """Returns an environment with a fake apt that offers one kernel package. Its modules are in the directory
-        `modules`, have the extra suffix `suffix`, and are compressed with `pack`.
+        `modules`, have the extra suffix `suffix`, and are compressed with `pack`. Those in `builtin` have no file.
         """
         wanted = re.search(r"^modules=\((.*?)\)", (ROOT / "scripts/guest").read_text(), re.S | re.M)
         tree = self.directory / "tree"
@@ -49,7 +49,8 @@ class Guest(Case):
             "Description: a kernel\n"
         )
         (tree / "boot/vmlinuz-6.1.0-cloud-amd64").write_text("a kernel")
-        for module in [*wanted[1].split(), "virtio_console"]:
+        (kernel.parent / "modules.builtin").write_text("".join(f"kernel/drivers/{name}.ko\n" for name in builtin))
+        for module in {*wanted[1].split(), "virtio_console"} - {*builtin}:
             directory = core if module == "failover" else drivers
             (directory / f"{module}.ko{suffix}").write_bytes(pack(f"module {module}".encode()))
         deb = self.directory / f"{KERNEL}_1.deb"
@@ -78,7 +79,7 @@ class Guest(Case):
         self.assert_builds_guest("lib/modules", "", bytes)
 
     def test_is_built_from_the_debian_13_kernel(self):
-        self.assert_builds_guest("usr/lib/modules", ".xz", lzma.compress)
+        self.assert_builds_guest("usr/lib/modules", ".xz", lzma.compress, ["virtio", "virtio_ring", "virtio_pci"])
 
     def test_includes_the_agent_unless_it_is_disabled_or_unavailable(self):
         guest = self.directory / "guest"
@@ -112,6 +113,32 @@ class Guest(Case):
             with self.subTest(env=env):
                 result = run(ROOT / "scripts/guest", "--print", env={"PATH": os.environ["PATH"], **env})
                 self.assertEqual((result.returncode, result.stdout), (0, where + "\n"), result.stderr)
+
+
+class Deps(Case):
+    def deps_on(self, release):
+        """Runs scripts/deps on a host with this os-release and no packages. Returns its output and apt's arguments."""
+        (self.directory / "os-release").write_text(release)
+        calls = self.directory / "calls"
+        calls.write_text("")
+        for name, line in (("dpkg-query", "exit 1"), ("apt-get", f'echo "$@" >>{calls}')):
+            (self.directory / name).write_text(f"#!/bin/sh\n{line}\n")
+            (self.directory / name).chmod(0o755)
+        script = 'mount --bind "$0/os-release" /etc/os-release && mount -t tmpfs tmpfs /usr/sbin && exec "$@"'
+        result = run("unshare", "--mount", "sh", "-c", script, self.directory, ROOT / "scripts/deps", "run",
+                     env={"PATH": f"{self.directory}:/usr/bin", "HOME": self.directory})
+        self.assertEqual(result.returncode, 0, result.stderr)
+        return result.stderr, calls.read_text()
+
+    def test_installs_packages_on_debian_12_and_13(self):
+        for number in (12, 13):
+            self.assertRegex(self.deps_on(f'VERSION_ID="{number}"\nID=debian\n')[1], "(?m)^install .* restic")
+
+    def test_only_lists_packages_elsewhere(self):
+        for release in ('ID=fedora\nVERSION_ID=42\n', 'ID=debian\nVERSION_ID="11"\n', ""):
+            output, calls = self.deps_on(release)
+            self.assertRegex(output, "(?s)not Debian 12 or 13.* restic")
+            self.assertEqual(calls, "")
 
 
 class Build(Case):
