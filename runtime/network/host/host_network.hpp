@@ -16,8 +16,8 @@
 #include "runtime/network/host/private_namespace.hpp"
 #include "runtime/network/host/reconciler.hpp"
 #include "runtime/network/host/responder.hpp"
-#include "runtime/network/plan/host_routes.hpp"
 #include "runtime/network/plan/desired_state.hpp"
+#include "runtime/network/plan/host_routes.hpp"
 
 namespace blixard::network {
 

@@ -33,7 +33,8 @@ using outcome = program_result;
              .limit = std::chrono::seconds{10 + static_cast<long>(input.size() / bytes_a_second)}});
 }
 
-/// Returns the value at a JSON pointer in a tool's output, or T{} if there is no value of that type.
+/// Returns the value at a JSON pointer in a tool's output, or T{} if there is no value of that
+/// type.
 template <class T>
 [[nodiscard]] T value_at(const nlohmann::json& output, const char* pointer) {
   try {
