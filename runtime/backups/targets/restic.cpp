@@ -175,7 +175,7 @@ class child {
     if (WIFSIGNALED(*status_))
       return tl::unexpected(
           diagnosis{problem::other, "restic was killed by another process or for lack of memory"});
-    return tl::unexpected(diagnose(errors_));
+    return tl::unexpected(diagnose(errors_, WEXITSTATUS(*status_)));
   }
 
  private:

@@ -130,7 +130,10 @@ error error_of(problem cause, const backup_target& target, const std::string& st
 
 }  // namespace
 
-diagnosis diagnose(std::string_view output) {
+diagnosis diagnose(std::string_view output, int exit_code) {
+  if (exit_code == 10) return {problem::no_store};
+  if (exit_code == 11) return {problem::locked};
+  if (exit_code == 12) return {problem::wrong_passphrase};
   for (const auto& one : error_patterns)
     if (const auto at = output.find(one.words); at != std::string_view::npos)
       return {one.cause, line_around(output, at)};

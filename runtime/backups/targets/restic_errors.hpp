@@ -1,5 +1,6 @@
-// Classifies restic's failures. restic exits with 1 for nearly every error, so the cause is derived
-// from its messages. Unknown messages are passed through. Pure.
+// Classifies restic's failures. Since version 0.17, restic has exit codes for three causes. For all
+// others it exits with 1, so they are derived from the messages of the system, the server or
+// restic. Unknown messages are passed through. Pure.
 #pragma once
 
 #include <cstdint>
@@ -38,8 +39,8 @@ struct diagnosis {
   problem cause = problem::other;
   std::string_view line = {};  // the line that shows the cause, or else the last line
 };
-/// Diagnoses the standard error output of restic and its `ssh`.
-[[nodiscard]] diagnosis diagnose(std::string_view output);
+/// Diagnoses restic's exit code, and the standard error output of restic and its `ssh`.
+[[nodiscard]] diagnosis diagnose(std::string_view output, int exit_code = 1);
 
 /// Returns true if retrying cannot help, although restic itself would retry for minutes.
 [[nodiscard]] constexpr bool is_final(problem cause) noexcept {

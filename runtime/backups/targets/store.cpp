@@ -151,7 +151,7 @@ tl::expected<std::vector<tagged>, failure> store::snapshots() const {
   if (!all.is_array() && !all.is_null()) return tl::unexpected(parse_failure());
   std::vector<tagged> out;
   for (const auto& one : all) {
-    tagged snapshot{text_in(one, "id"), {}};
+    tagged snapshot{text_in(one, "id"), {}, text_in(one, "original")};
     if (hex_decode(snapshot.id).empty()) return tl::unexpected(parse_failure());
     for (const auto& tag : one.value("tags", json::array()))
       if (tag.is_string()) snapshot.tags.push_back(tag.get<std::string>());
@@ -259,11 +259,16 @@ store::done store::check(std::uint32_t part, std::uint32_t parts) const {
   return change(call);
 }
 
-/// Checks the output, because restic reports no changes and exits with 0 if it could not write.
+/// Checks the result, because restic exits with 0 if it could not write. The snapshot gets a new
+/// id.
 store::done store::mark_good(const std::string& id) const {
-  const auto output = write({{"tag", "--add", "good", id}});
-  if (!output) return tl::unexpected(output.error());
-  if (output->find("modified tags on 1 ") != std::string::npos) return {};
+  const auto all = change({{"tag", "--add", "good", id}}).and_then([&] { return snapshots(); });
+  if (!all) return tl::unexpected(all.error());
+  const auto is_marked = [&id](const tagged& snapshot) {
+    return snapshot.has("good") &&
+           (snapshot.original.starts_with(id) || snapshot.id.starts_with(id));
+  };
+  if (std::ranges::any_of(*all, is_marked)) return {};
   return tl::unexpected(
       failure_of({problem::other, "the backup could not be marked as good"}, target_, path_));
 }

@@ -42,6 +42,7 @@ void sort_oldest_first(std::vector<pb::StoredBackup>& all, std::int64_t now_ms);
 struct tagged {
   std::string id;
   std::vector<std::string> tags;
+  std::string original = {};  // the id before the tags were changed
 
   /// Returns the value of the tag NAME=VALUE, or an empty string if there is no such tag.
   [[nodiscard]] std::string value(std::string_view name) const;

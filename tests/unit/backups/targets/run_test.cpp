@@ -68,12 +68,13 @@ store=${3##*/}; store=${store#0000000000000000}; shift 5
 fail() { echo "Fatal: $1" >&2; exit ${2:-1}; }
 hang() { echo $$ >>pids; exec sleep 600; }
 echo "$store $*" >>calls
+[ -e tagged ] && cat tagged && exec rm tagged  # the call after `tag` lists the snapshots
 case "$store $*" in
 )" + cases + R"(
 "-"?" snapshots"*) fail "config: no such file or directory" ;;
 *" snapshots"*) cat listed 2>/dev/null || echo '[]' ;;
 *" backup"*) echo '{"message_type":"summary","data_added":3,"snapshot_id":"ee"}' ;;
-*" tag"*) echo "modified tags on 1 snapshots" ;;
+*" tag"*) echo '[{"id":"ff","original":"'$4'00","tags":["good"]}]' >tagged ;;
 esac
 )";
     ASSERT_TRUE(write_file(directory / "restic", script, false));
@@ -122,9 +123,11 @@ TEST_F(runs, forget_expired_and_unchecked_backups_of_their_policy_by_id) {
   work.run.set_subset(7);
   const auto end = run();
   EXPECT_EQ(end.said(), "");
-  EXPECT_THAT(calls(), testing::EndsWith(",run=5,policy=nightly,date=20261226,bytes=5 .\n"
-                                         " check --read-data-subset=7/30\n"
-                                         " tag --add good ee\n forget b1 a1\n prune\n"));
+  EXPECT_THAT(calls(),
+              testing::EndsWith(
+                  ",run=5,policy=nightly,date=20261226,bytes=5 .\n"
+                  " check --read-data-subset=7/30\n"
+                  " tag --add good ee\n snapshots --json --no-lock\n forget b1 a1\n prune\n"));
   EXPECT_EQ(end.expired().ShortDebugString(), "count: 1 taken_ms: 1");
   EXPECT_TRUE(end.pruned());
   EXPECT_EQ(end.added_bytes(), 3U);
@@ -190,7 +193,8 @@ TEST_F(runs, on_a_full_target_keeping_fewer_backups_makes_room) {
             echo '{"message_type":"summary","snapshot_id":"ee"}' ;;)");
   const auto end = run();
   EXPECT_EQ(end.said(), "");
-  EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n forget a2\n"));
+  EXPECT_THAT(calls(),
+              testing::EndsWith(" tag --add good ee\n snapshots --json --no-lock\n forget a2\n"));
   EXPECT_THAT(end.expired().taken_ms(), testing::ElementsAre(1, 2));
 }
 
@@ -472,7 +476,9 @@ TEST_F(vm_runs, store_everything_again_if_restic_may_have_read_a_placeholder) {
     restic_with(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
     EXPECT_EQ(run().said(), "");
     EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]* QFI\n"));
-    EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n" + vm_store + " forget dd\n"));
+    EXPECT_THAT(calls(),
+                testing::EndsWith(" tag --add good ee\n" + vm_store +
+                                  " snapshots --json --no-lock\n" + vm_store + " forget dd\n"));
   }
 }
 

@@ -94,6 +94,9 @@ TEST(problem, is_the_root_cause_rather_than_restics_guess) {
            {"write /tmp/restic-temp-pack-1: no space left on device", problem::other},
            {"", problem::other}})
     EXPECT_EQ(diagnose(text).cause, cause) << text;
+  EXPECT_EQ(diagnose("in other words", 10).cause, problem::no_store);
+  EXPECT_EQ(diagnose("in other words", 11).cause, problem::locked);
+  EXPECT_EQ(diagnose("in other words", 12).cause, problem::wrong_passphrase);
 }
 
 TEST(problem, unknown_output_is_quoted_without_secrets_or_escape_sequences) {
