@@ -114,10 +114,9 @@ void qemu_disk_hotplug::unplug(const std::string& id, std::uint64_t now_ms) {
   unplugging_[id] = now_ms + unplug_timeout_ms;
   qemu_.execute_qmp("device_del", json{{"id", device_of_disk(id)}}.dump(), -1,
                     [this, id](const auto& answer) {
-                      // Ignore errors from a removal that is already in progress. "not found" means
+                      // Ignore errors from a removal that is already in progress. not_found means
                       // that it has finished.
-                      if (!answer && answer.error().message.find("not found") != std::string::npos)
-                        finish_unplug(id);
+                      if (!answer && answer.error().code == errc::not_found) finish_unplug(id);
                     });
 }
 

@@ -199,7 +199,9 @@ void qmp_client::handle(const qmp_message& m) {
       }
       return;
     case qmp_kind::failure:
-      finish(m.id, tl::unexpected(make_error(errc::invalid_argument, m.text)));
+      finish(m.id,
+             tl::unexpected(make_error(
+                 m.name == "DeviceNotFound" ? errc::not_found : errc::invalid_argument, m.text)));
       return;
     case qmp_kind::event:
       if (options_.on_event) options_.on_event(m);

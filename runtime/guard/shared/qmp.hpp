@@ -76,8 +76,8 @@ struct run_state_meaning {
 class qmp_client {
  public:
   /// The "return" value as JSON, or an error: errc::timeout (the deadline passed),
-  /// errc::connection_lost, or errc::invalid_argument (QEMU rejected the command; the message is
-  /// QEMU's).
+  /// errc::connection_lost, errc::not_found (no such device), or errc::invalid_argument (QEMU
+  /// rejected the command; the message is QEMU's).
   using answer = tl::expected<std::string, error>;
   using answer_handler = std::function<void(answer)>;
   struct options {

@@ -75,11 +75,12 @@ void stats_hook::poll_balloon() {
   if (!qemu_.is_ready() || has_balloon_ == false) return;
   if (!has_balloon_.has_value()) {
     const auto seconds = std::to_string(stats::guest_memory_every_ms / 1000);
-    qemu_.execute("qom-set",
-                  balloon_property("guest-stats-polling-interval", R"(,"value":)" + seconds),
-                  [this](const qmp_client::answer& a) {
-                    if (a || a.error().code == errc::invalid_argument) has_balloon_ = a.has_value();
-                  });
+    qemu_.execute(
+        "qom-set", balloon_property("guest-stats-polling-interval", R"(,"value":)" + seconds),
+        [this](const qmp_client::answer& a) {
+          if (a || a.error().code == errc::invalid_argument || a.error().code == errc::not_found)
+            has_balloon_ = a.has_value();
+        });
   }
   qemu_.execute("qom-get", balloon_property("guest-stats"), [this](const qmp_client::answer& a) {
     const auto memory = a ? guest_memory_in(*a) : std::nullopt;
