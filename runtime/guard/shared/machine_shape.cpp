@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <set>
+#include <sstream>
 #include <utility>
 
 #include "runtime/base/text/json_depth.hpp"
@@ -51,6 +53,23 @@ std::uint64_t device_number(std::string_view name) {
   const auto digits = name.substr(name.find_last_not_of("0123456789") + 1);
   std::uint64_t out = 0;
   std::from_chars(digits.data(), digits.data() + digits.size(), out);
+  return out;
+}
+
+/// Returns the non-zero registers of machine_shape::cpu_features, without HT and CMP_LEG. QEMU
+/// derives those two bits from the number of vCPUs, and only newer versions list them.
+std::map<std::string, std::uint64_t> comparable_features(const std::string& features) {
+  std::map<std::string, std::uint64_t> out;
+  std::istringstream words{features};
+  for (std::string word; words >> word;) {
+    const auto name = word.substr(0, word.find('='));
+    std::uint64_t bits = 0;
+    std::from_chars(word.data() + std::min(name.size() + 1, word.size()), word.data() + word.size(),
+                    bits);
+    if (name == "1.0.EDX") bits &= ~(std::uint64_t{1} << 28U);
+    if (name == "2147483649.0.ECX") bits &= ~(std::uint64_t{1} << 1U);
+    if (bits != 0) out[name] = bits;
+  }
   return out;
 }
 
@@ -204,7 +223,7 @@ std::string cpu_features_in(std::string_view text) {
 
 tl::expected<void, error> check_same_processor(const machine_shape& wanted,
                                                const machine_shape& has) {
-  if (wanted.cpu_features == has.cpu_features) return {};
+  if (comparable_features(wanted.cpu_features) == comparable_features(has.cpu_features)) return {};
   return tl::unexpected(make_error(
       errc::conflict, wanted.cpu.empty()
                           ? "the guest uses all features of its host's processor, and this host's "

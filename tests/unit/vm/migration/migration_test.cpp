@@ -84,6 +84,11 @@ TEST(machine_shape, processors_are_compared_by_their_features_not_by_their_names
   const std::string more = R"({"cpuid-input-eax": 7, "cpuid-register": "EBX", "features": 32})";
   EXPECT_TRUE(check_same_processor(with(one), with(none + "," + one)))
       << "a newer QEMU lists more registers";
+  const std::string topology =
+      R"({"cpuid-input-eax": 1, "cpuid-register": "EDX", "features": 268435456},
+         {"cpuid-input-eax": 2147483649, "cpuid-register": "ECX", "features": 2})";
+  EXPECT_TRUE(check_same_processor(with(one), with(one + "," + topology)))
+      << "a newer QEMU lists HT and CMP_LEG";
   EXPECT_EQ(check_same_processor(with(one + "," + more), with(one + "," + none)).error().message,
             "the processor model Nehalem has different features on this node");
 }
