@@ -106,6 +106,8 @@ std::string absolute(const std::string& path) {
 tl::expected<void, error> choose_kernel(launch_plan& plan, qemu_request& r,
                                         const launch_context& context) {
   if (!r.kernel.empty() || !r.disk_image.empty() || r.boots_from_disk) return {};
+  // Earlier releases started the default guest as a microvm, whose shape has no machine type.
+  r.prefers_q35 = context.incoming == nullptr || !context.incoming->machine.empty();
   if (!context.guest_kernel.empty()) {
     r.kernel = absolute(context.guest_kernel);
     r.initrd = absolute(context.guest_initrd);

@@ -301,7 +301,7 @@ void add_kernel(arguments& argv, const qemu_request& r) {
 }  // namespace
 
 bool is_microvm(const qemu_request& r) noexcept {
-  if (r.tpm || r.windows.is) return false;
+  if (r.prefers_q35 || r.tpm || r.windows.is) return false;
   return r.accelerator == "kvm" && r.uefi_code.empty() && !r.kernel.empty() &&
          !r.devices.need_q35();
 }

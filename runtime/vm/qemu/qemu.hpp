@@ -1,10 +1,9 @@
 // Builds QEMU's command line from a typed request. User input never becomes an option: values are
 // checked and escaped, and the caller makes paths absolute.
 //
-// The machine type is microvm (fast and small) for a direct kernel boot under KVM, and q35
-// otherwise. Under TCG, microvm has no timer that Linux can calibrate against on a busy host. In
-// tests about one boot in ten hung in calibration, against none of 60 on q35, which boots equally
-// fast there.
+// The machine type is q35, which is versioned, so that a guest can migrate to a newer QEMU. Only a
+// user's own kernel under KVM gets a microvm, because that kernel may lack PCI. Under TCG, microvm
+// has no timer that Linux can calibrate against on a busy host: about one boot in ten hung.
 #pragma once
 
 #include <cstdint>
@@ -57,6 +56,7 @@ struct qemu_request {
   std::vector<qemu_disk> disks;
   std::string uefi_code;  // path of OVMF; empty means BIOS
   bool secure_boot = false;
+  bool prefers_q35 = false;      // the kernel is known to support PCI
   std::uint32_t free_ports = 0;  // spare ports for hot-plugged disks; a microvm has none
   qemu_devices devices;
   std::string seed;              // path of the read-only cloud-init drive (seed.hpp)
