@@ -1,14 +1,18 @@
 # Embeds the web UI in the program. The files in site/ are embedded unchanged. Only the two libraries need a build step:
 # esbuild bundles Debian's xterm.js and noVNC into one module each.
 find_program(ESBUILD esbuild REQUIRED)
-find_path(NODE_MODULES xterm/lib/xterm.css PATHS /usr/share/nodejs REQUIRED)
+find_path(NODE_MODULES xterm/package.json PATHS /usr/share/nodejs REQUIRED)
+set(xterm xterm5.js)
+if(EXISTS ${NODE_MODULES}/xterm/lib/addons/fit)
+  set(xterm xterm3.js)
+endif()
 find_path(NOVNC core/rfb.js PATHS /usr/share/novnc REQUIRED)
 
 set(built ${CMAKE_CURRENT_BINARY_DIR}/site)
 add_custom_command(OUTPUT ${built}/xterm.js ${built}/xterm.css
-  COMMAND ${CMAKE_COMMAND} -E env NODE_PATH=${NODE_MODULES} ${ESBUILD} ${CMAKE_CURRENT_SOURCE_DIR}/xterm.js
-    --bundle --minify --format=esm --log-level=error --outdir=${built}
-  DEPENDS xterm.js ${NODE_MODULES}/xterm/package.json VERBATIM)
+  COMMAND ${CMAKE_COMMAND} -E env NODE_PATH=${NODE_MODULES} ${ESBUILD} ${CMAKE_CURRENT_SOURCE_DIR}/${xterm}
+    --bundle --minify --format=esm --log-level=error --outfile=${built}/xterm.js
+  DEPENDS ${xterm} ${NODE_MODULES}/xterm/package.json VERBATIM)
 add_custom_command(OUTPUT ${built}/novnc.js
   COMMAND ${CMAKE_COMMAND} -E env NODE_PATH=${NOVNC} ${ESBUILD} ${CMAKE_CURRENT_SOURCE_DIR}/novnc.js
     --bundle --minify --format=esm --log-level=error --outdir=${built}

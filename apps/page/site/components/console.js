@@ -13,9 +13,8 @@ const OPTIONS = {
   lineHeight: 1.1,
   scrollback: 5000,
   screenReaderMode: true,
-  experimentalCharAtlas: 'none',  // the glyph atlas clips the dots of i and j
   theme: {
-    background: '#0f1218', foreground: '#dde3ec', cursor: '#82adff', selection: 'rgba(130, 173, 255, 0.3)',
+    background: '#0f1218', foreground: '#dde3ec', cursor: '#82adff', selectionBackground: 'rgba(130, 173, 255, 0.3)',
     red: '#ff8b82', green: '#6fd09b', yellow: '#edc06b', blue: '#82adff', magenta: '#d2a0f5', cyan: '#6ccfdc',
     brightRed: '#ffa8a1', brightGreen: '#8fe0b3', brightYellow: '#f5d48f', brightBlue: '#a3c3ff',
   },
@@ -52,11 +51,11 @@ function attach(element, vm) {
   return () => mounted.abort();
 }
 
-function run({ Terminal, proposeGeometry }, element, vm, signal) {
-  const terminal = new Terminal(OPTIONS);
+function run({ createTerminal }, element, vm, signal) {
+  const { terminal, fittingSize, onData, setOption } = createTerminal(OPTIONS);
   terminal.open(element);
   const resizeObserver = new ResizeObserver(() => {
-    const { cols, rows } = proposeGeometry(terminal) ?? {};
+    const { cols, rows } = fittingSize() ?? {};
     if (cols > 1 && rows > 1) terminal.resize(cols, rows);
   });
   resizeObserver.observe(element);
@@ -65,9 +64,9 @@ function run({ Terminal, proposeGeometry }, element, vm, signal) {
     if (releases) element.closest('.card').querySelector('button:last-of-type').focus();
     return !releases;
   });
-  const type = connect(terminal, vm, signal);
+  const type = connect(terminal, setOption, vm, signal);
   // Escape sequences from the guest can make the terminal send replies, so send input only while it has the focus.
-  terminal.on('data', text => element.contains(document.activeElement) && type(text));
+  onData(text => element.contains(document.activeElement) && type(text));
   signal.addEventListener('abort', () => {
     resizeObserver.disconnect();
     terminal.dispose();
@@ -75,14 +74,14 @@ function run({ Terminal, proposeGeometry }, element, vm, signal) {
 }
 
 /** Connects, and keeps reconnecting until `signal` is aborted. Returns a function that sends typed text. */
-function connect(terminal, vm, signal) {
+function connect(terminal, setOption, vm, signal) {
   let socket;
   let failures = 0;
   const send = text => socket.send(new TextEncoder().encode(text));
   let type = send;
   const onMessage = message => {
     if ('terminal' in message) {
-      terminal.setOption('convertEol', !message.terminal);
+      setOption('convertEol', !message.terminal);
       type = message.terminal ? send : lineEditor(text => terminal.write(text), send);
     }
     if (message.note || message.error) setNote(withNodeNames(message.note ?? message.error.message));
