@@ -22,7 +22,7 @@ namespace {
 
 using namespace build;
 
-constexpr std::array node_list_flags{with_label, limit, after, stale};
+constexpr std::array node_list_flags{with_label, wide, limit, after, stale};
 
 constexpr std::array drain_flags{
     flag_spec{.name = "--leave",
@@ -179,7 +179,10 @@ std::string node_text(const pb::Node& n) {
 }
 
 /// Renders `node list`. Empty columns are omitted so that a row fits in 80 columns.
-std::string nodes_text(const pb::NodeItems& items) {
+std::string nodes_text(const pb::NodeItems& items, bool is_wide) {
+  const bool versioned = is_wide || std::ranges::any_of(items.nodes(), [&](const pb::Node& n) {
+                           return !n.version().empty() && n.version() != items.nodes(0).version();
+                         });
   const bool named = std::ranges::any_of(items.nodes(), has_custom_name);
   const bool labelled =
       std::ranges::any_of(items.nodes(), [](const pb::Node& n) { return n.labels_size() != 0; });
@@ -187,6 +190,7 @@ std::string nodes_text(const pb::NodeItems& items) {
   if (named) titles.emplace_back("NAME");
   for (const auto* t : {"ADDRESS", "STATE", ">VCPUS", ">MEMORY", ">DISK", "BACKENDS"})
     titles.emplace_back(t);
+  if (versioned) titles.emplace_back("VERSION");
   if (labelled) titles.emplace_back("LABELS");
   text_table table(std::move(titles));
   for (const auto& n : items.nodes()) {
@@ -200,6 +204,7 @@ std::string nodes_text(const pb::NodeItems& items) {
     row.push_back(short_size_used_of(used.memory_bytes(), has.memory_bytes()));
     row.push_back(short_size_used_of(used.disk_bytes(), usable_disk_bytes(n)));
     row.push_back(backends_text(n));
+    if (versioned) row.push_back(dash_if(n.version().empty(), n.version()));
     if (labelled) row.push_back(labels_text(n.labels()));
     table.add(std::move(row));
   }
@@ -276,18 +281,19 @@ const resource& node_resource() {
                                 "end a drain and allow new VMs on the node again", "node undrain 2",
                                 action::request, node_drain<false>, make_undrain},
                    node_invite_command()},
-      .views = {{pb::Answer::kNodesFieldNumber,
-                 [](const command_result& r, const invocation& inv, std::size_t) {
-                   const auto& items = r.answer->nodes();
-                   return is_single_node(r, &inv) ? node_text(items.nodes(0)) : nodes_text(items);
-                 },
-                 [](const command_result& r, const invocation* inv) {
-                   const auto& items = r.answer->nodes();
-                   if (is_single_node(r, inv)) return node_json(items.nodes(0));
-                   return page_json("nodes", items.nodes(), node_json, items.truncated(),
-                                    items.next());
-                 }},
-                node_top_view()}};
+      .views = {
+          {pb::Answer::kNodesFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t columns) {
+             const auto& items = r.answer->nodes();
+             return is_single_node(r, &inv) ? node_text(items.nodes(0))
+                                            : nodes_text(items, shows_all_columns(inv, columns));
+           },
+           [](const command_result& r, const invocation* inv) {
+             const auto& items = r.answer->nodes();
+             if (is_single_node(r, inv)) return node_json(items.nodes(0));
+             return page_json("nodes", items.nodes(), node_json, items.truncated(), items.next());
+           }},
+          node_top_view()}};
   return all;
 }
 
