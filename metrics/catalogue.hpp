@@ -253,6 +253,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(handles, "blixard_metrics_handles_total", counter, none, "Metric handles resolved by the code. Recording an event does not increase it.") \
   X(counting_threads, "blixard_metrics_counting_threads", gauge, none, "Threads that have their own block of counters, and so record metrics without atomic additions.") \
   /* --- status page: bound to the page's own counters */ \
+  X(time, "blixard_time_seconds", gauge, none, "The clock of this node's host, as Unix time.") \
   X(status_writes, "blixard_status_writes_total", counter, none, "Updates to the node's status page, the memory-mapped file `status` in the data directory.") \
   X(status_rereads, "blixard_status_rereads_total", counter, none, "Reads of the node's status page in this process that were retried because of a concurrent write.")
 // clang-format on

@@ -10,6 +10,7 @@
 #include <prometheus/text_serializer.h>
 
 #include <array>
+#include <chrono>
 #include <limits>
 #include <mutex>
 #include <sstream>
@@ -256,6 +257,10 @@ registry::registry(std::string_view version) : impl_(std::make_unique<impl>(vers
   own.push_back(
       bind<metric::counting_threads>([as_double] { return as_double(detail::owned_slots()); }));
   own.push_back(bind<metric::process_start_time>([&now] { return now.start_time_seconds; }));
+  own.push_back(bind<metric::time>([] {
+    return std::chrono::duration<double>{std::chrono::system_clock::now().time_since_epoch()}
+        .count();
+  }));
 }
 
 registry::~registry() { impl_->own_bindings.clear(); }

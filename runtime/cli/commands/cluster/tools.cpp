@@ -37,6 +37,10 @@ constexpr std::array wait_flags{
               .kind = completes::choice,
               .choices = phases},
     flag_spec{.name = "--timeout", .value = "S", .help = "give up after S seconds [60]"}, tenant};
+constexpr std::array metrics_flags{flag_spec{.name = "--node",
+                                             .value = "NODE",
+                                             .help = "node to ask [the connected node]",
+                                             .kind = completes::node}};
 constexpr std::array wait_job_flags{time_limit, tenant};
 
 result metrics(const invocation& i, const request_context& c) {
@@ -44,7 +48,13 @@ result metrics(const invocation& i, const request_context& c) {
   pb::Query query;
   query.set_stale(true);
   query.mutable_metrics()->set_filter(std::string(i.arg(0)));
-  return make_request(frame_kind::local, query, c);
+  auto out = make_request(frame_kind::local, query, c);
+  if (const auto text = i.value("--node")) {
+    const auto node = node_number(*text);
+    if (!node) return at_flag("--node", node.error());
+    out.target = node_id{*node};
+  }
+  return out;
 }
 
 /// Fetches all metrics. The client computes the table from them (hotpaths.hpp).
@@ -122,32 +132,33 @@ json metrics_json(const command_result& r, const invocation* inv) {
 
 const resource& tool_resource() {
   static const resource all{
-      .commands =
-          {command_spec{"", "help", topic_arg, no_flags, "list all commands, or explain one",
-                        "help vm create", action::help, nullptr},
-           command_spec{"", "watch", command_arg, watch_flags, "run a command repeatedly",
-                        "watch -n 1 vm list", action::watch, nullptr},
-           command_spec{"", "timing", on_off_arg, no_flags, "show how long each command takes",
-                        "timing on", action::timing, nullptr},
-           command_spec{"", "source", file_arg, no_flags, "run the commands in a file",
-                        "source setup.blx", action::source, nullptr},
-           command_spec{"wait", "vm", target_vm_arg, wait_flags,
-                        "wait until a VM reaches a phase, such as running",
-                        "wait vm web --for=running", action::wait_vm, vm_show},
-           command_spec{"wait", "job", target_vm_arg, wait_job_flags,
-                        "wait for a job, then return its last output and exit code",
-                        "wait job test-1", action::request, vm_show, make_job_wait},
-           command_spec{"", "metrics", filter_arg, no_flags, "print the connected node's metrics",
-                        "metrics raft", action::request, metrics},
-           command_spec{"", "hotpaths", no_args, no_flags,
-                        "show what frequent operations cost on the connected node", "hotpaths",
-                        action::request, hotpaths},
-           command_spec{"cache", "stats", no_args, no_flags,
-                        "show the connected node's cache statistics", "cache stats",
-                        action::request, cache_stats},
-           command_spec{"", "quit", no_args, no_flags,
-                        "exit the shell; a remote node keeps running (also: exit)", "quit",
-                        action::quit, nullptr}},
+      .commands = {command_spec{"", "help", topic_arg, no_flags,
+                                "list all commands, or explain one", "help vm create", action::help,
+                                nullptr},
+                   command_spec{"", "watch", command_arg, watch_flags, "run a command repeatedly",
+                                "watch -n 1 vm list", action::watch, nullptr},
+                   command_spec{"", "timing", on_off_arg, no_flags,
+                                "show how long each command takes", "timing on", action::timing,
+                                nullptr},
+                   command_spec{"", "source", file_arg, no_flags, "run the commands in a file",
+                                "source setup.blx", action::source, nullptr},
+                   command_spec{"wait", "vm", target_vm_arg, wait_flags,
+                                "wait until a VM reaches a phase, such as running",
+                                "wait vm web --for=running", action::wait_vm, vm_show},
+                   command_spec{"wait", "job", target_vm_arg, wait_job_flags,
+                                "wait for a job, then return its last output and exit code",
+                                "wait job test-1", action::request, vm_show, make_job_wait},
+                   command_spec{"", "metrics", filter_arg, metrics_flags, "print a node's metrics",
+                                "metrics raft", action::request, metrics},
+                   command_spec{"", "hotpaths", no_args, no_flags,
+                                "show what frequent operations cost on the connected node",
+                                "hotpaths", action::request, hotpaths},
+                   command_spec{"cache", "stats", no_args, no_flags,
+                                "show the connected node's cache statistics", "cache stats",
+                                action::request, cache_stats},
+                   command_spec{"", "quit", no_args, no_flags,
+                                "exit the shell; a remote node keeps running (also: exit)", "quit",
+                                action::quit, nullptr}},
       .views = {
           {pb::Answer::kLinesFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
