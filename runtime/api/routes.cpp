@@ -207,8 +207,8 @@ route route_of(const file_command& how) {
 bool has_route_without_file(const command_spec& c) {
   const auto needs_file = [](const cli::arg_spec& a) { return is_local_file(a) && !a.optional; };
   return c.act != action::help && c.act != action::watch && c.act != action::timing &&
-         c.act != action::source && c.act != action::quit && !cli::is_vm_screen(c) &&
-         std::ranges::none_of(c.args, needs_file);
+         c.act != action::source && c.act != action::quit && c.act != action::selftest &&
+         !cli::is_vm_screen(c) && std::ranges::none_of(c.args, needs_file);
 }
 
 // ---------------------------------------------------------------- parsing requests

@@ -58,11 +58,12 @@ struct flag_spec {
 
 /// How a command is run. Most commands are a single request; a few need several requests or none.
 enum class action : std::uint8_t {
-  request,  // build() creates the request
-  several,  // like `request`, but for one or more VMs
-  wait_vm,  // polls `vm show` until the phase is reached
-  follow,   // `vm logs`: one request, or repeated requests with --follow
-  console,  // `vm console`: runs until the user detaches (console.hpp)
+  request,   // build() creates the request
+  several,   // like `request`, but for one or more VMs
+  wait_vm,   // polls `vm show` until the phase is reached
+  follow,    // `vm logs`: one request, or repeated requests with --follow
+  console,   // `vm console`: runs until the user detaches (console.hpp)
+  selftest,  // `cluster selftest`: the driver runs many other commands (selftest.hpp)
   help,
   watch,
   timing,

@@ -121,7 +121,7 @@ bool has_node_names(const invocation& inv) {
 
 bool prints_nodes_while_running(const invocation& inv) {
   return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain" ||
-         inv.has("--back");
+         inv.has("--back") || inv.spec->act == action::selftest;
 }
 
 tl::expected<void, error> resolve_node_names(const node_names& names, invocation& inv) {

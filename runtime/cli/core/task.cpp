@@ -149,6 +149,8 @@ task::step task::start(task_clock now) {
     auto text = help_text(typed_command_.args);
     return finish(text ? result_of_text(std::move(*text)) : result_of(text.error()));
   }
+  if (act_ == action::selftest)  // shell::run_task() runs it instead
+    return finish(result_of(make_error(errc::unsupported, "this client cannot run a self-test")));
   auto first = procedure_ ? procedure_->start(now) : ask(now);
   if (first.what == step::kind::finish) return first;
   for (const auto& warning : unit_warnings(shown_command_))
@@ -194,6 +196,7 @@ task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
     case action::request:
       return finish(apply_list_filters(std::move(result), shown_command_));
     case action::console:
+    case action::selftest:
     case action::help:
     case action::watch:
     case action::timing:

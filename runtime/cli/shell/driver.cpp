@@ -12,8 +12,10 @@
 #include <set>
 
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/text_table.hpp"
+#include "runtime/cli/commands/cluster/selftest.hpp"
 #include "runtime/cli/core/build.hpp"
 
 namespace blixard::shell {
@@ -178,6 +180,41 @@ class driver {
   std::optional<command_result> result_;
 };
 
+/// Runs the commands of `cluster selftest`, without their notes and questions.
+class quiet_runner final : public cli::command_runner {
+ public:
+  quiet_runner(port& p, const driver_hooks& hooks) : port_(p), hooks_(hooks) {}
+
+  command_result run(const cli::invocation& command, mode how) override {
+    driver_hooks quiet;
+    if (how == mode::interruptible) {
+      if (is_interrupted()) return result_of(make_error(errc::cancelled, "interrupted"));
+      quiet.interrupt_fd = hooks_.interrupt_fd;
+      quiet.interrupted = [this] { return is_interrupted(); };
+      quiet.stop_fd = hooks_.stop_fd;
+    }
+    return driver(port_, task(command, {}, 10'000), quiet).run();
+  }
+  bool is_interrupted() override { return wait_for_interruption(0); }
+  void show_progress(const std::string& text) override {
+    if (hooks_.progress) hooks_.progress(text);
+  }
+  void pause_ms(std::uint32_t ms) override { wait_for_interruption(static_cast<int>(ms)); }
+  std::int64_t unix_ms() override { return unix_time_ms(); }
+
+ private:
+  bool wait_for_interruption(int ms) {
+    std::array fds{pollfd{hooks_.stop_fd, POLLIN, 0}, pollfd{hooks_.interrupt_fd, POLLIN, 0}};
+    if (!is_interrupted_ && ::poll(fds.data(), fds.size(), ms) > 0)
+      is_interrupted_ = fds[0].revents != 0 || hooks_.interrupted();
+    return is_interrupted_;
+  }
+
+  port& port_;
+  const driver_hooks& hooks_;
+  bool is_interrupted_ = false;
+};
+
 }  // namespace
 
 task_clock system_clock() { return {.mono_ms = monotonic_ms(), .wall_ms = unix_time_ms()}; }
@@ -191,7 +228,9 @@ bool is_yes(std::string_view answer) {
 }
 
 command_result run_task(port& p, task t, const driver_hooks& hooks) {
-  return driver(p, std::move(t), hooks).run();
+  if (t.shown().spec->act != cli::action::selftest) return driver(p, std::move(t), hooks).run();
+  quiet_runner runner{p, hooks};
+  return cli::run_selftest(t.shown(), runner, static_cast<std::uint32_t>(random_bits()));
 }
 
 command_result ask_once(port& p, const request& r) {

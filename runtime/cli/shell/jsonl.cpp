@@ -248,8 +248,8 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   const auto act = inv->spec->act;
   const bool endless = act == action::watch || cli::follows_events(*inv) ||
                        (act == action::follow && inv->has("--follow"));
-  if (endless || act == action::console || act == action::timing || act == action::source ||
-      act == action::quit)
+  if (endless || act == action::console || act == action::selftest || act == action::timing ||
+      act == action::source || act == action::quit)
     return refuse(
         make_error(errc::unsupported,
                    inv->spec->name() + (endless ? " gives more than one answer, so it is" : " is") +

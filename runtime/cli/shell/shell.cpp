@@ -271,6 +271,7 @@ class shell {
       case action::several:
       case action::wait_vm:
       case action::follow:
+      case action::selftest:
       case action::help:
       case action::watch:
         return run_command(std::move(*inv));

@@ -10,6 +10,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/access.hpp"
 #include "runtime/cli/commands/cluster/cluster_plan.hpp"
+#include "runtime/cli/commands/cluster/selftest_report.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format.hpp"
@@ -378,7 +379,7 @@ const resource& cluster_resource() {
       .commands = {command_spec{"cluster", "status", no_args, status_flags,
                                 "show the cluster's leader, nodes, resource usage and settings",
                                 "cluster status", action::request, cluster_status},
-                   cluster_plan_command(),
+                   cluster_plan_command(), selftest_command(),
                    command_spec{"cluster", "set", no_args, cluster_set_flags,
                                 "change cluster-wide settings", "cluster set --voters 5",
                                 action::request, cluster_set, make_cluster_set},
@@ -408,6 +409,7 @@ const resource& cluster_resource() {
                  },
                  [](const command_result& r, const invocation*) { return status_json(r); }},
                 forecast_view(),
+                selftest_view(),
                 {pb::Answer::kJoinedFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return joined_text(r, inv);
