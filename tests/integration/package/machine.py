@@ -1,7 +1,7 @@
 """A container for testing the package. It runs a real systemd on a minimal Debian root that has only the package's
 dependencies: no compiler and no network.
 
-    with Machine(needs=["iproute2", "qemu-utils"]) as machine:
+    with Machine(needs=["iproute2", "qemu-utils"], release=13) as machine:
         machine.run("systemctl", "is-system-running")
 
 Building the root takes a minute or two. It is cached for all checkouts in ~/.cache/blixard/machine ($XDG_CACHE_HOME)
@@ -12,12 +12,14 @@ import fcntl
 import hashlib
 import os
 import pathlib
+import platform
 import shutil
 import subprocess
 import tempfile
 import time
 
 BOOT_SECONDS = 120
+RELEASES = {12: "bookworm", 13: "trixie"}
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "blixard/machine"
 # A minimal installation, without documentation.
 OPTIONS = ("--variant=apt", "--aptopt=Acquire::Languages \"none\"", "--dpkgopt=path-exclude=/usr/share/doc/*",
@@ -29,10 +31,14 @@ class NoMachine(Exception):
     """This host cannot run the container. The message gives the reason."""
 
 
-def clean_root(needs):
-    """Returns a Debian root directory with systemd and these packages, building it on the first call."""
+def this_release():
+    return int(platform.freedesktop_os_release()["VERSION_ID"])
+
+
+def clean_root(needs, release):
+    """Returns a root directory of a Debian release with systemd and these packages, building it on the first call."""
     packages = ",".join(["systemd-sysv", *sorted(needs)])
-    root = CACHE / hashlib.sha256(" ".join([packages, *OPTIONS]).encode()).hexdigest()[:16]
+    root = CACHE / hashlib.sha256(" ".join([RELEASES[release], packages, *OPTIONS]).encode()).hexdigest()[:16]
     unfinished = root.with_suffix(".new")
     CACHE.mkdir(parents=True, exist_ok=True)
     with open(CACHE / "lock", "w", encoding="utf-8") as lock:
@@ -45,7 +51,7 @@ def clean_root(needs):
                 shutil.rmtree(old)
         # Use a private mount namespace, so that the host's /dev cannot stay mounted in the root after a failure.
         result = subprocess.run(
-            ["unshare", "--mount", "mmdebstrap", *OPTIONS, f"--include={packages}", "bookworm", unfinished],
+            ["unshare", "--mount", "mmdebstrap", *OPTIONS, f"--include={packages}", RELEASES[release], unfinished],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         if result.returncode != 0:
             raise AssertionError(f"cannot build the container's root:\n{result.stdout[-3000:]}")
@@ -54,9 +60,9 @@ def clean_root(needs):
 
 
 class Machine:
-    def __init__(self, needs):
+    def __init__(self, needs, release):
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-machine."))
-        self.needs = needs
+        self.needs, self.release = needs, release
         self.root = self.directory / "root"
         self.log = None
         self.process = None
@@ -64,7 +70,7 @@ class Machine:
 
     def __enter__(self):
         try:
-            self._mount_overlay(clean_root(self.needs))
+            self._mount_overlay(clean_root(self.needs, self.release))
             self._boot()
         except BaseException:
             self.__exit__()

@@ -14,7 +14,7 @@ import tempfile
 import time
 import unittest
 
-from machine import Machine, NoMachine
+from machine import Machine, NoMachine, this_release
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from suite import full, main  # noqa: E402
@@ -30,8 +30,9 @@ def package():
     return pack()
 
 
-def pack():
-    result = subprocess.run([ROOT / "scripts/package", PROFILE], check=True, stdout=subprocess.PIPE, text=True)
+def pack(*flags, **env):
+    result = subprocess.run([ROOT / "scripts/package", PROFILE, *flags], check=True, stdout=subprocess.PIPE, text=True,
+                            env={**os.environ, **env})
     return pathlib.Path(result.stdout.strip())
 
 
@@ -55,11 +56,13 @@ class File(unittest.TestCase):
 
 
 class Service(unittest.TestCase):
+    release = this_release()
+
     @classmethod
     def setUpClass(cls):
         cls.deb = package()
         try:
-            cls.machine = cls.enterClassContext(Machine(needs=dependencies(cls.deb)))
+            cls.machine = cls.enterClassContext(Machine(dependencies(cls.deb), cls.release))
         except NoMachine as reason:  # the package is not installed yet, so it is not at fault
             raise unittest.SkipTest(f"no systemd can run here: {reason}") from reason
         cls.root = cls.machine.root
@@ -140,6 +143,25 @@ class Service(unittest.TestCase):
         self.run_inside("blixard", "wait", "vm", "db", "--for", "deleted", "--timeout", DEADLINE_SECONDS)
         self.assertRegex(output, "is good: .* in /srv/backups/default/db")
 
+    def test_3_apt_accepts_the_signed_repository_but_not_a_changed_one(self):
+        home = self.enterContext(tempfile.TemporaryDirectory(prefix="blixard-gpg."))
+        self.addCleanup(subprocess.run, ["gpgconf", "--homedir", home, "--kill", "gpg-agent"], check=False)
+        subprocess.run(["gpg", "--homedir", home, "--batch", "--quiet", "--passphrase", "", "--quick-generate-key",
+                        "Test", "ed25519", "sign", "never"], check=True, stderr=subprocess.DEVNULL)
+        repository, sources = self.root / "srv/apt", self.root / "etc/apt/sources.list"
+        pack("--repository", repository, GNUPGHOME=home)
+        sources.write_text("deb [signed-by=/srv/apt/blixard.asc] file:/srv/apt ./\n")
+        update = ("apt-get", "update", "--error-on=any", "-o", "Dir::Etc::SourceParts=-")
+        self.run_inside(*update)
+        version = self.run_inside("blixard", "version").split()[1]
+        self.assertIn("Download complete", self.run_inside(
+            "apt-get", "install", "--yes", "--reinstall", "--download-only", f"blixard={version}"))
+        release = repository / "InRelease"
+        release.write_text(release.read_text().replace("Label: Blixard", "Label: Changed"))
+        self.assertRegex(self.run_inside(*update, check=False), "signature")
+        sources.write_text("")
+        self.run_inside(*update)
+
     def newer_package(self):
         """Builds a package with a higher version number and returns its path in the container."""
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="blixard-later.")))
@@ -214,6 +236,11 @@ class Service(unittest.TestCase):
         self.machine.process.wait(timeout=DEADLINE_SECONDS)
         [console] = (self.root / "var/lib/blixard/vms").glob("*/console.log")
         self.assertIn("blixard guest powers off", console.read_text(errors="replace"))
+
+
+@full
+class ServiceOnDebian13(Service):
+    release = 13
 
 
 if __name__ == "__main__":
