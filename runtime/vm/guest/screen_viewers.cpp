@@ -1,5 +1,7 @@
 #include "runtime/vm/guest/screen_viewers.hpp"
 
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -36,6 +38,7 @@ void screen_viewers::handle_request(const pb::ScreenCall& call, screen_handler d
   if (call.step() == pb::ScreenCall::CLOSE) {
     if (is_known) {
       close_viewer(*one);
+      close_after_input(std::move(one->socket));
       viewers_.erase(one);
     }
     return done(pb::ScreenPiece{});
@@ -125,6 +128,16 @@ void screen_viewers::close_viewer(viewer& v) {
   if (v.pending_read) std::exchange(v.pending_read, {})(viewer_is_gone());
 }
 
+void screen_viewers::close_after_input(unique_fd socket) {
+  ::shutdown(socket.get(), SHUT_WR);
+  closing_.push_back(std::move(socket));
+  closing_.remove_if([](const unique_fd& fd) {
+    int unread_bytes = 0;
+    return ::ioctl(fd.get(), SIOCOUTQ, &unread_bytes) != 0 || unread_bytes == 0;
+  });
+  if (closing_.size() > viewers_max) closing_.pop_front();
+}
+
 void screen_viewers::work(std::uint64_t now_ms) {
   for (auto one = viewers_.begin(); one != viewers_.end();)
     one = serve(*one, now_ms) ? std::next(one) : viewers_.erase(one);
@@ -133,6 +146,7 @@ void screen_viewers::work(std::uint64_t now_ms) {
 void screen_viewers::close_all() {
   for (auto& one : viewers_) close_viewer(one);
   viewers_.clear();
+  closing_.clear();
 }
 
 std::optional<std::uint64_t> screen_viewers::deadline() const {

@@ -73,10 +73,13 @@ class screen_viewers {
   /// has then been failed.
   [[nodiscard]] bool serve(viewer& v, std::uint64_t now_ms);
   static void close_viewer(viewer& v);
+  /// QEMU discards the unread input of a closed socket, so such a socket stays half open.
+  void close_after_input(unique_fd socket);
 
   screen_budget& budget_;
   const connect_fn connect_;
   std::list<viewer> viewers_;
+  std::list<unique_fd> closing_;  // at most viewers_max
 };
 
 }  // namespace blixard::vm

@@ -1,5 +1,6 @@
 // Tests screen viewers and screenshots. The tests simulate QEMU.
 #include <gmock/gmock.h>
+#include <poll.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -141,6 +142,20 @@ TEST_F(viewers, of_all_vms_share_the_nodes_slots) {
   EXPECT_THAT(ask(call_of(call::OPEN, 2)), ElementsAre(""));
   all.close_all();
   EXPECT_TRUE(budget.reserve_viewer_slot());
+}
+
+TEST_F(viewers, do_not_hang_up_on_unread_input_up_to_a_limit) {
+  for (std::uint64_t id = 1; id <= screen_viewers::viewers_max + 1; ++id) {
+    ask(call_of(call::OPEN, id));
+    ask(call_of(call::WRITE, id, 0, "key"));
+    ask(call_of(call::CLOSE, id));
+  }
+  const auto has_hung_up = [](const unique_fd& socket) {
+    pollfd state{socket.get(), 0, 0};
+    return ::poll(&state, 1, 0) == 1;
+  };
+  EXPECT_TRUE(has_hung_up(qemu_sockets[0]));
+  EXPECT_EQ(std::ranges::count_if(qemu_sockets, has_hung_up), 1);
 }
 
 TEST_F(viewers, get_small_chunks_and_lose_no_data_while_much_data_is_in_flight) {
