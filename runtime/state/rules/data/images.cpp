@@ -488,9 +488,18 @@ void forget_image_files_on(const command_context& w, node_id node) {
 void delete_temporary_image(const command_context& w, const std::string& name, log_index until) {
   auto& table = std::get<image_table>(w.tables.all);
   const auto* image = table.find(name);
-  if (w.level() >= replica_repair_level && image != nullptr && image->passing() &&
-      (!until || image->created_index() <= until.value()) && !is_image_needed(w, *image))
+  if (w.level() < replica_repair_level || image == nullptr || !image->passing() ||
+      (until && image->created_index() > until.value()))
+    return;
+  if (!is_image_needed(w, *image)) {
     table.erase(name);
+    return;
+  }
+  // Another disk has yet to be created from the same contents. Backdate the image, so that it
+  // counts as abandoned as soon as that has happened or the disk is gone.
+  pb::Image backdated = *image;
+  backdated.set_created_ms(w.time_ms - abandoned_after_ms - 1);
+  table.put(std::move(backdated));
 }
 
 bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* pending_image,

@@ -17,8 +17,8 @@ namespace blixard::state {
 /// Records that a node that was removed no longer has the file of any image.
 void forget_image_files_on(const command_context& w, node_id node);
 
-/// Deletes the image if it is the temporary image of a restore or import, no disk needs it, and it
-/// was added no later than the given index (0 means any).
+/// Deletes the image if it is the temporary image of a restore or import, and was added no later
+/// than the given index (0 means any). If a disk still needs it, a node's later check deletes it.
 void delete_temporary_image(const command_context& w, const std::string& name,
                             log_index until = {});
 

@@ -328,6 +328,27 @@ TEST_F(temporary_image, is_deleted_with_the_last_vm_that_needs_it) {
   EXPECT_FALSE(survives_cleanup());
 }
 
+TEST_F(temporary_image, is_deleted_after_an_unrelated_vm_with_the_same_contents) {
+  if (testing::tested_level() < replica_repair_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(code_of(create("backup-1")), errc::ok);
+  pb::Query query;
+  query.set_image_show("backup-1");
+  pb::Command add;
+  add.mutable_image_add()->set_node(1);
+  add.mutable_image_add()->mutable_image()->set_name("same");
+  *add.mutable_image_add()->mutable_image()->mutable_files() =
+      f.ask(query).images().items(0).files();
+  ASSERT_EQ(f.run(add).message(), "");
+  auto second = f.vm("web").spec();
+  second.set_name("db");
+  second.set_image("same");
+  ASSERT_EQ(f.create(second).message(), "");
+  f.delete_now("web");
+  f.delete_now("db");
+  EXPECT_FALSE(survives_cleanup());
+}
+
 TEST_F(temporary_image, is_deleted_after_a_day_if_unused) {
   EXPECT_TRUE(survives_cleanup()) << "other files of the backup may still be downloading";
   f.clock_ms += 25 * 3'600'000;
