@@ -14,9 +14,11 @@ class Certificates:
         self.make(*ids)
 
     def make(self, *ids, days=None):
-        env = {**os.environ, **({"BLIXARD_CERT_DAYS": str(days)} if days is not None else {})}
+        """With negative `days`, the certificates expired that long ago."""
+        env = {**os.environ, **({"BLIXARD_CERT_DAYS": str(max(days, 1))} if days is not None else {})}
+        earlier = ["faketime", "-f", f"{days - 1}d"] if days is not None and days < 0 else []
         subprocess.run(
-            [ROOT / "scripts/certs", self.directory, *(str(i) for i in ids)],
+            [*earlier, ROOT / "scripts/certs", self.directory, *(str(i) for i in ids)],
             check=True,
             capture_output=True,
             env=env,
