@@ -314,6 +314,7 @@ start_result<void> node::start_vms() {
   options.link_mtu = network_.link_mtu;
   options.has_ipv6 = network_.has_ipv6;
   options.has_nat = network_.has_nat;
+  options.level = &info_.level;
   options.devices = config_.devices;
   options.network_space = network_.space;
   detached_ = std::make_unique<disks::detached_replicator>(disks::detached_replicator::settings{

@@ -66,7 +66,8 @@ launch_context vm_common::context() const {
           nullptr,
           o.data_dir,
           &o.devices,
-          o.has_nat};
+          o.has_nat,
+          o.level != nullptr && o.level->load() < 3};
 }
 
 guest_identity vm_common::identity() const {

@@ -107,7 +107,8 @@ tl::expected<void, error> choose_kernel(launch_plan& plan, qemu_request& r,
                                         const launch_context& context) {
   if (!r.kernel.empty() || !r.disk_image.empty() || r.boots_from_disk) return {};
   // Earlier releases started the default guest as a microvm, whose shape has no machine type.
-  r.prefers_q35 = context.incoming == nullptr || !context.incoming->machine.empty();
+  r.prefers_q35 =
+      context.incoming == nullptr ? !context.has_older_nodes : !context.incoming->machine.empty();
   if (!context.guest_kernel.empty()) {
     r.kernel = absolute(context.guest_kernel);
     r.initrd = absolute(context.guest_initrd);
@@ -341,6 +342,24 @@ tl::expected<void, error> plan_access(launch_plan& plan, const qemu_request& r,
   return make_directory(context.directory + "/" + name_of::screenshots);
 }
 
+/// Plans the CPU, the machine type and the NICs. An incoming guest keeps those that it has.
+tl::expected<void, error> plan_machine(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
+                                       const launch_context& context,
+                                       const qemu_capabilities& offer) {
+  if (!is_microvm(r)) r.free_ports = free_ports;
+  set_hotplug_limits(r, choose_machine(vm, offer, r));
+  if (context.link_mtu != 0) plan_taps(plan, r, vm, context.link_mtu);
+  if (has_user_mode_nics(context)) plan_user_links(plan, r, vm, context.has_nat);
+  if (vm.has_test()) mimic_original(r, vm);
+  plan.network_space = context.network_space;
+  plan.node = context.copied.node;
+  r.vhost_compatible = r.accelerator == "kvm" && offer.has_queue_reset && !r.windows.e1000e &&
+                       !context.has_older_nodes;
+  if (auto same = apply_incoming(r, context); !same) return same;
+  plan.uses_vhost = r.uses_vhost = r.vhost_compatible && !plan.taps.empty() && open_vhost_net();
+  return {};
+}
+
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
                                     const launch_context& context) {
   const auto& spec = vm.spec();
@@ -396,16 +415,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (auto added = plan_seed(r, vm, context); !added) return added;
   r.screen = spec.screen() && r.kernel.empty();
   if (auto added = add_tpm_and_windows(plan, r, vm, host); !added) return added;
-  if (!is_microvm(r)) r.free_ports = free_ports;
-  set_hotplug_limits(r, choose_machine(vm, host.offer, r));
-  if (context.link_mtu != 0) plan_taps(plan, r, vm, context.link_mtu);
-  if (has_user_mode_nics(context)) plan_user_links(plan, r, vm, context.has_nat);
-  if (vm.has_test()) mimic_original(r, vm);
-  plan.network_space = context.network_space;
-  plan.node = context.copied.node;
-  r.vhost_compatible = r.accelerator == "kvm" && host.offer.has_queue_reset && !r.windows.e1000e;
-  if (auto same = apply_incoming(r, context); !same) return same;
-  plan.uses_vhost = r.uses_vhost = r.vhost_compatible && !plan.taps.empty() && open_vhost_net();
+  if (auto planned = plan_machine(plan, r, vm, context, host.offer); !planned) return planned;
   auto argv = qemu_argv(r);
   if (!argv) return tl::unexpected(argv.error());
   info.opened = info.opened || !r.disk_image.empty() || !r.disks.empty();
