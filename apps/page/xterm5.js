@@ -9,7 +9,9 @@ export function createTerminal(options) {
   const terminal = new Terminal(options);
   const fit = new FitAddon();
   terminal.loadAddon(fit);
-  terminal.loadAddon(new CanvasAddon());  // the default renderer needs inline styles, which the page forbids
+  const canvas = new CanvasAddon();  // the default renderer needs inline styles, which the page forbids
+  canvas.dispose = () => {};  // it would restore the default renderer, which throws while the terminal is disposed
+  terminal.loadAddon(canvas);
   return {
     terminal,
     fittingSize: () => fit.proposeDimensions(),
