@@ -18,6 +18,7 @@ import guests  # noqa: E402
 from harness import BIN, Case, environment, eventually, free_port, full, main  # noqa: E402
 
 BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
+QUIET = ("--append", "quiet")  # kernel messages would be mixed into the output of console commands
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
 
 
@@ -61,7 +62,7 @@ class FirstBoot(Case):
         keys.write_bytes(f"\ufeff# mine\r\n{KEY} me\r\n".encode())
         cluster.ok(
             "vm", "create", "web", "--memory", "160M", "--hostname", "www", "--user", "alice",
-            "--password-hash", "$6$salt$hash", "--ssh-key", str(keys),
+            "--password-hash", "$6$salt$hash", "--ssh-key", str(keys), *QUIET,
         )  # fmt: skip
         self.wait_for_boot(cluster, 1)
         metadata, text = self.read_config_drive(cluster)
@@ -96,7 +97,7 @@ class FirstBoot(Case):
     @full
     def test_a_guest_keeps_printing_although_a_client_never_reads(self):
         cluster = self.cluster(1, "--backend", "qemu")
-        cluster.ok("vm", "create", "web", "--memory", "160M")
+        cluster.ok("vm", "create", "web", "--memory", "160M", *QUIET)
         self.wait_for_boot(cluster, 1)
         stuck = subprocess.Popen(
             [BIN, "ctl", "--connect", cluster[0].address, "vm", "console", "web"],
@@ -116,7 +117,7 @@ class FirstBoot(Case):
     def test_a_running_guest_gets_more_vcpus_and_memory_and_new_ports(self):
         cluster = self.cluster(1, "--backend", "qemu", "--network", "off", "--memory", "8G")
         old, new = free_port(), free_port()
-        cluster.ok("vm", "create", "web", "--memory", "3G", "--port", f"{old}:80")
+        cluster.ok("vm", "create", "web", "--memory", "3G", "--port", f"{old}:80", *QUIET)
         self.wait_for_boot(cluster, 1)
         pid = cluster.ok("vm", "show", "web")["pid"]
         changed = cluster.ok(
