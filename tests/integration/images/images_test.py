@@ -146,9 +146,13 @@ class Images(Case):
         raw = self.file("disk.raw", counting_disk.image())
         self.file("passphrase", b"secret")
         subprocess.run("""
-            gzip -k disk.raw; qemu-img convert -O vmdk disk.raw disk.vmdk
-            qemu-img convert -O qcow2 --object secret,id=k,file=passphrase \\
-                -o encrypt.format=luks,encrypt.key-secret=k,encrypt.iter-time=10 disk.raw "it's locked.qcow2"
+            set -e; gzip -k disk.raw; qemu-img convert -O vmdk disk.raw disk.vmdk
+            # qemu-img times its key derivation, and gives up if that took less than one tick of the kernel.
+            for attempt in $(seq 50); do
+                qemu-img convert -O qcow2 --object secret,id=k,file=passphrase \\
+                    -o encrypt.format=luks,encrypt.key-secret=k,encrypt.iter-time=10 disk.raw "it's locked.qcow2" &&
+                    break
+            done
             qemu-img create -q -f qcow2 -F raw -b disk.raw top.qcow2
             qemu-img convert -O qcow2 -o data_file=data.raw disk.raw apart.qcow2
             qemu-img convert -O qcow2 disk.raw dirty.qcow2""", shell=True, cwd=self.directory, check=True)
