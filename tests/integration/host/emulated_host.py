@@ -30,8 +30,9 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "blixard"
-RELEASES = {12: "bookworm", 13: "trixie"}
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from debian_root import CACHE, RELEASES, dependencies_of, install  # noqa: E402
+
 BASE_PACKAGES = ["systemd-sysv", "udev", "dbus", "kmod", "procps", "sudo", "linux-image-amd64", "qemu-guest-agent",
                  "python3-minimal", "socat"]
 # QEMU can emulate only AMD's virtualization. Every CPU model that a node offers includes VME, which the emulator lacks
@@ -66,25 +67,13 @@ class Result:
     output: str  # standard output and standard error
 
 
-def dependencies_of(package: pathlib.Path) -> list[str]:
-    """Returns the names of the packages that a .deb depends on. Of several alternatives, returns the first."""
-    field = subprocess.run(["dpkg-deb", "--field", package, "Depends"], check=True, capture_output=True, text=True)
-    return [dependency.split()[0] for dependency in field.stdout.split(",")]
-
-
 def build_image(release: int, packages: list[str], image: pathlib.Path) -> None:
     unfinished = image.with_suffix(".new")
     files, root = unfinished / "files", unfinished / "root"
     for name, text in FILES.items():
         (files / name).parent.mkdir(parents=True, exist_ok=True)
         (files / name).write_text(text)
-    # Use a private mount namespace, so that /dev cannot stay mounted in the root after a failure.
-    result = subprocess.run(
-        ["unshare", "--mount", "mmdebstrap", *OPTIONS, f"--include={','.join(packages)}",
-         f"--essential-hook=sync-in {files} /", RELEASES[release], root],
-        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    if result.returncode != 0:
-        raise RuntimeError(f"cannot build the image of Debian {release}:\n{result.stdout[-3000:]}")
+    install(release, packages, root, *OPTIONS, f"--essential-hook=sync-in {files} /")
     for name in ("vmlinuz", "initrd.img"):
         shutil.copy(root / name, unfinished / name)
     subprocess.run(["mke2fs", "-qF", "-t", "ext4", "-E", "lazy_itable_init=0", "-d", root, unfinished / "root.img",

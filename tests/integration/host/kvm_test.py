@@ -15,10 +15,11 @@ import sys
 import tempfile
 import unittest
 
-from emulated_host import EmulatedHost, dependencies_of
+from emulated_host import EmulatedHost
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import stand_in  # noqa: E402
+from debian_root import dependencies_of  # noqa: E402
 from suite import main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]

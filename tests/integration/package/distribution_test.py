@@ -10,13 +10,14 @@ import sys
 import time
 import unittest
 
-from machine import clean_root, this_release
-from package_test import dependencies, package
+from machine import clean_root
+from package_test import package
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import efi_guest  # noqa: E402
 import guests  # noqa: E402
+from debian_root import dependencies_of, this_release  # noqa: E402
 from harness import Case, Cluster, eventually, main  # noqa: E402
 
 SECONDS = 300
@@ -38,7 +39,7 @@ class Upgrade(Case):
         shared = ["/dev", "/proc", "/sys", str(self.directory), str(guests.make(agent=True))]
         for path in shared:
             (base / "package" / path[1:]).mkdir(parents=True, exist_ok=True)
-        lower = f"{base}/package:{clean_root(dependencies(package()), release)}"
+        lower = f"{base}/package:{clean_root(dependencies_of(package()), release)}"
         steps = [f"mount -t overlay -o lowerdir={lower} overlay {base}/root", f"mount -t tmpfs tmpfs {base}/root/tmp",
                  *(f"mkdir -p {base}/root{path} && mount --rbind {path} {base}/root{path}" for path in shared),
                  f'exec chroot {base}/root env PATH=/usr/sbin:/usr/bin blixard "$@"']

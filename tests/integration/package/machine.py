@@ -12,15 +12,17 @@ import fcntl
 import hashlib
 import os
 import pathlib
-import platform
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import debian_root  # noqa: E402
+
 BOOT_SECONDS = 120
-RELEASES = {12: "bookworm", 13: "trixie"}
-CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "blixard/machine"
+CACHE = debian_root.CACHE / "machine"
 # A minimal installation, without documentation.
 OPTIONS = ("--variant=apt", "--aptopt=Acquire::Languages \"none\"", "--dpkgopt=path-exclude=/usr/share/doc/*",
            "--dpkgopt=path-exclude=/usr/share/man/*", "--dpkgopt=path-exclude=/usr/share/locale/*",
@@ -31,14 +33,10 @@ class NoMachine(Exception):
     """This host cannot run the container. The message gives the reason."""
 
 
-def this_release():
-    return int(platform.freedesktop_os_release()["VERSION_ID"])
-
-
 def clean_root(needs, release):
     """Returns a root directory of a Debian release with systemd and these packages, building it on the first call."""
-    packages = ",".join(["systemd-sysv", *sorted(needs)])
-    root = CACHE / hashlib.sha256(" ".join([RELEASES[release], packages, *OPTIONS]).encode()).hexdigest()[:16]
+    packages = ["systemd-sysv", *sorted(needs)]
+    root = CACHE / hashlib.sha256(repr((release, packages, OPTIONS)).encode()).hexdigest()[:16]
     unfinished = root.with_suffix(".new")
     CACHE.mkdir(parents=True, exist_ok=True)
     with open(CACHE / "lock", "w", encoding="utf-8") as lock:
@@ -49,12 +47,7 @@ def clean_root(needs, release):
         for old in CACHE.iterdir():  # delete unfinished roots, and those unused for a week
             if old.is_dir() and (old.suffix or time.time() - old.stat().st_mtime > 7 * 86400):
                 shutil.rmtree(old)
-        # Use a private mount namespace, so that the host's /dev cannot stay mounted in the root after a failure.
-        result = subprocess.run(
-            ["unshare", "--mount", "mmdebstrap", *OPTIONS, f"--include={packages}", RELEASES[release], unfinished],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-        if result.returncode != 0:
-            raise AssertionError(f"cannot build the container's root:\n{result.stdout[-3000:]}")
+        debian_root.install(release, packages, unfinished, *OPTIONS)
         unfinished.rename(root)
         return root
 

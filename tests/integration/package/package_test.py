@@ -14,9 +14,10 @@ import tempfile
 import time
 import unittest
 
-from machine import Machine, NoMachine, this_release
+from machine import Machine, NoMachine
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from debian_root import dependencies_of, this_release  # noqa: E402
 from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -34,12 +35,6 @@ def pack(*flags, **env):
     result = subprocess.run([ROOT / "scripts/package", PROFILE, *flags], check=True, stdout=subprocess.PIPE, text=True,
                             env={**os.environ, **env})
     return pathlib.Path(result.stdout.strip())
-
-
-def dependencies(deb):
-    """Returns the names of the packages that `deb` depends on."""
-    wanted = subprocess.run(["dpkg-deb", "--field", deb, "Depends"], check=True, stdout=subprocess.PIPE, text=True)
-    return [re.match(r"[\w.+-]+", one)[0] for one in wanted.stdout.strip().split(", ")]
 
 
 class File(unittest.TestCase):
@@ -62,7 +57,7 @@ class Service(unittest.TestCase):
     def setUpClass(cls):
         cls.deb = package()
         try:
-            cls.machine = cls.enterClassContext(Machine(dependencies(cls.deb), cls.release))
+            cls.machine = cls.enterClassContext(Machine(dependencies_of(cls.deb), cls.release))
         except NoMachine as reason:  # the package is not installed yet, so it is not at fault
             raise unittest.SkipTest(f"no systemd can run here: {reason}") from reason
         cls.root = cls.machine.root

@@ -18,16 +18,15 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import debian_root  # noqa: E402
 import lan  # noqa: E402
 from console_test import Client  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 from identity_test import RANDOM, wait_for_ping, wait_until_started, guest_exec  # noqa: E402
 
-CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
-IMAGE = CACHE / "blixard" / "debian"
-PACKAGES = (
-    "cloud-init,linux-image-cloud-amd64,initramfs-tools,systemd-sysv,udev,openssh-server,sudo,qemu-guest-agent"
-)
+IMAGE = debian_root.CACHE / "debian"
+PACKAGES = ["cloud-init", "linux-image-cloud-amd64", "initramfs-tools", "systemd-sysv", "udev", "openssh-server",
+            "sudo", "qemu-guest-agent"]
 BOOT_SECONDS = 900  # the guest is emulated, and the machine may be busy
 ANSWER_SECONDS = 20
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f me"
@@ -57,12 +56,7 @@ def make_root(root):
         f"printf '%s' '{SETTINGS}' > \"$1/etc/cloud/cloud.cfg.d/90_here.cfg\"",
         f"printf '%s' '{SYSTEMD_TIMEOUTS}' > \"$1/etc/systemd/system.conf\"",
     ]
-    # Use a private mount namespace, so that the host's /dev cannot stay mounted in the root after a failure.
-    subprocess.run(
-        ["unshare", "--mount", "mmdebstrap", "--variant=minbase", f"--include={PACKAGES}",
-         *(f"--customize-hook={line}" for line in customize), "bookworm", root],
-        stdin=subprocess.DEVNULL, check=True,
-    )  # fmt: skip
+    debian_root.install(12, PACKAGES, root, "--variant=minbase", *(f"--customize-hook={line}" for line in customize))
 
 
 def make_image():
