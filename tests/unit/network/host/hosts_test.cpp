@@ -13,6 +13,7 @@
 #include "runtime/base/text/hex.hpp"
 #include "runtime/guard/shared/tap.hpp"
 #include "runtime/network/host/host_network.hpp"
+#include "tests/unit/base/temporary_directory.hpp"
 #include "tests/unit/network/namespaces.hpp"
 #include "tests/unit/state/helpers.hpp"
 
@@ -507,19 +508,38 @@ TEST_F(hosts, two_hundred_vms_are_set_up_quickly_and_adding_one_does_not_touch_t
   EXPECT_LT(open_files() - open_before, 40) << "all interfaces share the same sockets";
   f.create("last", 2);
   const auto last = address("last");
-  std::string seen, firewall_policy;
-  std::thread watch{[&] { seen = host.tool("timeout 3 ip monitor route | grep 'proto 77'"); }};
-  std::thread watch_firewall{[&] { firewall_policy = host.tool("timeout 3 nft monitor"); }};
-  ::poll(nullptr, 0, 500);
+  // A monitor has seen everything before a marker once it has printed that marker.
+  const blixard::test::temporary_directory logs;
+  const auto monitors = host.tool("cd " + logs.path() +
+                                  "; timeout 300 ip monitor route >routes 2>&1 & echo -n $! ''"
+                                  "; timeout 300 stdbuf -oL nft monitor >nft 2>&1 & echo $!");
+  const auto logged = [&](const std::string& command) {
+    return shell("cd " + logs.path() + "; " + command);
+  };
+  const auto pass_marker = [&](const std::string& n) {
+    eventually("the monitors see marker " + n, [&] {
+      host.tool("ip route add blackhole 192.0.2." + n + "; ip route del blackhole 192.0.2." + n +
+                "; nft 'add table ip marker" + n + "; delete table ip marker" + n + "'");
+      return logged("grep -l -e 192.0.2." + n + " -e marker" + n + " nft routes") ==
+             "nft\nroutes\n";
+    });
+  };
+  pass_marker("1");
   send_state();
-  watch.join();
-  watch_firewall.join();
+  eventually("the new VM has its routes and firewall entry", [&] {
+    return std::stoi(logged("grep -c 'proto 77' routes")) >= 2 &&
+           !logged("grep element nft").empty();
+  });
+  pass_marker("2");
+  shell("kill " + monitors);
+  const auto seen = logged("grep 'proto 77' routes");
+  const auto firewall_policy = logged("grep -v -e marker -e '^#' nft");
   EXPECT_THAT(seen, HasSubstr(last + " via"));
   EXPECT_THAT(seen, Not(HasSubstr("Deleted")));
   EXPECT_EQ(std::ranges::count(seen, '\n'), 2) << seen;  // one IPv4 route and one IPv6 route
   EXPECT_THAT(firewall_policy, ContainsRegex("add element ip blixard s[0-9a-f]+ . " + last + " "));
   EXPECT_THAT(firewall_policy, Not(HasSubstr("delete")));
-  EXPECT_LE(std::ranges::count(firewall_policy, '\n'), 4) << firewall_policy;
+  EXPECT_LE(std::ranges::count(firewall_policy, '\n'), 3) << firewall_policy;
 }
 
 }  // namespace
