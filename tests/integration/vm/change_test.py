@@ -23,7 +23,7 @@ class Change(Case):
         """Restarts the VM and returns it once it is running again."""
         before = self.show(name)["pid"]
         self.nodes.ok("vm", "restart", name)
-        eventually(f"{name} has restarted", lambda: self.show(name)["pid"] not in (0, before))
+        eventually(f"{name} has restarted", lambda: self.show(name)["pid"] not in (0, before), 180)
         return self.nodes.ok("wait", "vm", name)
 
     def test_a_new_command_and_a_new_node_take_effect_at_the_next_start(self):
@@ -85,9 +85,8 @@ class Change(Case):
         self.assertEqual(vm["publish"], [{"host": 8443, "guest": 443, "protocol": "tcp"}],
                          "published ports must change immediately")
         self.assertEqual(vm["pid"], before["pid"])
-        self.nodes.ok("vm", "restart", "web")
-        eventually("the pending changes are applied", lambda: self.show("web")["next_start"] is None, 180)
-        vm = self.show("web")
+        vm = self.restart("web")
+        self.assertIsNone(vm["next_start"])
         self.assertEqual(vm["nics"][0]["network"], "lab")
         words = command_line(vm)
         self.assertTrue(words[words.index("-append") + 1].endswith(" quiet"))
