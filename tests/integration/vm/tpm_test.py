@@ -166,7 +166,7 @@ class Tpm(Guests):
         self.assert_count(1)
         self.wait_until_stored()
         self.nodes.ok("snapshot", "create", "pc", "one")
-        self.assertIn("is not stopped", self.nodes.ctl("vm", "set", "pc", "--new-tpm")[1]["error"]["message"])
+        self.assertIn("is running, so its TPM", self.nodes.ctl("vm", "set", "pc", "--new-tpm")[1]["error"]["message"])
         self.type("o")  # increments the counter and powers off
         self.assertIn("the guest powered off", self.wait_for_phase("stopped")["reason"])
         self.assertFalse(self.file("tpm").exists())

@@ -66,7 +66,7 @@ class Templates(Case):
         self.nodes.ok("vm", "create", "base", "--memory", "128M", "--disk", "16M", "--replicas", "1", "--stopped",
                       *self.boot_flags)
         take = ("snapshot", "create", "base", "warm", "--memory")
-        self.assertIn("only the memory of a running guest", self.nodes.ctl(*take)[1]["error"]["message"])
+        self.assertIn("so its memory cannot be saved", self.nodes.ctl(*take)[1]["error"]["message"])
         self.nodes.ok("vm", "start", "base")
         self.guest_exec("base", "printf remembered >/tmp/word")
         self.assertTrue(self.nodes.ok(*take, timeout=BOOT_SECONDS)["memory"]["for_copies"])

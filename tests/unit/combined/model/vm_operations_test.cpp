@@ -112,10 +112,14 @@ TEST(vm_operations, the_state_machine_allows_and_refuses_what_the_table_says) {
       bring_into(cluster, state.state);
       const auto before = cluster.f.vm("db");
       const bool is_deleted = state.state == vm_state::in_trash;
-      if (!is_deleted) ASSERT_THAT(states_of(before), Contains(state.state));
+      if (!is_deleted) {
+        ASSERT_THAT(states_of(before), Contains(state.state));
+      }
       const auto answer = cluster.type(*line);
       if (is_deleted ? row.allows(state.state) : !obstacle_to(row.what, before)) {
-        if (!is_refused_for_other_reasons(row.what, answer)) EXPECT_EQ(answer.message(), "");
+        if (!is_refused_for_other_reasons(row.what, answer)) {
+          EXPECT_EQ(answer.message(), "");
+        }
       } else if (row.refusal.empty() || (is_deleted && line->starts_with("disk "))) {
         // The attached disk of a deleted VM is detached, and its system disk is in the trash.
         EXPECT_EQ(code_of(answer) == errc::ok, *line == "disk detach data");
