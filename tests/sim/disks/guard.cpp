@@ -405,7 +405,8 @@ void guard::compare(const replication::action& a) {
 
 /// Like compare(), but the local read may take longer than the timeout for a silent replica.
 void guard::verify(const replication::action& a) {
-  guest_.count_copied_ranges(a.ranges.count);
+  if (!lets_run_)  // otherwise a guest that is still paused does not wait for this read
+    guest_.count_copied_ranges(a.ranges.count);
   const bool reads_first = world_.chance.one_in(2);
   const bool is_slow = world_.reads_slowly && world_.chance.one_in(8);
   const us takes_here = is_slow ? world_.chance.between(1, 25) * second : world_.takes(1 * ms);
