@@ -162,13 +162,23 @@ void world::step() {
 
 void world::submit(const pb::Command& c) {
   if (!is_healed_ && chance_.one_in(6)) late_.push_back(c);  // a duplicate will arrive late
-  if (is_healed_ || !chance_.one_in(8)) f_.run(c);
+  if (is_healed_ || !chance_.one_in(8)) apply(c);
+}
+
+void world::apply(const pb::Command& c) {
+  const auto before = disk();
+  f_.run(c);
+  if (c.copies_change().what() != pb::CopiesChange::IN_SYNC || !before) return;
+  const auto target = c.copies_change().copy();
+  if (disk()->generation() != before->generation() && at(target).received != before->generation())
+    throw failure("in sync follows a transfer",
+                  "host " + std::to_string(target) + " has not received the current data");
 }
 
 void world::deliver_late_command() {
   if (late_.empty() || !chance_.one_in(10)) return;
   const auto i = static_cast<std::ptrdiff_t>(chance_.below(late_.size()));
-  f_.run(late_[static_cast<std::size_t>(i)]);
+  apply(late_[static_cast<std::size_t>(i)]);
   late_.erase(late_.begin() + i);
 }
 
@@ -265,6 +275,7 @@ void world::advance_transfers() {
     to.now.file_stamp = c.mark;
     to.now.writer = generation;
     to.synced = to.now;
+    to.received = generation;
     ++counts_.made;
     note("host " + std::to_string(to.id) + " has received a replica from host " +
          std::to_string(c.from));

@@ -72,7 +72,8 @@ class world {
     std::uint64_t incarnation = 1;
     file now, synced;
     std::optional<file> backup;
-    std::uint64_t writer = 0;  // generation of the last writer of this replica
+    std::uint64_t writer = 0;    // generation of the last writer of this replica
+    std::uint64_t received = 0;  // the generation of the last transfer that it completed
     bool removed = false;
     std::vector<std::string> removals;  // the removal requests that it has applied
     replication::idle_replicas idle{node_id{id}};
@@ -105,6 +106,7 @@ class world {
   void advance_transfers();
   void remove_files();
   void submit(const pb::Command& c);
+  void apply(const pb::Command& c);
   void deliver_late_command();
 
   // Faults
