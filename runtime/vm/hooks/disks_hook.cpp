@@ -45,7 +45,8 @@ void disks_hook::reconcile() {
     step_ = step::done;
     return;
   }
-  if (has_pending_disk_change(*vm_.wanted)) {
+  // A guest that is paused for an earlier change must resume if this one has to wait.
+  if (has_pending_disk_change(*vm_.wanted) && !(vm_.state.closed && must_change_wait())) {
     if (unplug_detaching_disks()) change();
   } else if (vm_.state.closed || !same_set(vm_.state.disks, vm_.files.disks)) {
     claim();
@@ -83,6 +84,17 @@ bool disks_hook::enter_step_if_due(step next, std::uint64_t every_ms) {
   return true;
 }
 
+bool disks_hook::lacks_ports() const {
+  return vm_.wanted->joining_size() > std::ranges::count(vm_.state.ports, std::string{});
+}
+
+/// Returns true if the pending change waits for the guest to release a disk, or for the next start.
+bool disks_hook::must_change_wait() const {
+  return lacks_ports() || std::ranges::any_of(vm_.files.attached, [this](const auto& disk) {
+           return disk.leaves && contains(vm_.state.disks, disk.id);
+         });
+}
+
 /// Unplugs the disks that are to be detached. Returns false while the guest still has one of them.
 bool disks_hook::unplug_detaching_disks() {
   bool all_gone = true;
@@ -101,8 +113,7 @@ bool disks_hook::unplug_detaching_disks() {
 }
 
 void disks_hook::change() {
-  const auto free = std::ranges::count(vm_.state.ports, std::string{});
-  if (vm_.wanted->joining_size() > free) {
+  if (lacks_ports()) {
     reason_ = "its QEMU has no free port for another disk; the disk will be attached " +
               std::string{next_time};
     step_ = step::done;

@@ -42,6 +42,8 @@ class disks_hook final : public vm_hook {
 
   [[nodiscard]] bool can_change_disks();
   [[nodiscard]] bool enter_step_if_due(step next, std::uint64_t every_ms);
+  [[nodiscard]] bool lacks_ports() const;
+  [[nodiscard]] bool must_change_wait() const;
   [[nodiscard]] bool unplug_detaching_disks();
   void change();
   void claim();

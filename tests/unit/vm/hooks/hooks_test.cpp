@@ -269,6 +269,24 @@ TEST_F(hook_fixture, a_disk_being_detached_is_released_by_the_guest_and_then_by_
   EXPECT_EQ(environment_.proposals[0].what, replication::change::refit);
 }
 
+TEST_F(hook_fixture, a_guest_that_is_paused_for_a_disk_change_resumes_to_release_another_disk) {
+  ASSERT_TRUE(environment_.store().start());
+  environment_.settings.copied.node = 1;
+  disks_hook disks{vm_, guard_, qemu_, snapshots_};
+  vm_.plan.backend = backend_kind::qemu;
+  vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
+  vm_.state.can_hotplug = vm_.state.closed = true;
+  vm_.files.disks = vm_.state.disks = vm_.state.ports = {"a"};
+  vm_.files.attached = {{.id = "a", .name = "data", .bytes = 4096, .leaves = true}};
+  change().add_disks()->set_leaving(true);
+  disks.reconcile();
+  disks.on_disks_claimed({}, {});
+  EXPECT_TRUE(sent_to_guard().starts_with("disks "));
+  vm_.state.closed = false;
+  disks.reconcile();
+  EXPECT_EQ(sent_to_guard(), "unplug a\n");
+}
+
 TEST_F(hook_fixture, a_newly_attached_disk_is_claimed_and_its_lock_is_passed_to_the_guard) {
   ASSERT_TRUE(environment_.store().start());
   environment_.settings.copied.node = 1;
