@@ -59,9 +59,11 @@ std::uint64_t lag_of(const actors::shared_info& info) {
 }
 
 bool is_worth_waiting(const actors::shared_info& info, clock::duration waited) {
-  if (const auto raft = info.raft.load(); raft && raft->recovering) return false;
-  if (lag_of(info) > lag_max) return false;
-  if (info.flags->leader()) return waited < unregistered_max;
+  const auto raft = info.raft.load();
+  if ((raft && raft->recovering) || lag_of(info) > lag_max) return false;
+  // The only voter wins its election, however long a busy host takes for it.
+  const bool depends_on_others = raft && raft->conf.voters != std::vector{info.self};
+  if (info.flags->leader() || !depends_on_others) return waited < unregistered_max;
   return waited < (is_majority_connected(info) ? leaderless_max : no_majority_max);
 }
 
