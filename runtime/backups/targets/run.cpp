@@ -109,10 +109,14 @@ class backup_run {
 
   /// Opens the repository with the highest number. Probing one that does not exist is cheap.
   store::done open() {
-    auto found = store_at(2).list();
-    const auto failed_with = [](const auto& list, problem cause) {
-      return !list && list.error().cause == cause;
+    const auto failed_with = [](const auto& result, problem cause) {
+      return !result && result.error().cause == cause;
     };
+    // Since version 0.17, restic retries an unreachable server for a quarter of an hour.
+    if (auto probed = store_at(2).probe();
+        failed_with(probed, problem::unreachable) || failed_with(probed, problem::stalled))
+      return probed;
+    auto found = store_at(2).list();
     store_number_ = failed_with(found, problem::no_store) ? 1 : 2;
     if (store_number_ == 1) found = store_at(1).list();
     while (store_number_ > 1 && store_number_ < stores_max &&
