@@ -63,12 +63,13 @@ class lone_guard {
     const auto state = text ? decode_state(*text) : tl::unexpected(text.error());
     return state ? *state : guard_state{};
   }
+  [[nodiscard]] bool has_printed(const std::string& text) const {
+    for (const auto& line : read_tail(directory_ + "/" + name_of::console, 1000))
+      if (line.find(text) != std::string::npos) return true;
+    return false;
+  }
   [[nodiscard]] bool prints(const std::string& text) const {
-    return eventually([&] {
-      for (const auto& line : read_tail(directory_ + "/" + name_of::console, 1000))
-        if (line.find(text) != std::string::npos) return true;
-      return false;
-    });
+    return eventually([&] { return has_printed(text); });
   }
   /// Waits for the guard to exit, expects exit status 0, and returns the state that the guard
   /// recorded.

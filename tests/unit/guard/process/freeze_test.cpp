@@ -20,6 +20,7 @@ namespace {
 using namespace test;
 
 constexpr std::uint64_t ms = 1'000'000;
+constexpr std::uint64_t short_lease = 2'000 * ms;
 constexpr std::uint64_t one_hour = 3'600'000 * ms;
 /// A script with a child in a separate session, which a signal to the process group does not reach.
 constexpr const char* script_with_detached_child =
@@ -86,6 +87,13 @@ class guard_with_lease : public ::testing::Test {
 
   [[nodiscard]] std::string lease() const { return dir_ / "lease"; }
   void extend(std::uint64_t for_ns) { page_->extend(1, boottime_ns() + for_ns); }
+  /// Renews a short lease, as a node does, until `holds` returns true. The lease then runs out.
+  [[nodiscard]] bool renew_until(const std::function<bool()>& holds) {
+    return eventually([&] {
+      extend(short_lease);
+      return holds();
+    });
+  }
   [[nodiscard]] std::string directory() const {
     std::filesystem::create_directories(dir_ / "vm");
     return dir_ / "vm";
@@ -106,13 +114,12 @@ class guard_with_lease : public ::testing::Test {
 };
 
 TEST_F(guard_with_lease, all_vm_processes_are_frozen_without_a_lease_and_resume_with_the_next) {
-  extend(1500 * ms);
+  extend(short_lease);
   const auto where = directory();
   lone_guard guard{where, plan(script_with_detached_child)};
-  ASSERT_TRUE(guard.prints("up"));
+  ASSERT_TRUE(renew_until([&] { return guard.has_printed("up") && !guard.state().frozen; }));
   const auto vm = guard.state().pid;
   const auto child = child_of(where);
-  EXPECT_FALSE(guard.state().frozen);
   ASSERT_TRUE(eventually([&] { return is_paused(vm) && is_paused(child); }));
   EXPECT_TRUE(guard.state().frozen);
   EXPECT_TRUE(guard.prints("frozen: this host is cut off from the cluster"));
@@ -125,16 +132,15 @@ TEST_F(guard_with_lease, all_vm_processes_are_frozen_without_a_lease_and_resume_
 }
 
 TEST_F(guard_with_lease, a_vm_paused_by_the_user_stays_paused_and_a_stop_waits_for_the_lease) {
-  extend(1500 * ms);
+  extend(short_lease);
   lone_guard guard{directory(), plan("trap 'echo bye; exit 0' TERM; echo up; "
                                      "while :; do sleep 0.05; done")};
-  ASSERT_TRUE(guard.prints("up"));
+  ASSERT_TRUE(renew_until([&] { return guard.has_printed("up"); }));
   const auto vm = guard.state().pid;
   guard.send_command("stop");
-  ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::paused; }));
-  ASSERT_TRUE(guard.prints("frozen: "));
-  extend(1500 * ms);
-  ASSERT_TRUE(eventually([&] { return !guard.state().frozen; }));
+  ASSERT_TRUE(renew_until([&] { return guard.state().phase == guard_phase::paused; }));
+  ASSERT_TRUE(eventually([&] { return guard.state().frozen; }));
+  ASSERT_TRUE(renew_until([&] { return !guard.state().frozen; }));
   EXPECT_TRUE(is_paused(vm));
   ASSERT_TRUE(eventually([&] { return !page_->valid_at(boottime_ns()); }));
   guard.send_command("term");
@@ -155,9 +161,10 @@ TEST_F(guard_with_lease, a_frozen_vm_is_killed_if_it_can_never_resume) {
        }}};
   for (const auto& [what, trigger] : rows) {
     page_ = lease_page::open(lease());
-    extend(800 * ms);
+    extend(short_lease);
     std::filesystem::create_directories(dir_ / what);
-    lone_guard guard{dir_ / what, plan("exec sleep 1000")};
+    lone_guard guard{dir_ / what, plan("echo up; exec sleep 1000")};
+    ASSERT_TRUE(renew_until([&] { return guard.has_printed("up"); })) << what;
     ASSERT_TRUE(guard.prints("frozen: ")) << what;
     trigger(guard);
     const auto end = guard.end();
