@@ -2,6 +2,7 @@
 """Tests a QEMU guest through its console: the configuration that it finds at first boot, and the changes that `vm set`
 applies immediately or at the next start. It boots the guest from scripts/guest under emulation.
 """
+import itertools
 import json
 import pathlib
 import re
@@ -29,9 +30,13 @@ def setUpModule():
 
 
 class FirstBoot(Case):
+    command_numbers = itertools.count()
+
     def wait_for_boot(self, cluster, times):
+        """Waits until the guest has booted `times` times on its current node."""
         def lines():
-            return cluster.ok("vm", "logs", "web", "-n", "1000")["lines"]
+            text = "\n".join(cluster.ok("vm", "logs", "web", "-n", "1000")["lines"])
+            return text.rpartition("---- above: on node")[2].splitlines()
 
         eventually(
             lambda: f"web boots: {lines()[-20:]}",
@@ -40,15 +45,27 @@ class FirstBoot(Case):
         )
 
     def run_on_console(self, cluster, command):
-        """Types a command on the guest's console and returns its output."""
-        done = subprocess.run(
+        """Types a command on the guest's console and returns its output.
+
+        The client's input stays open until the output is complete, because the client would otherwise exit once a slow
+        guest has been silent for a second. The marks are numbered, because the console also shows earlier output.
+        """
+        number, screen = next(self.command_numbers), self.directory / "screen"
+        answer = re.compile(rf"^begin{number}\n(.*?)^end{number}\n", re.S | re.M)
+
+        def seen():
+            return screen.read_bytes().decode(errors="replace").replace("\r", "")
+
+        with screen.open("wb") as output, subprocess.Popen(
             [BIN, "ctl", "--connect", cluster[0].address, "vm", "console", "web"],
-            input=f"echo beg''in; {command}; echo en''d\n", capture_output=True, text=True,
-            env=environment(), timeout=BOOT_SECONDS, check=True,
-        )  # fmt: skip
-        answers = re.findall(r"^begin\r*\n(.*?)^end\r*$", done.stdout, re.S | re.M)
-        self.assertTrue(answers, done.stdout[-2000:])
-        return answers[-1].replace("\r", "")
+            stdin=subprocess.PIPE, stdout=output, bufsize=0, env=environment(),
+        ) as client:  # fmt: skip
+            try:
+                client.stdin.write(f"echo beg''in{number}; {command}; echo en''d{number}\n".encode())
+                return eventually(lambda: f"the guest answers `{command}`: {seen()[-2000:]}",
+                                  lambda: answer.search(seen()), BOOT_SECONDS)[1]
+            finally:
+                client.kill()
 
     def read_config_drive(self, cluster):
         """Reads the guest's first-boot configuration drive. Returns its parsed metadata and its full text."""
@@ -91,7 +108,7 @@ class FirstBoot(Case):
             return vm["node"] != was_on and vm["phase"] == "running"
 
         eventually("the VM is on another node", runs_elsewhere, BOOT_SECONDS)
-        self.wait_for_boot(cluster, 1)  # the log includes output from the previous node
+        self.wait_for_boot(cluster, 1)
         self.assertEqual(self.read_config_drive(cluster)[0], metadata, "the metadata must be the same on another node")
 
     @full
