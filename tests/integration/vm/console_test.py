@@ -99,7 +99,7 @@ class Consoles(SharedCluster):
         stuck = self.attach(self.nodes.node(1), "flood", reads=False)
         reads = self.attach(self.nodes.node(2), "flood")
         eventually("the client has read 30,000 lines", lambda: reads.seen.count(b"\n") > 30_000)
-        lines = [int(n) for n in re.findall(rb"^line (\d+)$", reads.seen[:400_000], re.M)]
+        lines = [int(n) for n in re.findall(rb"^line (\d+)\n", reads.seen[:400_000], re.M)]
         self.assertEqual(lines, list(range(lines[0], lines[0] + len(lines))))
         self.assertIsNone(stuck.process.poll())
 
