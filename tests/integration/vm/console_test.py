@@ -84,15 +84,20 @@ class Consoles(SharedCluster):
         self.assertEqual(re.findall(b"got .*", later.seen), [b"got first", b"got second"])
 
     def test_a_script_sends_its_input_and_exits_when_the_vm_is_silent(self):
-        self.vm("script", ECHO)
-        done = subprocess.run(
-            [BIN, "ctl", "--connect", self.nodes[0].address, "vm", "console", "script"],
-            input="".join(f"{i} {'x' * 90}\n" for i in range(1000)).encode(),
-            capture_output=True, env=environment(), timeout=TIMEOUT, check=True,
-        )  # fmt: skip
-        self.assertEqual(
-            [int(n) for n in re.findall(rb"got (\d+) x{90}\n", done.stdout)], list(range(1000))
-        )
+        for attempt in range(3):  # the client rightly exits early if the VM is not scheduled for a second
+            self.vm(f"script{attempt}", ECHO)
+            done = subprocess.run(
+                [BIN, "ctl", "--connect", self.nodes[0].address, "vm", "console", f"script{attempt}"],
+                input="".join(f"{i} {'x' * 90}\n" for i in range(1000)).encode(),
+                capture_output=True, env=environment(), timeout=TIMEOUT, check=True,
+            )  # fmt: skip
+            numbers = [int(n) for n in re.findall(rb"got (\d+) x{90}\n", done.stdout)]
+            self.assertEqual(numbers, list(range(len(numbers))))
+            if len(numbers) == 1000:
+                break
+            eventually("the VM has received all input",
+                       lambda: "got 999 " in str(self.nodes.ok("vm", "logs", f"script{attempt}")))
+        self.assertEqual(len(numbers), 1000)
 
     def test_fast_output_arrives_complete_although_another_client_never_reads(self):
         self.vm("flood", FLOOD)
