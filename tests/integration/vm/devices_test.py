@@ -66,10 +66,15 @@ class Devices(Case):
         self.refused("is in a drive of VM 'pc'", "image", "delete", "setup")
 
         self.vm("set", "--node", "any", "--boot", "cdrom")
+        first_pid = self.nodes.ok("wait", "vm", "pc")["pid"]
         self.vm("restart")
         eventually("the CD boots before the system", lambda: self.console().count("cd booted") == 2)
+        # The guest can print before the cluster knows of the new run, and until then it cannot migrate live.
+        eventually("the new run is reported",
+                   lambda: (vm := self.vm())["phase"] == "running" and vm["pid"] != first_pid)
         self.vm("migrate", "--to", str(lacking), "--live")
-        eventually(lambda: f"the VM has migrated: {self.vm()}", lambda: self.vm()["node"] == lacking)
+        eventually(lambda: f"the VM has migrated: {self.vm()}",
+                   lambda: (vm := self.vm())["node"] == lacking and vm["move"] is None)
         self.wait_for_line("setup")
         self.assertEqual(self.console().count("cd booted"), 2, "the guest must continue with the fetched CD")
         pid = self.vm("set", "--cdrom", "rescue")["pid"]
