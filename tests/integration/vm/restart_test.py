@@ -80,10 +80,12 @@ class Restart(Case):
         systemd.bind(str(self.directory / "notify"))
         cluster = self.on_hosts_that_shut_down(1, NOTIFY_SOCKET=str(self.directory / "notify"))
         node = cluster[0]
-        slow = "trap 'while ! test -e over; do sleep 0.1; done; exit 0' TERM; while :; do sleep 0.1; done"
+        slow = "trap 'while ! test -e over; do sleep 0.1; done; exit 0' TERM; : >up; while :; do sleep 0.1; done"
         flags = ("--memory", "32M", "--stop-timeout", "600")
         cluster.ok("vm", "create", "slow", "--command", shlex.join(["/bin/sh", "-c", slow]), *flags)
         vm = cluster.ok("wait", "vm", "slow", "--for=running", "--timeout", "60")
+        work = node.data / "vms" / str(vm["id"]) / "work"
+        eventually("the VM handles SIGTERM", (work / "up").exists)
         node.process.send_signal(signal.SIGTERM)
 
         def lease():
@@ -96,10 +98,11 @@ class Restart(Case):
             pass
         extension = re.search(r"EXTEND_TIMEOUT_USEC=(\d+)", message)[1]
         self.assertGreater(int(extension), 0, "the node must extend systemd's timeout")
-        shown = cluster.ok("vm", "show", "slow")
+        shown = eventually("the stop is reported",
+                           lambda: (now := cluster.ok("vm", "show", "slow"))["phase"] != "running" and now)
         self.assertEqual((shown["phase"], shown["reason"]),
                          ("stopping", "asked to stop, because its host is shutting down"))
-        (node.data / "vms" / str(vm["id"]) / "work" / "over").touch()
+        (work / "over").touch()
         self.assertEqual(node.process.wait(60), 0)
 
     def test_vms_of_a_host_that_shuts_down_stop_gracefully_and_restart_elsewhere(self):
