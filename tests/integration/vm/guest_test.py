@@ -108,7 +108,8 @@ class Guest(Case):
         cluster = self.cluster(1, "--backend", "qemu")
         cluster.ok("vm", "create", "db", "--memory", "128M", "--stop-timeout", "1h", *self.boot_flags)
         eventually("the agent runs", lambda: cluster.ctl("vm", "exec", "db", "--", "true")[0] == 0, hosts.BOOT_SECONDS)
-        cluster.ok("vm", "exec", "db", "--", "sh", "-c", "(sleep 1; echo mem >/sys/power/state) >/dev/null 2>&1 &")
+        # On a busy machine, the guest may fall asleep before its agent has responded.
+        cluster.ctl("vm", "exec", "db", "--", "sh", "-c", "(sleep 1; echo mem >/sys/power/state) >/dev/null 2>&1 &")
         eventually("the guest is asleep", lambda: "Suspending console" in str(cluster.ok("vm", "logs", "db")))
         cluster.ok("vm", "stop", "db")
         cluster.ok("wait", "vm", "db", "--for", "stopped", "--timeout", str(TIMEOUT))

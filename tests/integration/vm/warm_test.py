@@ -78,8 +78,11 @@ class Warm(Case):
         self.node.ok("snapshot", "create", "base", "warm", "--memory", timeout=BOOT_SECONDS)
 
     def guest_exec_background(self, vm, script):
-        """Runs a script in the background, because it may stop the guest before `vm exec` could return."""
-        self.guest_exec(vm, f"(sleep 1; {script}) >/dev/null 2>&1 &")
+        """Runs a script in the background, because it may stop the guest before `vm exec` could return. On a busy
+        machine it does so all the same, so the caller checks the script's effect instead of the response.
+        """
+        self.node.ctl("vm", "exec", vm, "--", "sh", "-ec", f"(sleep 1; {script}) >/dev/null 2>&1 &",
+                      timeout=BOOT_SECONDS)
 
     def test_clones_of_the_default_guest_respond_and_exit_like_any_guest(self):
         self.template_of_default_guest()
