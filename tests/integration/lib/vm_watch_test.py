@@ -11,7 +11,7 @@ import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from harness import eventually  # noqa: E402
+from harness import eventually, is_executing  # noqa: E402
 from vm_watch import VmWatch, overlap_detecting_command  # noqa: E402
 from suite import main  # noqa: E402
 
@@ -79,6 +79,7 @@ class Watch(unittest.TestCase):
     def test_a_vm_executing_on_two_nodes_is_found_in_proc(self):
         first = self.vm(1, 7, "a")
         first.send_signal(signal.SIGSTOP)
+        eventually("the process has stopped", lambda: not is_executing(first.pid))
         self.vm(2, 7, "another lock")
         scans = self.watch.scans
         eventually("more scans have run", lambda: self.watch.scans > scans + 3)

@@ -48,6 +48,7 @@ class DataSafety(Case):
         eventually(lambda: f"the VM's secret is erased: {secrets_in(node)}", lambda: not secrets_in(node))
         self.assertEqual(cluster.ok("disk", "list")["disks"], [])
 
+        eventually("the node has seen the files", lambda: self.ready(cluster) == [[1]])
         (directory,) = node.data.glob("vms/*")
         directory.rename(self.directory / "away")
         eventually("the node reports the files as missing", lambda: self.ready(cluster) == [[]])

@@ -116,7 +116,7 @@ class Firmware(Case):
                       str(self.nodes.ctl("vm", "create", "web", "--image", "system", "--node", "2")))
         self.nodes.ok("vm", "create", "web", "--image", "system")
         self.nodes.ok("wait", "vm", "web")
-        [misplaced] = self.vm("web")["misplaced_replicas"]
+        [misplaced] = eventually("the disk has its second replica", lambda: self.vm("web")["misplaced_replicas"])
         self.assertEqual(misplaced["node"], 2)
         self.assertIn("has no UEFI firmware for VMs", str(misplaced["reasons"]))
 

@@ -62,8 +62,8 @@ class Full(Case):
 
         ballast = fill(self.nodes.node(replica_node).data)
         self.wait_until("the replica is out of date", lambda: self.states() == ["out", "sync"])
-        self.assertIn(f"on node {replica_node}: ", self.show()["reason"])
-        self.assertIn("No space left", self.show()["reason"])
+        self.wait_until("the VM reports why", lambda: f"on node {replica_node}: " in (reason := self.show()["reason"])
+                        and "No space left" in reason)
         self.wait_for_writes()
         os.truncate(ballast, 0)
         self.wait_until("the replica is in sync again", lambda: self.states() == ["sync"] * 2)

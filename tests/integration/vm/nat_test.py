@@ -97,7 +97,7 @@ class Nat(Case):
         eventually("the reason is gone", lambda: not self.wait_until_running("web")["reason"])
         self.ok("vm", "set", "web", "--publish", "8082:80", "--no-publish", "8080")
         self.wait_for_page(8082)
-        self.assertEqual(fetch("127.0.0.1:8080", "/")[0], 0)
+        eventually("the former port is closed", lambda: fetch("127.0.0.1:8080", "/")[0] == 0)
 
         self.restart_with("nat")
         self.wait_for_page(8082)
