@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Tests what a guest could reach after taking over QEMU or swtpm, and that a confined QEMU is still fenced."""
+import contextlib
 import json
 import os
 import pathlib
@@ -63,7 +64,10 @@ class Confinement(Case):
         """Asserts that the processes have inherited no descriptor for another file of the test."""
         plan = json.loads(pathlib.Path(self.probe.own, "spec.json").read_text())
         disks = [f"{self.node.data}/disks/{disk}/" for disk in plan["disks"]]
-        files = {os.readlink(fd) for pid in pids for fd in pathlib.Path(f"/proc/{pid}/fd").iterdir()}
+        files = set()
+        for fd in [fd for pid in pids for fd in pathlib.Path(f"/proc/{pid}/fd").iterdir()]:
+            with contextlib.suppress(FileNotFoundError):  # the process has just closed it
+                files.add(os.readlink(fd))
         own = (f"{self.probe.own}/lock", f"{self.probe.own}/console.in", f"{self.probe.own}/tpm/", *disks)
         files = [file for file in files if file.startswith((str(self.directory), "/sys"))]
         self.assertEqual([file for file in files if not file.startswith(own)], [])

@@ -18,8 +18,8 @@ CORRUPT_AT = 60 << 20  # beyond everything that the guest writes
 
 
 def secrets_in(node):
-    files = [p for p in (node.data / "vms").rglob("*") if p.is_file()]
     try:
+        files = [p for p in (node.data / "vms").rglob("*") if p.is_file()]
         return [p.name for p in files if b"hunter2" in p.read_bytes()]
     except FileNotFoundError:
         return ["a file that is being deleted"]

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """Tests that a VM's data survives a restart of its host, and is deleted only together with the VM."""
+import contextlib
+import os
 import pathlib
 import shutil
 import sys
@@ -23,7 +25,11 @@ class Disks(Case):
 
     def written(self, node, name):
         """Returns how many starts of the VM `name` are recorded in the data files on `node`."""
-        texts = [p.read_text() for p in node.data.glob("**/data") if p.is_file()]
+        texts = []
+        for directory, _, files in os.walk(node.data):  # unlike glob, it skips a directory that has just been deleted
+            if "data" in files:
+                with contextlib.suppress(FileNotFoundError):
+                    texts.append(pathlib.Path(directory, "data").read_text())
         return sum(t.split().count(name) for t in texts if "\0" not in t)
 
     def test_a_host_that_comes_back_has_the_disks_of_its_vms(self):

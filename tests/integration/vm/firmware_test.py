@@ -3,6 +3,7 @@
 
 Emulated OVMF takes 4 s to start a loader, and longer with a TPM, so each boot here checks several things.
 """
+import contextlib
 import pathlib
 import shutil
 import sys
@@ -56,8 +57,10 @@ class Firmware(Case):
         return answer["error"]
 
     def firmware_disks(self):
-        return [file for node in self.nodes for file in node.data.glob("disks/*/data")
-                if file.stat().st_size == FIRMWARE_DISK_BYTES]
+        while True:
+            with contextlib.suppress(FileNotFoundError):  # a disk was deleted during the search
+                return [file for node in self.nodes for file in node.data.glob("disks/*/data")
+                        if file.stat().st_size == FIRMWARE_DISK_BYTES]
 
     def test_variables_follow_the_vm_and_secure_boot_reports_a_rejected_loader(self):
         self.assertEqual(self.begin(2)["firmware"], "uefi")

@@ -2,6 +2,7 @@
 """Tests the screen of a real guest, always through the node that does not run it: screenshots, viewers, permissions and
 the web UI.
 """
+import contextlib
 import pathlib
 import shutil
 import stat
@@ -238,9 +239,12 @@ class Screen(Case):
     def has_viewer(self, node):
         """Whether the QEMU on that node has a client on its VNC socket."""
         vm = self.vm("show")
-        if vm["node"] != node.number or not vm["pid"]:
+        if vm["node"] != node.number or not vm["pid"] or vm["move"]:  # during a migration, the pid may be the old one
             return False
-        own = {path.readlink().name for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir()}
+        own = set()
+        for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):  # QEMU has just closed it
+                own.add(path.readlink().name)
         rows = [line.split() for line in pathlib.Path(f"/proc/{vm['pid']}/net/unix").read_text().splitlines()]
         return any(row[-1].endswith("screen.sock") and row[5] == "03" and f"socket:[{row[6]}]" in own for row in rows)
 

@@ -133,8 +133,9 @@ def of_empty_cluster(rig):
             yield f"`{resource} list` is not empty", items
     for node in rig.members():
         for directory in ("vms", "disks", "images"):
-            paths = set((node.data / directory).rglob("*")) - {node.data / "images/owner"}
-            if files := [str(path) for path in paths if not path.is_dir()]:
+            # Unlike rglob, os.walk skips a directory that the node has just deleted.
+            paths = {os.path.join(at, name) for at, _, names in os.walk(node.data / directory) for name in names}
+            if files := sorted(paths - {str(node.data / "images/owner")}):
                 yield "files remain", files
     nodes = {str(node.pid) for node in rig.cluster.running()}
     for pid in set(filter(str.isdigit, os.listdir("/proc"))) - nodes - {str(os.getpid())}:
