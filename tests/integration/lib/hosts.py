@@ -11,7 +11,7 @@ import urllib.parse
 
 import guests
 import lan
-from harness import BIN, Cluster, Node, eventually
+from harness import BIN, TIMEOUT, Cluster, Node, eventually
 from lan import sh
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -65,14 +65,14 @@ def run_on_host(node, *words):
     return output_of("nsenter", f"--net=/run/netns/{lan.namespace(node.number)}", *words)
 
 
-def run_in_guest(node, address, command, seconds=8):
+def run_in_guest(node, address, command, seconds=TIMEOUT):
     """Runs a command in the guest at `address`, connecting from the node's host, and returns its output."""
     return run_on_host(node, "curl", "-sm", str(seconds),
                        f"http://{address}/cgi-bin/run?" + urllib.parse.quote(command))
 
 
 def wait_for_guest(node, address):
-    eventually(f"{address} answers", lambda: "up" in run_in_guest(node, address, "echo up"), BOOT_SECONDS)
+    eventually(f"{address} answers", lambda: "up" in run_in_guest(node, address, "echo up", 8), BOOT_SECONDS)
 
 
 class Hosts(Cluster):
