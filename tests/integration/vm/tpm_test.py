@@ -16,7 +16,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 import guests  # noqa: E402
 import small_cd  # noqa: E402
-from harness import Case, eventually, full, is_alive, main, run  # noqa: E402
+from harness import Case, eventually, free_port, full, is_alive, main, run  # noqa: E402
 
 MIB = 1 << 20
 SLOTS = (MIB, MIB + MIB // 2)
@@ -211,7 +211,7 @@ class Windows(Guests):
         self.start(1)
         self.add_counter()
         self.nodes.ok("vm", "create", "pc", "--os", "windows", "--image", "counter", "--memory", "32M",
-                      "--port", "18022:22")
+                      "--port", f"{free_port()}:22")
         self.assert_count(1)
         vm = self.until(lambda vm: vm["tpm"] == "kept")
         self.assertEqual((vm["windows"]["disk"], vm["windows"]["links"], vm["stop_timeout_seconds"], vm["vcpus"]),
