@@ -17,6 +17,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 from harness import BIN, Case, environment, eventually, main  # noqa: E402
+from partition import Link  # noqa: E402
 
 SMALL = ("--memory", "32M", "--vcpus", "1")
 
@@ -69,6 +70,7 @@ class Images(Case):
         )
         self.assertEqual((vm["base_image"], vm["disk_bytes"]), ("counter", 8 << 20))
         self.assertEqual(self.wait_for_count(cluster, "web", 101)[0], 101)
+        cluster.ok("wait", "vm", "web")  # web uses the image until its node has reported the start
         self.assertIn(other, self.holders(cluster, "counter") + [other])
         cluster.ok("vm", "create", "later", "--image", "counter", "--stopped", *SMALL)
         in_use = self.refused(cluster, "image", "delete", "counter")
@@ -218,24 +220,26 @@ class Images(Case):
     def test_an_interrupted_upload_resumes_where_it_stopped(self):
         cluster = self.cluster(1)
         node = cluster[0]
-        path = self.file("disk.raw", counting_disk.image().ljust(128 << 20, b"x"))  # zeroes would not be sent
+        path = self.file("disk.raw", counting_disk.image().ljust(32 << 20, b"x"))  # zeroes would not be sent
+        link = Link()  # stalls the upload, so that it cannot finish before it is interrupted
+        self.addCleanup(link.close)
+        link.target, link.bytes_left = node.address, 8 << 20
         client = subprocess.Popen(
-            [BIN, "ctl", "--connect", node.address, "image", "add", "large", path],
+            [BIN, "ctl", "--connect", link.address, "image", "add", "large", path],
             env=environment(), stderr=subprocess.DEVNULL,
         )  # fmt: skip
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)
-        while not (partial := list((node.data / "images").glob("upload-*"))):
-            self.assertIsNone(client.poll(), "the client exited before the upload began")
-        node.suspend()
+        partial = eventually("the node has written the part that the marker replaces", lambda: [
+            file for file in (node.data / "images").glob("upload-*") if file.stat().st_size >= counting_disk.BYTES])
         client.kill()
         client.wait()
-        node.resume()
+        link.close()
         mark = counting_disk.image(begin=77)  # this marker survives only if the upload resumes instead of restarting
         with open(partial[0], "r+b") as file:
             file.write(mark)
         image = node.ok("image", "add", "large", path, timeout=60)
-        marked = hashlib.sha256(mark.ljust(128 << 20, b"x")).hexdigest()
+        marked = hashlib.sha256(mark.ljust(32 << 20, b"x")).hexdigest()
         self.assertEqual(image["files"][0]["sha256"], marked)
 
     def test_a_full_disk_refuses_an_image_and_keeps_nothing_of_it(self):

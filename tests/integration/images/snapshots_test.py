@@ -18,7 +18,8 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 from api import Api  # noqa: E402
-from harness import BIN, Case, environment, eventually, full, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, full, main, run  # noqa: E402
+from partition import Link  # noqa: E402
 
 SMALL = ("--memory", "32M", "--vcpus", "1")
 
@@ -38,7 +39,7 @@ class Snapshots(Case):
         return cluster
 
     def large(self):
-        """Returns a cluster whose VM has enough data that a snapshot takes a noticeable time."""
+        """Returns a cluster whose VM has more data than a stalled client can transfer."""
         disk = self.directory / "large.raw"
         disk.write_bytes(counting_disk.image() + os.urandom(64 << 20))
         cluster = self.cluster(1, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
@@ -69,6 +70,25 @@ class Snapshots(Case):
         self.assertNotEqual(code, 0, answer)
         return answer["error"]
 
+    def client(self, address, *words):
+        client = subprocess.Popen(
+            [BIN, "ctl", "--connect", address, "--timeout", str(TIMEOUT), *words],
+            env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+        )  # fmt: skip
+        self.addCleanup(client.wait)
+        self.addCleanup(client.kill)
+        return client
+
+    def stalled_client(self, node, files, *words):
+        """Returns a client and its link, which is cut in the middle of a transfer of `files` in the node's images."""
+        link = Link()
+        self.addCleanup(link.close)
+        link.target, link.bytes_left = node.address, 8 << 20
+        client = self.client(link.address, *words)
+        eventually("the transfer has stalled",
+                   lambda: not link.is_open.is_set() and list((node.data / "images").glob(files)))
+        return client, link
+
     def test_a_snapshot_has_the_guests_writes_and_can_be_cloned_and_restored(self):
         cluster = self.start(2)
         self.wait_until_in_sync(cluster, "web")
@@ -84,15 +104,15 @@ class Snapshots(Case):
 
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
-        last = self.printed(cluster, "web")[-1]
+        earlier = self.printed(cluster, "web")
         old = cluster.ok("vm", "show", "web")["disks"][0]["id"]
         cluster.ok("snapshot", "restore", "web", "good")
         cluster.ok("vm", "start", "web")
 
         def counted_since():
-            """Returns the numbers printed since the restore. Earlier ones may come from another node."""
+            """Returns the numbers printed since the restore. On another node, the log lacks the earlier ones."""
             numbers = self.printed(cluster, "web")
-            return numbers[numbers.index(last) + 1 :] if last in numbers else numbers
+            return numbers[len(earlier) :] if numbers[: len(earlier)] == earlier else numbers
 
         again = eventually("the guest counts after the restore", counted_since)
         self.assertIn(first, again)
@@ -248,6 +268,7 @@ class Snapshots(Case):
         again = cluster.ok("snapshot", "create", "web@again")
         self.assertEqual(again["files"][0]["sha256"], taken["files"][0]["sha256"])
         cluster.ok("vm", "start", "web")
+        cluster.ok("wait", "vm", "web")  # the restored disks get their files when the VM starts
         self.wait_for_count(cluster, "web")
         self.assertEqual(content("data"), 500)
 
@@ -384,31 +405,26 @@ class Snapshots(Case):
         node = cluster[0]
         images = node.data / "images"
 
-        def interrupted(has_started, *words):
-            client = subprocess.Popen(
-                [BIN, "ctl", "--connect", node.address, *words],
-                env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-            )  # fmt: skip
-            self.addCleanup(client.wait)
-            self.addCleanup(client.kill)
-            while not has_started():
-                self.assertIsNone(client.poll(), "the client exited too early")
+        def interrupted(files, *words):
+            client, link = self.stalled_client(node, files, *words)
             client.send_signal(signal.SIGINT)
+            link.heal()
             self.assertEqual(client.wait(10), -signal.SIGINT, "the client must die of SIGINT, as shells expect")
 
         file = self.directory / "web.qcow2"
-        interrupted(lambda: list(images.glob("backup-*")), "backup", "create", "web", str(file))
+        interrupted("backup-*", "backup", "create", "web", str(file))
         self.assertEqual(list(self.directory.glob("web.*")), [])
         eventually("the node deletes the backup files", lambda: not list(images.glob("backup-*")))
         cluster.ok("backup", "create", "web", str(file))
-        interrupted(lambda: list(images.glob("upload-*")), "backup", "restore", str(file), "copy")
+        interrupted("upload-*", "backup", "restore", str(file), "copy")
         eventually("the node deletes the upload files", lambda: not list(images.glob("upload-*")))
         self.assertEqual(cluster.ctl("vm", "show", "copy")[0], 3)
 
     def test_qemu_releases_the_snapshot_file_if_the_node_dies_during_a_snapshot(self):
-        cluster = self.large()
+        cluster = self.start(1)
         node = cluster[0]
-        pid = cluster.ok("vm", "show", "web")["pid"]
+        self.wait_for_count(cluster, "web")
+        pid = cluster.ok("wait", "vm", "web")["pid"]
 
         def files():
             names = []
@@ -417,15 +433,15 @@ class Snapshots(Case):
                     names.append(os.readlink(descriptor))
             return names
 
-        client = subprocess.Popen(
-            [BIN, "ctl", "--connect", node.address, "snapshot", "create", "web", "late"],
-            env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
-        self.addCleanup(client.wait)
-        self.addCleanup(client.kill)
-        while not any("/images/saved-" in f for f in files()):
-            self.assertIsNone(client.poll(), "the client exited before the snapshot began")
+        # The node opens the disk's file to find its holes. A pipe in its place blocks the node there, so the snapshot
+        # cannot finish. QEMU already has the real file open.
+        [disk] = node.data.glob("disks/*/data")
+        aside = disk.rename(self.directory / "aside")
+        os.mkfifo(disk)
+        self.client(node.address, "snapshot", "create", "web", "late")
+        eventually("the snapshot has begun", lambda: any("/images/saved-" in f for f in files()))
         node.kill()
+        aside.replace(disk)
         self.assertTrue(any("/images/saved-" in f for f in files()), "QEMU must still have the file open")
         node.start()
         eventually(files, lambda: not any("/images/" in f for f in files()))
@@ -439,15 +455,7 @@ class Snapshots(Case):
         gone = self.refused(cluster, "backup", "create", "web", str(self.directory / "no" / "file"))
         self.assertEqual(gone["code"], "not_found")
 
-        client = subprocess.Popen(
-            [BIN, "ctl", "--connect", node.address, "backup", "create", "web", self.directory / "a"],
-            env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
-        self.addCleanup(client.wait)
-        self.addCleanup(client.kill)
-        while not list((node.data / "images").glob("backup-*")):
-            self.assertIsNone(client.poll(), "the client exited before the backup began")
-        client.send_signal(signal.SIGSTOP)
+        client, _ = self.stalled_client(node, "backup-*", "backup", "create", "web", self.directory / "a")
         self.wait_for_count(cluster, "web", self.printed(cluster, "web")[-1] + 3)
         client.kill()
         self.assertFalse((self.directory / "a").exists())
