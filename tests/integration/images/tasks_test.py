@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 """Tests tasks: a long operation is visible from every node, outlives its client, and can be cancelled."""
 import base64
+import contextlib
 import hashlib
 import http.server
+import os
 import pathlib
+import pty
 import re
 import shutil
 import signal
@@ -52,16 +55,16 @@ class Tasks(SharedCluster):
     def wait_for_task_support(self):
         eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
-    def client(self, node, *words):
+    def client(self, node, *words, stderr=subprocess.PIPE):
         client = subprocess.Popen([BIN, "ctl", "--connect", node.address, *words], env=environment(), text=True,
-                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+                                  stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=stderr)
         self.addCleanup(client.communicate)
         self.addCleanup(client.kill)
         return client
 
-    def download(self, node, name):
+    def download(self, node, name, **streams):
         url = f"http://127.0.0.1:{self.server.server_port}/disk.raw"
-        return self.client(node, "image", "add", name, url, "--sha256", hashlib.sha256(DISK).hexdigest())
+        return self.client(node, "image", "add", name, url, "--sha256", hashlib.sha256(DISK).hexdigest(), **streams)
 
     def tasks(self, *filters):
         code, answer = self.nodes.ctl("task", "list", *filters)
@@ -96,18 +99,41 @@ class Tasks(SharedCluster):
         self.assertIn(f"task {task['id']} was cancelled", client.stderr.read())
         return task
 
-    def interrupt(self, client, task):
+    def terminal(self):
+        """Returns a terminal for a client's standard error, and a function that returns all output so far."""
+        screen, terminal = pty.openpty()
+        self.addCleanup(os.close, screen)
+        self.addCleanup(os.close, terminal)
+        os.set_blocking(screen, False)
+        output = bytearray()
+
+        def shown():
+            with contextlib.suppress(BlockingIOError):
+                while True:
+                    output.extend(os.read(screen, 4096))
+            return output.decode()
+
+        return terminal, shown
+
+    def interrupt(self, client, shown, task):
+        """Interrupts a client, which must already have learned the task's id."""
         client.send_signal(signal.SIGINT)
         self.assertEqual(client.wait(TIMEOUT), -signal.SIGINT)
-        self.assertEqual(re.findall(r"`task show (\d+)`", client.stderr.read()), [str(task["id"])])
+        self.assertEqual(re.findall(r"`task show (\d+)`", shown()), [str(task["id"])])
 
     def test_a_download_outlives_its_client_and_the_leader(self):
-        leader, worker = self.nodes.leader(), self.nodes.followers()[0]
-        client = self.download(worker, "kept")
+        leader = self.nodes.leader()
+        worker = next(node for node in self.nodes if node is not leader)
+        terminal, shown = self.terminal()
+        client = self.download(worker, "kept", stderr=terminal)
         task = self.half_way()
         self.assertEqual((task["kind"], task["name"], task["node"], task["step"], task["total_bytes"]),
                          ("image", "kept", worker.number, "downloading", len(DISK)))
-        self.interrupt(client, task)
+        # The client learns the task's id from a poll, and redraws its progress after each. The next redraw may still
+        # be for a poll from before the task existed.
+        redraws = shown().count("downloading")
+        eventually("the client has polled again", lambda: shown().count("downloading") >= redraws + 2)
+        self.interrupt(client, shown, task)
         leader.kill()
         self.server.rest.set()
         self.assert_ended(task, "is done")
@@ -185,10 +211,12 @@ class Tasks(SharedCluster):
         eventually("the VM ignores SIGTERM",
                    lambda: "deaf" in self.nodes.ctl("vm", "logs", "slow")[1].get("result", {}).get("lines", []))
         number = self.nodes.ok("vm", "show", "slow")["node"]
-        client = self.client(self.nodes[0], "node", "drain", str(number), "--leave")
+        terminal, shown = self.terminal()
+        client = self.client(self.nodes[0], "node", "drain", str(number), "--leave", stderr=terminal)
         migration = self.wait_for_task(lambda t: t["kind"] == "move")
         drain = self.nodes.ok("task", "show", str(migration["part_of"]))
-        self.interrupt(client, drain)
+        eventually("the client waits for the drain", lambda: "still on node" in shown())
+        self.interrupt(client, shown, drain)
         refused = self.nodes.ctl("task", "cancel", str(migration["id"]))[1]["error"]
         self.assertIn(f"`task cancel {drain['id']}`", refused["hint"])
         self.nodes.ok("task", "cancel", str(drain["id"]))
