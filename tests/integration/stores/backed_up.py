@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import restic  # noqa: E402
-from harness import TIMEOUT, Case, Cluster  # noqa: E402
+from harness import TIMEOUT, Case, Cluster, eventually  # noqa: E402
 
 
 class BackedUp(Case):
@@ -55,6 +55,14 @@ class BackedUp(Case):
     def back_up(self, cluster):
         (run,) = cluster.ok("backup", "run", "web")["runs"]
         return run
+
+    def wait_for_state_backup(self, cluster):
+        """Waits for a backup of the cluster state. Its store appears in the target before the backup is written."""
+        def is_good():
+            state = cluster.ok("policy", "show", "nightly")["cluster_state"]
+            return state and state["state"] == "good"
+
+        eventually("the cluster state has a good backup", is_good, 2 * TIMEOUT)
 
     def refusal(self, cluster, *words):
         code, answer = cluster.ctl(*words or ("backup", "run", "web"))

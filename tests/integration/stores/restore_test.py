@@ -68,7 +68,8 @@ class Restore(BackedUp):
         passed = eventually("the scheduled backup test passes", lambda: self.events(first, "vm.backup_test_passed"),
                             180)
         self.assertIn("'done 0' appeared on the console", passed[0])
-        eventually("the state is stored", lambda: len(list(self.target.glob("clusters/*/snapshots"))) == 2, 120)
+        self.wait_for_state_backup(first)
+        self.assertEqual(len(list(self.target.glob("clusters/*/snapshots"))), 2)
         self.assert_only(first, "web")
         first.end()
         shutil.rmtree(first.data)

@@ -54,8 +54,8 @@ class Stores(BackedUp):
         cluster.ok("vm", "delete", "web2", "--force", "--now")
 
         cluster.ok("policy", "run", "nightly")  # also backs up the cluster state
-        eventually("the policy has run", lambda: len(cluster.ok("backup", "list")["stores"]) == 2
-                   and cluster.ok("policy", "show", "nightly")["counts"]["owed"] == 0)
+        self.wait_for_state_backup(cluster)
+        eventually("the policy has run", lambda: cluster.ok("policy", "show", "nightly")["counts"]["owed"] == 0)
         stores = cluster.ok("backup", "list")["stores"]
         self.assertEqual([(s["vm"], s["ours"]) for s in stores], [("", True), ("web", True)])
         ((second, good),) = self.listed(cluster)
