@@ -71,7 +71,8 @@ class Secured(Case):
                           for whose in ("", "&tenant=crm", "&tenant=shop")], [403, 403, 200])
         own = [alice.post("vm/stop", "hers", tenant="shop", label="a=b") for _ in range(2)]
         self.assertEqual(own[0].body, own[1].body)
-        [refusal] = root.ok("event", "list", "--kind", "vm.delete")["events"]  # the dry run left no event
+        [refusal] = eventually("the refusal is recorded",  # the dry run left no event
+                               lambda: root.ok("event", "list", "--kind", "vm.delete")["events"])
         self.assertEqual((refusal["who"], refusal["from"].partition(":")[0], refusal["token"]),
                          ("alice", CLIENT_ADDRESS, token["id"]))
 
@@ -115,7 +116,8 @@ class Secured(Case):
         self.check_leader_failover(hosts, bob, tls)
 
     def check_leader_failover(self, hosts, token, tls):
-        leader, other = hosts.leader(), hosts.followers()[0]
+        leader = hosts.leader()
+        other = next(host for host in hosts if host is not leader)
         at_leader, at_follower = (self.close_later(Api(host.url, token["token"], tls)) for host in (leader, other))
         stream = self.close_later(Events(at_leader, tenant="t"))
         first = at_leader.post("vm/create", "a key", name="one", tenant="t", stopped=True)
@@ -136,6 +138,7 @@ class Secured(Case):
             self.assertIsNotNone(last[0])
         self.assertIn(last[1]["error"]["code"], REVOKED_CODES)
         self.assertEqual(resumed.next(), (None, None))
+        eventually("the node has applied the revocation", lambda: at_follower.get("vm/list").status == 401)
         # The revoked token is refused before the body has been sent.
         refused = at_follower.raw("POST", "/v1/vm/create",
                                   headers={"Content-Type": "application/json", "Content-Length": "1000000"})
