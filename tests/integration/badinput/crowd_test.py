@@ -134,8 +134,8 @@ class ManyClients(Case):
 
     def test_many_clients_do_not_keep_other_nodes_from_connecting(self):
         cluster = self.with_descriptors("-n 256", 3)
-        first, crowded = cluster.leader(), cluster.followers()[0]
-        (third,) = [n for n in cluster if n not in (first, crowded)]
+        first = cluster.leader()
+        crowded, third = (n for n in cluster if n is not first)
         stop = threading.Event()
         crowd = threading.Thread(target=self.keep_reconnecting, args=(crowded, 300, stop))
         self.addCleanup(crowd.join)
