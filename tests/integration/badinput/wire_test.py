@@ -34,6 +34,8 @@ def open_files(node):
 
 class Garbage(SharedCluster):
     size = 3
+    # With the default timeouts, a busy host causes elections that have nothing to do with the input.
+    flags = ("--election-min-ms", "3000", "--election-max-ms", "3500")
 
     def setUp(self):
         super().setUp()

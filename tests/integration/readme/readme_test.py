@@ -151,12 +151,12 @@ class Case(unittest.TestCase):
 class Run(Case):
     maxDiff = None
 
-    def script(self, **pipes):
+    def script(self, settings=None, **pipes):
         return subprocess.Popen(
             [ROOT / "scripts/run"],
             stdin=subprocess.PIPE,
             text=True,
-            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.directory)},
+            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.directory), **(settings or {})},
             **pipes,
         )
 
@@ -170,7 +170,9 @@ class Run(Case):
     def run_in_terminal(self, *commands):
         """Like run_script, but stdout is a terminal, because a pipe gets extra columns."""
         screen, terminal = pty.openpty()
-        with self.script(stdout=terminal, stderr=subprocess.PIPE) as p, open(screen, "rb", 0) as shown:
+        # The tutorial shows node 1 as the leader, so a busy host must not cause an election.
+        calm = {"BLIXARD_ELECTION_MIN_MS": "3000", "BLIXARD_ELECTION_MAX_MS": "3500"}
+        with self.script(calm, stdout=terminal, stderr=subprocess.PIPE) as p, open(screen, "rb", 0) as shown:
             os.close(terminal)
             _, err = p.communicate("".join(c + "\n" for c in commands), SECONDS)
             out = b""
