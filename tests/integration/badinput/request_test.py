@@ -327,8 +327,9 @@ class Qemu(Case):
             env={"BLIXARD_QEMU": str(qemu), "BLIXARD_GUEST_DIR": self.guest()},
         )
         node = cluster[0]
-        node.ok("vm", "create", "web", "--restarts", "1", "--backoff", "1", "--memory", "16M")
-        self.assertIn("restart 1 of 1", self.reason(node, "web", "this machine will not start"))
+        for name, backoff in (("waiting", "300"), ("web", "1")):  # one VM stays in its backoff, the other gives up
+            node.ok("vm", "create", name, "--restarts", "1", "--backoff", backoff, "--memory", "16M")
+        self.assertIn("restart 1 of 1", self.reason(node, "waiting", "this machine will not start"))
         self.reason(node, "web", "gave up")
         node.ok("kv", "put", "k", "v")
         node.ok("vm", "delete", "web")
