@@ -221,9 +221,10 @@ class Ctl(WithNode):
     def test_following_logs_prints_every_line_even_if_all_are_identical(self):
         self.ctl("vm", "create", "beat", "--memory", "16M", "--command",
                  "sh -c 'for i in $(seq 30); do echo alive; sleep 0.02; done; sleep 600'")
+        self.assertEqual(self.ctl("wait", "vm", "beat")[0], 0)
         with subprocess.Popen([BIN, "ctl", *self.connect, "vm", "logs", "beat", "-n", "2",
                                "--follow"], stdout=subprocess.PIPE, text=True) as follow:
-            self.assertEqual(self.ctl("wait", "vm", "beat")[0], 0)
+            self.assertTrue(follow.stdout.readline())  # a client that starts later would skip all but two lines
             self.ctl("vm", "restart", "beat")  # prints 30 more lines
             alive = 0
             while alive < 30:  # if they never arrive, the test's time limit ends the loop
