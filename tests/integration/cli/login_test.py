@@ -14,6 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 from certificates import Certificates  # noqa: E402
 from harness import BIN, TIMEOUT, Case, Cluster, environment, eventually, main, run  # noqa: E402
+from node import expect_prompt  # noqa: E402
 
 USAGE, NOT_ALLOWED = 2, 4
 KIND, AUTHORITY, SECRET = 0, 2, 18  # byte offsets in a decoded token
@@ -172,7 +173,7 @@ class Login(Person):
         self.assertNotIn("blx1", login.before)
         shell = spawn("repl")
         for line in ("token create alice", "login " + self.token, "quit"):
-            shell.expect(r"alice@blixard n1 leader t\d+> ")
+            expect_prompt(shell, r"alice@blixard n1 leader t\d+> ")
             shell.sendline(line)
         shell.expect(pexpect.EOF)
         self.assertIn("token", history.read_text())

@@ -72,6 +72,16 @@ class Node:
         return self.process.returncode
 
 
+def expect_prompt(shell, wanted=r"blixard n1 leader t\d+> "):
+    """Waits for the prompt of an interactive shell. The shell leaves out what the node does not tell it within 300 ms,
+    so any other prompt is answered with an empty line to get a new one.
+    """
+    deadline = time.monotonic() + TIMEOUT
+    while shell.expect([wanted, r"blixard (\(no node\)|n1 leader t\d+)> "]) != 0:
+        assert time.monotonic() < deadline, f"the prompt is still {shell.after!r}"
+        shell.sendline("")
+
+
 def _tasks(pid):
     return [f"/proc/{pid}/task/{task}/stat" for task in os.listdir(f"/proc/{pid}/task")]
 

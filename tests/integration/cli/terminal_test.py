@@ -14,12 +14,11 @@ import unittest
 
 import pexpect
 
-from node import BIN, TIMEOUT, Node, run
+from node import BIN, TIMEOUT, Node, expect_prompt, run
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from suite import main  # noqa: E402
 
-PROMPT = r"blixard n1 leader t\d+> "
 CTRL_C, CTRL_D, TAB, UP = "\x03", "\x04", "\t", "\x1b[A"
 
 
@@ -48,7 +47,7 @@ class Terminal(unittest.TestCase):
         shell = pexpect.spawn(BIN, ["repl", "--connect", self.node.address], env=environment,
                               timeout=TIMEOUT, encoding="utf-8", dimensions=(40, 120))
         self.shells.append(shell)
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         return shell
 
     def leave(self, shell):
@@ -61,23 +60,23 @@ class Terminal(unittest.TestCase):
         shell = self.shell()
         shell.sendline("kv put color 'dark red'")
         shell.expect(r"ok, version \d+ \(index \d+\)")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline("kv get color")
         shell.expect("\r\ndark red\r\n")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline("cluster status")
         shell.expect(r"leader\s+node 1")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_an_error_does_not_end_the_shell(self):
         shell = self.shell()
         shell.sendline("kv gte x")
         shell.expect("did you mean kv get\\?")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline("kv get never-there")
         shell.expect("not_found")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_tab_completes_commands_flags_and_live_names(self):
@@ -86,14 +85,14 @@ class Terminal(unittest.TestCase):
         # None of these words is valid until it is completed.
         shell.send("k" + TAB + "ge" + TAB + "fruit/a" + TAB + "--st" + TAB + "\r")
         shell.expect("\r\n1\r\n")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.send("network sh" + TAB + "de" + TAB + "\r")  # completed from the list of networks
         shell.expect("10.77.0.0/16")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.send("vm st" + TAB)
         shell.expect("start +stats +stop")  # several matches are listed
         shell.send(CTRL_C)
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_a_history_that_is_not_a_regular_file_is_left_unchanged(self):
@@ -108,9 +107,9 @@ class Terminal(unittest.TestCase):
     def test_history_survives_the_session_and_is_private(self):
         shell = self.shell()
         shell.sendline("kv put remembered 1")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline(" kv put secret 1")  # a leading space keeps the line out of the history
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
         self.assertEqual(stat.S_IMODE(os.stat(self.history).st_mode), 0o600)
         with open(self.history, encoding="utf-8") as f:
@@ -122,18 +121,18 @@ class Terminal(unittest.TestCase):
         shell.expect("kv put remembered 1")
         shell.send("\r")
         shell.expect("ok, version")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_ctrl_c_cancels_the_running_command(self):
         shell = self.shell()
         shell.sendline("wait vm no-such-vm --for=running --timeout 600")
         shell.expect("not_found")  # the VM does not exist, so there is nothing to wait for
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline("watch -n 1 kv list")
         shell.expect("KEY|no keys")
         shell.send(CTRL_C)
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.node.pause()
         try:
             shell.sendline("kv put hang 1 --timeout 600")
@@ -146,7 +145,7 @@ class Terminal(unittest.TestCase):
         shell.expect("> ")
         shell.sendline("kv list none/")
         shell.expect("no keys")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_ctrl_c_drops_a_half_typed_line(self):
@@ -154,17 +153,17 @@ class Terminal(unittest.TestCase):
         shell.send("kv put never ")
         shell.expect("never")
         shell.send(CTRL_C)
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline("kv get never")
         shell.expect("not_found")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_input_typed_while_a_command_runs_is_kept(self):
         shell = self.shell()
         shell.send("kv put ahead 1\rkv put ahead 2\rkv get ahead\r")
         shell.expect("\r\n2\r\n")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_input_typed_before_the_prompt_appears_is_shown_once(self):
@@ -181,7 +180,7 @@ class Terminal(unittest.TestCase):
             self.node.resume()
         shell.send("\r")
         shell.expect("no keys")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_tab_completes_files_and_escapes_special_characters(self):
@@ -191,10 +190,10 @@ class Terminal(unittest.TestCase):
         shell = self.shell()
         shell.send("source " + os.path.join(self.home, "se") + TAB + "\r")
         shell.expect("ok, version")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.send("kv get it" + TAB + "\r")
         shell.expect("\r\nsourced\r\n")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_escape_sequences_in_stored_values_do_not_reach_the_terminal(self):
@@ -202,7 +201,7 @@ class Terminal(unittest.TestCase):
         shell = self.shell()
         shell.sendline("kv get evil")
         shell.expect(re.escape(r"a\x1b]0;title\x07\x1b[2Jb"))
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
         self.assertIn("\x1b[2J", run("ctl", "--connect", self.node.address, "kv", "get", "evil")[1],
                       "a pipe must get the value unescaped")
@@ -212,7 +211,7 @@ class Terminal(unittest.TestCase):
             shell = self.shell(LC_ALL=locale)
             shell.sendline("kv put name Müller")
             shell.expect("ok, version")
-            shell.expect(PROMPT)
+            expect_prompt(shell)
             self.leave(shell)
             self.assertEqual(run("ctl", "--connect", self.node.address, "kv", "get", "name")[1],
                              "Müller\n", locale)
@@ -226,23 +225,23 @@ class Terminal(unittest.TestCase):
         shell.expect(r"Delete one, two, with their disks\? \[y/N\] ")
         shell.sendline("n")
         shell.expect("nothing was done")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline("vm delete one two")
         shell.expect(r"\[y/N\] ")
         shell.sendline("y")
         shell.expect("one: deleting")
         shell.expect("two: deleting")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_backspace_deletes_whole_non_ascii_characters(self):
         shell = self.shell()
         shell.send("kv put uml äöx\x7f\x7fü\r")  # two backspaces delete x and ö
         shell.expect("ok, version")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         shell.sendline("kv get uml")
         shell.expect("\r\näü\r\n")
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
 
     def test_quit_exits_the_shell_and_leaves_the_node_running(self):
@@ -257,13 +256,13 @@ class Terminal(unittest.TestCase):
         shell = self.shell()
         shell.sendline("kv gte x")
         shell.expect(re.escape("\x1b[31merror:"))
-        shell.expect(PROMPT)
+        expect_prompt(shell)
         self.leave(shell)
         plain = self.shell(NO_COLOR="1")
         plain.sendline("kv gte x")
         plain.expect("error: unknown command kv gte")
         self.assertNotIn("\x1b[31m", plain.before + plain.after)
-        plain.expect(PROMPT)
+        expect_prompt(plain)
         self.leave(plain)
 
     def test_the_prompt_shows_that_the_node_is_lost(self):
@@ -272,7 +271,7 @@ class Terminal(unittest.TestCase):
                               encoding="utf-8", env={**os.environ, "BLIXARD_HISTORY": self.history})
         self.shells.append(shell)
         try:
-            shell.expect(PROMPT)
+            expect_prompt(shell)
             node.process.kill()
             node.process.wait()
             shell.sendline("kv list")
@@ -298,12 +297,12 @@ class ShellInTheNode(unittest.TestCase):
             shell.expect("> ")
             shell.sendline("kv put inside 1 --timeout 30")
             shell.expect("ok, version")
-            shell.expect(PROMPT)
+            expect_prompt(shell)
             shell.send("half a line" + CTRL_C)
-            shell.expect(PROMPT)
+            expect_prompt(shell)
             shell.sendline("kv get inside")
             shell.expect("\r\n1\r\n")
-            shell.expect(PROMPT)
+            expect_prompt(shell)
             self.assertTrue(shell.isalive())
         finally:
             shell.kill(signal.SIGTERM)
