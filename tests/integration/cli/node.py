@@ -11,6 +11,8 @@ import time
 
 BIN = os.environ["BLIXARD_BIN"]
 TIMEOUT = 60  # seconds for anything that should happen soon, on a busy machine
+# A node would take the API's default port, which scripts/run needs in a test that may run at the same time.
+os.environ["BLIXARD_HTTP"] = "off"
 
 
 class Node:

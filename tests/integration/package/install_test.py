@@ -31,7 +31,7 @@ def run_a_vm(program, data):
     """Starts a single-node cluster and runs a VM on it."""
     node = subprocess.Popen(
         [*WITHOUT_CHECKOUT, program, "node", "--id", "1", "--bootstrap", "--data-dir", data,
-         "--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0"],
+         "--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--http", "off"],  # scripts/run needs the port
         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     try:
         address = json.loads(node.stdout.readline())["bind"]
