@@ -22,20 +22,21 @@ def setUpModule():
 
 
 class Walk(unittest.TestCase):
-    def explore(self, count):
+    def explore(self, count, seed):
         coverage = walk.Coverage()
-        failure, _ = walk.explore(random.Random(SEED), count, coverage)
+        failure, _ = walk.explore(random.Random(seed), count, coverage)
         print(coverage, file=sys.stderr)
         if failure:
             self.fail(failure.report())
         self.assertEqual(coverage.steps, count)
 
     def test_a_short_walk_agrees_with_the_model(self):
-        self.explore(60)
+        # Like the simulations, the quick tier repeats known seeds, so that a failure points at the change under test.
+        self.explore(60, seed=1)
 
     @full
     def test_a_whole_episode_agrees_with_the_model(self):
-        self.explore(walk.EPISODE_STEPS)
+        self.explore(walk.EPISODE_STEPS, SEED)
 
     def test_a_marker_that_one_replica_has_lost_is_noticed(self):
         def lose_marker(s):
