@@ -122,9 +122,10 @@ def is_executing(pid):
             continue
         for group in re.findall("^0::(.*)$", groups, re.M):
             events = pathlib.Path(line.split()[4] + group) / "cgroup.events"
-            if events.exists() and "frozen 1" in events.read_text(encoding="ascii"):
-                return False
-    return True
+            with contextlib.suppress(OSError):  # the root group has no such file, and others may be removed
+                if "frozen 1" in events.read_text(encoding="ascii"):
+                    return False
+    return is_alive(pid)
 
 
 def failure(command, code, answer):
@@ -257,13 +258,17 @@ class Node:
         """Sends SIGSTOP and waits until every thread of the process has stopped."""
         self.process.send_signal(signal.SIGSTOP)
         tasks = pathlib.Path(f"/proc/{self.pid}/task")
-        eventually(
-            "the process is stopped",
-            lambda: all(
-                (t / "stat").read_text(errors="replace").rpartition(")")[2].split()[0] in "Tt"
-                for t in tasks.iterdir()
-            ),
-        )
+
+        def is_stopped():
+            try:
+                return all(
+                    (t / "stat").read_text(errors="replace").rpartition(")")[2].split()[0] in "Tt"
+                    for t in tasks.iterdir()
+                )
+            except (FileNotFoundError, ProcessLookupError):  # a thread has exited in the meantime
+                return False
+
+        eventually("the process is stopped", is_stopped)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
@@ -298,7 +303,8 @@ class Node:
                 continue
             pid = state.get("guard_pid", 0)
             if pid > 1 and state.get("guard_start") == start_ticks(pid):
-                os.kill(pid, signal.SIGKILL)
+                with contextlib.suppress(ProcessLookupError):  # the guard has exited in the meantime
+                    os.kill(pid, signal.SIGKILL)
 
 
 def ctl(nodes, *words, timeout=None):
