@@ -105,8 +105,9 @@ class Vms(Case):
         vm = self.create(cluster, "web")
         cluster.ok("vm", "pause", "web")
         self.wait(cluster, "web", "paused")
-        state = pathlib.Path(f"/proc/{vm['pid']}/stat").read_text().rpartition(")")[2].split()[0]
-        self.assertEqual(state, "T")
+        # A process stops only when it is next scheduled.
+        eventually("the VM's process is stopped", lambda: not is_executing(vm["pid"]))
+        self.assertTrue(is_alive(vm["pid"]))
         cluster.ok("vm", "delete", "web")
         self.wait(cluster, "web", "deleted")
         self.assertFalse(is_alive(vm["pid"]))

@@ -111,11 +111,16 @@ def is_alive(pid):
 def is_executing(pid):
     """Whether the process is alive, not stopped, and not in a frozen control group."""
     try:
-        stat = pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="ascii", errors="replace")
+        status = pathlib.Path(f"/proc/{pid}/status").read_text(encoding="ascii", errors="replace")
         groups = pathlib.Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8")
     except OSError:
         return False
-    if stat.rpartition(")")[2].split()[0] in "ZXTt":
+    state = re.search(r"^State:\s*(.)", status, re.M)[1]
+    if state in "ZXTt":
+        return False
+    # A shell whose child was stopped between vfork and exec stays in the kernel, with its own SIGSTOP pending.
+    pending = re.findall(r"^(?:Sig|Shd)Pnd:\s*(\w+)", status, re.M)
+    if state == "D" and any(int(mask, 16) >> (signal.SIGSTOP - 1) & 1 for mask in pending):
         return False
     for line in pathlib.Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines():
         if " - cgroup2 " not in line:
