@@ -273,8 +273,7 @@ class Consensus(Case):
         one.flags += ["--reads", "lease"]
         one.start()
         cluster.wait_ready()
-        cluster.ok("cluster", "transfer", str(one.number))
-        eventually("the node is the leader", lambda: cluster.leader() is one)
+        cluster.make_leader(one)
         one.ok("kv", "put", "k", "v")
 
         def by_lease():

@@ -48,10 +48,6 @@ class Disk(Case):
             file.unlink()
         eventually("the node has free space again", lambda: self.state_of(node, node) == "ready")
 
-    def make_leader(self, cluster, node):
-        cluster.ok("cluster", "transfer", str(node.number))
-        eventually(f"node {node.number} leads", lambda: cluster.leader() is node)
-
     def state_of(self, node, asked):
         nodes = asked.ok("node", "list")["nodes"]
         return next(n["state"] for n in nodes if n["id"] == node.number)
@@ -59,7 +55,7 @@ class Disk(Case):
     def check_full_disk_on_leader(self, cluster, node, fill_disk, make_space):
         others = [n for n in cluster if n is not node]
         node.ok("kv", "put", "color", "old")
-        self.make_leader(cluster, node)
+        cluster.make_leader(node)
         load = Workload(cluster)
         self.progress(load)
         fill_disk()
@@ -79,7 +75,7 @@ class Disk(Case):
         eventually("the node's state reflects its disk", lambda: self.state_of(node, others[0]) == "ready")
         eventually("the node is ready", node.is_ready)
         self.progress(load)
-        self.make_leader(cluster, node)
+        cluster.make_leader(node)
         self.progress(load)
         self.check(load, cluster)
 
@@ -113,7 +109,7 @@ class Disk(Case):
     @full
     def test_a_full_follower_does_not_disturb_the_cluster_even_when_killed(self):
         cluster, path = self.with_small_disk(2)
-        self.make_leader(cluster, cluster[0])
+        cluster.make_leader(cluster[0])
         load = Workload(cluster)
         self.progress(load)
         ballast = fill(path)
@@ -198,7 +194,7 @@ class Disk(Case):
             victim.start()
             cluster.wait_ready()
             if leads:
-                self.make_leader(cluster, victim)
+                cluster.make_leader(victim)
             disk.begin("sync")
             fatal = victim.next_event()
             self.assertEqual((fatal["event"], fatal["code"]), ("fatal", 12))

@@ -50,13 +50,6 @@ class KeysCase(Case):
             self.assertIn(b"is not a member", answer[2][2])
         self.assertLess(status_of(target)["term"], HIGH_TERM)
 
-    def make_leader(self, cluster, node):
-        eventually(
-            f"node {node.number} leads",
-            lambda: cluster.ctl("cluster", "transfer", str(node.number))[0] == 0
-            and cluster.leader() is node,
-        )
-
 
 class OwnCertificates(KeysCase):
     def test_a_removed_node_is_not_followed_until_it_has_joined_again(self):
@@ -76,7 +69,7 @@ class OwnCertificates(KeysCase):
         away.kill()
         shutil.rmtree(gone.data)
         gone.start("--join", others[0].address)
-        self.make_leader(cluster, gone)
+        cluster.make_leader(gone)
         away.start()
         self.assertIs(cluster.leader(), gone)
         self.assertEqual(len(set(cluster.digests())), 1)
@@ -150,7 +143,7 @@ class OwnAuthority(KeysCase):
             four.config.unlink()
             eventually("there is a leader", lambda: one.ctl("kv", "put", "k", "v")[0] == 0)
             four.join_and_start(token)
-            self.make_leader(self.all, four)
+            self.all.make_leader(four)
             two.start()
             self.assertIs(self.all.leader(), four)
             self.assertRegex(two.log(), r"node \d has confirmed the key of node 4")

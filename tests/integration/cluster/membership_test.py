@@ -453,8 +453,7 @@ class Membership(Case):
         away.kill()
         late = cluster.add()  # `away` has never seen this node's address
         eventually("the new node is a voter", lambda: self.roles(cluster).get(late.number) == "follower")
-        cluster.ok("cluster", "transfer", str(late.number))
-        eventually("the node is the leader", lambda: cluster.leader() is late)
+        cluster.make_leader(late)
         away.start()
         eventually("the node has caught up", away.is_ready, 10)
         self.assertIs(cluster.leader(), late)

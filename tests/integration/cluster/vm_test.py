@@ -401,10 +401,6 @@ class Vms(Case):
             self.assertEqual((again["pid"], again["node"]), (vm["pid"], vm["node"]))
             self.wait_for_heartbeat(vm["name"])
 
-    def make_leader(self, cluster, number):
-        cluster.ok("cluster", "transfer", str(number))
-        eventually(f"node {number} leads", lambda: cluster.leader().number == number)
-
     def wait_for_failover(self, asked, vm):
         """Waits until the VM is running on a different node, and returns the VM."""
 
@@ -422,7 +418,7 @@ class Vms(Case):
     def test_vms_of_a_killed_leader_run_elsewhere_and_never_twice(self):
         cluster = self.cluster(3)
         free = self.create(cluster, "free")
-        self.make_leader(cluster, free["node"])
+        cluster.make_leader(cluster.node(free["node"]))
         victim, others = cluster.leader(), cluster.followers()
         pinned = self.create(cluster, "pinned", "--node", str(victim.number))
         stay = [self.create(cluster, f"stay{n.number}", "--node", str(n.number)) for n in others]
@@ -453,7 +449,7 @@ class Vms(Case):
         vm = self.create(cluster, "web")
         hung = cluster.node(vm["node"])
         others = [n for n in cluster if n is not hung]
-        self.make_leader(cluster, others[0].number)
+        cluster.make_leader(others[0])
         hung.suspend()
         moved = self.wait_for_failover(others[0], vm)
         self.assertFalse(is_executing(vm["pid"]))
@@ -486,7 +482,7 @@ class Vms(Case):
     @full
     def test_a_node_with_a_replaced_disk_does_not_start_a_vm_while_its_old_run_is_alive(self):
         cluster = self.cluster(3)
-        self.make_leader(cluster, 1)
+        cluster.make_leader(cluster.node(1))
         victim = cluster.node(2)
         vm = self.create(cluster, "web", "--node", "2")
         copy = self.directory / "copy"
@@ -516,7 +512,7 @@ class Vms(Case):
     @full
     def test_a_hung_node_whose_id_was_taken_over_exits_when_it_resumes(self):
         cluster = self.cluster(3)
-        self.make_leader(cluster, 1)
+        cluster.make_leader(cluster.node(1))
         vm = self.create(cluster, "web", "--node", "2")
         hung = cluster.node(2)
         self.addCleanup(hung.end)

@@ -29,10 +29,6 @@ class MixedVersions(Case):
             cluster.add()
         return cluster.wait_ready().wait_voters()
 
-    def make_leader(self, cluster, number):
-        cluster.ctl("cluster", "transfer", str(number))
-        eventually(f"node {number} leads", lambda: cluster.leader().number == number)
-
     def work(self, cluster, tag):
         """Runs every basic kind of command through every node."""
         sleeps = ("--memory", "32M", "--command", "sleep 600")
@@ -154,7 +150,7 @@ class MixedVersions(Case):
             self.assertEqual(json.loads(out)["op"], "ok", out)
 
         for leader in (1, 2):
-            self.make_leader(cluster, leader)
+            cluster.make_leader(cluster.node(leader))
             for node in cluster:
                 create(node, leader)
             self.assertEqual(cluster.node(2).ctl("access", "revoke", "*")[1]["error"]["code"], "unsupported")
@@ -176,7 +172,7 @@ class MixedVersions(Case):
         cluster = self.start(RELEASED, CURRENT, RELEASED)
         self.work(cluster, "one")
         self.assert_same_state(cluster)
-        self.make_leader(cluster, 2)
+        cluster.make_leader(cluster.node(2))
         self.work(cluster, "two")
         self.assert_same_state(cluster)
 

@@ -386,6 +386,15 @@ class Cluster:
         leader = self.leader()
         return [n for n in self.running() if n is not leader]
 
+    def make_leader(self, node):
+        """Transfers leadership to `node`. The leader abandons a transfer that takes longer than an election timeout,
+        so it is requested again if necessary.
+        """
+        eventually(
+            f"node {node.number} leads",
+            lambda: self.ctl("cluster", "transfer", str(node.number))[0] == 0 and self.leader() is node,
+        )
+
     def wait_ready(self):
         eventually(
             lambda: "all nodes are ready: "
