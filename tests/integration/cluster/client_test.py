@@ -32,6 +32,7 @@ from status_page import StatusPage  # noqa: E402
 
 class JsonLines(SharedCluster):
     size = 3
+    is_steady = True
 
     def test_256_requests_are_outstanding_at_once_and_each_is_answered_once(self):
         node = self.nodes.followers()[0]
@@ -395,7 +396,7 @@ class Status(Case):
         self.assertNotEqual(last.ctl("kv", "get", "k", timeout=1)[0], 0)
 
     def test_the_status_page_is_correct_while_the_process_is_stopped(self):
-        cluster = self.cluster(3)
+        cluster = self.steady_cluster(3)
         for i in range(5):
             cluster.ok("kv", "put", f"k{i}", "v")
         cluster.ok("vm", "create", "web", "--memory", "16M", "--command", "sleep 1000")

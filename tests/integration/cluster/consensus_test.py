@@ -27,7 +27,7 @@ class Consensus(Case):
         eventually(lambda: f"{load.succeeded()} of {goal} writes", lambda: load.succeeded() >= goal)
 
     def test_three_nodes_form_one_cluster_and_report_the_same_status(self):
-        cluster = self.cluster(3)
+        cluster = self.steady_cluster(3)
         leader = cluster.leader().number
         seen = [n.ok("cluster", "status") for n in cluster]
         for status in seen:
@@ -283,7 +283,7 @@ class Consensus(Case):
         eventually("the followers grant a lease although they do not use lease reads", by_lease)
 
     def test_an_entry_waits_for_one_sync_on_idle_disks(self):
-        cluster = self.cluster(3)
+        cluster = self.steady_cluster(3)
         leader = cluster.leader()
 
         def one_by_one():
@@ -294,7 +294,7 @@ class Consensus(Case):
         self.assertAlmostEqual(self.waits_per_entry(leader, one_by_one), 1.0, delta=0.3)
 
     def test_status_shows_the_replication_window_of_each_follower(self):
-        cluster = self.cluster(3)
+        cluster = self.steady_cluster(3)
         leader = cluster.leader()
         code, out, err = run("bench", "kv", "--connect", leader.address, "--clients", "16",
                              "--seconds", "1", "-o", "json")

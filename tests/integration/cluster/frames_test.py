@@ -41,8 +41,7 @@ class HotPaths(Case):
                 self.assertEqual(session.ask(f"kv put k{i} {'v' * size}")["op"], "ok")
 
     def test_forwarded_commands_allocate_no_frames_and_are_never_encoded_again(self):
-        cluster = self.cluster(3)
-        cluster.wait_voters()
+        cluster = self.steady_cluster(3)
         leader, follower = cluster.leader(), cluster.followers()[0]
         nodes = [leader, *cluster.followers()]
         self.put(follower, PUTS)  # warm up the pools
@@ -61,8 +60,7 @@ class HotPaths(Case):
             self.assertGreaterEqual(c["blixard_state_applied_entries_total"], PUTS, node.number)
 
     def test_a_busy_client_connects_to_the_leader(self):
-        cluster = self.cluster(3)
-        cluster.wait_voters()
+        cluster = self.steady_cluster(3)
         leader, follower = cluster.leader(), cluster.followers()[0]
 
         def put():
@@ -78,8 +76,7 @@ class HotPaths(Case):
         self.assertLess(increases["blixard_router_forwarded_total"], PUTS / 2)
 
     def test_only_small_payloads_are_copied_between_socket_and_disk(self):
-        cluster = self.cluster(3)
-        cluster.wait_voters()
+        cluster = self.steady_cluster(3)
         nodes = [cluster.leader(), *cluster.followers()]
         for size in (256, 8 * 1024):
             increases = self.counter_increases(nodes, lambda: self.put(nodes[0], PUTS, size))
@@ -95,8 +92,7 @@ class HotPaths(Case):
                 self.assertLess(moved, c["blixard_router_received_bytes_total"] / 20, node.number)
 
     def test_an_entry_is_encoded_once_for_both_followers(self):
-        cluster = self.cluster(3)
-        cluster.wait_voters()
+        cluster = self.steady_cluster(3)
         nodes = [cluster.leader(), *cluster.followers()]
         leader, *followers = self.counter_increases(nodes, lambda: self.put(nodes[0], PUTS))
         self.assertEqual(cluster.leader(), nodes[0])
@@ -107,8 +103,7 @@ class HotPaths(Case):
             self.assertEqual(c["blixard_raft_entries_encoded_total"], 0)
 
     def test_a_large_compressible_command_is_forwarded_compressed(self):
-        cluster = self.cluster(3)
-        cluster.wait_voters()
+        cluster = self.steady_cluster(3)
         leader, follower = cluster.leader(), cluster.followers()[0]
         value = 256 * 1024
         sent, got = self.counter_increases([follower, leader], lambda: self.put(follower, 3, value))

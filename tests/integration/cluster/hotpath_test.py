@@ -33,6 +33,7 @@ def increase(before, after, series):
 
 class HotPaths(SharedCluster):
     size = 3
+    is_steady = True
 
     def put(self, number):
         with Session(self.nodes) as session:
@@ -111,7 +112,7 @@ class HotPaths(SharedCluster):
 
 class Creates(Case):
     def test_consecutive_creates_with_the_same_resources_hit_the_cache(self):
-        cluster = self.cluster(3, "--vcpus", "1000", "--memory", "1000G")
+        cluster = self.steady_cluster(3, "--vcpus", "1000", "--memory", "1000G")
         before = {node.number: metrics_of(node) for node in cluster}
         with Session(cluster) as session:
             for i in range(CREATES):
@@ -136,7 +137,7 @@ class Creates(Case):
 
 class Peers(Case):
     def test_the_metric_series_of_a_removed_node_is_deleted(self):
-        cluster = self.cluster(3)
+        cluster = self.steady_cluster(3)
         leader = cluster.leader()
 
         def peers():

@@ -99,7 +99,7 @@ class Membership(Case):
             cluster.end()
 
     def test_a_node_joins_a_compacted_log_by_snapshot(self):
-        cluster = self.cluster(2, *SMALL)
+        cluster = self.steady_cluster(2, *SMALL)
         self.fill(cluster.running(), KEPT_ENTRIES + 2000)
         late = cluster.add()
         cluster.wait_voters().wait_ready()
@@ -169,7 +169,7 @@ class Membership(Case):
         self.assertEqual(node.ok("kv", "get", "k")["value"], "v")
 
     def test_leadership_is_transferred_to_the_requested_node(self):
-        cluster = self.cluster(3)
+        cluster = self.steady_cluster(3)
         load = Workload(cluster)
         for number in (2, 3, 1, 3):
             cluster[0].ok("cluster", "transfer", str(number))

@@ -124,7 +124,7 @@ class Snapshots(Case):
         self.assertEqual(cluster.ok("cluster", "status")["term"], term, "a follower missed heartbeats")
 
     def test_a_node_becomes_a_voter_while_the_leader_is_saturated(self):
-        cluster = self.cluster(2)
+        cluster = self.steady_cluster(2)
         command = [BIN, "bench", "kv", "--connect", ",".join(n.address for n in cluster), "--clients", "256",
                    "--seconds", "40", "-o", "json"]
         load = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

@@ -31,6 +31,7 @@ from suite import SEED, Timeout, full, main  # noqa: F401 (the tests import them
 BIN = os.environ["BLIXARD_BIN"]
 TIMEOUT = 60  # seconds for anything that should happen soon
 LOG_TAIL_LINES = 60
+STEADY = ("--election-min-ms", "4000", "--election-max-ms", "5000")  # longer than a busy machine delays a process
 CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}
 CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate called).*")
 
@@ -354,6 +355,22 @@ class Cluster:
         self.nodes.append(node)
         return node.start(*how)
 
+    def start_steady(self, size):
+        """Starts `size` voters, at least two, that keep node 1 as their leader even if a node is not scheduled for
+        seconds. This is for tests that an election would disturb.
+        """
+        first = self.add()  # with the default timeout for now, because the first election waits for it
+        self.flags += STEADY
+        for _ in range(size - 1):
+            self.add()
+        self.wait_ready().wait_voters()
+        self.make_leader(self.nodes[1])
+        first.kill()
+        first.flags += STEADY
+        first.start()
+        self.wait_ready().make_leader(first)
+        return self.wait_ready().wait_voters()
+
     def running(self):
         return [n for n in self.nodes if n.is_running()]
 
@@ -497,12 +514,18 @@ class Case(unittest.TestCase):
             cluster.add(*(each[i] if i < len(each) else ()))
         return cluster.wait_ready().wait_voters()
 
+    def steady_cluster(self, size, *flags):
+        """Starts a cluster with the process backend whose leader does not change. See Cluster.start_steady."""
+        self.clusters.append(Cluster(self.directory, ["--backend", "process", *flags]))
+        return self.clusters[-1].start_steady(size)
+
 
 class SharedCluster(Case):
     """Base class for tests that leave the cluster intact and can therefore share one, `self.nodes`."""
 
     size = 1
     flags = ()
+    is_steady = False  # see Cluster.start_steady
 
     nodes = None
 
@@ -517,6 +540,9 @@ class SharedCluster(Case):
         cls.addClassCleanup(shutil.rmtree, directory, ignore_errors=True)
         cls.nodes = Cluster(directory, ["--backend", "process", *cls.flags])
         cls.addClassCleanup(cls.nodes.end)
+        if cls.is_steady:
+            cls.nodes.start_steady(cls.size)
+            return
         for _ in range(cls.size):
             cls.nodes.add()
         cls.nodes.wait_ready().wait_voters()
