@@ -288,7 +288,11 @@ class Consensus(Case):
 
         def one_by_one():
             for i in range(20):
+                stored = self.sum_of(leader, "blixard_wal_records_total")
                 leader.ok("kv", "put", f"k{i}", "v")
+                # The followers can commit an entry while the leader's disk is still busy with it.
+                eventually("the leader has stored the entry",
+                           lambda: self.sum_of(leader, "blixard_wal_records_total") > stored)
 
         # Allow for the node's own occasional entries. A second sync per entry would give 2.
         self.assertAlmostEqual(self.waits_per_entry(leader, one_by_one), 1.0, delta=0.3)

@@ -40,19 +40,22 @@ class HotPaths(SharedCluster):
             pending = [session.send(["kv", "put", f"k{i % 50}", "v"]) for i in range(number)]
             answers = [response.get(timeout=60) for response in pending]
         self.assertEqual({a["op"] for a in answers}, {"ok"})
+        self.nodes.digests()  # an acknowledgement needs only a majority, so wait for the remaining node
 
     def test_metrics_are_recorded_through_previously_resolved_handles(self):
         self.put(10)  # resolve the handles that are created on first use
         before = {node.number: metrics_of(node) for node in self.nodes}
         self.put(PUTS)
         for node in self.nodes:
-            old, new = before[node.number], metrics_of(node)
+            old = before[node.number]
+            eventually("the node has stored entries",
+                       lambda: increase(old, metrics_of(node), "blixard_wal_records_total") > 0)
+            new = metrics_of(node)
             with self.subTest(node=node.number):
                 self.assertEqual(
                     increase(old, new, "blixard_raft_term"), 0, "an election would resolve the peers' handles again"
                 )
                 self.assertEqual(increase(old, new, "blixard_metrics_handles_total"), 0)
-                self.assertGreater(increase(old, new, "blixard_wal_records_total"), 0)
                 self.assertGreaterEqual(new["blixard_metrics_counting_threads"], 2)
         leader = self.nodes.leader()
         self.assertGreaterEqual(
@@ -99,6 +102,7 @@ class HotPaths(SharedCluster):
         # One miss, plus one every ten seconds, when the cached decision expires.
         self.assertIn(total["misses"], (1, 2, 3), total)
         self.nodes.ok("vm", "delete", "web")
+        self.nodes.ok("wait", "vm", "web", "--for=deleted")  # or the deletion would change the next test's counters
 
     def test_repeated_status_queries_hit_the_summary_cache(self):
         node = self.nodes.leader()
