@@ -309,9 +309,10 @@ class Hosts(Case):
         shutil.copytree(c.data / "tls", thief.data / "tls")
         self.wait_for_leader(a)
         a.root("cluster", "rekey")
-        eventually("node 2 has the new CA", lambda: b.tls("ca.pem") == a.tls("ca.pem"))
+        eventually("node 2 has the new CA",
+                   lambda: b.tls("ca.pem").count("BEGIN") == 2 and b.tls("ca.pem") == a.tls("ca.pem"))
         b.root("cluster", "rekey")
-        self.assertEqual(b.tls("ca.pem").count("BEGIN"), 3)
+        eventually("node 2 has stored all three CAs", lambda: b.tls("ca.pem").count("BEGIN") == 3)
         c.start()
         for host in (a, c, witness):
             eventually("the node has the newest CA",

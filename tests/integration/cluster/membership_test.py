@@ -101,6 +101,8 @@ class Membership(Case):
     def test_a_node_joins_a_compacted_log_by_snapshot(self):
         cluster = self.steady_cluster(2, *SMALL)
         self.fill(cluster.running(), KEPT_ENTRIES + 2000)
+        eventually("the leader has written a recent snapshot", lambda: any(
+            int(p.name.split("-")[0], 16) > KEPT_ENTRIES + 1000 for p in (cluster[0].data / "snap").glob("*.snap")))
         late = cluster.add()
         cluster.wait_voters().wait_ready()
         self.assert_equal_states(cluster)
@@ -182,7 +184,8 @@ class Membership(Case):
         cluster = self.cluster(3, each=[["--election-rank", str(rank)] for rank in range(3)])
         first = cluster[0]
         first.kill()
-        self.assertEqual(cluster.leader().number, 2)
+        # If node 2 is delayed, node 3 wins the election and then hands over.
+        eventually("node 2 leads", lambda: cluster.leader().number == 2)
         first.start()
         eventually("node 1 leads again", lambda: cluster.leader() is first)
 
@@ -431,11 +434,13 @@ class Membership(Case):
         cluster = self.cluster(3)
         down, other = cluster.followers()
         down.kill()
+        # Until then the removal would be accepted.
         eventually(
             "the leader has noticed the dead node",
-            lambda: cluster.ctl("cluster", "remove", str(other.number))[1].get("error", {}).get("code")
-            == "invalid_state",
+            lambda: cluster.ok("cluster", "status")["nodes"][down.number - 1]["state"] != "ready",
         )
+        code, answer = cluster.ctl("cluster", "remove", str(other.number))
+        self.assertEqual((code, answer.get("error", {}).get("code")), (6, "invalid_state"), answer)
         cluster.ok("kv", "put", "k", "v")
         cluster.ok("cluster", "remove", str(down.number))
         cluster.ok("cluster", "remove", str(other.number))

@@ -123,6 +123,15 @@ class Recover(Case):
         eventually(
             "the survivor has applied every entry", lambda: first.ok("cluster", "digest")["index"] >= index
         )
+        eventually("the survivor has stored every entry",
+                   lambda: first.ok("cluster", "status")["nodes"][0]["match_index"] >= index)
+
+        def starts():
+            """Returns how many starts each disk of the VM `here` has recorded."""
+            written = [p.read_text() for p in first.data.glob("**/data") if p.is_file()]
+            return [text.count("here\n") for text in written if text.startswith("here\n")]
+
+        eventually("the VM has written to its disk", starts)
         for node in cluster:
             node.end()
         shutil.rmtree(third.data)
@@ -152,10 +161,8 @@ class Recover(Case):
         self.wait_for_vm(
             first, "db", phase="pending", reason="its disk is on node 3, which was removed"
         )
-        written = [p.read_text() for p in first.data.glob("**/data") if p.is_file()]
-        starts = [text for text in written if text.startswith("here\n")]
-        self.assertEqual(len(starts), 1)
-        self.assertGreater(starts[0].count("here\n"), 1, "the VM must keep its disk")
+        eventually("the VM appends to the disk that it had before", lambda: max(starts(), default=0) > 1)
+        self.assertEqual(len(starts()), 1)
 
         self.restart_old_members(second)
         self.assert_old_members_exit(old, second)

@@ -126,6 +126,8 @@ class Repair(Case):
         for _ in range(2):
             self.progress(load, 100)
             cluster.ok("cluster", "snapshot")  # the leader takes the snapshot
+        # The oldest snapshot is deleted after the new one is in place.
+        eventually("two snapshots are kept", lambda: len(list((leader.data / "snap").glob("*.snap"))) == 2)
         leader.kill()
         victim = leader
         snapshots = sorted((victim.data / "snap").glob("*.snap"))

@@ -214,7 +214,7 @@ class Refuses(TlsCase):
         self.refused_client(
             node, *self.certs.flags("client"), messages=["it does not use TLS, but this side does"]
         )
-        self.assertIn("it uses TLS, but this node does not", node.log())
+        eventually("the node logs the reason", lambda: "it uses TLS, but this node does not" in node.log())
 
     def test_flags_that_are_not_complete_are_an_error(self):
         ca, cert, key = self.certs.flags("client")[1::2]

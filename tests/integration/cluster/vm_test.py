@@ -172,16 +172,18 @@ class Vms(Case):
         cluster = self.cluster(2)
         cluster.ok("vm", "create", "web", "--command", "sh -c 'seq 150; exec sleep 1000'")
         before = self.wait(cluster, "web")["node"]
+        eventually("the first run has printed its output",
+                   lambda: "150" in cluster.ok("vm", "logs", "web")["lines"])
         cluster.ok("vm", "migrate", "web")
         self.wait_for_vm(cluster, "web", lambda v: v["phase"] == "running" and v["node"] != before)
 
         def logs(*flags):
             return cluster.ok("vm", "logs", "web", *flags)["lines"]
 
-        eventually("the VM has printed output", lambda: logs()[-1:] == ["150"])
+        eventually("both runs have printed their output", lambda: logs("-n", "400").count("150") == 2)
         self.assertEqual(len(logs()), 100)
         self.assertIn("a larger -n shows earlier lines", logs()[0])
-        self.assertEqual(logs("-n", "400").count("150"), 2)
+        self.assertEqual(logs()[-1], "150")
         [kept] = eventually("the old node lists the leftover files",
                             lambda: cluster.ok("node", "show", str(before))["kept"])
         self.assertEqual(cluster.ok("vm", "show", "web")["traces"], [before])
@@ -545,6 +547,7 @@ class Vms(Case):
         vm = self.create(cluster, "web")
         node = cluster.node(vm["node"])
         node.kill()
+        cluster.leader()  # the node may have been the leader
         cluster.ok("vm", "delete", "web")
         node.start()
         cluster.wait_ready()

@@ -193,9 +193,13 @@ class PrometheusTest(unittest.TestCase):
     def test_1_all_nodes_are_scraped(self):
         self.wait_for_value('sum(up{job="blixard"})', 3)
         self.wait_for_value('sum(up{job="blixard-vms"})', 4)
-        _, body = get(self.prometheus.address, "/api/v1/targets")
-        targets = json.loads(body)["data"]["activeTargets"]
-        self.assertEqual([target["lastError"] for target in targets], [""] * 7)
+
+        def errors():
+            _, body = get(self.prometheus.address, "/api/v1/targets")
+            return [target["lastError"] for target in json.loads(body)["data"]["activeTargets"]]
+
+        # On a busy machine a single scrape may exceed its timeout of one second.
+        eventually(lambda: f"no target has an error: {errors()}", lambda: errors() == [""] * 7)
 
     def test_1_there_is_one_leader_and_all_agree_on_it(self):
         self.wait_for_value("sum(blixard_raft_is_leader)", 1)
