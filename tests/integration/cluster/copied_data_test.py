@@ -16,7 +16,11 @@ class Copies(Case):
     def copy(self, node, name="copy"):
         """Copies the node's data directory, as a file backup would, and returns the path of the copy."""
         target = self.directory / f"{name}{node.number}"
+        if is_running := node.is_running():
+            node.suspend()  # cp fails if a temporary file is renamed while it runs
         subprocess.run(["cp", "-a", str(node.data), str(target)], check=True)
+        if is_running:
+            node.resume()
         return target
 
     @staticmethod

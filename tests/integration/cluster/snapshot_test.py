@@ -126,7 +126,7 @@ class Snapshots(Case):
     def test_a_node_becomes_a_voter_while_the_leader_is_saturated(self):
         cluster = self.steady_cluster(2)
         command = [BIN, "bench", "kv", "--connect", ",".join(n.address for n in cluster), "--clients", "256",
-                   "--seconds", "40", "-o", "json"]
+                   "--seconds", "150", "-o", "json"]
         load = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(load.wait)
         self.addCleanup(load.kill)

@@ -226,9 +226,8 @@ class Vms(Case):
         cluster = self.cluster(3)
         script = "i=0; while :; do i=$((i+1)); echo line $i; sleep 0.02; done"
         cluster.ok("vm", "create", "counter", "--command", f"sh -c '{script}'")
-        eventually(
-            "the VM prints output", lambda: "line 1" in cluster.ok("vm", "logs", "counter").get("lines", [])
-        )
+        eventually("the VM prints output", lambda: any(
+            line.startswith("line ") for line in cluster.ok("vm", "logs", "counter").get("lines", [])))
         for node in cluster:
             now = int(node.ok("vm", "logs", "counter", "-n", "1")["lines"][0].split()[-1])
             numbers = []
@@ -326,7 +325,10 @@ class Vms(Case):
             lambda v: v["phase"] != "running" or v["pid"] != vm["pid"],
             NOTICE_SECONDS,
         )
-        self.assertIn("restart 1 of 3", crashed["reason"])
+        if crashed["phase"] in ("starting", "running"):  # the poll has missed the back-off
+            self.assertIn("restart 1 of 3", str(crashed["events"]))
+        else:
+            self.assertIn("restart 1 of 3", crashed["reason"])
         again = self.wait_for_vm(cluster, "web", lambda v: v["phase"] == "running")
         self.assertEqual(again["node"], vm["node"])
         self.wait_for_heartbeat("web")

@@ -78,10 +78,17 @@ class FaultPoints(Case):
         node = self.arm(cluster[0], "apply.before=sleep:600000@60") and cluster[0]
         cluster.wait_ready()
         done = 0
-        while node.ctl("kv", "put", f"k{done}", "v", timeout=2)[0] == 0:
-            done += 1
+        for _ in range(100):
+            if node.ctl("kv", "put", f"k{done}", "v", timeout=2)[0] == 0:
+                done += 1
+            elif node.ctl("kv", "list", "--stale", timeout=1)[0] != 0:
+                break
+            else:  # only the disk was slow; a read waits for it and shows whether the write was applied
+                code, answer = node.ctl("kv", "list", "k")
+                done = len(answer["result"]["items"]) if code == 0 else done
+        else:
+            self.fail("the node must be hung")
         self.assertGreater(done, 0)
-        self.assertNotEqual(node.ctl("kv", "get", "k0", "--stale", timeout=1)[0], 0, "the node must be hung")
         # Another process can still map the status page. The hung entry is committed but not applied.
         with StatusPage(node) as page:
             seen = page.read()
