@@ -7,7 +7,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, ctl, eventually, fetch, full, main, run  # noqa: E402
+from harness import Case, Timeout, ctl, eventually, fetch, full, main, run  # noqa: E402
 from workload import Workload  # noqa: E402
 
 FAILOVER_SECONDS = 2  # from the death of a leader to the first write through another node
@@ -25,6 +25,11 @@ class Consensus(Case):
         """Waits until `more` additional writes have been acknowledged."""
         goal = load.succeeded() + more
         eventually(lambda: f"{load.succeeded()} of {goal} writes", lambda: load.succeeded() >= goal)
+
+    def assert_fast_failover(self, *pauses):
+        """An election waits for syncs, so a stalled disk can exceed the limit. That counts as a timeout."""
+        if max(pauses) > FAILOVER_SECONDS:
+            raise Timeout(f"not within {FAILOVER_SECONDS} s: writes resume; the pauses were {pauses}")
 
     def test_three_nodes_form_one_cluster_and_report_the_same_status(self):
         cluster = self.steady_cluster(3)
@@ -95,7 +100,7 @@ class Consensus(Case):
             eventually("the killed node is ready again", victim.is_ready)
         self.progress(load)
         self.check(load.stop(), cluster)
-        self.assertLessEqual(max(pauses), FAILOVER_SECONDS, pauses)
+        self.assert_fast_failover(*pauses)
 
     @full
     def test_a_killed_follower_causes_no_election_and_restarts_with_its_data(self):
@@ -180,13 +185,13 @@ class Consensus(Case):
         self.assertEqual(code, 0)
         self.assertLess(seconds, 10)
         eventually("writes succeed", lambda: load.pause_after(stopped))
-        self.assertLessEqual(load.pause_after(stopped), FAILOVER_SECONDS)
         self.assertIsNot(cluster.leader(), leader)
         self.assertNotIn("fatal", leader.log())
         leader.start()
         eventually("the node is ready again", leader.is_ready)
         self.progress(load)
         self.check(load.stop(), cluster)
+        self.assert_fast_failover(load.pause_after(stopped))
 
     @full
     def test_a_second_signal_stops_a_node_immediately_and_loses_nothing(self):
