@@ -2,6 +2,7 @@
 """Tests the guarantees for clients: one response per request, stable error codes, safe retries, and status that can be
 read without a quorum or a running process.
 """
+import contextlib
 import json
 import pathlib
 import queue
@@ -437,8 +438,14 @@ class Status(Case):
         with StatusPage(node) as page, Session([node]) as session:
             pending = [session.send(["kv", "put", f"k{i}", "v"]) for i in range(200)]
             seen = []
+
+            def read():
+                # The reader gives up after milliseconds, but the node may be descheduled in a write for longer.
+                with contextlib.suppress(AssertionError):
+                    return page.read()
+
             while not seen or seen[-1].keys < 200:
-                status_values = page.read()
+                status_values = eventually("the node finishes writing the page", read)
                 self.assertLessEqual(status_values.applied, status_values.commit)
                 self.assertLessEqual(status_values.commit, status_values.last)
                 seen.append(status_values)
