@@ -11,6 +11,7 @@ from harness import Case, eventually, fetch, main  # noqa: E402
 from session import Session  # noqa: E402
 
 PUTS = 400
+LAG_MAX = 8  # small entries; together they are below sparse_bytes in runtime/consensus/member/member.hpp
 
 
 def counters(node):
@@ -35,20 +36,23 @@ class HotPaths(Case):
         after = [counters(n) for n in nodes]
         return [{k: a[k] - b.get(k, 0) for k in a} for b, a in zip(before, after)]
 
-    def put(self, node, count, size=256):
-        """Returns the log index of the last write."""
+    def put(self, node, count, size=256, paced=False):
+        """Returns the log index of the last write. If `paced`, no node falls more than LAG_MAX entries behind."""
         with Session([node]) as session:
             for i in range(count):
                 answer = session.ask(f"kv put k{i} {'v' * size}")
                 self.assertEqual(answer["op"], "ok")
+                if paced and i % LAG_MAX == 0:
+                    eventually("all nodes have the entry", lambda: all(
+                        n["match_index"] >= answer["index"] for n in session.ask("cluster status")["result"]["nodes"]))
         return answer["index"]
 
-    def increases_from_puts(self, nodes, through, size=256):
+    def increases_from_puts(self, nodes, through, **how):
         """Sends PUTS writes through one node, and returns each node's increases once it has stored and applied them.
         An acknowledgement needs only a majority, so any one node, even the leader, may still be behind.
         """
         before = [counters(n) for n in nodes]
-        last = self.put(through, PUTS, size)
+        last = self.put(through, PUTS, **how)
 
         def has_caught_up(node, old):
             new = counters(node)
@@ -63,11 +67,11 @@ class HotPaths(Case):
         return [{k: v - old.get(k, 0) for k, v in counters(node).items()} for node, old in zip(nodes, before)]
 
     def increases_without_a_burst(self, nodes, size, had_no_burst):
-        """A node that falls behind gets a burst of entries, which takes other paths than a steady stream. Repeats the
-        writes a few times until `had_no_burst` accepts the increases, and returns those of the last round.
+        """A node that falls behind gets a burst of entries, which takes other paths than a steady stream. Paces the
+        writes, repeats them a few times until `had_no_burst` accepts the increases, and returns the last increases.
         """
         for _ in range(5):
-            increases = self.increases_from_puts(nodes, nodes[0], size)
+            increases = self.increases_from_puts(nodes, nodes[0], size=size, paced=True)
             if had_no_burst(increases):
                 break
         return increases
