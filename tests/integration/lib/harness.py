@@ -135,8 +135,10 @@ def is_executing(pid):
 
 
 def failure(command, code, answer):
-    """Returns the exception for a command that had to succeed."""
-    kind = Timeout if answer.get("error", {}).get("code") == "timeout" else AssertionError
+    """Returns the exception for a command that had to succeed. On a busy host a leader can miss the election timeout,
+    which ends the commands in flight with `leadership_lost`.
+    """
+    kind = Timeout if answer.get("error", {}).get("code") in ("timeout", "leadership_lost") else AssertionError
     return kind(f"{command}: exit {code}, {answer}")
 
 
