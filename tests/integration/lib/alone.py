@@ -13,6 +13,8 @@ def lines(prefix, on_overlap):
 groups=$(sed -n 's/^[^ ]* [^ ]* [^ ]* [^ ]* \\([^ ]*\\) .* - cgroup2 .*/\\1/p' /proc/self/mountinfo)
 computes() {{
   case $(sed -n 's/^State:[[:space:]]*//p' "/proc/$1/status" 2>/dev/null) in [RSD]*) ;; *) return 1 ;; esac
+  # A shell whose child was stopped between vfork and exec stays in the kernel, with SIGSTOP (bit 18) pending.
+  grep -qsE '^(Sig|Shd)Pnd:.*[4-7c-f]....$' "/proc/$1/status" && return 1
   ! grep -qs "frozen 1" "$groups$(sed -n 's/^0:://p' "/proc/$1/cgroup")/cgroup.events"
 }}
 ln -sfn "$PWD" "{prefix}.run.$$"

@@ -4,6 +4,7 @@ read-only mapping, using the layout documented in runtime/base/README.md, withou
 import dataclasses
 import mmap
 import struct
+import time
 
 ROLES = ("follower", "candidate", "leader", "learner")
 
@@ -62,7 +63,8 @@ class StatusPage:
         return struct.unpack_from("=5Q", self.map, 64)
 
     def _read_consistent(self, sequence, form):
-        for _ in range(20_000):
+        deadline = time.monotonic() + 30
+        while time.monotonic() < deadline:
             before = self.number(sequence)
             values = struct.unpack_from(form, self.map, sequence + 8)
             if before % 2 == 0 and self.number(sequence) == before:
