@@ -66,7 +66,8 @@ class Node:
         self.log = open(directory / f"node{number}.log", "wb")
         self.process = subprocess.Popen(
             [BLIXARD, "node", "--id", str(number), "--data-dir", str(directory / f"node{number}"),
-             "--bind", f"127.0.0.1:{free_port()}", "--metrics", f"127.0.0.1:{free_port()}", *how],
+             "--bind", f"127.0.0.1:{free_port()}", "--metrics", f"127.0.0.1:{free_port()}",
+             "--http", "off", *how],
             env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # probing KVM takes 5 s where it does not work
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self.log)
         self.events = queue.Queue()
