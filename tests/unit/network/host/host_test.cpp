@@ -146,7 +146,9 @@ TEST_F(real_host, applies_the_cluster_state_and_repairs_external_changes) {
   f.create("web", 1);
   send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
-  tool("nft flush ruleset; ip link del dev bxt0a4d0002");
+  // The interface goes first. If it vanished during the repair of the table, that repair would log
+  // an error.
+  tool("ip link del dev bxt0a4d0002; nft flush ruleset");
   f.create("db", 1);
   send_state();
   eventually("the routes and the table are restored", [] {
@@ -413,9 +415,12 @@ TEST_F(real_host, every_external_change_to_our_tables_is_detected_and_our_own_ar
 TEST_F(real_host, lost_notifications_count_as_damage_unless_our_own_change_overflowed_the_buffer) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
+  // Each element's notification repeats the name of the set. A long name overflows the buffer of
+  // 8 MiB with few elements, so that nft stays far below its time limit on a busy machine.
   const auto large_set = [](const std::string& table) {
-    std::string out = "table ip " + table + " { set large { type mark; elements = { 0";
-    for (int i = 1; i < 150'000; ++i) out += ", " + std::to_string(i);
+    std::string out =
+        "table ip " + table + " { set " + std::string(250, 's') + " { type mark; elements = { 0";
+    for (int i = 1; i < 32'000; ++i) out += ", " + std::to_string(i);
     return out + " }; }; }\n";
   };
   const host here{.self = node_id{1}};
