@@ -3,8 +3,9 @@
 //
 //   vm_test_helper guard DIR [--no-lease]
 //   vm_test_helper daemon DATA_DIR LEASE_MS   runs a supervisor with one process VM (id 1) and a
-//       lease of LEASE_MS; prints "running PID" and then waits until it is killed
+//       lease of LEASE_MS; prints "running PID" and renews the lease until it is killed
 //   vm_test_helper --version | -name ...   see fake_qemu.hpp
+#include <poll.h>
 #include <unistd.h>
 
 #include <cstdio>
@@ -23,7 +24,8 @@ int daemon_main(const char* data_dir, const char* lease_ms) {
   using namespace blixard;
   auto lease = vm::lease_page::open(std::string{data_dir} + "/lease");
   if (!lease) return 1;
-  lease->extend(1, vm::boottime_ns() + std::strtoull(lease_ms, nullptr, 10) * 1'000'000U);
+  const auto lease_ns = std::strtoull(lease_ms, nullptr, 10) * 1'000'000U;
+  lease->extend(1, vm::boottime_ns() + lease_ns);
   vm::supervisor_options options;
   options.data_dir = data_dir;
   options.guard_argv = {"/proc/self/exe", "guard"};
@@ -42,8 +44,11 @@ int daemon_main(const char* data_dir, const char* lease_ms) {
   desired->mutable_spec()->set_name("web");
   desired->mutable_spec()->set_backend(pb::BACKEND_PROCESS);
   supervisor.set_desired(desired);
-  ::pause();
-  return 0;
+  // On a busy machine, starting the VM can take longer than a short lease lasts.
+  for (;;) {
+    lease->extend(1, vm::boottime_ns() + lease_ns);
+    ::poll(nullptr, 0, 20);
+  }
 }
 
 }  // namespace

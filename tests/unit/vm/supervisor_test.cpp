@@ -16,7 +16,25 @@ namespace {
 
 using namespace test;
 
-class vm_supervisor : public supervised {};
+class vm_supervisor : public supervised {
+ protected:
+  /// Starts the supervisor and the VM, and returns the VM's pid. Renews a short lease until the VM
+  /// runs, however long that takes. The lease then runs out.
+  std::uint64_t run_with_short_lease(lease_page& lease, const std::shared_ptr<pb::Vm>& vm) {
+    const auto renew = [&] { lease.extend(1, boottime_ns() + 2'000'000'000U); };
+    begin(options(true));
+    renew();
+    supervisor_->set_desired(vm);
+    std::uint64_t pid = 0;
+    EXPECT_TRUE(eventually([&] {
+      renew();
+      for (const auto& report : reports_.all())
+        if (report.phase() == pb::PHASE_RUNNING) pid = report.pid();
+      return pid != 0;
+    }));
+    return pid;
+  }
+};
 
 TEST_F(vm_supervisor, starts_a_process_and_reports_starting_then_running) {
   begin();
@@ -391,9 +409,7 @@ TEST_F(vm_supervisor, a_guard_that_finds_no_lease_starts_nothing) {
 TEST_F(vm_supervisor, a_vm_is_frozen_when_the_lease_expires_and_resumes_with_the_next_lease) {
   auto lease = lease_page::open(dir_ / "lease");
   ASSERT_TRUE(lease);
-  lease->extend(1, boottime_ns() + 2'000'000'000U);
-  begin(options(true));
-  const auto pid = run(shell_vm(1, forever));
+  const auto pid = run_with_short_lease(*lease, shell_vm(1, forever));
   ASSERT_TRUE(eventually([&] { return is_paused(pid); }));
   EXPECT_GE(boottime_ns(), lease->current().deadline_ns) << "frozen before the lease expired";
   lease->extend(1, boottime_ns() + 3600'000'000'000U);
@@ -406,9 +422,7 @@ TEST_F(vm_supervisor, a_vm_is_frozen_when_the_lease_expires_and_resumes_with_the
 TEST_F(vm_supervisor, a_vm_on_a_removed_node_is_killed_and_not_counted_as_a_crash) {
   auto lease = lease_page::open(dir_ / "lease");
   ASSERT_TRUE(lease);
-  lease->extend(1, boottime_ns() + 2'000'000'000U);
-  begin(options(true));
-  const auto process = watch_process(run(shell_vm(1, forever)));
+  const auto process = watch_process(run_with_short_lease(*lease, shell_vm(1, forever)));
   lease->abandon();
   ASSERT_TRUE(ends(process));
   reports_.wait_phase(pb::PHASE_SCHEDULED);
@@ -420,10 +434,9 @@ TEST_F(vm_supervisor, a_vm_on_a_removed_node_is_killed_and_not_counted_as_a_cras
 TEST_F(vm_supervisor, a_renewed_lease_keeps_the_vm_running_past_the_first_deadline) {
   auto lease = lease_page::open(dir_ / "lease");
   ASSERT_TRUE(lease);
-  const auto first = boottime_ns() + 300'000'000U;
-  lease->extend(1, first);
-  begin(options(true));
-  const auto pid = run(shell_vm(1, "while :; do echo tick; sleep 0.05; done"));
+  const auto pid =
+      run_with_short_lease(*lease, shell_vm(1, "while :; do echo tick; sleep 0.05; done"));
+  const auto first = lease->current().deadline_ns;
   lease->extend(1, first + 3600'000'000'000U);
   ASSERT_TRUE(eventually([&] { return boottime_ns() > first + 100'000'000U; }));
   EXPECT_TRUE(is_alive(pid));
