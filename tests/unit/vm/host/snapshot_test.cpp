@@ -145,6 +145,7 @@ struct snapshots : ::testing::Test {
   std::uint64_t now_ms = 1000;
   std::optional<tl::expected<snapshot_info, error>> result;
   bool should_continue = true;
+  std::chrono::milliseconds copy_wait{10};
   guest_agent channel{dir.path(), [](int) {}};
 
   std::unique_ptr<disk_snapshot> make(std::size_t disks) {
@@ -177,8 +178,10 @@ struct snapshots : ::testing::Test {
              .saved = dir / "saved",
              .progress =
                  [this](std::uint64_t, std::uint64_t) {
-                   std::this_thread::sleep_for(
-                       std::chrono::milliseconds{10});  // the copy takes real time
+                   // The copy takes real time. Doubling the wait keeps the simulated time short
+                   // even if the copy takes seconds.
+                   std::this_thread::sleep_for(copy_wait);
+                   if (copy_wait < std::chrono::seconds{2}) copy_wait *= 2;
                    return should_continue;
                  },
              .done = [this](auto r) { result = std::move(r); }},
