@@ -412,8 +412,8 @@ TEST_F(vm_disks, usage_counts_allocated_bytes_of_disks_and_replicas_but_not_kept
   const auto here = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto replica = files_of(vm_with_disk(6, "web"), test_cluster).own_disk;
   const auto old = files_of(vm_with_disk(7, "old"), test_cluster).own_disk;
+  store_->hold(here.vm, &here);  // first, or a scan could list the new disk as kept
   open(here, limits::GiB);
-  store_->hold(here.vm, &here);
   store_->set_replicas(vm_id{6}, {replica});
   write_disk(dir_ / ("disks/" + here.own_disk), 2);
   EXPECT_EQ(mib(), 2U) << "two hard links count as one file";
