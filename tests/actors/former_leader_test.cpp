@@ -46,6 +46,9 @@ struct follower {
   other_node first{loop, 2};
   other_node second{loop, 3};
   host router_host{system, loop};
+  /// Without ticks, the router's short wait for a former leader never ends. Once the loop runs,
+  /// only its thread may use this.
+  bool is_ticking = true;
 
   follower() {
     info.self = node_id{1};
@@ -56,7 +59,9 @@ struct follower {
                                      {node_id{3}, second.where.to_string()}}});
     post(to.router, leader_changed{node_id{2}, term{1}});
     for (auto* n : {&first, &second}) n->io.set_peer(node_id{1}, where);
-    loop.every(router::tick_ns / 10, [this] { post(to.router, tick_atom::value); });
+    loop.every(router::tick_ns / 10, [this] {
+      if (is_ticking) post(to.router, tick_atom::value);
+    });
   }
   ~follower() {
     end_hosted(system, loop, to.router);
@@ -120,6 +125,7 @@ TEST(former_leader, that_only_lost_an_election_still_reports_the_outcome_of_a_co
   f.with_client([&](client& c) {
     ask(c, frame_kind::command, 1);
     f.await([&] { return f.first.received.size() == 1; });
+    run_on(f.loop, [&] { f.is_ticking = false; });
     f.follow_second();
     run_on(f.loop, [&] { f.first.answer(); });
     EXPECT_EQ(answer_of(c, 1), errc::conflict);
@@ -132,11 +138,15 @@ TEST(former_leader, that_rejects_commands_does_not_cause_them_to_be_reordered) {
     ask(c, frame_kind::command, 1);
     ask(c, frame_kind::command, 2);
     f.await([&] { return f.first.received.size() == 2; });
+    run_on(f.loop, [&] { f.is_ticking = false; });
     f.follow_second();
     ask(c, frame_kind::command, 3);
     ask(c, frame_kind::query, 4);
     f.await([&] { return !f.second.received.empty(); });
-    run_on(f.loop, [&] { f.first.answer(errc::not_leader); });
+    run_on(f.loop, [&] {
+      f.first.answer(errc::not_leader);
+      f.is_ticking = true;
+    });
     f.await([&] { return f.second.received.size() == 4; });
     std::vector<std::size_t> sizes;
     for (const auto& a : f.second.received) sizes.push_back(a->body().size());
