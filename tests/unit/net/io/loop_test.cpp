@@ -214,13 +214,16 @@ TEST(loop, an_unwatched_descriptor_gets_no_event_that_was_already_fetched) {
 TEST(loop, timers_fire_in_order_and_the_time_is_constant_within_a_turn) {
   loop l;
   std::string order;
-  l.after(2 * ms, [&] {
-    order += 'b';
-    l.stop();
+  // Set the timers within one turn, so that their delays count from the same time.
+  l.post([&] {
+    l.after(2 * ms, [&] {
+      order += 'b';
+      l.stop();
+    });
+    l.after(1 * ms, [&] { order += 'a'; });
+    const auto cancelled = l.after(1 * ms, [&] { order += 'x'; });
+    EXPECT_TRUE(l.cancel(cancelled));
   });
-  l.after(1 * ms, [&] { order += 'a'; });
-  const auto cancelled = l.after(1 * ms, [&] { order += 'x'; });
-  EXPECT_TRUE(l.cancel(cancelled));
   std::uint64_t first = 0;
   l.post([&] {
     first = l.now_ns();
