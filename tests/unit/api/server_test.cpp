@@ -47,9 +47,16 @@ class test_client {
 class running_server : public ::testing::Test, public net::transport_handler {
  protected:
   void start(const server_limits& limits) {
+    listen(limits);
+    serve();
+  }
+  /// Clients can connect and send after this call, but the server accepts them only in serve().
+  void listen(const server_limits& limits) {
     server_options options{.bind = net::address::loopback(0), .limits = limits};
     options.limits.tick_ms = 10;
     http = server::open(std::move(options), loop, io).value();
+  }
+  void serve() {
     http->start();
     io_thread = std::thread([this] { loop.run(); });
   }
@@ -101,10 +108,11 @@ class running_server : public ::testing::Test, public net::transport_handler {
 };
 
 TEST_F(running_server, closes_idle_and_slow_connections) {
-  start({.head_ms = 200, .body_ms = 200, .idle_ms = 200});
+  listen({.head_ms = 200, .body_ms = 200, .idle_ms = 200});
   const auto silent = open_client();
   const auto half_head = open_client("GET /v1/vm");
   const auto half_body = open_client(std::string(post) + "Content-Length: 9\r\n\r\n{");
+  serve();  // only now, so that no timeout expires before a client has sent its bytes
   EXPECT_EQ(silent.status(), "end");
   EXPECT_EQ(half_head.status(), "408");
   EXPECT_EQ(half_body.status(), "408");

@@ -103,12 +103,12 @@ TEST_F(client_test, the_node_receives_the_body_and_the_deadline) {
   fake_node node;
   make({node.where()});
   outcome_of_call call;
-  submit(call, 1500, "the body");
+  submit(call, 9'000, "the body");
   until([&] { return !node.requests.empty(); }, {&node});
   const auto& received = node.requests[0];
   EXPECT_EQ(received.body, "the body");
   EXPECT_EQ(received.header.kind, frame_kind::command);
-  EXPECT_LE(received.header.deadline_ms, 1500u);
+  EXPECT_LE(received.header.deadline_ms, 9'000u);
   EXPECT_GT(received.header.deadline_ms, 0u);
 }
 
@@ -213,11 +213,12 @@ TEST_F(client_test, unsent_requests_fail_over_to_the_next_node) {
 TEST_F(client_test, no_answer_in_time_is_a_timeout_with_unknown_outcome) {
   fake_node node;
   make({node.where()});
+  connect_to(node);  // a request that times out while connecting fails with another error
   outcome_of_call call;
   submit(call, 60);
-  until([&] { return call.calls == 1; }, {&node});
+  until([&] { return call.calls == 1 && !node.requests.empty(); }, {&node});
   EXPECT_EQ(call.failed->code, errc::timeout);
-  EXPECT_EQ(node.requests.size(), 1u);
+  ASSERT_EQ(node.requests.size(), 1u);
   node.answer(node.requests[0], {});  // too late: the callback must not run again
   outcome_of_call next;
   submit(next);

@@ -97,6 +97,17 @@ struct exposer_test : ::testing::Test {
     c.send("GET " + path + " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     return c.read_all();
   }
+  /// Sends `request` and reads until the server closes the connection. Tries again if there is no
+  /// response, because a short request timeout can expire between connecting and sending.
+  static std::string send_in_time(const exposer& e, std::string_view request) {
+    std::string answer;
+    for (int tries = 0; answer.empty() && tries < 10; ++tries) {
+      const client c(e.address());
+      c.send(request);
+      answer = c.read_all();
+    }
+    return answer;
+  }
 };
 
 TEST_F(exposer_test, reports_the_port_it_bound) {
@@ -203,7 +214,7 @@ TEST_F(exposer_test, a_client_that_sends_half_a_request_is_closed_and_others_are
   const auto e = start(limits);
   const client stalled(e->address());
   stalled.send("GET /metr");
-  EXPECT_THAT(get(*e, "/livez"), StartsWith("HTTP/1.1 200 OK"));
+  EXPECT_THAT(send_in_time(*e, "GET /livez HTTP/1.0\r\n\r\n"), StartsWith("HTTP/1.1 200 OK"));
   EXPECT_EQ(stalled.read_all(), "");  // returns when the server closes the connection
 }
 
@@ -225,10 +236,8 @@ TEST_F(exposer_test, the_request_timeout_also_applies_to_a_partial_second_reques
   limits.request_timeout = std::chrono::milliseconds(50);
   limits.idle_timeout = std::chrono::hours(1);
   const auto e = start(limits);
-  const client stalled(e->address());
-  stalled.send("GET /livez HTTP/1.1\r\n\r\nGET /metr");
   // returns when the server closes the connection
-  EXPECT_THAT(stalled.read_all(), HasSubstr("200 OK"));
+  EXPECT_THAT(send_in_time(*e, "GET /livez HTTP/1.1\r\n\r\nGET /metr"), HasSubstr("200 OK"));
 }
 
 TEST_F(exposer_test, new_requests_are_served_when_idle_clients_reach_the_connection_limit) {
