@@ -132,12 +132,15 @@ TEST_F(one_node, temporary_files_that_cannot_be_resumed_are_deleted_at_startup) 
 struct busy_node : one_node {
   void SetUp() override {
     one_node::SetUp();
+    start_with_client_timeout(std::chrono::minutes{5});
+    std::ofstream(directory / "disk.raw") << std::string(1 << 20, '\1');
+  }
+  void start_with_client_timeout(std::chrono::milliseconds timeout) {
     node_store.emplace(image_store::settings{.data_dir = directory.string(),
                                              .self = node_id{1},
                                              .propose = [](pb::Command, const auto&) {},
-                                             .timeout = std::chrono::milliseconds{300}});
+                                             .timeout = timeout});
     ASSERT_TRUE(node_store->start(cluster_id{7}));
-    std::ofstream(directory / "disk.raw") << std::string(1 << 20, '\1');
   }
   pb::Answer add(const std::string& path) {
     pb::Query q;
@@ -152,9 +155,10 @@ struct busy_node : one_node {
     return node_store->answer(q).job();
   }
   errc wait_for_job(std::chrono::milliseconds between) {
-    for (int i = 0; i < 100; ++i) {
-      if (const auto now = job(); now.ended()) return static_cast<errc>(now.error());
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes{1};
+    while (std::chrono::steady_clock::now() < deadline) {
       std::this_thread::sleep_for(between);
+      if (const auto now = job(); now.ended()) return static_cast<errc>(now.error());
     }
     return errc::ok;
   }
@@ -189,9 +193,10 @@ TEST_F(busy_node, an_upload_skips_holes_but_cannot_outgrow_the_file_system) {
 }
 
 TEST_F(busy_node, cancels_a_job_that_the_client_stops_polling) {
+  start_with_client_timeout(std::chrono::milliseconds{300});
   ASSERT_EQ(add((directory / "disk.raw").string()).error(), 0U);
-  std::this_thread::sleep_for(std::chrono::milliseconds{1500});
-  EXPECT_EQ(wait_for_job(std::chrono::milliseconds{10}), errc::cancelled);
+  // Each poll restarts the timeout, which the job checks once a second.
+  EXPECT_EQ(wait_for_job(std::chrono::milliseconds{1500}), errc::cancelled);
 }
 
 TEST_F(busy_node, cancels_a_job_on_request) {
