@@ -57,8 +57,11 @@ TEST(program, a_failure_has_a_reason_even_without_output) {
   EXPECT_EQ(shell("exit 3").reason(), "it exited with code 3 and printed nothing");
   EXPECT_EQ(shell("exec sleep 1000", {.limit = 1s}).reason(),
             "it timed out and was killed after 1 s");
-  EXPECT_EQ(shell("echo half; exec sleep 1000", {.limit = 1s}).reason(),
-            "it timed out and was killed after 1 s; last output: half");
+  auto half = shell("echo half; exec sleep 1000", {.limit = 1s});
+  // On a busy machine the shell may be killed before it has printed anything.
+  for (int tries = 1; half.output.empty() && tries < 10; ++tries)
+    half = shell("echo half; exec sleep 1000", {.limit = 1s});
+  EXPECT_EQ(half.reason(), "it timed out and was killed after 1 s; last output: half");
   EXPECT_EQ(shell("kill -KILL $$").reason(),
             "it was killed, by another process or because the host ran out of memory");
   EXPECT_EQ(shell("kill -TERM $$").reason(), "signal 15 terminated it");

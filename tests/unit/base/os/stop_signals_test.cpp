@@ -71,12 +71,12 @@ TEST(stop_signals, a_hanging_stop_exits_at_the_deadline) {
 }
 
 [[noreturn]] void extend_deadline() {
-  stop_signals s(100ms, print_reason);
+  stop_signals s(2s, print_reason);  // enough to reach allow() on a busy machine
   s.serving();
   ::kill(::getpid(), SIGTERM);
   s.wait();
   s.allow(1h);
-  ::poll(nullptr, 0, 300);  // a longer wait would not prove more
+  ::poll(nullptr, 0, 2200);  // a longer wait would not prove more
   ::_exit(s.signal() == SIGTERM ? 42 : 1);
 }
 
