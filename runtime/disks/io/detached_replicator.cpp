@@ -14,11 +14,11 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
-#include "runtime/disks/io/files.hpp"
 #include "runtime/disks/io/link.hpp"
-#include "runtime/disks/io/replica_file.hpp"
-#include "runtime/disks/io/stamp.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::disks {

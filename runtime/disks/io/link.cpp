@@ -6,7 +6,7 @@
 
 #include "messages/check.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/net/io/socket.hpp"
 
 namespace blixard::disks {

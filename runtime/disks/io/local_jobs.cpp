@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/io/files.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/stamp.hpp"
 
 namespace blixard::disks {
 

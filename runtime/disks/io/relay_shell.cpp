@@ -14,7 +14,7 @@
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::disks {

@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "messages/check.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/relay_shell.hpp"
-#include "runtime/disks/io/stamp.hpp"
 
 namespace blixard::disks {
 namespace {

@@ -10,9 +10,9 @@
 
 #include "messages/check.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
-#include "runtime/disks/io/files.hpp"
-#include "runtime/disks/io/stamp.hpp"
 
 namespace blixard::disks {
 namespace {

@@ -26,9 +26,9 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/io/flush_predictor.hpp"
 #include "runtime/disks/io/message_stream.hpp"
-#include "runtime/disks/io/replica_file.hpp"
 #include "runtime/disks/io/wire.hpp"
 #include "runtime/disks/io/worker.hpp"
 

@@ -20,7 +20,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/guard/shared/record.hpp"
 #include "runtime/vm/host/directories.hpp"

@@ -15,7 +15,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/io/files.hpp"
+#include "runtime/disks/files/file_io.hpp"
 #include "runtime/guard/shared/qmp.hpp"
 
 namespace blixard::vm {

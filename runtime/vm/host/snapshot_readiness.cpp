@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "messages/domain/vm_replicas.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/replication/entries.hpp"
 #include "runtime/disks/replication/peer.hpp"
 

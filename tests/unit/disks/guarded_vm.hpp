@@ -20,9 +20,9 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/nbd.hpp"
 #include "runtime/disks/io/relay_thread.hpp"
-#include "runtime/disks/io/stamp.hpp"
 #include "runtime/disks/replication/entries.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "tests/unit/disks/remote_node.hpp"

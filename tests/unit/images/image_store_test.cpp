@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "messages/proto.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/images/chunk.hpp"
 #include "runtime/images/image_store.hpp"
 

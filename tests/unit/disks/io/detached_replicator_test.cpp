@@ -7,8 +7,8 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "runtime/disks/io/replica_file.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "tests/unit/disks/remote_node.hpp"
 
 namespace blixard::disks {

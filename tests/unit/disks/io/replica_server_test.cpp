@@ -8,9 +8,9 @@
 #include <optional>
 
 #include "messages/uuid.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/link.hpp"
-#include "runtime/disks/io/stamp.hpp"
 #include "runtime/net/transport/handshake.hpp"
 #include "tests/unit/disks/remote_node.hpp"
 

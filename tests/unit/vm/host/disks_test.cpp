@@ -11,7 +11,7 @@
 #include "messages/domain/removals.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/guard/shared/record.hpp"
 #include "tests/unit/vm/support.hpp"

@@ -1,4 +1,4 @@
-#include "runtime/disks/io/replica_file.hpp"
+#include "runtime/disks/files/replica_file.hpp"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -13,7 +13,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/io/files.hpp"
+#include "runtime/disks/files/file_io.hpp"
 
 namespace blixard::disks {
 namespace {

@@ -1,4 +1,4 @@
-#include "runtime/disks/io/files.hpp"
+#include "runtime/disks/files/file_io.hpp"
 
 #include <unistd.h>
 

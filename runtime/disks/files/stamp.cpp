@@ -1,4 +1,4 @@
-#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/files/stamp.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>
