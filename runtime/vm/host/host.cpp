@@ -160,7 +160,7 @@ qemu_info find_qemu() {
     return info;
   }
   if (::access(binary.c_str(), X_OK) != 0) {
-    info.why = system_error(binary).message;
+    info.why = system_error("cannot run QEMU at " + binary).message;
     return info;
   }
   // The timeout is generous, because a host that has just booted is slow, and a node that fails to
