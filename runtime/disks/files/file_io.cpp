@@ -1,6 +1,10 @@
 #include "runtime/disks/files/file_io.hpp"
 
+#include <fcntl.h>
 #include <unistd.h>
+
+#include <algorithm>
+#include <array>
 
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/system.hpp"
@@ -34,6 +38,22 @@ tl::expected<void, error> write_at(int fd, std::uint64_t offset, std::span<const
     offset += static_cast<std::uint64_t>(n);
   }
   return {};
+}
+
+int zero_extent(int fd, std::uint64_t offset, std::uint64_t length) {
+  const auto change = [&](int mode) {
+    return ::fallocate(fd, mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
+                       static_cast<off_t>(length)) == 0;
+  };
+  if (length == 0 || change(FALLOC_FL_PUNCH_HOLE) || change(FALLOC_FL_ZERO_RANGE)) return 0;
+  alignas(4096) static const std::array<std::byte, 65'536> zeroes{};  // aligned for direct I/O
+  for (const auto end = offset + length; offset < end;) {
+    const auto n = ::pwrite(fd, zeroes.data(), std::min<std::uint64_t>(end - offset, zeroes.size()),
+                            static_cast<off_t>(offset));
+    if (n < 0 && errno != EINTR) return errno;
+    offset += static_cast<std::uint64_t>(std::max<ssize_t>(n, 0));
+  }
+  return 0;
 }
 
 }  // namespace blixard::disks

@@ -16,5 +16,8 @@ namespace blixard::disks {
 [[nodiscard]] tl::expected<void, error> write_at(int fd, std::uint64_t offset,
                                                  std::span<const std::byte> bytes,
                                                  const char* what);
+/// Zeroes an extent, and frees its space if the file system supports that. Returns an errno value,
+/// or 0.
+[[nodiscard]] int zero_extent(int fd, std::uint64_t offset, std::uint64_t length);
 
 }  // namespace blixard::disks
