@@ -3,12 +3,15 @@
 #include <algorithm>
 #include <bit>
 
+#include "messages/check.hpp"
+
 namespace blixard::replication {
 
 range_set::range_set(std::uint64_t size) : size_(size) {
   for (auto bits = size; levels_.empty() || bits > 1;) {
     bits = (bits + 63) / 64;
-    levels_.emplace_back(bits);
+    levels_.emplace_back(static_cast<std::uint64_t*>(std::calloc(bits, sizeof(std::uint64_t))));
+    CHECK(levels_.back() != nullptr);
   }
 }
 
@@ -56,24 +59,37 @@ void range_set::erase(std::uint64_t first, std::uint64_t end) noexcept {
   }
 }
 
+/// Adds `bits` to word `index` of the lowest level.
+void range_set::insert_bits(std::uint64_t index, std::uint64_t bits) noexcept {
+  const auto fresh = bits & ~levels_.front()[index];
+  if (fresh == 0) return;
+  // Insert one bit normally, which updates the higher levels.
+  insert(index * 64 + static_cast<unsigned>(std::countr_zero(fresh)));
+  levels_.front()[index] |= fresh;
+  count_ += static_cast<unsigned>(std::popcount(fresh)) - 1U;
+}
+
+void range_set::insert(range_run s) noexcept {
+  for (auto first = s.first; first < s.end();) {
+    const auto count = std::min(64 - first % 64, s.end() - first);
+    insert_bits(first / 64, ~std::uint64_t{0} >> (64 - count) << (first % 64));
+    first += count;
+  }
+}
+
 void range_set::insert(const range_set& other) noexcept {
   if (other.empty()) return;
-  other.each_word(levels_.size() - 1, 0, [&](std::uint64_t index) {
-    const auto fresh = other.levels_.front()[index] & ~levels_.front()[index];
-    if (fresh == 0) return;
-    // Insert one bit normally, which updates the higher levels.
-    insert(index * 64 + static_cast<unsigned>(std::countr_zero(fresh)));
-    levels_.front()[index] |= fresh;
-    count_ += static_cast<unsigned>(std::popcount(fresh)) - 1U;
-  });
+  other.each_word(levels_.size() - 1, 0,
+                  [&](std::uint64_t index) { insert_bits(index, other.levels_.front()[index]); });
 }
 
 void range_set::insert_all() noexcept {
   auto bits = size_;
   for (auto& level : levels_) {
-    std::ranges::fill(level, ~std::uint64_t{0});
-    if (bits % 64 != 0) level.back() = (std::uint64_t{1} << (bits % 64)) - 1;
-    bits = level.size();
+    const auto words = (bits + 63) / 64;
+    std::fill_n(level.get(), words, ~std::uint64_t{0});
+    if (bits % 64 != 0) level[words - 1] = (std::uint64_t{1} << (bits % 64)) - 1;
+    bits = words;
   }
   count_ = size_;
 }

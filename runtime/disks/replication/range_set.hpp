@@ -1,11 +1,13 @@
 // A set of disk ranges, stored as a hierarchical bitmap. The lowest level has one bit per range.
 // Each higher level has one bit per non-zero word of the level below, up to a single word.
 // Searching, clearing and merging therefore take time proportional to the number of members, not to
-// the size of the disk.
+// the size of the disk. So does the memory, because pages that stay zero are never touched.
 #pragma once
 
 #include <bit>
 #include <cstdint>
+#include <cstdlib>
+#include <memory>
 #include <vector>
 
 namespace blixard::replication {
@@ -32,9 +34,7 @@ class range_set {
   [[nodiscard]] std::uint32_t lacks(range_run s) const noexcept;
 
   void insert(std::uint64_t range) noexcept;
-  void insert(range_run s) noexcept {
-    for (auto r = s.first; r < s.end(); ++r) insert(r);
-  }
+  void insert(range_run s) noexcept;
   /// Precondition: both sets have the same size.
   void insert(const range_set& other) noexcept;
   void insert_all() noexcept;
@@ -46,6 +46,11 @@ class range_set {
   [[nodiscard]] range_run take_first(std::uint32_t max) noexcept;
 
  private:
+  struct free_words {
+    void operator()(std::uint64_t* words) const noexcept { std::free(words); }
+  };
+
+  void insert_bits(std::uint64_t index, std::uint64_t bits) noexcept;
   void erase(std::uint64_t range) noexcept;
   void wipe(std::size_t level, std::uint64_t index) noexcept;
   /// Calls visit(index) for each non-zero word of the lowest level that lies under word `index` of
@@ -59,7 +64,8 @@ class range_set {
 
   std::uint64_t size_;
   std::uint64_t count_ = 0;
-  std::vector<std::vector<std::uint64_t>> levels_;  // [0] is the lowest level; the last is one word
+  // [0] is the lowest level; the last is one word.
+  std::vector<std::unique_ptr<std::uint64_t[], free_words>> levels_;
 };
 
 }  // namespace blixard::replication
