@@ -54,6 +54,16 @@ enum class replication_bug : std::uint8_t {
   /// The guest is never throttled, so it can write faster than the replica is resynchronised.
   never_slower,
 
+  // --- Change maps
+  /// A region is written before its intent is durable.
+  written_before_intent,
+  /// A checkpoint clears the intents of writes that began while it was saved.
+  intents_cleared_early,
+  /// After a crash, the regions with an intent do not count as changed.
+  intents_ignored,
+  /// A replica that is being resynchronised gets a mark.
+  marked_out_of_date,
+
   // --- Starting and stopping
   /// The guest starts before the cluster has recorded that its disks are open.
   begins_undecided,
