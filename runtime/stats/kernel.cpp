@@ -125,6 +125,11 @@ void kernel::read_processes(const source& vm, values& out) {
     written_bytes += number_after(io, "\nwrite_bytes:");
     if (vm.ancestor != 0) add_children(pids[i], one->threads > 1, pids);
   }
+  if (vm.relay != 0) {
+    const auto io = read_proc_file(std::to_string(vm.relay) + "/io");
+    read_bytes += number_after(io, "\nread_bytes:");
+    written_bytes += number_after(io, "\nwrite_bytes:");
+  }
   out[statistic::CPU] = seconds_of(sum.ticks);
   out[statistic::HOST_MEMORY] = sum.pages * static_cast<double>(::sysconf(_SC_PAGESIZE));
   out[statistic::DISK_READ] = read_bytes;

@@ -22,6 +22,7 @@ struct source {
   /// The guard's PID; all of its descendants count towards the VM. If 0, only `pid` counts, as for
   /// QEMU.
   std::uint64_t ancestor = 0;
+  std::uint64_t relay = 0;         // the PID of a process that performs disk I/O for `pid`, or 0
   std::vector<std::string> disks;  // file paths
   std::vector<std::string> links;  // tap device names
   std::string network_space;       // the taps' namespace, "/proc/PID/ns/net"; empty for the host's

@@ -5,8 +5,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <algorithm>
-#include <array>
 #include <cerrno>
 #include <utility>
 
@@ -19,7 +17,7 @@ namespace blixard::disks {
 namespace {
 
 constexpr std::size_t owner_max_bytes = 64 * limits::KiB;
-constexpr std::array<std::byte, 64 * limits::KiB> zero_block{};
+constexpr const char* write_failed = "cannot write to the replica";
 
 /// Drops the file's cached pages. After a failed sync, the kernel keeps the unwritten pages as if
 /// they were on disk. That failure is not remembered across a restart, so the cache is dropped for
@@ -40,6 +38,12 @@ tl::expected<unique_fd, error> lock_replica(const std::string& directory) {
   auto lock = take_lock(directory + "/lock");
   if (!lock && lock.error().code == errc::conflict)
     lock.error().message = "another process is writing to the replica: " + lock.error().message;
+  const unique_fd data{::open((directory + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!lock || !data) return lock;
+  if (::flock(data.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+    return tl::unexpected(make_error(
+        errc::conflict, "an earlier writer's last write to " + directory + " has not finished"));
+  (void)::flock(data.get(), LOCK_UN);  // a child that was just forked may share the descriptor
   return lock;
 }
 
@@ -79,36 +83,49 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
   if (is_new)
     for (const auto& directory : {f.directory_, data_dir + "/disks", data_dir})
       if (auto ok = sync_path(directory); !ok) return tl::unexpected(ok.error());
+  f.changes_ = std::make_unique<change_file>(f.directory_, bytes);
   return f;
+}
+
+tl::expected<void, error> replica_file::announce(std::uint64_t offset, std::uint64_t length) const {
+  if (changes_->is_touch_due()) changes_->touch();
+  while (!changes_->record(offset, length))
+    if (auto ok = changes_->save_intents(); !ok) return ok;
+  return {};
+}
+
+tl::expected<void, error> replica_file::completed(tl::expected<void, error> outcome) const {
+  changes_->completed(outcome.has_value());
+  if (changes_->is_touch_due()) changes_->touch();
+  return outcome;
 }
 
 tl::expected<void, error> replica_file::write(std::uint64_t offset,
                                               std::span<const std::byte> bytes) const {
   if (const auto fault = BLIXARD_FAULT("disks.write"); fault.error != 0)
-    return tl::unexpected(system_error("cannot write to the replica", fault.error));
-  return write_at(data_.get(), offset, bytes, "cannot write to the replica");
+    return completed(tl::unexpected(system_error(write_failed, fault.error)));
+  return completed(announce(offset, bytes.size()).and_then([&] {
+    return write_at(data_.get(), offset, bytes, write_failed);
+  }));
 }
 
 tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64_t length) const {
-  const auto change = [&](int mode) {
-    return ::fallocate(data_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
-                       static_cast<off_t>(length)) == 0;
-  };
-  if (length == 0 || change(FALLOC_FL_PUNCH_HOLE) || change(FALLOC_FL_ZERO_RANGE)) return {};
-  while (length > 0) {
-    const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, zero_block.size()));
-    if (auto ok = write(offset, std::span{zero_block}.first(size)); !ok) return ok;
-    offset += size;
-    length -= size;
-  }
-  return {};
+  if (auto ok = announce(offset, length); !ok) return completed(std::move(ok));
+  if (const int code = zero_extent(data_.get(), offset, length); code != 0)
+    return completed(tl::unexpected(system_error(write_failed, code)));
+  return completed({});
 }
 
 tl::expected<void, error> replica_file::sync() const {
   if (const auto fault = BLIXARD_FAULT("disks.sync"); fault.error != 0)
-    return tl::unexpected(system_error("cannot sync the replica", fault.error));
-  if (::fdatasync(data_.get()) != 0) return tl::unexpected(system_error("cannot sync the replica"));
+    return completed(tl::unexpected(system_error("cannot sync the replica", fault.error)));
+  if (::fdatasync(data_.get()) != 0)
+    return completed(tl::unexpected(system_error("cannot sync the replica")));
   return {};
+}
+
+void replica_file::evict() const noexcept {
+  (void)::posix_fadvise(data_.get(), 0, 0, POSIX_FADV_DONTNEED);
 }
 
 }  // namespace blixard::disks

@@ -2,6 +2,7 @@
 //
 //   disks/UUID/data      the disk's contents: a sparse raw file
 //   disks/UUID/stamp     the replica's generation and condition (stamp.hpp)
+//   disks/UUID/changes   the change map, together with `intents` (change_file.hpp)
 //   disks/UUID/vm.json   the VM that the disk belongs to
 //   disks/UUID/lock      held (flock) by the replica's writer
 //
@@ -11,6 +12,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -18,13 +20,15 @@
 
 #include "messages/errc.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/disks/files/change_file.hpp"
 
 namespace blixard::disks {
 
 /// Returns a disk's directory under a node's data directory. `uuid` is in text form.
 [[nodiscard]] std::string directory_of(const std::string& data_dir, const std::string& uuid);
 
-/// Takes the lock of the replica in `directory`. Errors: conflict if another writer holds it.
+/// Takes the lock of the replica in `directory`. Errors: conflict if another writer holds it, or
+/// holds a lock on the data file. The writes that a killed relay has left in the kernel do that.
 [[nodiscard]] tl::expected<unique_fd, error> lock_replica(const std::string& directory);
 /// Returns the contents of vm.json in `directory`, or an empty string if the file is missing.
 [[nodiscard]] tl::expected<std::string, error> owner_in(const std::string& directory);
@@ -43,6 +47,7 @@ class replica_file {
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
   [[nodiscard]] int fd() const noexcept { return data_.get(); }
   [[nodiscard]] const std::string& directory() const noexcept { return directory_; }
+  [[nodiscard]] change_file& changes() const noexcept { return *changes_; }
 
   [[nodiscard]] tl::expected<void, error> write(std::uint64_t offset,
                                                 std::span<const std::byte> bytes) const;
@@ -51,11 +56,18 @@ class replica_file {
   /// Syncs the data file. After a failure, reopen the file: the writes since the last successful
   /// sync may be lost, even if the next sync succeeds.
   [[nodiscard]] tl::expected<void, error> sync() const;
+  /// Frees the page cache that holds the synced data.
+  void evict() const noexcept;
 
  private:
+  [[nodiscard]] tl::expected<void, error> announce(std::uint64_t offset,
+                                                   std::uint64_t length) const;
+  [[nodiscard]] tl::expected<void, error> completed(tl::expected<void, error> outcome) const;
+
   std::string directory_;
   unique_fd lock_;
   unique_fd data_;
+  std::unique_ptr<change_file> changes_;
   std::uint64_t bytes_ = 0;
 };
 

@@ -3,9 +3,9 @@
 //   write flush write flush write ...       a database: one write, one flush
 //   w w w flush w flush w w w flush ...     a journal: some blocks, then the commit block
 //
-// QEMU flushes the children of a quorum one after the other. Without prediction, the guest would
-// wait for the local sync and then for the remote one. The predictor assumes that a repeating
-// pattern continues. A wrong guess costs one extra sync, which delays the next one. Pure.
+// The sync then starts a round trip earlier. Earlier releases gain more, because they send a flush
+// only after their local sync. The predictor assumes that a repeating pattern continues. A wrong
+// guess costs one extra sync, which delays the next one. Pure.
 #pragma once
 
 #include <array>

@@ -29,6 +29,12 @@ class layout {
   [[nodiscard]] std::uint64_t ranges() const noexcept { return ranges_; }
   [[nodiscard]] std::uint64_t size_of(std::size_t disk) const noexcept { return sizes_[disk]; }
 
+  /// Returns false from 256 TiB on. Such disks have no change maps.
+  [[nodiscard]] bool fits_in_a_run() const noexcept { return ranges_ <= UINT32_MAX; }
+  /// Precondition: fits_in_a_run().
+  [[nodiscard]] replication::range_run ranges_of_disk(std::uint8_t disk) const noexcept {
+    return ranges_of({disk, 0, sizes_[disk]});
+  }
   /// Returns the ranges that an extent touches; always at least one.
   [[nodiscard]] replication::range_run ranges_of(const place& p) const noexcept {
     const auto first = p.offset / range_bytes;

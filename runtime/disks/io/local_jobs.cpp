@@ -11,7 +11,7 @@
 
 namespace blixard::disks {
 
-local_jobs::local_jobs(const std::vector<file>& files, const layout& where,
+local_jobs::local_jobs(const std::vector<local_disk>& files, const layout& where,
                        std::function<void(local_result)> done)
     : files_(files),
       layout_(where),
@@ -45,15 +45,16 @@ tl::expected<void, error> local_jobs::compare(const local_job& job, local_result
   to.sums.resize(job.ranges.count);
   layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t first) {
     const auto into = std::span{to.sums}.subspan(first, ranges_in(p.length));
-    if (done) done = checksums_of(files_[p.disk].data.get(), p.offset, p.length, into, scratch_);
-    to.next_data = next_data(files_[p.disk].data.get(), p.offset + p.length);
+    if (done)
+      done = checksums_of(files_[p.disk].data.fd.get(), p.offset, p.length, into, scratch_.bytes());
+    to.next_data = next_data(files_[p.disk].data.fd.get(), p.offset + p.length);
   });
   return done;
 }
 
 /// Holes are sent as `zeroes` requests, so that the replica stays sparse too.
 tl::expected<void, error> local_jobs::read_extent(const place& from, local_result& to) {
-  const int fd = files_[from.disk].data.get();
+  const int fd = files_[from.disk].data.fd.get();
   const auto end = from.offset + from.length;
   const auto range_end = [end](std::uint64_t at) {
     return std::min(end, at / range_bytes * range_bytes + range_bytes);
@@ -68,10 +69,9 @@ tl::expected<void, error> local_jobs::read_extent(const place& from, local_resul
     }
     auto until = range_end(at);
     while (until < end && next_data(fd, until) < range_end(until)) until = range_end(until);
-    auto bytes = buffer::make(until - at);
-    if (auto ok = read_at(fd, at, {bytes->data(), until - at}); !ok) return ok;
-    const auto* begin = bytes->data();
-    to.chunks.push_back({{from.disk, at, until - at}, slice{std::move(bytes), begin, until - at}});
+    const aligned_buffer chunk{until - at};
+    if (auto ok = read_at(fd, at, chunk.bytes()); !ok) return ok;
+    to.chunks.push_back({{from.disk, at, until - at}, chunk.share()});
     at = until;
   }
   return {};
@@ -82,7 +82,7 @@ tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {
     // Skip the sync if only the basis changes, because guest writes wait for that stamp.
     const auto current = read_stamp(f.directory);
     if (current.status == mark.status && current.generation == mark.generation) continue;
-    if (::fdatasync(f.data.get()) != 0)
+    if (::fdatasync(f.data.fd.get()) != 0)
       return tl::unexpected(system_error("cannot sync " + f.directory + "/data"));
   }
   for (const auto& f : files_)

@@ -4,13 +4,15 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <tl/expected.hpp>
 #include <vector>
 
 #include "messages/buffer.hpp"
-#include "messages/unique_fd.hpp"
+#include "runtime/disks/files/change_file.hpp"
+#include "runtime/disks/files/direct_io.hpp"
 #include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/layout.hpp"
 #include "runtime/disks/io/worker.hpp"
@@ -39,14 +41,21 @@ struct local_result {
   std::vector<chunk> chunks;    // the result of kind::read_ranges
 };
 
+/// The local replica of one disk.
+struct local_disk {
+  std::string directory;
+  direct_file data;
+  std::unique_ptr<change_file> changes = {};  // null while the disk is closed to writes
+  bool is_saving_intents = false;
+  bool is_saving_changes = false;
+  bool is_touching = false;
+  bool has_lost_writes = false;  // a sync has failed, and the page cache held the data
+};
+
 class local_jobs {
  public:
-  struct file {
-    std::string directory;
-    unique_fd data;
-  };
   /// `done` is called on the worker thread. `files` and `where` must outlive this object.
-  local_jobs(const std::vector<file>& files, const layout& where,
+  local_jobs(const std::vector<local_disk>& files, const layout& where,
              std::function<void(local_result)> done);
 
   /// Queues a job. Returns false if the worker thread could not be started.
@@ -58,10 +67,10 @@ class local_jobs {
   [[nodiscard]] tl::expected<void, error> read_extent(const place& from, local_result& to);
   [[nodiscard]] tl::expected<void, error> stamp(const replication::stamp& mark);
 
-  const std::vector<file>& files_;
+  const std::vector<local_disk>& files_;
   const layout& layout_;
   const std::function<void(local_result)> done_;
-  std::vector<std::byte> scratch_;
+  aligned_buffer scratch_;
   worker<local_job> worker_;
 };
 

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <cstring>
 #include <span>
+#include <string_view>
 
 #include "messages/check.hpp"
 #include "runtime/base/os/system.hpp"
@@ -18,7 +19,6 @@ namespace {
 
 constexpr std::size_t in_bytes = 64 * limits::KiB;
 constexpr int socket_buffer_bytes = 2 * static_cast<int>(limits::MiB);
-constexpr std::uint32_t block_min_bytes = 512;
 constexpr std::uint32_t block_preferred_bytes = 4096;
 
 constexpr std::uint64_t greeting_magic = 0x4E42444D41474943;  // "NBDMAGIC"
@@ -26,6 +26,7 @@ constexpr std::uint64_t option_magic = 0x49484156454F5054;    // "IHAVEOPT"
 constexpr std::uint64_t option_reply_magic = 0x0003E889045565A9;
 constexpr std::uint32_t request_magic = 0x25609513;
 constexpr std::uint32_t reply_magic = 0x67446698;
+constexpr std::uint32_t chunk_magic = 0x668E33EF;
 constexpr std::size_t option_header_bytes = 16;
 constexpr std::size_t request_bytes = 28;
 constexpr std::size_t option_max_bytes = 8 * limits::KiB;
@@ -37,14 +38,22 @@ constexpr std::uint16_t no_zeroes = 2;
 
 namespace option {
 constexpr std::uint32_t export_name = 1, abort = 2, info = 6, go = 7;
-constexpr std::uint32_t ack = 1, is_info = 3, unsupported = 0x80000001;
+constexpr std::uint32_t structured_replies = 8, set_contexts = 10;
+constexpr std::uint32_t ack = 1, is_info = 3, is_context = 4, unsupported = 0x80000001;
 constexpr std::uint16_t info_export = 0, info_block_size = 3;
 }  // namespace option
 
 namespace command {
 constexpr std::uint16_t read = 0, write = 1, disconnect = 2, flush = 3, trim = 4, zeroes = 6;
+constexpr std::uint16_t block_status = 7;
 constexpr std::uint16_t flag_fua = 1;
 }  // namespace command
+
+namespace chunk {
+constexpr std::uint16_t flag_done = 1;
+constexpr std::uint16_t data = 1, block_status = 5, failure = 32'769;
+constexpr std::uint32_t allocation_context = 1, hole_of_zeroes = 3;
+}  // namespace chunk
 
 // HAS_FLAGS, SEND_FLUSH, SEND_FUA, SEND_TRIM, SEND_WRITE_ZEROES
 constexpr std::uint16_t export_flags = 1 | 4 | 8 | 32 | 64;
@@ -77,6 +86,25 @@ auto pack(T... values) noexcept {
   return out;
 }
 
+std::optional<nbd_request::kind> kind_of_command(std::uint16_t what) noexcept {
+  switch (what) {
+    case command::read:
+      return nbd_request::kind::read;
+    case command::write:
+      return nbd_request::kind::write;
+    case command::flush:
+      return nbd_request::kind::flush;
+    case command::trim:
+      return nbd_request::kind::trim;
+    case command::zeroes:
+      return nbd_request::kind::zeroes;
+    case command::block_status:
+      return nbd_request::kind::block_status;
+    default:
+      return std::nullopt;
+  }
+}
+
 }  // namespace
 
 tl::expected<std::pair<unique_fd, unique_fd>, error> make_nbd_pair() {
@@ -89,34 +117,52 @@ tl::expected<std::pair<unique_fd, unique_fd>, error> make_nbd_pair() {
   return std::pair{unique_fd{ends[0]}, unique_fd{ends[1]}};
 }
 
-nbd_server::nbd_server(unique_fd socket, std::uint64_t bytes, routing::buffer_pool& pool)
-    : socket_(std::move(socket)), bytes_(bytes), pool_(pool), in_(in_bytes) {
-  const auto greeting = pack(greeting_magic, option_magic,
-                             std::uint16_t{handshake::fixed_newstyle | handshake::no_zeroes});
-  put(greeting.data(), greeting.size());
+nbd_server::nbd_server(unique_fd socket, std::uint64_t bytes, std::uint32_t alignment,
+                       routing::buffer_pool& pool)
+    : socket_(std::move(socket)), bytes_(bytes), alignment_(alignment), pool_(pool), in_(in_bytes) {
+  out_.reserve(unsent_max);
+  put(pack(greeting_magic, option_magic,
+           std::uint16_t{handshake::fixed_newstyle | handshake::no_zeroes}));
 }
 
 short nbd_server::events() const noexcept {
   const bool has_space = partial_write_ || end_ - begin_ < in_.size();
-  return static_cast<short>((has_space ? POLLIN : 0) | (sent_ < out_.size() ? POLLOUT : 0));
+  return static_cast<short>((has_space ? POLLIN : 0) | (out_.empty() ? 0 : POLLOUT));
 }
 
-void nbd_server::put(const void* bytes, std::size_t size) {
-  const auto* begin = static_cast<const std::byte*>(bytes);
-  out_.insert(out_.end(), begin, begin + size);
+void nbd_server::put(std::span<const std::byte> head, slice data) {
+  if (out_.size() == unsent_max) disconnect();
+  if (!socket_) return;
+  auto& next = out_.emplace_back();
+  CHECK_LE(head.size(), next.head.size());
+  std::ranges::copy(head, next.head.begin());
+  next.head_bytes = head.size();
+  next.data = std::move(data);
 }
 
 void nbd_server::flush() {
-  while (socket_ && sent_ < out_.size()) {
-    const auto n = ::send(socket_.get(), out_.data() + sent_, out_.size() - sent_,
-                          MSG_NOSIGNAL | MSG_DONTWAIT);
+  while (socket_ && !out_.empty()) {
+    std::array<iovec, 2 * unsent_max> regions;
+    msghdr message{};
+    message.msg_iov = regions.data();
+    auto skip = sent_;
+    for (const auto& one : out_)
+      for (const auto part : {std::span{one.head}.first(one.head_bytes), one.data.bytes()}) {
+        if (part.size() > skip)
+          regions[message.msg_iovlen++] = {const_cast<std::byte*>(part.data()) + skip,
+                                           part.size() - skip};
+        skip -= std::min(skip, part.size());
+      }
+    const auto n = ::sendmsg(socket_.get(), &message, MSG_NOSIGNAL | MSG_DONTWAIT);
     if (n < 0 && errno == EINTR) continue;
     if (n < 0 && errno == EAGAIN) return;
     if (n < 0) return disconnect();
     sent_ += static_cast<std::size_t>(n);
+    auto next = out_.begin();
+    for (; next != out_.end() && sent_ >= next->head_bytes + next->data.size(); ++next)
+      sent_ -= next->head_bytes + next->data.size();
+    out_.erase(out_.begin(), next);
   }
-  out_.clear();
-  sent_ = 0;
 }
 
 tl::expected<bool, error> nbd_server::read() {
@@ -127,7 +173,7 @@ tl::expected<bool, error> nbd_server::read() {
   std::array<iovec, 2> regions;
   std::size_t count = 0;
   const std::size_t missing = partial_write_ ? partial_write_->length - write_received_bytes_ : 0;
-  if (missing > 0) regions[count++] = {write_buffer_->data() + write_received_bytes_, missing};
+  if (missing > 0) regions[count++] = {partial_write_->data.bytes().last(missing).data(), missing};
   if (end_ < in_.size()) regions[count++] = {in_.data() + end_, in_.size() - end_};
   if (count == 0) return false;
   msghdr message{};
@@ -180,12 +226,17 @@ tl::expected<bool, error> nbd_server::parse_option() {
   if (bytes.size() < option_header_bytes + size) return false;
   begin_ += option_header_bytes + size;
   switch (what) {
-    case option::export_name: {
-      const auto answer = pack(bytes_, export_flags);
-      put(answer.data(), answer.size());
+    case option::export_name:
+      put(pack(bytes_, export_flags));
       phase_ = phase::requests;
       break;
-    }
+    case option::structured_replies:
+      is_structured_ = true;
+      answer_option(what, option::ack, {});
+      break;
+    case option::set_contexts:
+      answer_contexts(bytes.subspan(option_header_bytes, size));
+      break;
     case option::abort:
       answer_option(what, option::ack, {});
       flush();
@@ -204,16 +255,26 @@ tl::expected<bool, error> nbd_server::parse_option() {
 
 void nbd_server::answer_option(std::uint32_t option, std::uint32_t what,
                                std::span<const std::byte> data) {
-  const auto head = pack(option_reply_magic, option, what, static_cast<std::uint32_t>(data.size()));
-  put(head.data(), head.size());
-  put(data.data(), data.size());
+  put(pack(option_reply_magic, option, what, static_cast<std::uint32_t>(data.size())),
+      slice::copy_of(data));
+}
+
+void nbd_server::answer_contexts(std::span<const std::byte> query) {
+  const auto name = std::as_bytes(std::span{std::string_view{"base:allocation"}});
+  if (std::search(query.begin(), query.end(), name.begin(), name.end()) != query.end()) {
+    const auto id = pack(chunk::allocation_context);
+    std::vector<std::byte> context(id.size() + name.size());
+    std::ranges::copy(name, std::ranges::copy(id, context.begin()).out);
+    answer_option(option::set_contexts, option::is_context, context);
+  }
+  answer_option(option::set_contexts, option::ack, {});
 }
 
 void nbd_server::answer_export(std::uint32_t what) {
   answer_option(what, option::is_info, pack(option::info_export, bytes_, export_flags));
   answer_option(
       what, option::is_info,
-      pack(option::info_block_size, block_min_bytes, block_preferred_bytes, request_max_bytes));
+      pack(option::info_block_size, alignment_, block_preferred_bytes, request_max_bytes));
   answer_option(what, option::ack, {});
 }
 
@@ -225,69 +286,68 @@ bool nbd_server::has_next() const noexcept {
                         : end_ - begin_ >= request_bytes;
 }
 
+bool nbd_server::is_valid(const nbd_request& r) const noexcept {
+  const bool has_data = r.what == nbd_request::kind::read || r.what == nbd_request::kind::write;
+  return r.length != 0 && r.length <= bytes_ && r.offset <= bytes_ - r.length &&
+         (r.offset | r.length) % alignment_ == 0 && (!has_data || r.length <= request_max_bytes);
+}
+
+void nbd_server::begin_write(nbd_request r) {
+  r.data = {pool_.acquire(r.length + page_bytes), r.length};
+  write_received_bytes_ = std::min<std::size_t>(end_ - begin_, r.length);
+  std::memcpy(r.data.bytes().data(), in_.data() + begin_, write_received_bytes_);
+  begin_ += write_received_bytes_;
+  partial_write_ = std::move(r);
+}
+
 std::optional<nbd_request> nbd_server::next() {
-  while (phase_ == phase::requests && !disconnected_) {
-    if (partial_write_) {
-      if (write_received_bytes_ < partial_write_->length) return std::nullopt;
-      const auto* begin = write_buffer_->data();
-      partial_write_->data = slice{std::move(write_buffer_), begin, partial_write_->length};
-      return std::exchange(partial_write_, std::nullopt);
-    }
+  while (has_next()) {
+    if (partial_write_) return std::exchange(partial_write_, std::nullopt);
     const auto bytes = unread();
-    if (bytes.size() < request_bytes) return std::nullopt;
-    const auto flags = read_big_endian<std::uint16_t>(bytes, 4);
     const auto what = read_big_endian<std::uint16_t>(bytes, 6);
-    nbd_request r{.durable = (flags & command::flag_fua) != 0,
+    const auto known = kind_of_command(what);
+    nbd_request r{.what = known.value_or(nbd_request::kind::flush),
+                  .durable = (read_big_endian<std::uint16_t>(bytes, 4) & command::flag_fua) != 0,
                   .handle = read_big_endian<std::uint64_t>(bytes, 8),
                   .offset = read_big_endian<std::uint64_t>(bytes, 16),
                   .length = read_big_endian<std::uint32_t>(bytes, 24),
                   .data = {}};
-    const bool has_data = what == command::read || what == command::write;
-    const bool fits = r.length <= bytes_ && r.offset <= bytes_ - r.length &&
-                      (!has_data || r.length <= request_max_bytes);
-    if (read_big_endian<std::uint32_t>(bytes, 0) != request_magic ||
-        (what == command::write && !fits)) {
-      disconnect();  // the start of the next request cannot be found
-      return std::nullopt;
-    }
     begin_ += request_bytes;
-    switch (what) {
-      case command::write: {
-        write_buffer_ = pool_.acquire(r.length);
-        write_received_bytes_ = std::min<std::size_t>(end_ - begin_, r.length);
-        std::memcpy(write_buffer_->data(), in_.data() + begin_, write_received_bytes_);
-        begin_ += write_received_bytes_;
-        r.what = nbd_request::kind::write;
-        partial_write_ = std::move(r);
-        continue;
-      }
-      case command::read:
-      case command::zeroes:
-        if (!fits) {
-          reply(r.handle, EINVAL);
-          continue;
-        }
-        r.what = what == command::read ? nbd_request::kind::read : nbd_request::kind::zeroes;
-        return r;
-      case command::flush:
-        return nbd_request{.what = nbd_request::kind::flush, .handle = r.handle, .data = {}};
-      case command::trim:  // NBD allows ignoring it, and QEMU's quorum never sends it
-        reply(r.handle, 0);
-        continue;
-      case command::disconnect:
-        disconnected_ = true;
-        break;
-      default:
-        reply(r.handle, EINVAL);
+    if (read_big_endian<std::uint32_t>(bytes, 0) != request_magic ||
+        (what == command::write && !is_valid(r))) {
+      disconnect();  // the start of the next request cannot be found
+      begin_ = end_;
+    } else if (what == command::disconnect) {
+      disconnected_ = true;
+    } else if (what == command::write) {
+      begin_write(std::move(r));
+    } else if (what == command::flush || (known && is_valid(r))) {
+      return r;
+    } else {
+      reply(r, EINVAL);
     }
   }
   return std::nullopt;
 }
 
-void nbd_server::reply(std::uint64_t handle, int code, const slice& data) {
-  const auto head = pack(reply_magic, static_cast<std::uint32_t>(code), handle);
-  put(head.data(), head.size());
-  put(data.data(), data.size());
+void nbd_server::reply(const nbd_request& to, int code) {
+  // The protocol has few error codes. QEMU pauses the guest on ENOSPC, and reports others to it.
+  const auto reported = static_cast<std::uint32_t>(
+      code == 0 || code == EINVAL ? code : (code == ENOSPC || code == EDQUOT ? ENOSPC : EIO));
+  const bool is_read = to.what == nbd_request::kind::read;
+  if (!is_structured_ || !(is_read || to.what == nbd_request::kind::block_status))
+    put(pack(reply_magic, reported, to.handle), is_read && code == 0 ? to.data.share() : slice{});
+  else if (code == 0)
+    put(pack(chunk_magic, chunk::flag_done, chunk::data, to.handle, to.length + 8, to.offset),
+        to.data.share());
+  else
+    put(pack(chunk_magic, chunk::flag_done, chunk::failure, to.handle, 6U, reported,
+             std::uint16_t{0}));
+}
+
+void nbd_server::reply_status(const nbd_request& to, std::uint32_t length, bool is_hole) {
+  put(pack(chunk_magic, chunk::flag_done, chunk::block_status, to.handle, 12U,
+           chunk::allocation_context, length, is_hole ? chunk::hole_of_zeroes : 0U));
 }
 
 }  // namespace blixard::disks

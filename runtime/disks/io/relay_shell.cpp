@@ -1,7 +1,8 @@
 #include "runtime/disks/io/relay_shell.hpp"
 
 #include <fcntl.h>
-#include <sys/stat.h>
+#include <sched.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,10 +23,18 @@ namespace {
 
 using mode = replication::replica_status::mode;
 
-/// Buffers for write data. They are allocated on demand, and the pool keeps enough for the requests
-/// that QEMU can have in flight.
-constexpr routing::buffer_classes data_classes{
-    {{4 * limits::KiB, 0, 64}, {64 * limits::KiB, 0, 32}, {nbd_server::request_max_bytes, 0, 16}}};
+/// The buffers are allocated on demand, and the pools keep enough for the requests that QEMU can
+/// have in flight. Each has room for its alignment; a large read buffer holds a huge page.
+constexpr routing::buffer_classes write_classes{
+    {{2 * page_bytes, 0, 64},
+     {64 * limits::KiB + page_bytes, 0, 32},
+     {nbd_server::request_max_bytes + page_bytes, 0, 16}}};
+constexpr routing::buffer_classes read_classes{
+    {{2 * page_bytes, 0, 64}, {128 * limits::KiB + page_bytes, 0, 32}, {4 * limits::MiB, 0, 16}}};
+
+/// While events follow each other this closely, the thread polls instead of sleeping. Waking it
+/// takes about as long as a read from a fast disk.
+constexpr std::uint64_t busy_poll_ns = 150'000;
 
 constexpr std::size_t notes_max = 100;  // log lines not yet taken; more are dropped
 
@@ -37,12 +46,27 @@ bool same_statuses(const std::vector<replication::replica_status>& a,
   return std::ranges::equal(a, b, {}, all, all);
 }
 
+/// Sets or clears the lock by which QEMU's tools see that they may not write to an image.
+void lock_image(int fd, short type) {
+  constexpr off_t forbids_writes = 201;  // the byte that QEMU's file driver locks for this purpose
+  struct flock range {};
+  range.l_type = type;
+  range.l_start = forbids_writes;
+  range.l_len = 1;
+  (void)::fcntl(fd, F_OFD_SETLK, &range);
+}
+
 }  // namespace
 
 // ---------------------------------------------------------------- construction
 
 relay_shell::relay_shell(relay_thread::settings s, int wake)
-    : wake_(wake), lag_ms_(s.lag_ms), pool_(data_classes) {
+    : wake_(wake),
+      lag_ms_(s.lag_ms),
+      checkpoint_every_ms_(s.checkpoint_every_ms),
+      write_buffers_(write_classes),
+      read_buffers_(read_classes),
+      io_(first_touch_tag + disks_max, wake) {
   writer_.self = s.self;
   writer_.cluster = s.cluster;
   writer_.owner = std::move(s.owner);
@@ -63,6 +87,7 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
     made->scratch_.make();
   }
   if (auto ok = made->open_files(disks); !ok) return tl::unexpected(ok.error());
+  if (!closed) made->allow_writes();
   made->make_relay();
   made->closing_ = closed;
   if (closed) made->relay_->quiesce(made->now());
@@ -73,29 +98,28 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
 tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk>& disks) {
   layout where;
   std::vector<writer_info::disk> info;
-  std::vector<local_jobs::file> files;
+  std::vector<local_disk> files;
   for (const auto& disk : disks) {
     const auto path = disk.directory + "/data";
-    unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-    struct stat status {};
-    if (!data || ::fstat(data.get(), &status) != 0)
-      return tl::unexpected(system_error("cannot open " + path));
+    auto data = open_direct(path);
+    if (!data) return tl::unexpected(data.error());
     const auto id = uuid_of(disk.directory.substr(disk.directory.rfind('/') + 1));
-    if (id.empty() || status.st_size == 0)
+    if (id.empty() || data->bytes == 0)
       return tl::unexpected(make_error(errc::invalid_argument, path + " is not a disk"));
-    const auto bytes = static_cast<std::uint64_t>(status.st_size);
-    where.add(bytes);
-    info.push_back({id, bytes, disk.unstamped});
-    files.push_back({disk.directory, std::move(data)});
+    where.add(data->bytes);
+    info.push_back({id, data->bytes, disk.unstamped});
+    files.push_back({disk.directory, std::move(*data)});
   }
-  std::vector<std::unique_ptr<nbd_server>> servers;
+  std::vector<server> servers;
   for (std::size_t i = 0; i < disks.size(); ++i) {
-    const auto known = std::ranges::find(files_, disks[i].directory, &local_jobs::file::directory);
-    if (!disks[i].qemu && known != files_.end())
-      servers.push_back(std::move(servers_[static_cast<std::size_t>(known - files_.begin())]));
-    else
-      servers.push_back(
-          std::make_unique<nbd_server>(std::move(disks[i].qemu), info[i].bytes, pool_));
+    const auto index = static_cast<std::uint8_t>(i);
+    for (auto& known : servers_)
+      if (files_[known.disk].directory == disks[i].directory)
+        servers.push_back({index, std::move(known.nbd)});
+    if (!disks[i].qemu) continue;
+    const auto& data = files[i].data;
+    servers.push_back({index, std::make_unique<nbd_server>(std::move(disks[i].qemu), data.bytes,
+                                                           data.alignment, write_buffers_)});
   }
   layout_ = std::move(where);
   writer_.disks = std::move(info);
@@ -104,9 +128,36 @@ tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk
   return {};
 }
 
+/// Writes in an io_uring can outlive a killed process. They keep the data file open, so its lock
+/// holds off the next writer until they have finished (lock_replica()).
+void relay_shell::allow_writes() {
+  for (auto& file : files_) {
+    (void)::flock(file.data.fd.get(), LOCK_SH);
+    lock_image(file.data.fd.get(), F_RDLCK);
+    file.changes = std::make_unique<change_file>(file.directory, file.data.bytes);
+  }
+}
+
+/// Ends the use of the files that need the replicas' locks. Returns false while one is in use.
+bool relay_shell::close_files() {
+  const auto is_writing = [](const op& o) { return o.now == op::step::write; };
+  const auto is_saving = [](const local_disk& f) {
+    return f.is_saving_intents || f.is_saving_changes || f.is_touching;
+  };
+  if (std::ranges::any_of(ops_, is_writing) || std::ranges::any_of(files_, is_saving)) return false;
+  for (auto& file : files_) {
+    if (!std::exchange(file.changes, nullptr)) continue;
+    lock_image(file.data.fd.get(), F_UNLCK);
+    (void)::flock(file.data.fd.get(), LOCK_UN);
+  }
+  return true;
+}
+
 void relay_shell::make_relay() {
   const auto count = static_cast<std::uint32_t>(ops_per_disk * files_.size());
   ops_.assign(count, {});
+  has_common_mark_ = false;
+  checkpoint_ms_ = UINT64_MAX;
   free_ops_.clear();
   for (std::uint32_t i = count; i > 0; --i) free_ops_.push_back(i - 1);
   std::vector<std::string> directories;
@@ -138,10 +189,18 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
   if (qemu_ended_ || !relay_->is_finished()) return;
   helper_.reset();
   results_.clear();
-  jobs_.clear();
   for (auto& w : connections_) w->to.close();
+  for (auto& w : connections_) close(*w);
   connections_.clear();
+  while (io_.in_flight() > 0) {  // QEMU may read from a closed disk
+    (void)io_.flush();
+    pollfd ring{io_.fd(), POLLIN, 0};
+    (void)::poll(&ring, 1, 1);
+    process_file_results();
+  }
+  (void)close_files();
   const auto opened = open_files(disks);
+  if (opened) allow_writes();
   make_relay();
   if (!opened) {  // stay closed, so that the guard can retry
     note(opened.error().message);
@@ -158,7 +217,8 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
 std::uint64_t relay_shell::now() const noexcept { return monotonic_ms() - frozen_total_ms_; }
 
 int relay_shell::wait_ms() const {
-  auto until = relay_->wake_ms();
+  if (is_io_stuck_) return 1;
+  auto until = std::min(relay_->wake_ms(), checkpoint_ms_);
   for (const auto& w : connections_)
     if (w->to.now() != link::state::closed && w->to.now() != link::state::ready)
       until = std::min(until, w->last_activity_ms + replication::silence_ms);
@@ -169,14 +229,25 @@ int relay_shell::wait_ms() const {
   return until <= at ? 0 : static_cast<int>(std::min<std::uint64_t>(until - at, 60'000));
 }
 
+void relay_shell::poll_sockets() {
+  const auto began_ns = monotonic_ns();
+  const auto is_soon = [began_ns] { return monotonic_ns() < began_ns + busy_poll_ns; };
+  for (; is_busy_ && is_soon(); ::sched_yield())
+    if (::poll(polled_.data(), polled_.size(), 0) > 0) return;
+  (void)::poll(polled_.data(), polled_.size(), is_frozen() ? -1 : wait_ms());
+  is_busy_ = is_soon();
+}
+
 void relay_shell::wait() {
   polled_.clear();
   polled_.push_back({wake_, POLLIN, 0});
   if (!is_frozen()) {
-    for (const auto& s : servers_) polled_.push_back({s->fd(), s->events(), 0});
+    drop_replaced_servers();
+    polled_.push_back({io_.fd(), POLLIN, 0});
+    for (const auto& s : servers_) polled_.push_back({s.nbd->fd(), s.nbd->events(), 0});
     for (const auto& w : connections_) polled_.push_back({w->to.fd(), w->to.events(), 0});
   }
-  (void)::poll(polled_.data(), polled_.size(), is_frozen() ? -1 : wait_ms());
+  poll_sockets();
   if (polled_[0].revents == 0) return;
   std::uint64_t count = 0;
   [[maybe_unused]] const auto n = ::read(wake_, &count, sizeof count);
@@ -188,11 +259,14 @@ void relay_shell::turn(commands& o) {
     reopen(*disks);
     apply_commands(o);  // pending decisions are for the new relay
     run_actions();
+    is_io_stuck_ = !io_.flush();
     return refresh_updates();  // polled_ refers to the old sockets
   }
   apply_commands(o);
   if (polled_[0].revents != 0) process_helper_results();
   read_qemu();
+  (void)io_.flush();
+  process_file_results();
   poll_connections();
   run_actions();
   // Run timers last, so that a reply that has already arrived is not taken for a timeout.
@@ -202,9 +276,11 @@ void relay_shell::turn(commands& o) {
     run_actions();
   }
   if (qemu_ended_ && !exit_reported_) report_qemu_exit();
+  if (now_ms_ >= checkpoint_ms_) checkpoint();
   flush_connections();
-  for (const auto& s : servers_) s->flush();
-  if (std::exchange(may_have_updates_, false)) refresh_updates();
+  is_io_stuck_ = !io_.flush();
+  for (const auto& s : servers_) s.nbd->flush();
+  if (std::exchange(may_have_updates_, false) || closing_) refresh_updates();
 }
 
 void relay_shell::freeze(bool frozen) {
@@ -242,64 +318,19 @@ void relay_shell::apply_commands(commands& o) {
   qemu_ended_ = o.qemu_ended;
 }
 
-// ---------------------------------------------------------------- QEMU
-
-void relay_shell::read_qemu() {
-  for (std::size_t i = 0; i < servers_.size(); ++i) {
-    auto& s = *servers_[i];
-    if ((polled_[1 + i].revents & ~POLLOUT) == 0 || s.fd() < 0) continue;
-    if (const auto ok = s.read(); !ok) note(ok.error().message);
-  }
-  read_requests();
-}
-
-void relay_shell::read_requests() {
-  for (std::size_t i = 0; i < servers_.size(); ++i)
-    while (!free_ops_.empty()) {
-      auto next = servers_[i]->next();
-      if (!next) break;
-      begin(static_cast<std::uint8_t>(i), std::move(*next));
-    }
-}
-
-void relay_shell::begin(std::uint8_t disk, nbd_request r) {
-  const auto number = free_ops_.back();
-  free_ops_.pop_back();
-  auto& o = ops_[number];
-  o.request = std::move(r);
-  o.disk = disk;
-  switch (o.request.what) {
-    case nbd_request::kind::read:
-      return read_remote(number);
-    case nbd_request::kind::write:
-    case nbd_request::kind::zeroes:
-      return relay_->write(number, layout_.ranges_of({disk, o.request.offset, o.request.length}),
-                           now_ms_);
-    case nbd_request::kind::flush:
-      return relay_->flush(number, now_ms_);
-  }
-}
-
-void relay_shell::answer(std::uint32_t number, int code, const slice& data) {
-  auto& o = ops_[number];
-  servers_[o.disk]->reply(o.request.handle, code, data);
-  o = {};
-  free_ops_.push_back(number);
-}
-
 /// After QEMU has exited, passes its remaining requests to the relay and then reports the exit.
 void relay_shell::report_qemu_exit() {
   bool clean = true;
   for (const auto& s : servers_) {
-    while (s->fd() >= 0) {
-      const auto more = s->read();
+    while (s.nbd->fd() >= 0) {
+      const auto more = s.nbd->read();
       read_requests();
       if (!more || !*more) break;
     }
-    clean = clean && s->has_disconnected();
+    clean = clean && s.nbd->has_disconnected();
   }
   run_actions();
-  if (std::ranges::any_of(servers_, [](const auto& s) { return s->has_next(); }))
+  if (std::ranges::any_of(servers_, [](const server& s) { return s.nbd->has_next(); }))
     return;  // try again when an op slot is free
   exit_reported_ = true;
   relay_->ended(clean, now_ms_);
@@ -323,16 +354,15 @@ void relay_shell::run_action(const action& a) {
   switch (a.what) {
     case action::kind::forward:
       return forward(a);
-    case action::kind::answer: {
-      auto& o = ops_[a.op];
-      if (!o.request.durable || std::exchange(o.flushing, true)) return answer(a.op, 0);
-      return relay_->flush(a.op, now_ms_);
-    }
+    case action::kind::answer:
+      ops_[a.op].awaits_relay = false;
+      return advance(a.op);
     case action::kind::dial:
       return dial(a.replica);
     case action::kind::hang_up:
       if (auto* w = find_connection(a.replica)) close(*w);
       return;
+    case action::kind::list_changes:
     case action::kind::compare:
     case action::kind::verify:
     case action::kind::copy_ranges:
@@ -360,10 +390,12 @@ void relay_shell::note(std::string text) {
 }
 
 void relay_shell::refresh_updates() {
+  if (!relay_->may_set_mark()) has_common_mark_ = false;
+  if (!has_common_mark_ && relay_->may_set_mark()) schedule_checkpoint();
   const auto& proposal = relay_->wanted();
   auto replicas = relay_->replica_statuses();
   const bool finished = exit_reported_ && relay_->is_finished();
-  const bool closed = closing_ && relay_->is_finished();
+  const bool closed = closing_ && relay_->is_finished() && close_files();
   const auto drained = exit_reported_ ? relay_->drained_opener() : 0;
   if (proposal == updates_.proposal && drained == updates_.drained_opener &&
       finished == updates_.finished && closed == updates_.closed &&

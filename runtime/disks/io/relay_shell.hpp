@@ -1,7 +1,8 @@
 // The I/O shell around the pure replication::relay: it owns the sockets and files, feeds events to
 // the relay and performs the resulting actions. One thread calls wait() and turn() in a loop.
 //
-//   NBD requests ──► ops_ (numbered) ──► relay ──► actions for a link, the helper thread,
+//                                    ┌─► io_ ────► the local files
+//   NBD requests ──► ops_ (numbered) ┴─► relay ──► actions for a link, the helper thread,
 //   replies, job results, time ────────►           QEMU or the guard
 //
 // INTERNAL to relay_thread.hpp.
@@ -17,6 +18,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/disks/files/io_queue.hpp"
 #include "runtime/disks/io/layout.hpp"
 #include "runtime/disks/io/link.hpp"
 #include "runtime/disks/io/local_jobs.hpp"
@@ -27,6 +29,12 @@
 #include "runtime/net/routing/buffer_pool.hpp"
 
 namespace blixard::disks {
+
+/// The top byte of a message's `op` field identifies the kind of request.
+namespace op_use {
+inline constexpr unsigned shift = 56;
+inline constexpr std::uint64_t write = 0, read = 1, job = 2, late = 3, mark = 4;
+}  // namespace op_use
 
 class relay_shell {
  public:
@@ -60,10 +68,29 @@ class relay_shell {
   using action = replication::action;
   static constexpr std::size_t ops_per_disk = 16;  // QEMU's limit on NBD requests in flight
 
-  struct op {
-    nbd_request request;
+  /// The tags of io_: one for each op, and three for each disk's change map.
+  static constexpr std::uint32_t first_intents_tag = ops_per_disk * disks_max;
+  static constexpr std::uint32_t first_checkpoint_tag = first_intents_tag + disks_max;
+  static constexpr std::uint32_t first_touch_tag = first_checkpoint_tag + disks_max;
+  static constexpr std::size_t first_polled_server = 2;
+
+  /// One of QEMU's connections. A disk has two while QEMU changes over to its larger size.
+  struct server {
     std::uint8_t disk = 0;
-    bool flushing = false;             // a FUA write that is written and awaits its flush
+    std::unique_ptr<nbd_server> nbd;
+  };
+  struct op {
+    enum class step : std::uint8_t { unused, read, find_extent, find_data, write, flush };
+    step now = step::unused;
+    nbd_request request;
+    nbd_server* from = nullptr;
+    place part;                        // the extent that the current step works on
+    std::uint64_t sequence = 0;        // orders the writes
+    bool is_queued = false;            // the local write waits for an intent or an earlier write
+    bool awaits_file = false;          // a write or flush is not complete locally
+    bool awaits_relay = false;         // the relay has not answered it
+    bool is_hole = false;              // the result of find_extent
+    int error = 0;                     // an errno value from the local file
     std::optional<std::uint32_t> crc;  // checksum of the data, computed on first use
     node_id read_from;
     std::uint64_t since_ms = 0;  // when the read was sent
@@ -95,26 +122,53 @@ class relay_shell {
     replication::verify_result seen = {};  // verify jobs only
     place last = {};                       // comparisons only: the last extent
     std::uint64_t next_data = 0;           // both files have only holes from its end to here
+    replication::range_runs changed = {};  // list_changes only: where the replica may differ
   };
 
   relay_shell(relay_thread::settings s, int wake);
   [[nodiscard]] tl::expected<void, error> open_files(std::vector<relay_thread::disk>& disks);
+  void allow_writes();
   void make_relay();
   void reopen(std::vector<relay_thread::disk>& disks);
 
-  // relay_shell.cpp: QEMU, the relay and the guard
+  // relay_shell.cpp: the event loop, the relay and the guard
   [[nodiscard]] std::uint64_t now() const noexcept;
   [[nodiscard]] int wait_ms() const;
+  void poll_sockets();
   void apply_commands(commands& o);
-  void read_qemu();
-  void read_requests();
-  void begin(std::uint8_t disk, nbd_request r);
-  void answer(std::uint32_t op, int code, const slice& data = {});
   void report_qemu_exit();
   void run_actions();
   void run_action(const action& a);
+  [[nodiscard]] bool close_files();
   void refresh_updates();
   void note(std::string text);
+
+  // relay_shell_requests.cpp: QEMU's requests, and the local files
+  void drop_replaced_servers();
+  void read_qemu();
+  void read_requests();
+  void begin(const server& from, nbd_request r);
+  void begin_read(std::uint32_t number);
+  void find_extent(std::uint32_t number);
+  void find_data(std::uint32_t number, std::uint64_t from);
+  void next_part(std::uint32_t number, std::uint64_t from);
+  void begin_write(std::uint32_t number);
+  void write_file_if_allowed(std::uint32_t number);
+  void touch_change_map(std::uint8_t disk);
+  void begin_flush(std::uint32_t number);
+  void process_file_results();
+  void on_file_result(std::uint32_t number, int code);
+  void on_intents_saved(std::uint32_t disk, int code);
+  void advance(std::uint32_t number);
+  void answer(std::uint32_t number, int code);
+
+  // relay_shell_changes.cpp: the change maps
+  void schedule_checkpoint();
+  void checkpoint();
+  void send_mark(std::uint8_t disk, replication::mark_id mark);
+  void ask_for_changes(connection& w, job& j, std::uint64_t op_field);
+  [[nodiscard]] bool add_changes(job& j, const message_stream::received& m);
+  void add_whole_disk(job& j, std::uint8_t disk, const std::string& why);
 
   // relay_shell_links.cpp: connections to other nodes, and jobs
   [[nodiscard]] connection* find_connection(node_id node) noexcept;
@@ -144,10 +198,12 @@ class relay_shell {
   writer_info writer_;
   int wake_ = -1;
   std::uint64_t lag_ms_ = 0;
+  std::uint64_t checkpoint_every_ms_ = 0;
   layout layout_;
-  std::vector<local_jobs::file> files_;
-  routing::buffer_pool pool_;
-  std::vector<std::unique_ptr<nbd_server>> servers_;
+  std::vector<local_disk> files_;
+  routing::buffer_pool write_buffers_;
+  routing::buffer_pool read_buffers_;
+  std::vector<server> servers_;
   net::tls_scratch scratch_;
   std::vector<std::unique_ptr<connection>> connections_;
 
@@ -155,14 +211,21 @@ class relay_shell {
   std::vector<action> actions_;
   std::vector<op> ops_;
   std::vector<std::uint32_t> free_ops_;
+  std::uint64_t last_sequence_ = 0;
+  std::uint32_t queued_writes_ = 0;
+  std::vector<io_queue::result> file_results_;
   std::vector<job> jobs_;
+  std::uint64_t checkpoint_ms_ = UINT64_MAX;  // when the next checkpoint is due
+  bool has_common_mark_ = false;              // all replicas have got a mark from this relay
 
-  std::vector<pollfd> polled_;         // wake_, then each server, then each connection
+  std::vector<pollfd> polled_;         // wake_, io_, then each server, then each connection
   std::uint64_t now_ms_ = 0;           // now() at the start of the turn
   std::uint64_t frozen_ms_ = 0;        // when the freeze began; 0: not frozen
   std::uint64_t frozen_total_ms_ = 0;  // total time spent frozen
   std::uint32_t reads_ = 0;            // reads in flight to other nodes
   std::uint64_t read_logged_ms_ = 0;   // when a failed read was last logged; 0: never
+  bool is_busy_ = false;      // the last event came so soon that polling for the next one pays
+  bool is_io_stuck_ = false;  // io_ could not submit all operations
   bool qemu_ended_ = false;
   bool exit_reported_ = false;
   bool closing_ = false;  // from close() until reopen() creates a new relay
@@ -171,8 +234,10 @@ class relay_shell {
   relay_thread::updates updates_;
 
   std::mutex mutex_;
-  std::vector<local_result> results_;   // protected by mutex_
-  std::unique_ptr<local_jobs> helper_;  // must be last: its thread uses the other members
+  std::vector<local_result> results_;  // protected by mutex_
+  // These two must be last, because their threads use the other members.
+  std::unique_ptr<local_jobs> helper_;
+  io_queue io_;
 };
 
 }  // namespace blixard::disks

@@ -13,9 +13,6 @@
 namespace blixard::disks {
 namespace {
 
-// The top byte of a message's `op` field identifies the kind of request.
-constexpr unsigned use_shift = 56;
-constexpr std::uint64_t for_write = 0, for_read = 1, for_job = 2, for_late = 3;
 constexpr std::uint64_t number_mask = UINT32_MAX;
 constexpr unsigned first_shift = 32;  // position of a comparison's first checksum index in `op`
 
@@ -53,7 +50,7 @@ void relay_shell::dial(node_id node) {
 }
 
 void relay_shell::poll_connections() {
-  const std::size_t first = 1 + servers_.size();
+  const std::size_t first = first_polled_server + servers_.size();
   // Connections that were created during this turn are not in polled_ yet.
   for (std::size_t i = first; i < polled_.size(); ++i) {
     auto& w = *connections_[i - first];
@@ -89,28 +86,30 @@ void relay_shell::read_connection(connection& w) {
 
 void relay_shell::on_message(connection& w, const message_stream::received& m) {
   const auto number = static_cast<std::uint32_t>(m.head.op & number_mask);
-  const auto use = m.head.what == verb::alive ? for_job : m.head.op >> use_shift;
-  if (use == for_read) {
-    auto& o = ops_[number % ops_.size()];
-    if (o.read_from != w.node) return;
+  const auto use = m.head.what == verb::alive ? op_use::job : m.head.op >> op_use::shift;
+  if (use == op_use::mark) return;
+  if (use == op_use::read) {
+    if (number >= ops_.size() || ops_[number].read_from != w.node) return;
+    auto& o = ops_[number];
     stop_reading(o);
     if (m.head.result != errc::ok)
       note("node " + to_string(w.node) + " cannot read the data either: " + text_of(m.body));
     const bool is_complete = m.head.result == errc::ok && m.body.size() == o.request.length;
-    return answer(number, is_complete ? 0 : EIO, is_complete ? slice::copy_of(m.body) : slice{});
+    if (is_complete) std::ranges::copy(m.body, o.request.data.bytes().begin());
+    return answer(number, is_complete ? 0 : EIO);
   }
   if (m.head.result != errc::ok) {
-    auto* const j = use == for_job ? find_job(number) : nullptr;
+    auto* const j = use == op_use::job ? find_job(number) : nullptr;
     if (j == nullptr || j->what != action::kind::verify) return fail(w.node, text_of(m.body));
     note("node " + to_string(w.node) + " cannot read its replica: " + text_of(m.body));
     j->seen.unreadable_remotely = true;
   }
-  if (use == for_late) {
+  if (use == op_use::late) {
     if (m.head.what == verb::flush) w.late.flushed();
     relay_->arrived(w.node, number, now_ms_);
     may_have_updates_ = may_have_updates_ || qemu_ended_;
     send_late(w);
-  } else if (use == for_write && number < ops_.size()) {
+  } else if (use == op_use::write && number < ops_.size()) {
     relay_->answered(w.node, number, now_ms_);
   } else {
     on_job(w, m);
@@ -167,26 +166,27 @@ void relay_shell::forward(const action& a) {
   // the connection is lost, which is reported separately
   if (w == nullptr || w->to.now() != link::state::ready) return;
   auto& o = ops_[a.op];
-  message m{.disk = o.disk, .op = for_write << use_shift | a.op, .offset = o.request.offset};
-  if (o.request.what == nbd_request::kind::flush || o.flushing) {
+  message m{
+      .disk = o.part.disk, .op = op_use::write << op_use::shift | a.op, .offset = o.part.offset};
+  if (o.now == op::step::flush) {
     m.what = verb::flush;
     return send(*w, a, m);
   }
-  if (o.request.what == nbd_request::kind::zeroes) {
+  if (o.request.what != nbd_request::kind::write) {
     m.what = verb::zeroes;
-    m.length = o.request.length;
+    m.length = o.part.length;
     return send(*w, a, m);
   }
   m.what = verb::write;
   if (!o.crc) o.crc = crc_of(o.request.data.bytes());
-  send(*w, a, m, o.request.data, o.crc);
+  send(*w, a, m, o.request.data.share(), o.crc);
 }
 
 void relay_shell::send(connection& w, const action& a, const message& m, const slice& data,
                        std::optional<std::uint32_t> crc) {
   if (!a.late) return w.to.send(m, data, crc);
   auto head = m;
-  head.op = for_late << use_shift | a.job;
+  head.op = op_use::late << op_use::shift | a.job;
   w.late.put({head, data, crc}, m.what == verb::flush);
   send_late(w);
 }
@@ -195,7 +195,7 @@ void relay_shell::send_late(connection& w) {
   while (auto next = w.late.next()) w.to.send(next->head, std::move(next->data), next->crc);
 }
 
-/// Reads from a remote replica. QEMU sends a read to the relay only if the local read has failed.
+/// Reads from a remote replica, after the local read has failed.
 void relay_shell::read_remote(std::uint32_t number) {
   auto& o = ops_[number];
   const auto from = std::ranges::find_if(connections_, [this](const auto& w) {
@@ -210,8 +210,8 @@ void relay_shell::read_remote(std::uint32_t number) {
   o.read_from = (*from)->node;
   o.since_ms = now_ms_;
   (*from)->to.send({.what = verb::read,
-                    .disk = o.disk,
-                    .op = for_read << use_shift | number,
+                    .disk = o.part.disk,
+                    .op = op_use::read << op_use::shift | number,
                     .offset = o.request.offset,
                     .length = o.request.length});
 }
@@ -225,8 +225,8 @@ void relay_shell::stop_reading(op& o) noexcept {
 void relay_shell::log_failed_read(const op& o, const std::string& outcome) {
   if (read_logged_ms_ != 0 && now_ms_ < read_logged_ms_ + note_reads_every_ms) return;
   read_logged_ms_ = now_ms_;
-  updates_.unreadable = "QEMU cannot read byte " + std::to_string(o.request.offset) + " of " +
-                        files_[o.disk].directory + "/data: " + outcome;
+  updates_.unreadable = "cannot read byte " + std::to_string(o.request.offset) + " of " +
+                        files_[o.part.disk].directory + "/data: " + outcome;
   note(updates_.unreadable);
 }
 
@@ -242,7 +242,11 @@ void relay_shell::start_job(const action& a) {
   auto* w = is_own ? nullptr : find_connection(a.replica);
   if (!is_own && (w == nullptr || w->to.now() != link::state::ready)) return;
   job j{.number = a.job, .what = a.what, .replica = a.replica, .local_sums = {}, .remote_sums = {}};
-  const std::uint64_t number = for_job << use_shift | a.job;
+  const std::uint64_t number = op_use::job << op_use::shift | a.job;
+  if (a.what == action::kind::list_changes) {
+    ask_for_changes(*w, j, number);
+    return finish_if_done(jobs_.emplace_back(std::move(j)));
+  }
   local_job local_sums{.number = a.job, .ranges = a.ranges, .mark = a.mark};
   const bool compares = a.what == action::kind::compare || a.what == action::kind::verify;
   if (compares) {
@@ -288,6 +292,8 @@ void relay_shell::on_job(connection& w, const message_stream::received& m) {
       return fail(w.node, "its checksums do not match the request");
     std::memcpy(j->remote_sums.data() + first, m.body.data(), m.body.size());
   }
+  if (m.head.what == verb::changes && !add_changes(*j, m))
+    return fail(w.node, "its list of changes is invalid");
   if (m.head.disk == j->last.disk) j->next_data = std::min(j->next_data, m.head.offset);
   --j->left;
   finish_if_done(*j);
@@ -326,7 +332,7 @@ void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) 
     ++j.left;
     w->to.send({.what = data.empty() ? verb::zeroes : verb::write,
                 .disk = where.disk,
-                .op = for_job << use_shift | j.number,
+                .op = op_use::job << op_use::shift | j.number,
                 .offset = where.offset,
                 .length = data.empty() ? where.length : 0},
                std::move(data));
@@ -344,6 +350,8 @@ void relay_shell::finish_if_done(job& j) {
   const auto end = j.last.offset + j.last.length;
   if (j.next_data > end && !seen.unreadable_locally)
     relay_->skip_holes(number, (j.next_data - end) / range_bytes);
+  if (j.what == action::kind::list_changes && layout_.fits_in_a_run())
+    relay_->narrow(number, j.changed);
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });
   if (verifies)
     relay_->verify_finished(number, seen, now_ms_);

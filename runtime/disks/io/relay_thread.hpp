@@ -1,14 +1,14 @@
-// The relay of one VM, as its guard uses it: a thread that sends the guest's writes to the replicas
-// on other nodes.
+// The relay of one VM, as its guard uses it: a thread that performs all I/O of the guest's
+// replicated disks.
 //
 //              ┌──────────────────── this thread ────────────────────┐
 //   QEMU ─NBD─►│ nbd_server ─► replication::relay ─► link, link ...  │──► replica servers on
-//              │                   │   ▲                             │    other nodes
-//              └───────────────────┼───┼─────────────────────────────┘
-//                          jobs    ▼   │        helper thread: reads the local files
+//              └─────┼─────────────┼─────────────────────────────────┘    other nodes
+//           io_queue ▼             ▼ helper thread: comparisons, copies and stamps
+//                   the local files
 //
 // The pure replication::relay makes all decisions; this layer provides sockets, files and threads.
-// A write allocates no memory, and its data is not copied between the sockets.
+// A read or write allocates no memory.
 //
 // The guard polls updates_fd() and acts on the result of take_updates(). One other thread may call
 // the member functions.
@@ -47,6 +47,7 @@ class relay_thread {
     // completes, but nothing is written or dialled, and the disks' locks are not needed until
     // reopen().
     bool closed = false;
+    std::uint64_t checkpoint_every_ms = 20'000;  // how often the change maps are saved
   };
 
   /// The state in which the guard must keep the guest. QEMU starts paused (-S).
@@ -84,8 +85,9 @@ class relay_thread {
   /// change. Call reopen() and decide() afterwards.
   void close();
   /// Opens a new set of disks. The guest resumes once the cluster has recorded them as open. For a
-  /// disk that was open before, `qemu` may be empty; QEMU then keeps its existing socket. If a disk
-  /// cannot be opened, the error is added to `notes` and `closed` stays true.
+  /// disk that was open before, QEMU keeps its existing socket; `qemu` is empty, or a second socket
+  /// that shows the file's new size. If a disk cannot be opened, the error is added to `notes` and
+  /// `closed` stays true.
   void reopen(std::vector<disk> disks);
   /// Keeps the relay from pausing the guest during a live migration. reopen() resets this.
   void suppress_pauses(bool suppressed);

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <future>
 #include <system_error>
 #include <utility>
 
@@ -156,8 +157,13 @@ tl::expected<void, error> replica_server::serve(const message_stream::received& 
     case verb::stamp:
       wait_for_sync(m.head);
       return {};
+    case verb::mark:  // it takes effect here, in order with the writes
+      if (m.head.disk < disks_max && disks_[m.head.disk] && m.head.offset != 0)
+        disks_[m.head.disk]->changes().set_mark(m.head.offset);
+      return post_job(m);
     case verb::open:
     case verb::read:
+    case verb::changes:
     case verb::checksums:
       return post_job(m);
     case verb::alive:
@@ -174,11 +180,24 @@ void replica_server::reply(message m, const tl::expected<void, error>& outcome) 
 
 // ---------------------------------------------------------------- writes and syncs
 
+/// Saves the intent that a write needs, if any. That takes a sync, so the writer gets keepalives.
+void replica_server::announce(change_file& changes, std::uint64_t offset, std::uint64_t length) {
+  if (changes.record(offset, length)) return;
+  // Without a thread, or after a failure, the write itself saves the intent.
+  auto saved = std::async([&changes] { (void)changes.save_intents(); });
+  while (saved.wait_for(alive_every) == std::future_status::timeout) {
+    stream_->send({.what = verb::alive});
+    (void)stream_->flush();
+  }
+}
+
 void replica_server::write(const message_stream::received& m) {
   const bool zeroes = m.head.what == verb::zeroes;
   const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
-  auto ok = check_extent(m.head, zeroes ? m.head.length : m.body.size(), file);
+  const std::uint64_t length = zeroes ? m.head.length : m.body.size();
+  auto ok = check_extent(m.head, length, file);
   if (ok) {
+    announce(file->changes(), m.head.offset, length);
     ++written_;
     dirty_ |= 1U << m.head.disk;
     dirty_bytes_ += m.body.size();
@@ -198,8 +217,10 @@ void replica_server::wait_for_sync(const message& m) {
 void replica_server::begin_sync() {
   if (syncing_ || durable_ == written_) return;
   syncing_ = true;
-  dirty_bytes_ = 0;
-  if (!syncer_->post({written_, std::exchange(dirty_, 0)})) end_without_thread();
+  cached_bytes_ += std::exchange(dirty_bytes_, 0);
+  const bool evicts = cached_bytes_ >= unsynced_max_bytes;
+  if (evicts) cached_bytes_ = 0;
+  if (!syncer_->post({written_, std::exchange(dirty_, 0), evicts})) end_without_thread();
 }
 
 // Answers the requests that were waiting for this sync.
@@ -232,6 +253,8 @@ void replica_server::do_sync(sync_job& job) {
     }
   }
   post_result(std::move(r));
+  for (std::size_t i = 0; i < disks_max && job.evicts; ++i)
+    if ((job.disks >> i & 1U) != 0) disks_[i]->evict();
 }
 
 /// Closes the connection. The writer reconnects later.
@@ -242,8 +265,9 @@ void replica_server::end_without_thread() noexcept { ending_ = true; }
 tl::expected<void, error> replica_server::post_job(const message_stream::received& m) {
   if (worker_jobs_ >= jobs_max) return refuse("too many requests at a time");
   worker_job job{m.head, {}, {}};
+  const std::string_view body{reinterpret_cast<const char*>(m.body.data()), m.body.size()};
+  if (m.head.what == verb::changes) job.text = body;
   if (m.head.what == verb::open) {
-    const std::string_view body{reinterpret_cast<const char*>(m.body.data()), m.body.size()};
     if (m.head.disk >= disks_max || disks_[m.head.disk] || body.size() < uuid_bytes)
       return refuse("the request to open a disk is invalid");
     job.uuid = uuid_text(body.substr(0, uuid_bytes));
@@ -262,6 +286,8 @@ void replica_server::do_job(worker_job& job) {
     done = open(job, r);
   else if (job.what.what == verb::stamp)
     done = put_stamps(job);
+  else if (job.what.what == verb::mark || job.what.what == verb::changes)
+    done = use_change_map(job, r);
   else
     done = read_or_hash(job, r);
   if (!done) {
@@ -279,6 +305,7 @@ tl::expected<void, error> replica_server::open(const worker_job& job, result& to
   const auto current = read_stamp(file->directory());
   to.reply.offset = current.generation;
   to.reply.length = encode_stamp_state(current);
+  to.body = slice::copy_of(std::span{&feature::change_maps, 1});
   to.opened = std::make_unique<replica_file>(std::move(*file));
   return {};
 }
@@ -305,6 +332,26 @@ tl::expected<void, error> replica_server::read_or_hash(const worker_job& job, re
     return ok;
   to.body = slice::copy_of(std::as_bytes(std::span{sums}));
   to.reply.offset = next_data(file->fd(), m.offset + m.length);
+  return {};
+}
+
+tl::expected<void, error> replica_server::use_change_map(const worker_job& job, result& to) {
+  const auto* file = job.what.disk < disks_max ? disks_[job.what.disk].get() : nullptr;
+  if (file == nullptr) return refuse("the disk is not open");
+  if (job.what.what == verb::mark) {
+    file->changes().checkpoint();
+    return {};
+  }
+  to.reply.offset = 0;
+  to.body = slice::copy_of(file->changes().doubt());
+  for (const auto mark : words_in(std::as_bytes(std::span{job.text}))) {
+    const auto runs = file->changes().changes_since(mark);
+    if (!runs) continue;
+    const auto words = words_of(*runs);
+    to.reply.offset = mark;
+    to.body = slice::copy_of(std::as_bytes(std::span{words}));
+    break;
+  }
   return {};
 }
 

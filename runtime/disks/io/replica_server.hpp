@@ -3,7 +3,7 @@
 //
 //   socket ─► replica_server ─┬─ writes: performed immediately, in order
 //                             ├─► syncer: one sync for all waiting flushes; writes continue
-//                             └─► worker: opens, reads, checksums and stamps
+//                             └─► worker: opens, reads, checksums, stamps and change maps
 //
 // wire.hpp defines the messages. Every request gets a reply, including on a disk error. During a
 // slow request, the server sends `alive` every half second. After a failed sync the contents of the
@@ -80,12 +80,13 @@ class replica_server {
 
   struct worker_job {
     message what;
-    std::string text;  // open only: the contents of vm.json
+    std::string text;  // open: the contents of vm.json; changes: the marks
     std::string uuid;  // open only
   };
   struct sync_job {
     std::uint64_t mark = 0;   // the value of written_ that the sync covers
     std::uint32_t disks = 0;  // bit mask
+    bool evicts = false;      // also free the page cache
   };
   struct result {
     message reply;
@@ -104,6 +105,7 @@ class replica_server {
   [[nodiscard]] clock::time_point silent_since() const { return std::max(received_at_, sent_at_); }
   [[nodiscard]] tl::expected<void, error> read_and_serve();
   [[nodiscard]] tl::expected<void, error> serve(const message_stream::received& m);
+  void announce(change_file& changes, std::uint64_t offset, std::uint64_t length);
   void write(const message_stream::received& m);
   void wait_for_sync(const message& m);
   void begin_sync();
@@ -118,6 +120,7 @@ class replica_server {
   void do_job(worker_job& job);
   [[nodiscard]] tl::expected<void, error> open(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> read_or_hash(const worker_job& job, result& to);
+  [[nodiscard]] tl::expected<void, error> use_change_map(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> put_stamps(const worker_job& job);
   void do_sync(sync_job& job);
 
@@ -145,6 +148,7 @@ class replica_server {
   std::uint64_t durable_ = 0;  // how many of those are synced
   std::uint32_t dirty_ = 0;    // bit mask of the disks written since the last sync began
   std::size_t dirty_bytes_ = 0;
+  std::size_t cached_bytes_ = 0;  // written since the page cache was last freed
   bool syncing_ = false;
   std::optional<error> sync_error_;  // set once a sync has failed
   std::vector<waiting> waiting_;

@@ -25,7 +25,8 @@ namespace blixard::disks {
 enum class verb : std::uint8_t {
   // Opens a replica of `length` bytes under the index `disk`. The body is the 16-byte disk UUID
   // followed by the contents of vm.json. `offset` is the writer's generation. The reply carries the
-  // replica's stamp, encoded as for `stamp`.
+  // replica's stamp, encoded as for `stamp`. Its body is one byte of `feature` bits; servers of
+  // earlier releases send none.
   open = 1,
   write = 2,   // writes the body at `offset`
   zeroes = 3,  // zeroes `length` bytes at `offset`
@@ -39,7 +40,17 @@ enum class verb : std::uint8_t {
   /// condition (stamp.hpp).
   stamp = 7,
   alive = 8,  // sent only by the server, unrequested, while a request is slow
+  /// Sets the mark `offset` in the disk's change map, unless it is 0, and then saves the map.
+  mark = 9,
+  /// The body has marks, newest first. The reply's `offset` is the first of them that the replica
+  /// has, and its body the runs that have changed since (change_file.hpp). If there is no such
+  /// mark, `offset` is 0, and the body may say why.
+  changes = 10,
 };
+
+namespace feature {
+inline constexpr std::byte change_maps{1};  // the server knows `mark` and `changes`
+}  // namespace feature
 
 inline constexpr std::size_t header_bytes = 40;
 inline constexpr std::size_t body_max_bytes = limits::MiB;

@@ -35,16 +35,19 @@ using clock_ms = std::uint64_t;
 
 struct backlog {
   explicit backlog(std::uint64_t ranges)
-      : unknown(ranges), missed(ranges), todo(ranges), unsynced(ranges), syncing(ranges) {
-    unknown.insert_all();
-  }
+      : unknown(ranges), missed(ranges), todo(ranges), unsynced(ranges), syncing(ranges) {}
 
+  /// Any range may differ, until the change maps have been asked which ones are `unknown`.
+  bool may_differ_anywhere = true;
   range_set unknown;   // may differ; must be compared
   range_set missed;    // dirty; must be copied in a later round
   range_set todo;      // must be copied in the current round
   range_set unsynced;  // sent, but a power failure could lose them
   range_set syncing;   // sent, and covered by the sync in progress
 
+  [[nodiscard]] bool needs_comparison() const noexcept {
+    return may_differ_anywhere || !unknown.empty();
+  }
   [[nodiscard]] std::uint64_t left() const noexcept {
     return unknown.count() + missed.count() + todo.count();
   }

@@ -27,6 +27,7 @@ void backlog::lost() noexcept {
 }
 
 void backlog::mark_in_sync() noexcept {
+  may_differ_anywhere = false;
   for (auto* set : {&unknown, &missed, &todo, &unsynced, &syncing}) set->clear();
 }
 
@@ -346,6 +347,15 @@ std::vector<replica_status> relay::replica_statuses() const {
                    .why = p->why});
   }
   return all;
+}
+
+bool relay::may_set_mark() const noexcept {
+  const auto has_all_writes = [](const std::unique_ptr<peer>& p) {
+    return !p || p->status == replica_status::mode::mirroring ||
+           (p->connected && injected(replication_bug::marked_out_of_date));
+  };
+  return guest_ != guest::waits && guest_ != guest::gone &&
+         std::ranges::all_of(peers_, has_all_writes);
 }
 
 bool relay::is_mirroring(node_id replica) const noexcept {

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "messages/ids.hpp"
+#include "runtime/disks/replication/change_map.hpp"
 #include "runtime/disks/replication/decision.hpp"
 #include "runtime/disks/replication/range_set.hpp"
 
@@ -79,6 +80,7 @@ struct action {
     answer,        // acknowledge `op` to QEMU; its number may be reused
     dial,          // connect to `replica`, then call connected() or lost()
     hang_up,       // disconnect from `replica` and cancel its jobs, without reporting back
+    list_changes,  // ask the change maps where `replica` may differ; see narrow()
     compare,       // compare `ranges` locally and on `replica` by checksum; holes equal zeroes
     verify,        // like compare, but call verify_finished(); a read error does not disconnect
     copy_ranges,   // copy `ranges` from the local file to `replica`
@@ -90,7 +92,7 @@ struct action {
   };
   kind what = kind::answer;
   std::uint32_t op = 0;  // for forward and answer
-  /// For compare, copy_ranges, sync and write_stamp: pass it to finished(), or call failed().
+  /// For a job (list_changes to write_stamp): pass it to finished(), or call failed().
   std::uint32_t job = 0;
   node_id replica;
   range_run ranges;
@@ -157,11 +159,11 @@ class relay {
   void write(std::uint32_t op, range_run ranges, std::uint64_t now_ms);
   /// Also call this after a write that must be durable before it is acknowledged (FUA).
   void flush(std::uint32_t op, std::uint64_t now_ms);
-  /// Confirms pause_guest: QEMU has no I/O in flight, to the relay or to the local file.
+  /// Confirms pause_guest: no request is in flight, neither here nor to the local file.
   void paused(std::uint64_t now_ms);
   /// Reports that QEMU has exited and all its requests have been passed in. `clean` means that it
-  /// synced and closed its disks (NBD_CMD_DISC on each). A killed QEMU may have written data to the
-  /// local file that no other replica has.
+  /// synced and closed its disks (NBD_CMD_DISC on each). If it was killed, the replicas may differ
+  /// in the writes that were not acknowledged.
   void ended(bool clean, std::uint64_t now_ms);
   /// Pauses the guest as soon as possible and closes the disks as after a clean shutdown, so that a
   /// new relay can take over. Once is_finished() is true, this relay writes no stamps and makes no
@@ -197,6 +199,9 @@ class relay {
 
   // --- jobs
 
+  /// Reports that the replica of a list_changes job can differ only in `runs`. Call it just before
+  /// the job is completed; without it, the whole replica is compared.
+  void narrow(std::uint32_t job, const range_runs& runs) noexcept;
   /// Reports that the `count` ranges after those of a compare or verify job are holes in both
   /// files, so that they need no jobs of their own. Call it just before the job is completed.
   void skip_holes(std::uint32_t job, std::uint64_t count) noexcept;
@@ -224,6 +229,9 @@ class relay {
   /// Returns the current decision, which includes the addresses to dial.
   [[nodiscard]] const decision& decided() const noexcept { return decision_; }
   [[nodiscard]] std::vector<replica_status> replica_statuses() const;
+  /// Returns true if the owner may set a mark in the change maps of all replicas. It must have
+  /// performed all actions, and must send the mark in order with the writes.
+  [[nodiscard]] bool may_set_mark() const noexcept;
   /// Returns true if the replica is mirroring and has no asynchronous writes pending.
   [[nodiscard]] bool is_mirroring(node_id replica) const noexcept;
 

@@ -126,7 +126,7 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
   // This guest has not written yet, but if an earlier one left the disks open, any replica may
   // differ.
   const bool may_differ = !is_writer_ && decision_.open;
-  if (may_differ) p.ranges.unknown.insert_all();
+  if (may_differ) p.ranges.may_differ_anywhere = true;
   if (!may_be_in_sync(p)) {
     if (p.status == replica_status::mode::held) {
       p.status = replica_status::mode::out_of_date;
@@ -170,13 +170,13 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
   const bool ours = proves_something && p->known_stamp &&
                     (reported == *p->known_stamp || reported == p->requested_stamp);
   if (!ours && !injected(replication_bug::claim_believed)) {
-    p->ranges.unknown.insert_all();
+    p->ranges.may_differ_anywhere = true;
     // The replica may have been mirroring, and has come back with a different file.
     const bool was_known =
         is_writer_ && p->known_stamp && !injected(replication_bug::compared_at_once);
     p->needs_pause = p->needs_pause || was_known;
   }
-  if (injected(replication_bug::compare_skipped)) p->ranges.unknown.clear();
+  if (injected(replication_bug::compare_skipped)) p->ranges.may_differ_anywhere = false;
   p->known_stamp = reported;
   p->requested_stamp = reported;
   p->initial_ranges_left = p->ranges.left();

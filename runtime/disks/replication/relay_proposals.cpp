@@ -66,7 +66,7 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
   }
   auto* const p = find(resyncing_);
   if (p == nullptr) return verify_proposal(now_ms);
-  const bool compared = p->ranges.unknown.empty() && jobs_of(p->node) == 0;
+  const bool compared = !p->ranges.needs_comparison() && jobs_of(p->node) == 0;
   if (compared && !p->ranges.missed.empty() && !is_marked_inconsistent(*p))
     return about(*p, change::rewrite);
   return progress_of(*p, now_ms);

@@ -1,6 +1,6 @@
-// Resynchronises out-of-date replicas, one at a time. Ranges in an unknown state are first compared
-// by checksum. Dirty ranges are then copied in rounds, each of which starts with a brief pause of
-// the guest.
+// Resynchronises out-of-date replicas, one at a time. The ranges that may differ, according to the
+// change maps, are first compared by checksum. Dirty ranges are then copied in rounds, each of
+// which starts with a brief pause of the guest.
 //
 //   compare ─► mark the replica inconsistent ─► pause ─► resume, copy, sync ─► pause ...
 //                                                 └─► few or no dirty ranges are left: copy them
@@ -40,6 +40,14 @@ void relay::start(job j, clock_ms now_ms) {
   jobs_.push_back(j);
 }
 
+void relay::narrow(std::uint32_t number, const range_runs& runs) noexcept {
+  const auto j = std::ranges::find(jobs_, number, &job::number);
+  if (j == jobs_.end()) return;
+  auto& ranges = find(j->replica)->ranges;
+  for (const auto& run : runs) ranges.unknown.insert(run);
+  ranges.may_differ_anywhere = false;
+}
+
 void relay::skip_holes(std::uint32_t number, std::uint64_t count) noexcept {
   if (const auto j = std::ranges::find(jobs_, number, &job::number); j != jobs_.end())
     find(j->replica)->ranges.unknown.erase(j->ranges.end(), j->ranges.end() + count);
@@ -65,6 +73,10 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
   --p.outstanding;
   p.last_activity_ms = now_ms;
   switch (j.what) {
+    case action::kind::list_changes:
+      if (std::exchange(p.ranges.may_differ_anywhere, false)) p.ranges.unknown.insert_all();
+      p.initial_ranges_left = p.ranges.left();
+      break;
     case action::kind::compare:
       for (std::uint32_t i = 0; i < j.ranges.count; ++i)
         if ((differ >> i & 1) != 0) p.ranges.missed.insert(j.ranges.first + i);
@@ -138,7 +150,7 @@ void relay::resync(clock_ms now_ms) {
   auto& r = p->ranges;
   if (p->needs_pause && guest_ != guest::paused) return request_pause(*p, now_ms);
   p->needs_pause = false;
-  if (!r.unknown.empty()) return compare(*p, now_ms);
+  if (r.needs_comparison()) return compare(*p, now_ms);
   if (!r.todo.empty() && r.unsynced.count() < unsynced_max) return start_copy_jobs(*p, now_ms);
   if (jobs_of(p->node) != 0) return;
   if (r.todo.empty() && round_.last) return start_mirroring(*p, now_ms);
@@ -160,8 +172,9 @@ void relay::request_pause(peer& p, clock_ms now_ms) {
 
 void relay::compare(peer& p, clock_ms now_ms) {
   end_pause();
-  if (!p.is_synced) {
-    if (jobs_of(p.node) == 0) start({.what = action::kind::sync, .replica = p.node}, now_ms);
+  if (!p.is_synced || p.ranges.may_differ_anywhere) {
+    const auto first = p.is_synced ? action::kind::list_changes : action::kind::sync;
+    if (jobs_of(p.node) == 0) start({.what = first, .replica = p.node}, now_ms);
     return;
   }
   while (!p.ranges.unknown.empty() && jobs_of(p.node) < jobs_max)

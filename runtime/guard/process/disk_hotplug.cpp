@@ -1,6 +1,7 @@
 #include "runtime/guard/process/disk_hotplug.hpp"
 
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "runtime/disks/io/nbd.hpp"
@@ -10,23 +11,29 @@ namespace blixard::vm {
 
 disk_hotplug::disk_hotplug(const launch_plan& plan, guard_monitor& qemu,
                            std::unique_ptr<guard_disks>& replicas, guard_state& state)
-    : qemu_(qemu), replicas_(replicas), state_(state), qemu_hotplug_(qemu, plan.disks, plan.ports) {
+    : qemu_(qemu), replicas_(replicas), state_(state), qemu_hotplug_(qemu, plan) {
   state_.can_hotplug = true;
   state_.disks = plan.disks;
   state_.ports = plan.ports;
+  state_.disk_bytes = qemu_hotplug_.sizes();
 }
 
 bool disk_hotplug::has_disk(const std::string& disk) const {
   return std::ranges::find(qemu_hotplug_.disks(), disk) != qemu_hotplug_.disks().end();
 }
 
-/// Returns the disk's entry for the relay. A disk that the guest does not have yet is also queued
-/// for plug_pending().
+/// Returns the disk's entry for the relay. A disk that the guest does not have yet, or whose file
+/// has grown, is also queued for plug_pending().
 tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const disk_set::disk& disk,
                                                              bool copied, unique_fd lock) {
   guard_disks::disk out{disk.directory, {}, std::move(lock), disk.unstamped};
-  if (has_disk(disk.id)) return out;
   plugged_disk fresh{disk.id, disk.name, disk.directory + "/data", {}, {}};
+  std::error_code unknown;
+  if (const auto bytes = std::filesystem::file_size(fresh.path, unknown); !unknown)
+    fresh.bytes = bytes;
+  const auto seen = qemu_hotplug_.sizes().find(disk.id);
+  const bool has_grown = seen != qemu_hotplug_.sizes().end() && fresh.bytes > seen->second;
+  if (has_disk(disk.id) && !has_grown) return out;
   if (copied) {
     auto pair = disks::make_nbd_pair();
     if (!pair) return tl::unexpected(pair.error());
@@ -81,16 +88,22 @@ tl::expected<void, error> disk_hotplug::replicate(const replicated_disks& how,
 }
 
 void disk_hotplug::plug_pending() {
-  for (auto& disk : std::exchange(pending_, {})) qemu_hotplug_.plug(std::move(disk));
+  for (auto& disk : std::exchange(pending_, {})) {
+    if (has_disk(disk.id))
+      qemu_hotplug_.grow(std::move(disk));
+    else
+      qemu_hotplug_.plug(std::move(disk));
+  }
 }
 
 bool disk_hotplug::tick(std::uint64_t now_ms) {
   qemu_hotplug_.tick(now_ms);
-  const bool same = state_.disks == qemu_hotplug_.disks() &&
-                    state_.ports == qemu_hotplug_.ports() &&
-                    state_.disks_reason == qemu_hotplug_.why();
+  const bool same =
+      state_.disks == qemu_hotplug_.disks() && state_.ports == qemu_hotplug_.ports() &&
+      state_.disk_bytes == qemu_hotplug_.sizes() && state_.disks_reason == qemu_hotplug_.why();
   state_.disks = qemu_hotplug_.disks();
   state_.ports = qemu_hotplug_.ports();
+  state_.disk_bytes = qemu_hotplug_.sizes();
   state_.disks_reason = qemu_hotplug_.why();
   return std::exchange(changed_, false) || !same;
 }

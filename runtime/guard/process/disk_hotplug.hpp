@@ -1,7 +1,7 @@
-// Changes the set of disks of a running guest, by coordinating the relay and QEMU.
+// Changes the disks of a running guest and their sizes, by coordinating the relay and QEMU.
 //
 //   supervisor ─ disks, unplug ─► disk_hotplug ─┬─► guard_disks: starts a relay for the new set
-//                                               └─► qemu_disk_hotplug: then plugs in new disks
+//                                               └─► qemu_disk_hotplug: plugs in and grows disks
 //
 // The supervisor controls the order of the steps (runtime/vm/hooks/disks_hook.hpp).
 #pragma once
@@ -38,7 +38,7 @@ class disk_hotplug {
     qemu_hotplug_.unplug(std::string{id}, now_ms);
   }
   void handle(const std::vector<qmp_message>& events) { qemu_hotplug_.handle(events); }
-  /// Plugs in the new disks. Call this once the guest may write to them.
+  /// Plugs in the new disks, and grows the larger ones. Call this once the guest may write to them.
   void plug_pending();
   /// Returns true if the guard's state has changed and must be published.
   [[nodiscard]] bool tick(std::uint64_t now_ms);
@@ -55,7 +55,7 @@ class disk_hotplug {
   std::unique_ptr<guard_disks>& replicas_;
   guard_state& state_;
   qemu_disk_hotplug qemu_hotplug_;
-  std::vector<plugged_disk> pending_;  // plugged in once the guest may write to them
+  std::vector<plugged_disk> pending_;  // plugged in or grown once the guest may write to them
   bool changed_ = false;
 };
 

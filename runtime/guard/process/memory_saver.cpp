@@ -121,12 +121,15 @@ void memory_saver::query_machine() {
   header_ = {};
   header_.placed = plan->placed;
   disk_files_.clear();
+  for (const auto& directory : plan->copied.directories) disk_files_.push_back(directory + "/data");
   // Replies arrive in order, so these two are handled before describe_machine() completes.
   qemu_.execute_qmp("query-version", {}, -1, [this](const auto& answer) {
     if (answer) header_.qemu = qemu_version_in(*answer);
   });
   qemu_.execute_qmp("query-named-block-nodes", {}, -1, [this](const auto& answer) {
-    if (answer) disk_files_ = disk_files_in(*answer, qemu_.passed_disks);
+    if (!answer) return;
+    const auto opened_by_qemu = disk_files_in(*answer, qemu_.passed_disks);
+    disk_files_.insert(disk_files_.end(), opened_by_qemu.begin(), opened_by_qemu.end());
   });
   describe_machine(
       [this](const char* command, const std::string& arguments, auto done) {

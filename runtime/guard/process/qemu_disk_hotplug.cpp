@@ -1,9 +1,11 @@
 #include "runtime/guard/process/qemu_disk_hotplug.hpp"
 
 #include <algorithm>
+#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "runtime/guard/shared/machine_shape.hpp"
 #include "runtime/guard/shared/qemu_names.hpp"
 
 namespace blixard::vm {
@@ -12,48 +14,64 @@ namespace {
 using nlohmann::json;
 
 std::string file_node(const std::string& node) { return node + "-file"; }
-std::string replicas_node(const std::string& node) { return node + "-copies"; }
+std::string relay_node(const std::string& node, bool is_second = false) {
+  return node + (is_second ? "-relay2" : "-relay");
+}
 std::string socket_of(const std::string& node) { return node + "-socket"; }
 std::string lock_of(const std::string& node) { return node + "-lock"; }
 
+json relay_options(const std::string& name, const std::string& socket) {
+  return {{"driver", "nbd"},
+          {"node-name", name},
+          {"discard", "unmap"},
+          {"server", {{"type", "fd"}, {"str", socket}}}};
+}
+
+json raw_options(const std::string& node, const std::string& child, bool is_replicated) {
+  return {{"driver", "raw"},
+          {"node-name", node},
+          {"file", child},
+          {"discard", "unmap"},
+          {"detect-zeroes", is_replicated ? "unmap" : "off"}};
+}
+
 }  // namespace
+
+qemu_disk_hotplug::qemu_disk_hotplug(guard_monitor& qemu, const launch_plan& plan)
+    : qemu_(qemu), disks_(plan.disks), ports_(plan.ports) {
+  if (const auto shape = decode_shape(plan.shape)) offers_trim_ = shape->offers_trim;
+  for (const std::filesystem::path directory : plan.copied.directories) {
+    std::error_code unknown;
+    const auto bytes = std::filesystem::file_size(directory / "data", unknown);
+    if (!unknown) sizes_[directory.filename()] = bytes;
+  }
+}
 
 /// Builds the same block nodes that qemu_argv() creates for disks that are present at the start.
 qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
-                                                       const std::string& port) {
+                                                       const std::string& port) const {
   const auto node = node_of_disk(disk.id);
   steps out;
   const auto add = [&](const char* command, const json& arguments, int file = -1) {
     out.push_back({command, arguments.dump(), file});
   };
   if (disk.lock) add("getfd", {{"fdname", lock_of(node)}}, disk.lock.get());
-  if (disk.replicas) add("getfd", {{"fdname", socket_of(node)}}, disk.replicas.get());
-  const char* const zeroes = disk.replicas ? "unmap" : "off";
-  add("blockdev-add", {{"driver", "file"},
-                       {"node-name", file_node(node)},
-                       {"filename", fdset_path(disk.path)},
-                       {"discard", "unmap"},
-                       {"detect-zeroes", zeroes}});
-  out.back().disk = disk.path;
   if (disk.replicas) {
-    add("blockdev-add", {{"driver", "nbd"},
-                         {"node-name", replicas_node(node)},
-                         {"discard", "unmap"},
-                         {"detect-zeroes", zeroes},
-                         {"server", {{"type", "fd"}, {"str", socket_of(node)}}}});
-    add("blockdev-add", {{"driver", "quorum"},
-                         {"node-name", node},
-                         {"vote-threshold", 2},
-                         {"read-pattern", "fifo"},
-                         {"children", {file_node(node), replicas_node(node)}}});
+    add("getfd", {{"fdname", socket_of(node)}}, disk.replicas.get());
+    add("blockdev-add", relay_options(relay_node(node), socket_of(node)));
+    add("blockdev-add", raw_options(node, relay_node(node), true));
   } else {
-    add("blockdev-add",
-        {{"driver", "raw"}, {"node-name", node}, {"file", file_node(node)}, {"discard", "unmap"}});
+    add("blockdev-add", {{"driver", "file"},
+                         {"node-name", file_node(node)},
+                         {"filename", fdset_path(disk.path)},
+                         {"discard", "unmap"}});
+    out.back().disk = disk.path;
+    add("blockdev-add", raw_options(node, file_node(node), false));
   }
   add("device_add", {{"driver", "virtio-blk-pci"},
                      {"id", device_of_disk(disk.id)},
                      {"drive", node},
-                     {"discard", !disk.replicas},
+                     {"discard", !disk.replicas || offers_trim_},
                      {"bus", port},
                      {"serial", serial_of_disk(disk.name)}});
   return out;
@@ -62,7 +80,7 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
 qemu_disk_hotplug::steps qemu_disk_hotplug::unplug_steps(const std::string& id) {
   const auto node = node_of_disk(id);
   steps out;
-  for (const auto& one : {node, replicas_node(node), file_node(node)})
+  for (const auto& one : {node, relay_node(node), relay_node(node, true), file_node(node)})
     out.push_back({"blockdev-del", json{{"node-name", one}}.dump()});
   for (const auto& one : {socket_of(node), lock_of(node)})
     out.push_back({"closefd", json{{"fdname", one}}.dump()});
@@ -95,13 +113,44 @@ void qemu_disk_hotplug::plug(plugged_disk disk) {
   run(std::move(what), 0, true, [this, shared_disk](const std::string& failure) {
     if (failure.empty()) {
       why_.clear();
-      qemu_.passed_disks.push_back(shared_disk->path);
+      if (shared_disk->replicas)
+        sizes_[shared_disk->id] = shared_disk->bytes;
+      else
+        qemu_.passed_disks.push_back(shared_disk->path);
       return disks_.push_back(shared_disk->id);
     }
     why_ = "QEMU rejected disk " + shared_disk->name + ": " + failure;
     run(std::make_shared<const steps>(unplug_steps(shared_disk->id)), 0, false,
         [this, id = shared_disk->id](const std::string&) {
           std::ranges::replace(ports_, id, std::string{});
+        });
+  });
+}
+
+void qemu_disk_hotplug::grow(plugged_disk disk) {
+  const auto node = disk.name.empty() ? system_disk_node : node_of_disk(disk.id);
+  const bool was_second = on_second_node_.contains(disk.id);
+  const auto fresh = relay_node(node, !was_second);
+  const json reopened{{"options", json::array({raw_options(node, fresh, true)})}};
+  auto what = std::make_shared<const steps>(
+      steps{{"getfd", json{{"fdname", socket_of(node)}}.dump(), disk.replicas.get()},
+            {"blockdev-add", relay_options(fresh, socket_of(node)).dump()},
+            {"blockdev-reopen", reopened.dump()}});
+  auto shared_disk = std::make_shared<plugged_disk>(std::move(disk));
+  run(std::move(what), 0, true, [=, this](const std::string& failure) {
+    const auto& id = shared_disk->id;
+    const auto unused = failure.empty() ? relay_node(node, was_second) : fresh;
+    steps rest{{"blockdev-del", json{{"node-name", unused}}.dump()}};
+    if (failure.empty()) {
+      if (on_second_node_.erase(id) == 0) on_second_node_.insert(id);
+      rest.push_back(
+          {"block_resize", json{{"node-name", node}, {"size", shared_disk->bytes}}.dump()});
+    }
+    run(std::make_shared<const steps>(std::move(rest)), 0, true,
+        [this, failure, id, bytes = shared_disk->bytes](const std::string& later_failure) {
+          const auto& why = failure.empty() ? later_failure : failure;
+          why_ = why.empty() ? "" : "QEMU cannot grow a disk: " + why;
+          if (why.empty()) sizes_[id] = bytes;
         });
   });
 }
@@ -124,6 +173,8 @@ void qemu_disk_hotplug::finish_unplug(const std::string& id) {
   if (unplugging_.erase(id) == 0) return;
   run(std::make_shared<const steps>(unplug_steps(id)), 0, false, [this, id](const std::string&) {
     std::erase(disks_, id);
+    sizes_.erase(id);
+    on_second_node_.erase(id);
     std::erase_if(qemu_.passed_disks,
                   [&id](const auto& path) { return path.ends_with("/" + id + "/data"); });
     std::ranges::replace(ports_, id, std::string{});

@@ -154,6 +154,7 @@ std::string encode(const machine_shape& shape) {
   out[detached_cards_key] = shape.detached_cards;
   if (!shape.offers_s3) out["offers_s3"] = false;
   if (shape.vhost_compatible) out["vhost_compatible"] = true;
+  if (shape.offers_trim) out["offers_trim"] = true;
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -170,6 +171,7 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
     all.at(detached_cards_key).get_to(s.detached_cards);
     s.offers_s3 = all.value("offers_s3", true);
     s.vhost_compatible = all.value("vhost_compatible", false);
+    s.offers_trim = all.value("offers_trim", false);
   } catch (const json::exception& e) {
     return malformed(e.what());
   }

@@ -79,6 +79,7 @@ struct machine_shape {
   bool tpm = false;
   bool offers_s3 = false;  // true in the shapes of earlier releases, which lack the key
   bool vhost_compatible = false;
+  bool offers_trim = false;
   windows_machine windows;
   std::vector<qemu_link> links;
   std::vector<std::string> detached_cards;

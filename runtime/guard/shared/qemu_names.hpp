@@ -8,6 +8,8 @@
 
 namespace blixard::vm {
 
+/// The block node of a VM's system disk.
+inline constexpr const char* system_disk_node = "scratch";
 /// Return the block node name and the device id of an attached disk, and the id of a PCIe port.
 [[nodiscard]] std::string node_of_disk(std::string_view id);
 [[nodiscard]] std::string device_of_disk(std::string_view id);

@@ -251,6 +251,7 @@ std::string encode(const guard_state& s) {
                    {"closed", s.closed},
                    {"disks", s.disks},
                    {"ports", s.ports},
+                   {"disk_bytes", s.disk_bytes},
                    {"disks_reason", s.disks_reason},
                    {"moves", s.can_migrate},
                    {"memory", json_of(s.memory)},
@@ -359,6 +360,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.closed = j.value("closed", false);
   s.disks = j.value("disks", std::vector<std::string>{});
   s.ports = j.value("ports", std::vector<std::string>{});
+  s.disk_bytes = j.value("disk_bytes", std::map<std::string, std::uint64_t>{});
   s.disks_reason = j.value("disks_reason", "");
   s.can_migrate = j.value("moves", false);
   if (const auto memory = j.find("memory"); memory != j.end()) s.memory = memory_in(*memory);

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -258,7 +259,10 @@ struct guard_state {
   std::vector<std::string> disks;  // ids of the disks that are attached now
   /// The id of the disk in each hot-plug port; empty if the port is free.
   std::vector<std::string> ports;
-  std::string disks_reason;  // why a disk could not be added or removed
+  /// By id, the size of each replicated disk as the guest sees it. Guards of earlier releases leave
+  /// it empty, and cannot grow such disks.
+  std::map<std::string, std::uint64_t> disk_bytes;
+  std::string disks_reason;  // why a disk could not be added, removed or grown
   // qemu: live migration (guard_migration.hpp)
   bool can_migrate = false;  // the guard supports it
   memory_state memory;

@@ -1,7 +1,6 @@
 #include "runtime/vm/hooks/disks_hook.hpp"
 
 #include <algorithm>
-#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -48,13 +47,13 @@ void disks_hook::reconcile() {
   // A guest that is paused for an earlier change must resume if this one has to wait.
   if (has_pending_disk_change(*vm_.wanted) && !(vm_.state.closed && must_change_wait())) {
     if (unplug_detaching_disks()) change();
-  } else if (vm_.state.closed || !same_set(vm_.state.disks, vm_.files.disks)) {
+  } else if (vm_.state.closed || !same_set(vm_.state.disks, vm_.files.disks) || has_grown_file()) {
     claim();
   } else {
     step_ = step::done;
     failed_attempts_ = 0;
     reason_.clear();
-    if (!vm_.is_replicated()) grow();
+    grow();
   }
   if (retry_ms_ <= vm_.now_ms) retry_ms_ = vm_.now_ms + soon_ms;  // check again soon
 }
@@ -133,7 +132,7 @@ void disks_hook::change() {
 void disks_hook::claim() {
   if (!vm_.state.disks_reason.empty()) reason_ = vm_.state.disks_reason;
   if (step_ == step::send_disks && vm_.now_ms < retry_ms_) return;  // the guard is applying them
-  if (vm_.is_replicated() && !vm_.state.closed) {                   // the previous attempt failed
+  if (vm_.is_replicated() && !vm_.state.closed) {  // a disk grows, or the previous attempt failed
     if (!enter_step_if_due(step::close, resend_ms)) return;
     failed_attempts_ = std::min(failed_attempts_ + 1, failed_attempts_max);
     guard_.send(guard_commands::close_disks{});
@@ -208,29 +207,42 @@ disk_set disks_hook::list_disks(bool with_locks) const {
   return all;
 }
 
-/// Returns the size that the guest sees, which is always the size of the disk's file.
-std::uint64_t disks_hook::size_in_guest(const attached_disk& disk) const {
-  std::error_code unknown;
-  const auto bytes = std::filesystem::file_size(vm_.directory_of_disk(disk.id) + "/data", unknown);
-  return unknown ? disk.bytes : bytes;
+/// Returns true if the file of a replicated disk is larger than the guest sees it.
+bool disks_hook::has_grown_file() const {
+  return std::ranges::any_of(vm_.state.disk_bytes, [this](const auto& seen) {
+    return vm_.file_size_of(seen.first).value_or(0) > seen.second;
+  });
 }
 
-/// Has QEMU grow the disks, one at a time. Only unreplicated disks can grow while the VM runs.
+void disks_hook::refuse_growth(const attached_disk& disk, const error& why) {
+  refused_bytes_[disk.id] = disk.bytes;
+  vm_.log("warn", "cannot grow disk " + disk.id + ": " + why.message);
+}
+
+/// QEMU grows the unreplicated disks, one at a time. A replicated disk's file grows before the
+/// guest is paused, because the file system may refuse the size.
 void disks_hook::grow() {
-  if (!qemu_.is_ready() || is_growing_) return;
+  if (is_growing_ || vm_.wanted->has_suspension()) return;
   for (const auto& disk : vm_.sized_disks()) {
-    if (size_in_guest(disk) >= disk.bytes || refused_bytes_[disk.id] == disk.bytes) continue;
-    is_growing_ = true;
-    const auto node = disk.name.empty() ? "scratch" : node_of_disk(disk.id);
-    return qemu_.execute(
-        "block_resize", nlohmann::json{{"node-name", node}, {"size", disk.bytes}}.dump(),
-        [this, disk](const qmp_client::answer& a) {
-          is_growing_ = false;
-          if (a || a.error().code == errc::connection_lost) return;
-          refused_bytes_[disk.id] = disk.bytes;
-          vm_.log("warn", "cannot grow disk " + disk.id + ": " + a.error().message);
-        });
+    if (vm_.size_in_guest(disk.id).value_or(disk.bytes) >= disk.bytes ||
+        refused_bytes_[disk.id] == disk.bytes)
+      continue;
+    if (vm_.state.disk_bytes.contains(disk.id)) {
+      if (const auto grown = vm_.environment.store().grow(disk.id, disk.bytes); !grown)
+        refuse_growth(disk, grown.error());
+    } else if (!vm_.is_replicated() && qemu_.is_ready()) {
+      is_growing_ = true;
+      const auto node = disk.name.empty() ? system_disk_node : node_of_disk(disk.id);
+      return qemu_.execute("block_resize",
+                           nlohmann::json{{"node-name", node}, {"size", disk.bytes}}.dump(),
+                           [this, disk](const qmp_client::answer& a) {
+                             is_growing_ = false;
+                             if (!a && a.error().code != errc::connection_lost)
+                               refuse_growth(disk, a.error());
+                           });
+    }
   }
+  if (has_grown_file()) claim();
 }
 
 std::optional<std::uint64_t> disks_hook::deadline() const {
@@ -241,11 +253,12 @@ void disks_hook::add_to_report(pb::VmReport_One& report) const {
   report.set_disks_reason(clean_line(reason_));
   if (vm_.state.can_hotplug) report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
   if (!vm_.wanted || !vm_.is_qemu() || vm_.state.pid == 0 || is_growing_) return;
+  if (is_in_progress() && reason_.empty() && has_grown_file()) return;
   for (const auto& disk : vm_.sized_disks()) {
     auto& size = *report.add_disk_sizes();
     size.set_name(disk.name);
     size.set_bytes(disk.bytes);
-    size.set_guest_bytes(size_in_guest(disk));
+    size.set_guest_bytes(vm_.size_in_guest(disk.id).value_or(disk.bytes));
   }
 }
 

@@ -5,8 +5,9 @@
 //   3. the cluster commits the new set of disks (replication::change::refit)
 //   4. the guard receives the new disks and resumes the guest
 //
-// Step 2 is needed only for replicated disks. Each step is derived from the current state, so a
-// restarted supervisor continues where the previous one stopped.
+// Step 2 is needed only for replicated disks. Such a disk grows by steps 2 and 4, after its file
+// has been made longer. Each step is derived from the current state, so a restarted supervisor
+// continues where the previous one stopped.
 #pragma once
 
 #include <cstdint>
@@ -27,6 +28,8 @@ class disks_hook final : public vm_hook {
       : vm_hook(vm), guard_(guard), qemu_(qemu), snapshots_(snapshots) {}
 
   [[nodiscard]] bool is_in_progress() const noexcept { return step_ != step::done; }
+  /// Also returns true while QEMU grows a disk.
+  [[nodiscard]] bool is_busy() const noexcept { return is_in_progress() || is_growing_; }
   /// Returns true while this hook waits for on_disks_claimed().
   [[nodiscard]] bool is_claiming() const noexcept { return step_ == step::claim; }
   /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.
@@ -51,7 +54,8 @@ class disks_hook final : public vm_hook {
   void send_disks(const std::vector<unique_fd>& locks);
   [[nodiscard]] disk_set list_disks(bool with_locks) const;
   void grow();
-  [[nodiscard]] std::uint64_t size_in_guest(const attached_disk& disk) const;
+  void refuse_growth(const attached_disk& disk, const error& why);
+  [[nodiscard]] bool has_grown_file() const;
 
   guard_hook& guard_;
   qemu_hook& qemu_;
@@ -62,7 +66,7 @@ class disks_hook final : public vm_hook {
   std::vector<std::string> claimed_for_;  // disks of the last claim
   std::string reason_;                    // why the VM does not have its desired disks
   bool is_growing_ = false;               // a `block_resize` has not been answered yet
-  /// By disk id, the size that QEMU has refused in this run. The disk grows at the next start.
+  /// By disk id, the size that was refused in this run. The disk grows at the next start.
   std::map<std::string, std::uint64_t> refused_bytes_;
 };
 

@@ -1,6 +1,7 @@
 #include "runtime/vm/hooks/hook.hpp"
 
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "messages/schema/cluster.pb.h"
@@ -82,6 +83,17 @@ std::vector<attached_disk> vm_common::sized_disks() const {
   if (const auto bytes = wanted->spec().disk_bytes(); bytes != 0)
     all.insert(all.begin(), {.id = files.own_disk, .name = {}, .bytes = bytes});
   return all;
+}
+
+std::optional<std::uint64_t> vm_common::file_size_of(const std::string& disk) const {
+  std::error_code unknown;
+  const auto bytes = std::filesystem::file_size(directory_of_disk(disk) + "/data", unknown);
+  return unknown ? std::nullopt : std::optional<std::uint64_t>{bytes};
+}
+
+std::optional<std::uint64_t> vm_common::size_in_guest(const std::string& disk) const {
+  const auto seen = state.disk_bytes.find(disk);
+  return seen == state.disk_bytes.end() ? file_size_of(disk) : seen->second;
 }
 
 tl::expected<void, error> vm_common::grow_disks(const std::vector<std::string>& in_guest) const {

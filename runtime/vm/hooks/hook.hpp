@@ -59,6 +59,10 @@ struct vm_common {
   [[nodiscard]] guest_identity identity() const;
   /// Returns the VM's managed disks with their desired sizes. The VM's own disk has no name.
   [[nodiscard]] std::vector<attached_disk> sized_disks() const;
+  /// Return the size of a disk's file, and the size that the running guest sees; nothing if the
+  /// file is missing.
+  [[nodiscard]] std::optional<std::uint64_t> file_size_of(const std::string& disk) const;
+  [[nodiscard]] std::optional<std::uint64_t> size_in_guest(const std::string& disk) const;
   /// Grows the files of all disks except `in_guest` to their desired sizes. Errors: those of
   /// vm_store::grow().
   [[nodiscard]] tl::expected<void, error> grow_disks(

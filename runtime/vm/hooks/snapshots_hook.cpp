@@ -74,12 +74,10 @@ void snapshots_hook::take_with_memory(snapshot_request order) {
 std::vector<snapshot_disk> snapshots_hook::disks_to_snapshot() const {
   std::vector<snapshot_disk> out;
   const auto add = [&](const std::string& name, const std::string& id, std::uint64_t bytes) {
-    auto file = vm_.directory_of_disk(id) + "/data";
-    std::error_code unknown;
-    const auto size = std::filesystem::file_size(file, unknown);
-    // A running VM's file may be smaller than configured: it grows at the next start.
-    const auto kept = vm_.is_up() ? size : std::max<std::uint64_t>(size, bytes);
-    out.push_back({name, unknown ? bytes : kept, std::move(file)});
+    // A running guest may not have the configured size yet. A stopped one gets it at its start.
+    const auto size = vm_.is_up() ? vm_.size_in_guest(id).value_or(bytes)
+                                  : std::max(vm_.file_size_of(id).value_or(0), bytes);
+    out.push_back({name, size, vm_.directory_of_disk(id) + "/data"});
   };
   add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);
@@ -139,11 +137,11 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs, bool wit
   std::vector<disk_snapshot::place> places;
   const auto add = [&](const std::string& node) {
     const bool is_whole_device =
-        microvm || (node == "scratch" && shape && shape->windows.sata_disk);
+        microvm || (node == system_disk_node && shape && shape->windows.sata_disk);
     places.push_back(
         {node, "/machine/peripheral/disk-" + node + (is_whole_device ? "" : "/virtio-backend")});
   };
-  add("scratch");
+  add(system_disk_node);
   for (const auto& disk : vm_.files.attached)
     if (disk.name != firmware_disk_name) add(node_of_disk(disk.id));
   disk_snapshot::guest guest;

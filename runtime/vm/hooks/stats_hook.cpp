@@ -46,6 +46,7 @@ void stats_hook::track() {
   stats::source where{.pid = pid,
                       .pid_start = state.pid_start,
                       .ancestor = vm_.is_qemu() ? 0 : state.guard_pid,
+                      .relay = vm_.is_replicated() ? state.guard_pid : 0,
                       .links = vm_.plan.taps,
                       .network_space = vm_.plan.network_space};
   for (const auto& id : disks) where.disks.push_back(vm_.directory_of_disk(id) + "/data");

@@ -355,6 +355,7 @@ tl::expected<void, error> plan_machine(launch_plan& plan, qemu_request& r, const
   plan.node = context.copied.node;
   r.vhost_compatible = r.accelerator == "kvm" && offer.has_queue_reset && !r.windows.e1000e &&
                        !context.has_older_nodes;
+  r.offers_trim = !context.has_older_nodes;
   if (auto same = apply_incoming(r, context); !same) return same;
   plan.uses_vhost = r.uses_vhost = r.vhost_compatible && !plan.taps.empty() && open_vhost_net();
   return {};

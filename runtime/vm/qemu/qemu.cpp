@@ -69,9 +69,6 @@ tl::expected<void, error> check(const qemu_request& r) {
 
 /// Blocks that the guest discards (TRIM) are freed on the host.
 constexpr const char* discard_option = ",discard=unmap";
-/// QEMU's quorum driver does not pass on TRIM. Replicated disks therefore do not advertise it, and
-/// free the blocks that the guest overwrites with zeroes instead.
-constexpr const char* discard_zeroes_option = ",discard=unmap,detect-zeroes=unmap";
 constexpr const char* no_trim_option = ",discard=off";
 
 void add_device(arguments& argv, const std::string& node, const std::string& name, bool microvm,
@@ -110,23 +107,15 @@ void add_disk(arguments& argv, const std::string& node, const std::string& path,
        "driver=" + format + ",node-name=" + node + ",file=" + node + "-file" + discard_option});
 }
 
-/// Adds a replicated disk. A write completes when both the local file and the relay have it. Reads
-/// use the local file unless it fails. For an incoming migration the file was written through this
-/// host's page cache, so QEMU need not drop the cache.
-void add_replicated_disk(arguments& argv, const std::string& node, const std::string& path,
-                         int socket, bool incoming) {
-  const std::string file = node + "-file";
-  const std::string replicas = node + "-copies";
-  argv.insert(argv.end(),
-              {"-blockdev",
-               "driver=file,node-name=" + file + ",filename=" + escape_option(path) +
-                   discard_zeroes_option + (incoming ? ",drop-cache=off" : ""),
-               "-blockdev",
-               "driver=nbd,node-name=" + replicas +
-                   ",server.type=fd,server.str=" + std::to_string(socket) + discard_zeroes_option,
-               "-blockdev",
-               "driver=quorum,node-name=" + node + ",vote-threshold=2,read-pattern=fifo," +
-                   "children.0=" + file + ",children.1=" + replicas});
+/// Adds a replicated disk, whose I/O the relay performs. Blocks that the guest overwrites with
+/// zeroes are freed too, for the guests that are not offered TRIM.
+void add_replicated_disk(arguments& argv, const std::string& node, int socket) {
+  argv.insert(argv.end(), {"-blockdev",
+                           "driver=nbd,node-name=" + node + "-relay,server.type=fd,server.str=" +
+                               std::to_string(socket) + discard_option,
+                           "-blockdev",
+                           "driver=raw,node-name=" + node + ",file=" + node + "-relay" +
+                               discard_option + ",detect-zeroes=unmap"});
 }
 
 /// Adds the seed after the VM's own disk, so that the latter keeps its name in the guest. Attached
@@ -160,9 +149,9 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
     const bool is_firmware_disk = disk.name == firmware_disk_name;
     const std::string node = is_firmware_disk ? firmware_node
                              : is_attached    ? node_of_disk(disk.id)
-                                              : "scratch";
+                                              : system_disk_node;
     if (r.copied)
-      add_replicated_disk(argv, node, fdset_path(disk.path), ++socket, r.incoming);
+      add_replicated_disk(argv, node, ++socket);
     else
       add_disk(argv, node, fdset_path(disk.path), "raw");
     if (is_firmware_disk) continue;
@@ -175,7 +164,7 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
           static_cast<std::size_t>(std::ranges::find(r.disk_ports, disk.id) - r.disk_ports.begin());
     add_device(argv, node, disk.name, microvm,
                is_attached && !microvm ? name_of_port(port++) : std::string{},
-               r.copied ? no_trim_option : "");
+               r.copied && !r.offers_trim ? no_trim_option : "");
   }
   if (!r.seed.empty()) add_seed(argv, r, microvm);
   if (r.copied || r.incoming) argv.emplace_back("-S");
@@ -339,7 +328,8 @@ std::string escape_option(std::string_view value) {
 std::vector<passed_file> passed_files_of(const qemu_request& r) {
   using kind = passed_file::kind;
   std::vector<passed_file> out{{kind::listener, name_of::qmp}, {kind::listener, name_of::agent}};
-  for (const auto& disk : r.disks) out.push_back({kind::writable, disk.path});
+  for (const auto& disk : r.disks)
+    if (!r.copied) out.push_back({kind::writable, disk.path});
   for (const auto& cd : r.devices.drives)
     if (!cd.empty()) out.push_back({kind::readable, cd});
   return out;

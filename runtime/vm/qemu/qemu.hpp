@@ -87,6 +87,8 @@ struct qemu_request {
   bool maps_ram = false;      // guest RAM is a private mapping of warm_plan::ram
   /// The guest is offered ACPI S3 (suspend to RAM). Only guests that an earlier release booted are.
   bool offers_s3 = false;
+  /// Replicated virtio disks offer TRIM. Earlier releases could not receive such a guest.
+  bool offers_trim = false;
   /// The NICs in `links` do not offer queue reset, which vhost-net lacks in older kernels. The
   /// guest then sees the same NICs with and without vhost-net, and can migrate between such hosts.
   bool vhost_compatible = false;

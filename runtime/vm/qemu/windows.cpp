@@ -54,7 +54,7 @@ std::string windows_disk_device(const qemu_request& r, const std::string& node) 
   if (r.devices.drives.empty()) rest += ",bootindex=" + std::to_string(boot_index::own_disk);
   if (r.windows.sata_disk) return "ide-hd" + rest + ",bus=" + sata_port::windows_disk;
   return "virtio-blk-pci" + rest + ",addr=" + pci_address::windows_disk +
-         (r.copied ? ",discard=off" : "");
+         (r.copied && !r.offers_trim ? ",discard=off" : "");
 }
 
 std::string windows_seed_device() {

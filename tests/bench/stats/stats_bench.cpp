@@ -97,7 +97,7 @@ void two_minutes(benchmark::State& state) {
     one->set_id(++count);
     one->mutable_spec()->set_tenant("default");
     one->mutable_spec()->set_name("web-" + std::to_string(count));
-    if (has_guests) where = {where.pid, where.pid_start, 0, {"/etc/passwd"}, {"lo"}, {}};
+    if (has_guests) where = {where.pid, where.pid_start, 0, 0, {"/etc/passwd"}, {"lo"}, {}};
     node.track(std::move(one), std::move(where));
   }
   moment now;

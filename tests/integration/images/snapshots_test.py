@@ -143,9 +143,8 @@ class Snapshots(Case):
         self.assertGreater(self.wait_for_count(cluster, "clone")[0], before)
         cluster.ok("backup", "create", "web", str(self.directory / "web.qcow2"))
 
-    def test_a_growth_waits_for_the_restart_that_it_names_and_snapshots_work_meanwhile(self):
+    def test_a_snapshot_has_the_new_size_of_a_disk_that_has_just_grown(self):
         cluster = self.start(2)
-        cluster.ok("vm", "set", "web", "--stop-timeout", "1")
 
         def attach(disk):
             cluster.ok("disk", "create", disk, "--size", "2M")
@@ -158,18 +157,12 @@ class Snapshots(Case):
 
         self.wait_until_in_sync(cluster, "web")
         attach("first")
-        code, out, err = run("ctl", "--connect", cluster[0].address, "disk", "set", "first", "--size", "3M",
-                             env=cluster[0].client_env)
-        self.assertEqual(code, 0, err)
+        cluster.ok("disk", "set", "first", "--size", "3M")
         attach("second")
-        self.assertEqual(sizes_in_snapshot("waiting"), [2, 2])
+        self.assertEqual(sizes_in_snapshot("attached"), [3, 2])
         cluster.ok("vm", "migrate", "web", "--until-done")
-        self.assertEqual(cluster.ok("vm", "show", "web")["disks"][1]["guest_bytes"], 2 << 20)
-
-        cluster.ok(*out.split("'")[1].split())
-        eventually("the guest has the new size", lambda: cluster.ok("disk", "show", "first")["guest_bytes"] is None)
-        cluster.ok("wait", "vm", "web")
-        self.assertEqual(sizes_in_snapshot("grown"), [3, 2])
+        cluster.ok("disk", "set", "second", "--size", "4M")
+        self.assertEqual(sizes_in_snapshot("migrated"), [3, 4])
 
     def test_a_backup_over_http_is_an_archive_of_the_files_that_the_cli_writes(self):
         cluster = self.start(2)

@@ -7,6 +7,8 @@ blixard_link_hot_first(blixard-disks-sim blixard_replication blixard_messages bl
 blixard_sim_test(disks_sim_smoke 20 400 blixard-disks-sim)
 blixard_sim_test(disks_sim_verify 5 100 blixard-disks-sim --verify)
 blixard_sim_test(disks_sim_moves 5 100 blixard-disks-sim --moves)
+blixard_sim_test(disks_sim_marks 5 200 blixard-disks-sim --marks)
+blixard_sim_test(disks_sim_all 5 100 blixard-disks-sim --marks --moves --verify)
 
 if(BLIXARD_PROFILE STREQUAL release)
   blixard_with_injected_bugs(injected_disks_sim blixard_disks_sim)
@@ -18,7 +20,9 @@ if(BLIXARD_PROFILE STREQUAL release)
     handed_over_late source_resumes_early source_of_another_stay source_keeps_locks resumes_unopened
     any_memory_resumes started_while_moving pauses_despite_limit last_pass_unbounded drain_gives_up
     gives_up_unthrottled)
-  foreach(name ${migration_bugs}
+  set(change_map_bugs written_before_intent intents_cleared_early intents_ignored marked_out_of_date
+    mark_before_sync mark_passes_writes one_sided_changes)
+  foreach(name ${migration_bugs} ${change_map_bugs}
       copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_replicas
       old_writer_starts lost_is_out proposed_is_decided in_sync_proposal_is_void unsynced_forgotten
       unanswered_forgotten claim_believed compare_skipped no_pause remembered_too_late
@@ -33,6 +37,9 @@ if(BLIXARD_PROFILE STREQUAL release)
     endif()
     if(name IN_LIST migration_bugs)
       set(more --moves)
+    endif()
+    if(name IN_LIST change_map_bugs)
+      set(more --marks)
     endif()
     # needs a replica that is removed and added again, which is rare among all faults
     if(name STREQUAL place_keeps_generation)

@@ -24,6 +24,19 @@ std::uint64_t differences(const std::vector<record>& here, const std::vector<rec
   return differ;
 }
 
+void check_equal_outside(const replication::range_runs& runs, const std::vector<record>& here,
+                         const std::vector<record>& there) {
+  for (std::size_t cell = 0; cell < here.size(); ++cell) {
+    const auto has_cell = [range = cell / cells_per_range](const replication::range_run& run) {
+      return range >= run.first && range < run.end();
+    };
+    if (here[cell] != there[cell] && std::ranges::none_of(runs, has_cell))
+      throw failure("change maps miss nothing", "cell " + std::to_string(cell) + " has write " +
+                                                    std::to_string(here[cell]) + " and write " +
+                                                    std::to_string(there[cell]));
+  }
+}
+
 bool cannot_read(const host& h, replication::range_run ranges) {
   return h.unreadable && *h.unreadable >= ranges.first && *h.unreadable < ranges.end();
 }
@@ -39,6 +52,7 @@ guard::guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits)
       source_(on.id, w.o.emulates()),
       awaits_(awaits) {
   begin_relay();
+  if (awaits == 0 && w.o.marks) on.file.load_map();
   if (awaits == 0) return;
   target_.emplace(on.id, awaits, w.has_disk);
   has_locks_ = false;
@@ -112,6 +126,7 @@ void guard::change_relay() {
   late_.clear();
   number_ = ++world_.last_process;  // discards the replies to earlier requests
   guest_.change_relay();
+  if (world_.o.marks) host_.file.load_map();
   begin_relay();
 }
 
@@ -125,6 +140,7 @@ void guard::tick() {
   if (is_frozen()) return;
   advance_hot_plug();
   watch_stream();
+  if (world_.o.marks && world_.chance.one_in(2)) checkpoint();
   if (core_->wake_ms() > now_ms()) return;
   core_->tick(now_ms());
   act();
@@ -213,6 +229,8 @@ void guard::execute(const replication::action& a) {
         late_.erase(a.replica);
       }
       return;
+    case kind::list_changes:
+      return list_changes(a);
     case kind::compare:
       return compare(a);
     case kind::verify:
@@ -279,6 +297,7 @@ void guard::dial(node_id to) {
   };
   links_[to] = c;
   const auto welcome = [this, &w = world_, c, &on = host_, number = number_, to] {
+    if (w.o.marks && c->is_taken) c->to->file.load_map();
     const auto remote_stamp =
         c->to->file.trusted_stamp(w.o.environment_bug == mutant::copy_is_original);
     send_back(w, c, [this, c, &on, number, to, remote_stamp] {
@@ -363,10 +382,11 @@ void guard::forward(const replication::action& a) {
     send_late(a.replica);
   };
   task send = [this, a, back, c = links_[a.replica], first = r.first, count = r.count,
-               what = r.what] {
+               what = r.what, ranges = guest_.ranges_of(r)] {
     ask(
         c, world_.takes(100),
-        [first, count, what](host& h) {
+        [first, count, what, ranges](host& h) {
+          h.file.announce(ranges);
           for (auto i = first; i < first + count; ++i) h.file.cached[i] = what;
           return true;
         },
@@ -390,6 +410,68 @@ void guard::forward(const replication::action& a) {
 void guard::send_late(node_id to) {
   while (const auto next = late_[to].next()) (*next)();
 }
+
+// --- change maps
+
+void guard::when_announced(replication::range_run ranges, task then) {
+  if (host_.file.map->record(ranges)) return then();
+  host_.save_intents(number_, [this, ranges, then] { when_announced(ranges, then); });
+}
+
+void guard::checkpoint() {
+  if (!world_.has_disk || closing_ || hot_plugging_ || is_dead_ ||
+      host_.file.map->is_saving_periods)
+    return;
+  const replication::mark_id mark = core_->may_set_mark() ? world_.chance.next() | 1 : 0;
+  if (mark != 0) host_.file.map->set_mark(mark);
+  if (world_.o.environment_bug != mutant::mark_passes_writes)
+    for (const auto ranges : guest_.local_writes()) (void)host_.file.map->record(ranges);
+  host_.checkpoint(number_);
+  // A real server performs writes in order. This one need not, so it ignores a mark that would pass
+  // a write.
+  const auto set_mark = [mark](host& h) {
+    if (mark != 0 && h.in_flight == 1) h.file.map->set_mark(mark);
+    h.checkpoint(h.daemon);
+    return true;
+  };
+  for (const auto& [node, c] : links_) {
+    if (!c->is_greeted) continue;
+    late_[node].put(
+        [this, to = c, set_mark] {
+          ask(
+              to, 1, set_mark, [](bool) {}, true);
+        },
+        false);
+    send_late(node);
+  }
+}
+
+void guard::list_changes(const replication::action& a) {
+  if (!world_.o.marks) return core_->finished(a.job, 0, now_ms());
+  struct reply {
+    replication::mark_id mark = 0;
+    replication::range_runs runs;
+    std::vector<record> contents;
+  };
+  ask(
+      links_[a.replica], world_.takes(1 * ms),
+      [marks = host_.file.map->marks()](host& h) {
+        for (const auto mark : marks)
+          if (auto runs = h.file.map->changes_since(mark)) return reply{mark, *runs, h.file.cached};
+        return reply{};
+      },
+      [this, job = a.job](const reply& there) {
+        if (auto runs = host_.file.map ? host_.file.map->changes_since(there.mark) : std::nullopt) {
+          if (world_.o.environment_bug != mutant::one_sided_changes)
+            runs = replication::merged(*runs, there.runs);
+          check_equal_outside(*runs, host_.file.cached, there.contents);
+          core_->narrow(job, *runs);
+        }
+        core_->finished(job, 0, now_ms());
+      });
+}
+
+// --- comparing and copying
 
 /// The local and the remote file are read at different moments.
 void guard::compare(const replication::action& a) {
@@ -441,10 +523,11 @@ void guard::replica(const replication::action& a) {
     std::copy(before.begin(), before.begin() + std::ptrdiff_t(before.size() / 2), data.begin());
     ask(
         c, world_.takes(1 * ms),
-        [first = a.ranges.first * cells_per_range, data](host& h) {
+        [ranges = a.ranges, data](host& h) {
           if (h.file.stamp.status == replication::stamp::condition::complete)
             throw failure("partial replicas are marked", "on host " + std::to_string(h.id.value()));
-          h.file.write(first, data);
+          h.file.announce(ranges);
+          h.file.write(ranges.first * cells_per_range, data);
           return true;
         },
         [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });

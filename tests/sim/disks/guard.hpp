@@ -65,6 +65,8 @@ class guard {
   void later(us delay, task what);
   void write(std::uint32_t op, replication::range_run ranges);
   void flush(std::uint32_t op);
+  /// Calls `then` once the change map allows the local write.
+  void when_announced(replication::range_run ranges, task then);
   void paused();
   void ended(bool clean);
 
@@ -98,6 +100,8 @@ class guard {
   void link_lost(node_id to, const connection* which, const std::string& why);
   void forward(const replication::action& a);
   void send_late(node_id to);
+  void list_changes(const replication::action& a);
+  void checkpoint();
   void compare(const replication::action& a);
   void verify(const replication::action& a);
   void replica(const replication::action& a);

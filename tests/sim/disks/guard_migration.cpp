@@ -106,6 +106,7 @@ void guard::execute(migration_step step) {
       return core_->quiesce(now_ms());
     case migration_step::release_locks:
       has_locks_ = false;
+      host_.file.map.reset();
       return;
     case migration_step::open_disks:
       wants_locks_ = true;

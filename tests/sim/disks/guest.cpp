@@ -80,6 +80,13 @@ replication::range_run guest::ranges_of(const request& r) const {
   return {first, static_cast<std::uint32_t>(end - first)};
 }
 
+std::vector<replication::range_run> guest::local_writes() const {
+  std::vector<replication::range_run> out;
+  for (const auto& r : requests_)
+    if (r.used && r.given && !r.here && !r.is_flush) out.push_back(ranges_of(r));
+  return out;
+}
+
 void guest::next() {
   const bool pauses = !world_.guest_is_fast && world_.chance.one_in(60);
   const auto usual = world_.guest_is_fast ? 500 : 6 * ms;
@@ -122,11 +129,20 @@ void guest::start(std::uint32_t op) {
   };
   const bool is_slow = world_.now() < host_.slow_until;
   const us to_file = is_slow ? world_.chance.between(1, 500) * ms : world_.takes(300);
-  guard_.later(to_file, [this, op, mine] {
-    if (mine()) reach_file(op);
-  });
-  guard_.later(world_.takes(300), [this, op, mine] {
-    if (mine()) reach_relay(op);
+  const auto write_file = [this, op, mine, to_file] {
+    if (!mine()) return;
+    requests_[op].is_allowed = true;
+    guard_.later(to_file, [this, op, mine] {
+      if (mine()) reach_file(op);
+    });
+  };
+  const bool needs_intent = world_.o.marks && !r.is_flush;
+  r.is_allowed = false;
+  if (!needs_intent) write_file();
+  guard_.later(world_.takes(300), [this, op, mine, needs_intent, write_file] {
+    if (!mine()) return;
+    if (needs_intent) guard_.when_announced(ranges_of(requests_[op]), write_file);
+    reach_relay(op);
   });
 }
 
@@ -241,7 +257,7 @@ void guest::finish_quiescing() {
 
 void guest::die() {
   for (const auto& r : requests_)
-    if (r.used && !r.here && !r.is_flush && world_.chance.one_in(2))
+    if (r.used && r.is_allowed && !r.here && !r.is_flush && world_.chance.one_in(2))
       for (auto i = r.first; i < r.first + r.count; ++i) host_.file.cached[i] = r.what;
   runs_ = false;
 }

@@ -1,7 +1,7 @@
 // A guest and its QEMU. The guest writes numbered records to the cells of its disk, several at a
-// time, flushes occasionally, and records which requests were acknowledged. QEMU passes each write
-// to the local file and to the relay, in any order, and acknowledges it when both have completed
-// it.
+// time, flushes occasionally, and records which requests were acknowledged. Each write goes
+// to the local file and to the other replicas, in any order, and is acknowledged when both have
+// completed it. With --marks, the local write also waits for its intent.
 #pragma once
 
 #include <array>
@@ -22,9 +22,10 @@ class guest {
   struct request {
     bool used = false;
     bool is_flush = false;
-    bool here = false;   // the local file has completed it
-    bool given = false;  // the relay has received it
-    bool there = false;  // the relay has completed it
+    bool is_allowed = true;  // it may reach the local file
+    bool here = false;       // the local file has completed it
+    bool given = false;      // the relay has received it
+    bool there = false;      // the relay has completed it
     std::uint64_t number = 0;
     std::size_t first = 0;  // the first cell
     std::size_t count = 0;
@@ -60,6 +61,9 @@ class guest {
   [[nodiscard]] bool runs() const noexcept { return runs_; }
   [[nodiscard]] bool is_idle() const;
   [[nodiscard]] const request& at(std::uint32_t op) const { return requests_[op]; }
+  [[nodiscard]] replication::range_run ranges_of(const request& r) const;
+  /// Returns the writes that the relay has received and the local file has not completed.
+  [[nodiscard]] std::vector<replication::range_run> local_writes() const;
 
  private:
   void next();
@@ -75,7 +79,6 @@ class guest {
   /// completes it.
   void finish_quiescing();
   [[nodiscard]] bool is_written(std::size_t first, std::size_t count) const;
-  [[nodiscard]] replication::range_run ranges_of(const request& r) const;
 
   world& world_;
   host& host_;

@@ -108,6 +108,8 @@ void host::put_back() {
   file = backup_->file;
   file.sync();
   file.is_original = false;
+  file.periods.clear();  // the map names the file that it describes
+  file.map.reset();
   applied = std::min(applied, backup_->applied);
 }
 

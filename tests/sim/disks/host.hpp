@@ -63,6 +63,9 @@ class host {
   /// Starts a guard that waits for the memory of migration attempt `generation`. Returns false if
   /// the host is not ready for it.
   [[nodiscard]] bool receive(std::uint64_t generation);
+  /// Save the change map in several steps, between which process `p` may die (marks.cpp).
+  void save_intents(process p, task then);
+  void checkpoint(process p);
   /// Freezes the VM if the lease has expired.
   void check_lease();
   /// Returns true if the VM cannot run, because the host is suspended or the VM is frozen.

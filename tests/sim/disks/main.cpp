@@ -17,10 +17,11 @@ using blixard::sim::usage_error;
 
 constexpr const char* usage =
     "blixard-disks-sim [--seed N] [--seeds K] [--faults M] [--without FAULT]...\n"
-    "                  [--verify] [--moves] [--mutant NAME] [--hunt] [--quiet] [--list]\n"
+    "                  [--verify] [--moves] [--marks] [--mutant NAME] [--hunt] [--quiet] [--list]\n"
     "Simulates K VMs with replicated disks, with seeds N, N+1, ... and M faults each.\n"
     "Exits with 1 if an invariant is violated.\n"
     "--verify adds replica verification and bit rot. --moves adds live migrations.\n"
+    "--marks adds change maps.\n"
     "--mutant injects a bug. --hunt stops at the first failing seed, and exits with 1 if none "
     "fails.\n";
 
@@ -34,6 +35,7 @@ struct arguments {
 bool is_switch(arguments& a, std::string_view name) {
   if (name == "--list") list<fault>(fault_count, injectable_bugs());
   if (name == "--moves") return a.run.moves = true;
+  if (name == "--marks") return a.run.marks = true;
   if (name != "--quiet" && name != "--hunt" && name != "--verify") return false;
   (name == "--quiet" ? a.quiet : name == "--hunt" ? a.hunt : a.run.verifies) = true;
   return true;

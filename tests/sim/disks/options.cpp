@@ -18,7 +18,10 @@ constexpr std::array<std::string_view, mutant_count> mutants{"none",
                                                              "started_anywhere",
                                                              "started_early",
                                                              "back_after_use",
-                                                             "started_while_moving"};
+                                                             "started_while_moving",
+                                                             "mark_before_sync",
+                                                             "mark_passes_writes",
+                                                             "one_sided_changes"};
 
 constexpr std::array<std::string_view, replication_bug_count> bugs{
     "none",
@@ -41,6 +44,10 @@ constexpr std::array<std::string_view, replication_bug_count> bugs{
     "remembered_too_late",
     "pause_while_held",
     "never_slower",
+    "written_before_intent",
+    "intents_cleared_early",
+    "intents_ignored",
+    "marked_out_of_date",
     "begins_undecided",
     "any_opener",
     "old_file_starts",
@@ -116,6 +123,7 @@ std::string replay_command(const options& o) {
     if (o.without[i]) command += " --without " + std::string{faults[i]};
   if (o.verifies) command += " --verify";
   if (o.moves) command += " --moves";
+  if (o.marks) command += " --marks";
   if (const auto name = injected_in(o); !name.empty()) command += " --mutant " + std::string{name};
   return command;
 }

@@ -48,8 +48,11 @@ enum class mutant : std::uint8_t {
   started_early,         // a restarted node starts a VM before it has caught up with the log
   back_after_use,        // a host gets a frozen VM back although it has run elsewhere since
   started_while_moving,  // a host starts a new guest while a handover may still be committed
+  mark_before_sync,      // a mark is saved although the writes before it are not durable
+  mark_passes_writes,    // the local writes that are in flight at a mark count as before it
+  one_sided_changes,     // only the writer's changes are compared
 };
-inline constexpr std::size_t mutant_count = 9;
+inline constexpr std::size_t mutant_count = 12;
 
 struct options {
   std::uint64_t seed = 1;
@@ -57,6 +60,7 @@ struct options {
   std::array<bool, fault_count> without{};  // faults disabled with --without
   bool verifies = false;                    // enables verification and bit rot
   bool moves = false;  // enables live migration; a third of the seeds then have no disk
+  bool marks = false;  // enables change maps
   mutant environment_bug = mutant::none;
   replication_bug decisions = replication_bug::none;
 

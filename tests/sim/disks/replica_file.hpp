@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <vector>
 
 #include "runtime/disks/replication/relay.hpp"
@@ -17,6 +18,13 @@ using record = std::uint64_t;
 inline constexpr std::uint64_t cells_per_range = 2;
 inline constexpr unsigned noise_shift = 40;  // noise is stored above the bits of any write number
 
+/// The change map in the memory of the replica's current writer.
+struct open_map : replication::change_map {
+  using change_map::change_map;
+  bool is_saving_intents = false;
+  bool is_saving_periods = false;
+};
+
 struct replica_file {
   explicit replica_file(std::size_t cells) : cached(cells), durable(cells) {}
 
@@ -24,6 +32,15 @@ struct replica_file {
   std::vector<record> durable;
   replication::stamp stamp;
   bool is_original = true;  // false if the file was restored, so that the stamp does not apply
+
+  // The change map (marks.cpp)
+  std::vector<replication::change_map::period> periods;
+  replication::change_map::intents intents;
+  std::shared_ptr<open_map> map;  // null without --marks
+  /// Loads the map for a new writer.
+  void load_map();
+  /// Records a write by a remote writer, and saves its intent in the same step.
+  void announce(replication::range_run ranges);
 
   /// Bit rot: the cell reads back with `noise` for as long as it holds write `of`.
   struct flaw {

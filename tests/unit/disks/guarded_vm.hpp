@@ -84,12 +84,16 @@ class small_cluster {
 /// guard does.
 class guarded_vm {
  public:
+  /// Tests of the change maps shorten this.
+  static inline std::uint64_t checkpoint_every_ms = relay_thread::settings{}.checkpoint_every_ms;
+
   /// `data_dir` is the data directory of node 1. Missing disks are created there.
   guarded_vm(small_cluster& cluster_state, const std::string& data_dir, std::uint64_t bytes,
              tls_files tls = {}, const std::vector<std::string>& uuids = {disk_uuid})
       : state_(cluster_state) {
     relay_thread::settings s{
         .disks = {}, .self = node_id{1}, .cluster = cluster, .tls = std::move(tls), .owner = "{}"};
+    s.checkpoint_every_ms = checkpoint_every_ms;
     for (const auto& uuid : uuids) {
       auto disk = replica_file::open(data_dir, uuid, bytes, "{}");
       auto pair = make_nbd_pair();

@@ -1,9 +1,7 @@
-// Simulates QEMU and its guest. Like QEMU's quorum driver, it sends each write to both the local
-// file and the relay, and completes the write when both have finished.
+// Simulates QEMU and its guest, which access a disk through the relay.
 #pragma once
 
 #include <endian.h>
-#include <fcntl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -62,6 +60,7 @@ class nbd_client {
   int zeroes(std::uint64_t offset, std::uint32_t length) {
     return request(6, 0, offset, length, {});
   }
+  int trim(std::uint64_t offset, std::uint32_t length) { return request(4, 0, offset, length, {}); }
   int flush() { return request(3, 0, 0, 0, {}); }
   int read(std::uint64_t offset, std::uint32_t length, std::string& into) {
     const std::scoped_lock lock{mutex_};
@@ -136,30 +135,22 @@ class nbd_client {
 
 class guest {
  public:
-  guest(const std::string& local, unique_fd socket)
-      : file_(::open(local.c_str(), O_RDWR | O_CLOEXEC)), other_(std::move(socket)) {
-    CHECK(static_cast<bool>(file_));
-  }
-  /// Returns once the write is complete in the local file and the relay has acknowledged it.
+  explicit guest(unique_fd socket) : client_(std::move(socket)) {}
   void write(std::uint64_t offset, std::string_view data) {
     const gate::pass running{gate_};
-    CHECK_EQ(::pwrite(file_.get(), data.data(), data.size(), static_cast<off_t>(offset)),
-             static_cast<ssize_t>(data.size()));
-    CHECK_EQ(other_.write(offset, data), 0);
+    CHECK_EQ(client_.write(offset, data), 0);
   }
   void flush() {
     const gate::pass running{gate_};
-    CHECK_EQ(::fdatasync(file_.get()), 0);
-    CHECK_EQ(other_.flush(), 0);
+    CHECK_EQ(client_.flush(), 0);
   }
   /// Simulate QMP "stop" and "cont". stop() returns once no request is in flight.
   void stop() { gate_.close(); }
   void resume_guest() { gate_.open(); }
-  [[nodiscard]] nbd_client& other() { return other_; }
+  [[nodiscard]] nbd_client& client() { return client_; }
 
  private:
-  unique_fd file_;
-  nbd_client other_;
+  nbd_client client_;
   gate gate_;
 };
 

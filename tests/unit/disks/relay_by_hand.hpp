@@ -27,6 +27,7 @@ class relay_by_hand {
     auto pair = make_nbd_pair();
     relay_thread::settings s{
         .disks = {}, .self = node_id{1}, .cluster = cluster, .tls = {}, .owner = "{}"};
+    s.checkpoint_every_ms = 3'600'000;  // a checkpoint allocates
     s.disks.push_back({disk_->directory(), std::move(pair->first)});
     auto shell = relay_shell::open(std::move(s), wake_.get());
     CHECK(shell.has_value());

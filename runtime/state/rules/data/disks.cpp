@@ -343,24 +343,20 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
     return;
   pb::NamedDisk shown = found != nullptr ? *found : to_named_disk(*vm, index);
   shown.mutable_disk()->set_bytes(request.bytes());
-  // Replicated disks cannot grow under a running guest. The VM's node confirms or corrects this.
+  // If the running guest cannot get the new size, its node reports that (Disk.guest_bytes).
   const bool has_guest = vm && level() >= pending_growth_level &&
                          (vm->phase() == pb::PHASE_RUNNING || vm->phase() == pb::PHASE_PAUSED);
-  const bool waits = has_guest && is_replicated(*vm);
-  if (waits && more != 0 && old.guest_bytes() == 0)
-    shown.mutable_disk()->set_guest_bytes(old.bytes());
   show(shown, answer);
   if (!vm) return vms_and_nodes.put_disk(std::move(shown));
   pb::Vm next = *vm;
   next.mutable_disks(index)->set_bytes(request.bytes());
-  next.mutable_disks(index)->set_guest_bytes(shown.disk().guest_bytes());
   auto& spec = *next.mutable_spec();
   if (old.name().empty())
     spec.set_disk_bytes(request.bytes());
   else
     spec.set_attached_bytes(spec.attached_bytes() + more);
   auto event = make_reason(reason::DISK_GROWS, {request.bytes()}, {request.name()});
-  if (has_guest && !waits) event.add_n(1);
+  if (has_guest) event.add_n(1);
   emit_event(next, now(), std::move(event));
   vms_and_nodes.put_vm(std::move(next));
 }

@@ -1,9 +1,10 @@
-// Tests replication with QEMU's real block layer, which writes through the quorum driver as it does
-// for a VM. The node with the replica is killed, suspended and cut off. In the end, both nodes must
-// have every write that was acknowledged to QEMU.
+// Tests the relay with QEMU's real block layer, configured as for a VM.
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
 #include <optional>
 
 #include "tests/unit/disks/child.hpp"
@@ -17,6 +18,9 @@ using namespace test;
 
 constexpr std::uint64_t qemu_disk_bytes = 32 * limits::MiB;
 constexpr std::uint64_t chunk_bytes = 256 * limits::KiB;
+
+constexpr const char* relayed_disk =
+    "driver=raw,discard=unmap,file.driver=nbd,file.server.type=fd,file.server.str=3";
 
 bool is_installed(const std::string& program) {
   return std::system(("command -v " + program + " >/dev/null").c_str()) == 0;
@@ -45,12 +49,7 @@ class other_node {
 class qemu {
  public:
   explicit qemu(guarded_vm& vm)
-      : process_({"qemu-io", "--image-opts",
-                  "driver=quorum,vote-threshold=2,read-pattern=fifo,children.0.driver=file,"
-                  "children.0.filename=" +
-                      vm.path() +
-                      ",children.1.driver=nbd,children.1.server.type=fd,children.1.server.str=3"},
-                 vm.take_qemu_end()) {}
+      : process_({"qemu-io", "--image-opts", relayed_disk}, vm.take_qemu_end()) {}
   void begin() {
     process_.await(prompt);
     thread_ = std::thread{[this] { run(); }};
@@ -84,8 +83,8 @@ class qemu {
       const gate::pass running{gate_};
       for (std::uint32_t k = 0; k < 16; ++k) {
         const auto place =
-            // Each write of a batch goes to a different chunk.
-            (i * 16 + k) * 7 % (qemu_disk_bytes / chunk_bytes);
+            // Pairs of concurrent writes overlap, and must still leave the replicas equal.
+            (i * 8 + k / 2) * 7 % (qemu_disk_bytes / chunk_bytes);
         run_command("aio_write -q -P " + std::to_string((i + k) % 255 + 1) + " " +
                     std::to_string(place * chunk_bytes) + (k % 4 == 0 ? " 256k" : " 4k"));
       }
@@ -139,28 +138,37 @@ TEST(qemu, writes_continue_and_both_replicas_end_up_equal_after_any_remote_failu
   EXPECT_TRUE(content(data_in(local)) == content(data_in(remote)));
 }
 
-TEST(qemu, unreadable_local_data_is_read_from_the_replica_and_the_bad_disk_is_reported) {
+TEST(qemu, reads_what_it_has_written_and_discarded) {
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
-  directory local, remote;
-  const other_node other{remote};
+  const directory local;
   small_cluster cluster_state{qemu_disk_bytes};
-  cluster_state.add_copy(2, "127.0.0.1:" + std::to_string(other.port()));
   guarded_vm vm{cluster_state, local.path(), qemu_disk_bytes};
   vm.start();
-  ASSERT_TRUE(vm.await_begin() && cluster_state.is_in_sync(2)) << vm.why(2);
-  child q{
-      {"qemu-io", "--image-opts",
-       "driver=quorum,vote-threshold=2,read-pattern=fifo,children.0.driver=blkdebug,"
-       "children.0.inject-error.0.event=none,children.0.inject-error.0.iotype=read,"
-       "children.0.image.driver=file,children.0.image.filename=" +
-           vm.path() + ",children.1.driver=nbd,children.1.server.type=fd,children.1.server.str=3",
-       "-c", "write -P 7 64k 4k", "-c", "read -P 7 64k 4k", "-c", "read -P 8 64k 4k"},
-      vm.take_qemu_end()};
-  const auto expected =
-      "QEMU cannot read byte 65536 of " + vm.path() + ": reading from node 2 instead";
-  EXPECT_TRUE(vm.await([&](const auto& n) { return n.unreadable == expected; }));
-  EXPECT_NE(q.await("Pattern verification failed").find("read 4096/4096"), std::string::npos)
-      << "only the second pattern is wrong";
+  ASSERT_TRUE(vm.await_begin());
+  std::vector<std::string> words{"qemu-io", "--image-opts", relayed_disk};
+  for (const char* command :
+       {"write -q -P 7 1M 20M", "discard -q 2M 18M", "read -q -P 7 1M 1M", "read -q -P 0 2M 18M",
+        "write -q -P 8 1048579 5", "read -q -P 8 1048579 5", "length"})
+    words.insert(words.end(), {"-c", command});
+  child q{words, vm.take_qemu_end()};
+  EXPECT_EQ(q.await(" MiB"), "32") << "an error is printed before the length";
+}
+
+TEST(qemu, skips_the_holes_of_a_large_disk) {
+  if (!is_installed("qemu-img")) GTEST_SKIP() << "no qemu-img (package qemu-utils)";
+  constexpr std::uint64_t large = std::uint64_t{4} << 40U;
+  const directory local;
+  std::filesystem::create_directories(directory_of(local.path(), disk_uuid));
+  std::ofstream{data_in(local)}.seekp(large / 2) << std::string(65'536, 'a');
+  small_cluster cluster_state{large};
+  guarded_vm vm{cluster_state, local.path(), large};
+  child map{{"qemu-img", "map", "--output=json", "--image-opts", relayed_disk}, vm.take_qemu_end()};
+  const auto extents = nlohmann::json::parse(map.await("]") + "]");
+  ASSERT_EQ(extents.size(), 3U) << extents;
+  EXPECT_EQ(extents[0]["zero"], true);
+  EXPECT_EQ(extents[1]["data"], true);
+  EXPECT_EQ(extents[1]["start"], large / 2);
+  EXPECT_EQ(extents[1]["length"], 65'536);
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <atomic>
+#include <fstream>
 #include <optional>
 
 #include "tests/unit/disks/guarded_vm.hpp"
@@ -31,8 +32,9 @@ std::uint64_t allocated_bytes(const std::string& path) {
 
 /// A VM on node 1. Its guest runs once begin() has returned.
 struct one_vm {
-  explicit one_vm(small_cluster& cluster_state, const directory& local, const tls_files& tls = {})
-      : vm(cluster_state, local.path(), disk_bytes, tls), inside(vm.path(), vm.take_qemu_end()) {
+  template <class Directory>
+  one_vm(small_cluster& cluster_state, const Directory& local, const tls_files& tls = {})
+      : vm(cluster_state, local.path(), disk_bytes, tls), inside(vm.take_qemu_end()) {
     inside.stop();
     vm.start([this] { inside.stop(); }, [this] { inside.resume_guest(); });
   }
@@ -102,38 +104,75 @@ TEST(relay, an_acknowledged_write_is_on_both_nodes) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   auto& g = t.one->inside;
-  EXPECT_EQ(g.other().bytes(), disk_bytes);
+  EXPECT_EQ(g.client().bytes(), disk_bytes);
   g.write(8192, std::string(4096, 'a'));
   g.write(4 * limits::MiB, std::string(limits::MiB, 'b'));
-  g.write(5 * limits::MiB - 512, std::string(70'000 / 512 * 512, 'c'));
+  g.write(5 * limits::MiB - 4096, std::string(17 * 4096, 'c'));
   EXPECT_TRUE(t.is_equal());
-  EXPECT_EQ(g.other().write(0, std::string(512, 'd'), true), 0) << "a durable (FUA) write";
+  EXPECT_EQ(g.client().write(0, std::string(4096, 'd'), true), 0) << "a durable (FUA) write";
   EXPECT_EQ(content(data_in(t.remote)).substr(0, 512), std::string(512, 'd'));
   EXPECT_EQ(content(directory_of(t.remote.path(), disk_uuid) + "/vm.json"), "{}");
 }
 
-TEST(relay, zeroes_use_no_space_on_the_replica) {
+TEST(relay, zeroes_and_trim_free_the_space_on_both_nodes) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   auto& g = t.one->inside;
-  g.write(0, std::string(limits::MiB, 'a'));
-  g.flush();
-  EXPECT_GE(allocated_bytes(data_in(t.remote)), limits::MiB);
-  EXPECT_EQ(g.other().zeroes(0, 8 * limits::MiB), 0);
-  EXPECT_EQ(allocated_bytes(data_in(t.remote)), 0U);
-  EXPECT_EQ(content(data_in(t.remote)), std::string(disk_bytes, '\0'));
+  for (const auto request : {&nbd_client::zeroes, &nbd_client::trim}) {
+    g.write(0, std::string(limits::MiB, 'a'));
+    g.write(7 * limits::MiB, std::string(limits::MiB, 'a'));
+    g.flush();
+    EXPECT_GE(allocated_bytes(data_in(t.remote)), 2 * limits::MiB);
+    EXPECT_EQ((g.client().*request)(0, 8 * limits::MiB), 0);
+    for (const auto* node : {&t.local, &t.remote}) {
+      EXPECT_EQ(allocated_bytes(data_in(*node)), 0U);
+      EXPECT_TRUE(content(data_in(*node)) == std::string(disk_bytes, '\0'));
+    }
+  }
+}
+
+TEST(relay, zeroes_reach_the_other_replica_where_the_local_file_has_a_hole) {
+  two_nodes t;
+  ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
+  // This is what a write leaves that has failed only locally.
+  std::fstream{data_in(t.remote), std::ios::in | std::ios::out} << "data";
+  EXPECT_EQ(t.one->inside.client().zeroes(0, 4096), 0);
+  EXPECT_TRUE(content(data_in(t.remote)) == std::string(disk_bytes, '\0'));
+}
+
+TEST(relay, a_request_outside_the_disk_or_off_a_sector_is_refused) {
+  two_nodes t;
+  ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
+  auto& client = t.one->inside.client();
+  std::string data;
+  EXPECT_EQ(client.read(disk_bytes, 4096, data), EINVAL);
+  EXPECT_EQ(client.read(1, 4096, data), EINVAL);
+  EXPECT_EQ(client.trim(disk_bytes - 4096, 8192), EINVAL);
+  EXPECT_EQ(client.read(0, 4096, data), 0);
+}
+
+TEST(relay, a_full_local_disk_is_reported_to_qemu_as_full) {
+  const small_disk local{limits::MiB};
+  if (!local.is_mounted()) GTEST_SKIP() << "needs a file system of its own, as root";
+  small_cluster cluster_state{disk_bytes};
+  one_vm one{cluster_state, local};
+  ASSERT_TRUE(one.begin());
+  EXPECT_EQ(one.inside.client().write(0, std::string(limits::MiB, 'a')), ENOSPC);
+  EXPECT_EQ(one.inside.client().trim(0, limits::MiB), 0);
+  EXPECT_EQ(one.inside.client().write(0, std::string(4096, 'a')), 0);
 }
 
 TEST(relay, data_that_is_unreadable_locally_is_read_from_the_replica) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   t.one->inside.write(65'536, std::string(4096, 'a'));
+  std::filesystem::resize_file(data_in(t.local), 4096);
   std::string data;
-  EXPECT_EQ(t.one->inside.other().read(65'536, 8192, data), 0);
+  EXPECT_EQ(t.one->inside.client().read(65'536, 8192, data), 0);
   EXPECT_TRUE(data == std::string(4096, 'a') + std::string(4096, '\0'));
   ASSERT_TRUE(t.one->vm.await([](const auto&) { return true; }));
   t.other.reset();
-  EXPECT_EQ(t.one->inside.other().read(65'536, 8192, data), EIO);
+  EXPECT_EQ(t.one->inside.client().read(65'536, 8192, data), EIO);
   EXPECT_TRUE(t.one->vm.await_note("cannot read byte 65536"));
 }
 
@@ -190,7 +229,7 @@ TEST(relay, after_a_clean_stop_both_replicas_are_in_sync_and_have_matching_stamp
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   t.one->inside.write(0, std::string(4096, 'a'));
   t.one->inside.flush();
-  t.one->inside.other().disconnect();
+  t.one->inside.client().disconnect();
   t.one->vm.relay().qemu_ended();
   ASSERT_TRUE(t.one->vm.await([](const auto& n) { return n.finished; }));
   EXPECT_FALSE(t.cluster_state.decided().open);
@@ -232,7 +271,7 @@ TEST(relay, all_disks_of_a_vm_are_replicated_together) {
   guarded_vm vm{cluster_state, local.path(), disk_bytes, {}, uuids};
   std::vector<std::unique_ptr<guest>> disks;
   for (std::size_t i = 0; i < uuids.size(); ++i)
-    disks.push_back(std::make_unique<guest>(vm.path(i), vm.take_qemu_end(i)));
+    disks.push_back(std::make_unique<guest>(vm.take_qemu_end(i)));
   const auto each = [&](void (guest::*what)()) {
     for (const auto& disk : disks) (*disk.*what)();
   };
@@ -243,7 +282,7 @@ TEST(relay, all_disks_of_a_vm_are_replicated_together) {
   cluster_state.add_copy(2, other.address(), true);
   ASSERT_TRUE(vm.await_in_sync(2)) << vm.why(2);
   for (std::size_t i = 0; i < uuids.size(); ++i) {
-    disks[i]->write(disk_bytes - 512, std::string(512, static_cast<char>('x' + i)));
+    disks[i]->write(disk_bytes - 4096, std::string(4096, static_cast<char>('x' + i)));
     disks[i]->flush();
     EXPECT_TRUE(same_content(vm.path(i), directory_of(remote.path(), uuids[i]) + "/data")) << i;
   }

@@ -339,6 +339,39 @@ TEST_F(hook_fixture, attaching_a_disk_grows_only_that_disk_and_the_others_are_re
   EXPECT_EQ(report.disk_sizes(1).guest_bytes(), 8192U);
 }
 
+TEST_F(hook_fixture, a_replicated_disk_is_closed_for_its_growth_only_once_its_file_has_grown) {
+  environment_.settings.copied.node = 1;
+  ASSERT_TRUE(environment_.store().start());
+  disks_hook disks{vm_, guard_, qemu_, snapshots_};
+  vm_.files.disks = vm_.state.disks = {"a"};
+  vm_.files.attached = {{.id = "a", .name = "first", .bytes = 4096}};
+  ASSERT_TRUE(environment_.store().open_attached(vm_.files));
+  vm_.plan.backend = backend_kind::qemu;
+  vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
+  vm_.state.can_hotplug = true;
+  const auto grow_to = [&](std::uint64_t bytes) {
+    vm_.files.attached[0].bytes = bytes;
+    disks.reconcile();
+    return sent_to_guard();
+  };
+  EXPECT_EQ(grow_to(8192), "") << "the guard of an earlier release cannot grow it";
+  EXPECT_EQ(vm_.file_size_of("a"), 4096U);
+  vm_.state.disk_bytes = {{"a", 4096}};
+  EXPECT_EQ(grow_to(std::uint64_t{1} << 63U), "") << "the file system refuses that size";
+  for (const std::uint64_t bytes : {8192, 16'384}) {
+    EXPECT_EQ(grow_to(bytes), "close\n");
+    EXPECT_EQ(vm_.file_size_of("a"), bytes);
+    vm_.state.closed = true;
+    disks.reconcile();
+    disks.on_disks_claimed({}, {});
+    EXPECT_EQ(sent_to_guard().rfind("disks ", 0), 0U);
+    vm_.state.closed = false;
+    vm_.state.disk_bytes["a"] = bytes;
+  }
+  EXPECT_EQ(grow_to(16'384), "");
+  EXPECT_FALSE(disks.is_in_progress());
+}
+
 TEST_F(hook_fixture, a_stopped_vm_is_snapshotted_on_a_node_where_it_has_never_run) {
   ASSERT_TRUE(environment_.store().start());
   vm_common moved{environment_, 2, environment_.store().directory_of(vm_id{2})};

@@ -176,9 +176,15 @@ TEST(qemu_argv, blocks_that_the_guest_discards_are_freed_where_possible) {
   EXPECT_TRUE(has_argument(file + ",discard=unmap"));
   EXPECT_FALSE(has_argument("discard=off"));
   r.copied = true;
+  EXPECT_FALSE(has_argument("/d/disks/1/data")) << "only the relay opens the file";
+  EXPECT_TRUE(has_argument("file=scratch-relay,discard=unmap"));
+  const auto of_earlier_release = decode_shape(encode(shape_of(r))).value();
+  r.offers_trim = true;
+  EXPECT_FALSE(has_argument("discard=off"));
+  EXPECT_TRUE(decode_shape(encode(shape_of(r))).value().offers_trim);
+  ASSERT_TRUE(apply_shape(r, of_earlier_release));
   EXPECT_TRUE(has_argument("drive=scratch,id=disk-scratch,discard=off"))
-      << "QEMU would drop the discard request";
-  EXPECT_TRUE(has_argument(file + ",discard=unmap,detect-zeroes=unmap"));
+      << "a guest gets TRIM at its next boot";
 }
 
 TEST(qemu_argv, ports_are_forwarded_from_loopback_only_and_without_ports_there_is_no_network) {

@@ -126,7 +126,7 @@ TEST_F(disk_hotplug, a_new_disk_is_attached_once_the_others_are_closed_and_uses_
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(disk_hotplug, a_growth_is_pending_until_the_guest_has_the_new_size) {
+TEST_F(disk_hotplug, a_growth_is_pending_while_the_node_reports_that_the_guest_lacks_it) {
   const auto pending = testing::tested_level() >= pending_growth_level ? GiB : 0;
   const auto report = [&](std::uint64_t bytes, std::uint64_t guest_bytes) {
     auto one = f.vm_report_for("db", pb::PHASE_RUNNING);
@@ -136,8 +136,9 @@ TEST_F(disk_hotplug, a_growth_is_pending_until_the_guest_has_the_new_size) {
     f.report(f.vm("db").node(), one);
     return disk("db").guest_bytes();
   };
-  EXPECT_EQ(grow("db", 2 * GiB).disks().items(0).disk().guest_bytes(), pending);
-  EXPECT_EQ(report(GiB, GiB), pending) << "the node has not seen the new size yet";
+  EXPECT_EQ(grow("db", 2 * GiB).disks().items(0).disk().guest_bytes(), 0U);
+  EXPECT_EQ(report(2 * GiB, GiB), pending);
+  EXPECT_EQ(report(GiB, GiB), pending) << "the report is about an earlier size";
   EXPECT_EQ(grow("db", 3 * GiB).disks().items(0).disk().guest_bytes(), pending);
   EXPECT_EQ(report(3 * GiB, 3 * GiB), 0U);
   EXPECT_EQ(report(3 * GiB, GiB), pending);

@@ -1,0 +1,285 @@
+// Both files consist of little-endian 64-bit words.
+//
+//   changes  format | id | bytes | born, number, volume of the data file | its modification time |
+//            for each period: mark, number of runs, the runs | CRC32C
+//   intents  sectors of 63 words of bits, and one word: their CRC32C ^ id ^ the sector's number
+#include "runtime/disks/files/change_file.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <string_view>
+#include <utility>
+
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/consensus/storage/checksum.hpp"
+#include "runtime/consensus/storage/file_identity.hpp"
+#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/replication/relay.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using word_list = std::vector<std::uint64_t>;
+using word_span = std::span<const std::uint64_t>;
+using period_list = std::vector<replication::change_map::period>;
+
+constexpr std::uint64_t map_format = 0x3150414D47484358;  // "XCHGMAP1"
+constexpr std::size_t map_header_words = 7;
+constexpr std::size_t bits_per_sector_words = 63;
+constexpr std::uint32_t region_ranges = 1'024;
+constexpr const char* changes_name = "/changes";
+
+constexpr std::uint64_t touch_every_ms = 100;
+/// How much newer than `intents` the data file may be. A power failure can lose the last updates of
+/// a modification time, so the second margin applies to writes before the host booted.
+constexpr std::uint64_t margin_ns = 250'000'000;
+constexpr std::uint64_t margin_before_boot_ns = 60'000'000'000;
+
+std::uint64_t ranges_for(std::uint64_t bytes) {
+  return (std::max<std::uint64_t>(bytes, 1) - 1) / replication::range_bytes + 1;
+}
+
+std::uint64_t crc_of_words(word_span words) {
+  return storage::crc32c(storage::crc_start, words.data(), words.size_bytes());
+}
+
+std::string_view text_of_words(word_span words) {
+  return {reinterpret_cast<const char*>(words.data()), words.size_bytes()};
+}
+
+word_list read_words(const std::string& path) {
+  const auto text = read_file(path).value_or("");
+  return words_in(std::as_bytes(std::span{text}));
+}
+
+/// Returns the Unix time of the file's last modification, or 0 if it is unknown.
+std::uint64_t modified_ns(int fd) {
+  struct stat status {};
+  if (::fstat(fd, &status) != 0) return 0;
+  return static_cast<std::uint64_t>(status.st_mtim.tv_sec) * 1'000'000'000U +
+         static_cast<std::uint64_t>(status.st_mtim.tv_nsec);
+}
+
+word_list encode_intents(word_span bits, std::uint64_t id) {
+  word_list out;
+  for (std::uint64_t sector = 0; !bits.empty(); ++sector) {
+    const auto own = bits.first(std::min(bits.size(), bits_per_sector_words));
+    out.insert(out.end(), own.begin(), own.end());
+    out.push_back(crc_of_words(own) ^ id ^ sector);
+    bits = bits.subspan(own.size());
+  }
+  return out;
+}
+
+std::optional<word_list> decode_intents(const word_list& stored, std::uint64_t id) {
+  word_list bits;
+  for (std::size_t i = 0; i + 1 < stored.size(); ++i)
+    if (i % (bits_per_sector_words + 1) != bits_per_sector_words) bits.push_back(stored[i]);
+  return encode_intents(bits, id) == stored ? std::optional{bits} : std::nullopt;
+}
+
+std::optional<period_list> decode_periods(word_span words, std::uint64_t ranges) {
+  period_list out;
+  while (words.size() >= 2 && words[1] <= (words.size() - 2) / 2) {
+    auto runs = runs_in(words.subspan(2, 2 * words[1]), ranges);
+    if (!runs) break;
+    out.push_back({words[0], std::move(*runs)});
+    words = words.subspan(2 + 2 * words[1]);
+  }
+  if (!words.empty() || out.size() > replication::marks_max) return std::nullopt;
+  return out;
+}
+
+}  // namespace
+
+word_list words_of(const replication::range_runs& runs) {
+  word_list out;
+  out.reserve(2 * runs.size());
+  for (const auto& run : runs) out.insert(out.end(), {run.first, std::uint64_t{run.count}});
+  return out;
+}
+
+std::optional<replication::range_runs> runs_in(word_span words, std::uint64_t ranges) {
+  replication::range_runs out;
+  for (; words.size() >= 2; words = words.subspan(2)) {
+    const bool is_ordered = out.empty() || words[0] >= out.back().end();
+    if (!is_ordered || words[0] >= ranges || words[1] > ranges - words[0]) return std::nullopt;
+    out.push_back({words[0], static_cast<std::uint32_t>(words[1])});
+  }
+  return words.empty() ? std::optional{out} : std::nullopt;
+}
+
+word_list words_in(std::span<const std::byte> bytes) {
+  word_list out(bytes.size() / sizeof(std::uint64_t));
+  if (!out.empty()) std::memcpy(out.data(), bytes.data(), out.size() * sizeof(std::uint64_t));
+  return out;
+}
+
+// ---------------------------------------------------------------- loading
+
+change_file::change_file(std::string directory, std::uint64_t bytes)
+    : directory_(std::move(directory)),
+      intents_path_(directory_ + "/intents"),
+      bytes_(bytes),
+      data_(::open((directory_ + "/data").c_str(), O_RDONLY | O_CLOEXEC)),
+      map_(ranges_for(bytes), region_ranges) {
+  if (::access((directory_ + changes_name).c_str(), F_OK) == 0) doubt_ = load();
+  if (map_.has_marks()) return;
+  // If the files cannot be deleted, the next write to the data file invalidates them.
+  if (!doubt_.empty()) (void)discard();
+  id_ = random_bits();
+}
+
+std::string change_file::doubt() const {
+  const std::scoped_lock lock{mutex_};
+  return has_failed_ ? "a write or sync has failed" : doubt_;
+}
+
+/// Returns why the stored map cannot be trusted, or an empty string.
+std::string change_file::load() {
+  constexpr const char* damaged = "it is damaged";
+  const auto stored = read_words(directory_ + changes_name);
+  if (stored.size() <= map_header_words || stored[0] != map_format) return damaged;
+  const auto checked = word_span{stored}.first(stored.size() - 1);
+  if (crc_of_words(checked) != stored.back()) return damaged;
+  if (stored[2] != bytes_) return "the disk's size has changed";
+  if (storage::differ({stored[3], stored[4], stored[5]}, storage::identity_of(data_.get())))
+    return "the disk's file was replaced";
+  auto periods = decode_periods(checked.subspan(map_header_words), ranges_for(bytes_));
+  const auto intents = decode_intents(read_words(intents_path_), stored[1]);
+  unique_fd file{::open(intents_path_.c_str(), O_WRONLY | O_CLOEXEC)};
+  if (!periods || !file || !intents || intents->size() != map_.intent_words()) return damaged;
+  const auto written_ns = modified_ns(data_.get());
+  const bool is_before_boot = written_ns + boottime_ns() < time_of(CLOCK_REALTIME);
+  if (written_ns < stored[6] ||
+      written_ns > modified_ns(file.get()) + (is_before_boot ? margin_before_boot_ns : margin_ns))
+    return "another program or an earlier release has written to the disk's file";
+  // A process that was killed may have left its last intents in the page cache.
+  if (::fdatasync(file.get()) != 0) return damaged;
+  id_ = stored[1];
+  intents_ = std::move(file);
+  map_.restore(std::move(*periods), *intents);
+  return {};
+}
+
+tl::expected<void, error> change_file::discard() {
+  if (::unlink((directory_ + changes_name).c_str()) != 0 && errno != ENOENT)
+    return tl::unexpected(system_error("cannot delete " + directory_ + changes_name));
+  (void)::unlink(intents_path_.c_str());
+  return sync_path(directory_);
+}
+
+// ---------------------------------------------------------------- writes
+
+bool change_file::is_touch_due() {
+  const auto now_ms = monotonic_ms();
+  const std::scoped_lock lock{mutex_};
+  if (!intents_ || now_ms < touched_ms_ + touch_every_ms) return false;
+  touched_ms_ = now_ms;
+  return true;
+}
+
+void change_file::touch() const noexcept {
+  (void)::utimensat(AT_FDCWD, intents_path_.c_str(), nullptr, 0);
+}
+
+bool change_file::record(std::uint64_t offset, std::uint64_t length) {
+  const auto first = offset / replication::range_bytes;
+  const auto count = std::max(ranges_for(offset + length), first) - first;
+  const std::scoped_lock lock{mutex_};
+  return count == 0 || map_.record({first, static_cast<std::uint32_t>(count)});
+}
+
+void change_file::completed(bool has_succeeded) {
+  const std::scoped_lock lock{mutex_};
+  has_failed_ = has_failed_ || !has_succeeded;
+}
+
+/// Precondition: intents_mutex_ is held.
+tl::expected<void, error> change_file::write_intents() {
+  std::unique_lock lock{mutex_};
+  if (!map_.has_marks()) return {};
+  auto bits = map_.begin_intents();
+  lock.unlock();
+  const auto words = encode_intents(bits, id_);
+  const auto& path = intents_path_;
+  unique_fd created;
+  if (!intents_) {
+    if (auto ok = write_file(path, text_of_words(words), true); !ok) return ok;
+    created = unique_fd{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
+    if (!created) return tl::unexpected(system_error("cannot open " + path));
+  } else {
+    if (auto ok = write_at(intents_.get(), 0, std::as_bytes(std::span{words}), path.c_str()); !ok)
+      return ok;
+    if (::fdatasync(intents_.get()) != 0) return tl::unexpected(system_error(path));
+  }
+  lock.lock();
+  if (created) intents_ = std::move(created);
+  map_.end_intents(std::move(bits));
+  return {};
+}
+
+tl::expected<void, error> change_file::save_intents() {
+  const std::scoped_lock saving{intents_mutex_};
+  if (write_intents()) return {};
+  if (auto ok = discard(); !ok) return ok;
+  const std::scoped_lock lock{mutex_};
+  has_failed_ = true;
+  intents_.reset();
+  map_ = replication::change_map{ranges_for(bytes_), region_ranges};
+  return {};
+}
+
+// ---------------------------------------------------------------- marks
+
+void change_file::set_mark(replication::mark_id mark) {
+  const std::scoped_lock lock{mutex_};
+  if (!has_failed_) map_.set_mark(mark);
+}
+
+std::vector<replication::mark_id> change_file::marks() const {
+  const std::scoped_lock lock{mutex_};
+  return has_failed_ ? word_list{} : map_.marks();
+}
+
+std::optional<replication::range_runs> change_file::changes_since(replication::mark_id mark) {
+  const std::scoped_lock lock{mutex_};
+  return has_failed_ ? std::nullopt : map_.changes_since(mark);
+}
+
+bool change_file::is_idle() const {
+  const std::scoped_lock lock{mutex_};
+  return has_failed_ || map_.is_idle();
+}
+
+void change_file::checkpoint() {
+  std::unique_lock lock{mutex_};
+  if (has_failed_ || !map_.has_marks()) return;
+  const auto periods = map_.begin_checkpoint();
+  lock.unlock();
+  const auto file = storage::identity_of(data_.get());
+  word_list words{
+      map_format, id_, bytes_, file.born_ns, file.number, file.volume, modified_ns(data_.get())};
+  // A mark may be saved only when all writes before it are durable.
+  if (::fsync(data_.get()) != 0) return completed(false);
+  for (const auto& period : periods) {
+    words.insert(words.end(), {period.mark, std::uint64_t{period.changed.size()}});
+    const auto runs = words_of(period.changed);
+    words.insert(words.end(), runs.begin(), runs.end());
+  }
+  words.push_back(crc_of_words(words));
+  // If the map was discarded meanwhile, this file is invalid for lack of intents.
+  if (!write_file(directory_ + changes_name, text_of_words(words), true)) return;
+  lock.lock();
+  map_.end_checkpoint();
+  lock.unlock();
+  (void)save_intents();
+}
+
+}  // namespace blixard::disks

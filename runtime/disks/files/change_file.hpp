@@ -1,0 +1,87 @@
+// Stores a replica's change map (replication/change_map.hpp) next to its data file.
+//
+//   disks/UUID/changes   the periods; replaced atomically at each checkpoint
+//   disks/UUID/intents   one bit per 64 MiB, overwritten in place; each sector has a checksum
+//
+// Without these files, the replica is merely compared in full. They are therefore deleted at any
+// doubt: if they are damaged, or if the data file was replaced, resized or written by another
+// program, such as an earlier release. To detect such a write, the modification time of `intents`
+// follows that of the data file. A write that comes within a moment of the replica's own last one
+// goes unnoticed.
+//
+// Only the holder of the replica's lock may open the map. All functions are thread-safe.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <tl/expected.hpp>
+#include <vector>
+
+#include "messages/errc.hpp"
+#include "messages/unique_fd.hpp"
+#include "runtime/disks/replication/change_map.hpp"
+
+namespace blixard::disks {
+
+/// Encodes runs as pairs of 64-bit words, for the file and for the network.
+[[nodiscard]] std::vector<std::uint64_t> words_of(const replication::range_runs& runs);
+/// Returns nothing unless the runs are ordered and lie within `ranges`.
+[[nodiscard]] std::optional<replication::range_runs> runs_in(std::span<const std::uint64_t> words,
+                                                             std::uint64_t ranges);
+/// Copies bytes into 64-bit words. An incomplete last word is dropped.
+[[nodiscard]] std::vector<std::uint64_t> words_in(std::span<const std::byte> bytes);
+
+class change_file {
+ public:
+  /// Loads the map of the disk in `directory`, whose size is `bytes`.
+  change_file(std::string directory, std::uint64_t bytes);
+  /// Says why the map was discarded; empty if it was not.
+  [[nodiscard]] std::string doubt() const;
+
+  /// Records a write, and returns true if it may start. Otherwise call save_intents(), and then
+  /// this function again.
+  [[nodiscard]] bool record(std::uint64_t offset, std::uint64_t length);
+  /// Blocks. If the intents cannot be saved, the map is discarded. Fails only if that fails too.
+  [[nodiscard]] tl::expected<void, error> save_intents();
+  /// Reports the end of a write or sync. After a failure, this file may lack data that the other
+  /// replicas have, so it takes no more marks.
+  void completed(bool has_succeeded);
+  /// Call this before and after each write. If it returns true, call touch(), which may block.
+  [[nodiscard]] bool is_touch_due();
+  /// Updates the modification time of `intents`.
+  void touch() const noexcept;
+
+  /// As in change_map.
+  void set_mark(replication::mark_id mark);
+  [[nodiscard]] std::vector<replication::mark_id> marks() const;
+  [[nodiscard]] std::optional<replication::range_runs> changes_since(replication::mark_id mark);
+  [[nodiscard]] bool is_idle() const;
+  /// Syncs the data file and saves the map. Blocks; one call at a time. A failure loses nothing,
+  /// because the intents then stay set.
+  void checkpoint();
+
+ private:
+  [[nodiscard]] std::string load();
+  [[nodiscard]] tl::expected<void, error> discard();
+  [[nodiscard]] tl::expected<void, error> write_intents();
+
+  const std::string directory_;
+  const std::string intents_path_;
+  const std::uint64_t bytes_;
+  const unique_fd data_;  // a descriptor of its own gets its own report of a failed writeback
+  std::string doubt_;
+  std::uint64_t id_ = 0;  // a random number that pairs the two files
+
+  std::mutex intents_mutex_;  // held while the intents are saved; lock it first
+  mutable std::mutex mutex_;  // protects the members below
+  replication::change_map map_;
+  unique_fd intents_;
+  std::uint64_t touched_ms_ = 0;
+  bool has_failed_ = false;
+};
+
+}  // namespace blixard::disks
