@@ -6,8 +6,17 @@
 #include "runtime/vm/host/last_run.hpp"
 
 namespace blixard::vm {
+namespace {
+
+/// How long a snapshot waits for a change of the disks, which usually takes a fraction of a second.
+constexpr std::uint64_t snapshot_wait_ms = 10'000;
+
+}  // namespace
 
 vm_entry::~vm_entry() {
+  if (waiting_snapshot_)
+    waiting_snapshot_->done(tl::unexpected(
+        make_error(errc::unavailable, "the VM has left this node, or the node is stopping")));
   snapshots_.release_guest();
   // Pending handlers refer to the hooks, so call them while all hooks still exist.
   qemu_.close();
@@ -193,8 +202,14 @@ void vm_entry::on_disk_progress(const disk_progress& updates, std::uint64_t now_
 
 void vm_entry::snapshot(snapshot_request order, std::uint64_t now_ms) {
   update_clock(now_ms);
+  if (!disks_.is_busy() || waiting_snapshot_) return begin_snapshot(std::move(order));
+  waiting_snapshot_ = std::move(order);
+  snapshot_due_ms_ = vm_.now_ms + snapshot_wait_ms;
+}
+
+void vm_entry::begin_snapshot(snapshot_request order) {
   const char* busy = "";
-  if (vm_.is_up() && disks_.is_in_progress()) busy = "is having disks attached or detached";
+  if (vm_.is_up() && disks_.is_in_progress()) busy = "is having its disks changed";
   if (order.memory && resize_.is_in_progress()) busy = "is having vCPUs or memory added";
   if (vm_.is_migrating_out) busy = "is migrating to another node";
   if (start_.is_in_progress()) busy = "is starting";
@@ -252,6 +267,7 @@ std::optional<std::uint64_t> vm_entry::deadline() const {
   auto result =
       vm_.lifecycle_state.has_desired_state() ? vm_.lifecycle_state.deadline() : std::nullopt;
   for (const auto* hook : vm_.hooks) result = soonest({result, hook->deadline()});
+  if (waiting_snapshot_) result = soonest({result, snapshot_due_ms_});
   return clock_.when(result);
 }
 
@@ -272,6 +288,8 @@ void vm_entry::process_actions() {
     vm_.log("warn", vm_.lifecycle_state.reason());
   }
   for (auto* hook : vm_.hooks) hook->reconcile();
+  if (waiting_snapshot_ && (!disks_.is_busy() || vm_.now_ms >= snapshot_due_ms_))
+    begin_snapshot(*std::exchange(waiting_snapshot_, std::nullopt));
   stale_ = stale_ && (vm_.is_alive() || vm_.is_migrating_in);
   clock_.run(!vm_.state.frozen, real_ms_);
 }

@@ -107,6 +107,7 @@ class vm_entry {
   void store_desired(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses);
   void update_placement();
   void update_lease();
+  void begin_snapshot(snapshot_request order);
   void process_actions();
   void run_action(action a);
   void power_down();
@@ -151,6 +152,8 @@ class vm_entry {
   vm_reports reports_{vm_, suspension_, job_};  // last, so that it reports the others' work
 
   std::uint64_t crashes_seen_ = 0;
+  std::optional<snapshot_request> waiting_snapshot_;  // waits for a change of the disks
+  std::uint64_t snapshot_due_ms_ = 0;
 };
 
 }  // namespace blixard::vm
