@@ -1,11 +1,12 @@
-// Measures the cost of a second disk replica. `qemu-img bench` runs on three configurations: a
-// plain file, a quorum of two local files (the storage cost of two replicas), and a local file with
-// a replica on another node, which is a separate process on this host. `relay_request` measures the
-// relay alone.
+// Measures the cost of a replicated disk. `qemu-img bench` runs on the relay, with a replica in
+// another process on this host, and on three baselines: a plain file with direct I/O through QEMU's
+// threads, the same through io_uring, and a quorum of two local files (the storage cost of two
+// replicas). `relay_request` measures the relay alone.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
 #include <cstdlib>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -19,48 +20,62 @@ using namespace test;
 
 constexpr std::uint64_t disk_bytes = 512 * limits::MiB;
 
-const std::string quorum = "driver=quorum,vote-threshold=2,read-pattern=fifo,";
-
-std::string file(int child, const std::string& path) {
-  const auto name = "children." + std::to_string(child);
-  return name + ".driver=file," + name + ".filename=" + path + ",";
-}
-
 struct request {
-  const char* bytes;
-  const char* count;
-  const char* depth;
-  const char* flush_every;  // null for a read benchmark
+  std::uint64_t bytes;
+  std::uint64_t step;
+  int count;
+  int depth;
+  int flush_every = 0;  // 0 for a read benchmark
 };
+
+std::string file_options(const std::string& prefix, const std::string& path, const char* aio) {
+  return prefix + "driver=file," + prefix + "filename=" + path + "," + prefix + "aio=" + aio;
+}
 
 /// Returns the seconds that `qemu-img bench` reports, or a negative value if it failed.
 double measure(const request& r, const std::string& image, const unique_fd& socket = {}) {
-  std::vector<std::string> args{"qemu-img", "bench", "--image-opts", "-t", "writeback", "-s",
-                                r.bytes,    "-c",    r.count,        "-d", r.depth};
-  if (r.flush_every != nullptr) {
-    args.emplace_back("-w");
-    args.emplace_back(std::string{"--flush-interval="} + r.flush_every);
-  }
-  args.push_back(image);
+  using std::to_string;
+  std::vector<std::string> args{"qemu-img",
+                                "bench",
+                                "--image-opts",
+                                "-t",
+                                "none",
+                                "-s",
+                                to_string(r.bytes),
+                                "-S",
+                                to_string(r.step),
+                                "-c",
+                                to_string(r.count),
+                                "-d",
+                                to_string(r.depth),
+                                image};
+  if (r.flush_every != 0)
+    args.insert(args.end() - 1,
+                {"-w", "--pattern=1", "--flush-interval=" + to_string(r.flush_every)});
   child run{args, socket};
   run.await("Run completed in ");
   const auto seconds = run.await(" seconds");
   return seconds.empty() ? -1 : std::atof(seconds.c_str());
 }
 
-double measure_replicated(const request& r, const std::string& directory_here,
-                          const directory& there) {
-  child node{{DISKS_TEST_NODE, there.path(), "0"}};
-  small_cluster known{disk_bytes};
-  known.add_copy(2, "127.0.0.1:" + node.await("\n"));
-  guarded_vm vm{known, directory_here, disk_bytes};
+double measure_replicated(const request& r, small_cluster& known, const directory& here) {
+  guarded_vm vm{known, here.path(), disk_bytes};
   vm.start();
-  if (!vm.await_begin() || !known.is_in_sync(2)) return -1;
-  const auto socket = vm.take_qemu_end();
-  return measure(r,
-                 quorum + file(0, vm.path()) +
-                     "children.1.driver=nbd,children.1.server.type=fd,children.1.server.str=3",
-                 socket);
+  if (!vm.await_begin() || !vm.await_in_sync(2)) return -1;
+  const auto seconds = measure(
+      r, "driver=raw,file.driver=nbd,file.server.type=fd,file.server.str=3", vm.take_qemu_end());
+  vm.relay().qemu_ended();
+  return vm.await([](const auto& now) { return now.finished; }) ? seconds : -1;
+}
+
+/// Creates a replica's data file without holes, and returns its path.
+std::string filled_disk(const directory& node) {
+  const auto file = replica_file::open(node.path(), disk_uuid, disk_bytes, "{}").value();
+  const std::vector<std::byte> block(limits::MiB, std::byte{1});
+  for (std::uint64_t at = 0; at < disk_bytes; at += block.size()) CHECK(file.write(at, block));
+  CHECK(file.sync());
+  file.evict();
+  return data_in(node);
 }
 
 double median(std::vector<double> of) {
@@ -68,42 +83,50 @@ double median(std::vector<double> of) {
   return of[of.size() / 2];
 }
 
-/// Measures all three configurations in each iteration. A ratio above 1 means that the replicated
-/// disk is faster.
+/// Measures all configurations on the same files in each iteration. A ratio above 1 means that the
+/// replicated disk is faster.
 void run(benchmark::State& state, const request& r) {
-  const auto requests = std::atof(r.count);
-  std::vector<double> to_plain, to_two_files;
+  const directory here, there;
+  const auto local = filled_disk(here);
+  std::map<std::string, std::string> baselines{
+      {"to_threads", "driver=raw," + file_options("file.", local, "threads")},
+      {"to_io_uring", "driver=raw," + file_options("file.", local, "io_uring")},
+      {"to_two_files", "driver=quorum,vote-threshold=2,read-pattern=fifo," +
+                           file_options("children.0.", local, "threads") + "," +
+                           file_options("children.1.", filled_disk(there), "threads")}};
+  if (r.flush_every == 0) baselines.erase("to_two_files");
+  child node{{DISKS_TEST_NODE, there.path(), "0"}};
+  small_cluster known{disk_bytes};
+  known.add_copy(2, "127.0.0.1:" + node.await("\n"));
+  std::map<std::string, std::vector<double>> ratios;
   for (auto _ : state) {
-    const directory here, there, replicated;
-    const auto fresh = [](const directory& in,
-                          const char* name) {  // a sparse file: neither cached nor allocated
-      const auto path = in.path() + name;
-      std::ofstream out{path};
-      std::filesystem::resize_file(path, disk_bytes);
-      return path;
-    };
-    const auto plain = measure(r, "driver=file,filename=" + fresh(here, "/a"));
-    const auto seconds = measure_replicated(r, replicated.path(), there);
-    const auto two_files =
-        measure(r, quorum + file(0, fresh(here, "/b")) + file(1, fresh(there, "/b")));
-    if (std::min({plain, seconds, two_files}) < 0)
-      return state.SkipWithError("qemu-img bench failed");
-    state.SetIterationTime(seconds / requests);
-    to_plain.push_back(plain / seconds);
-    to_two_files.push_back(two_files / seconds);
+    const auto seconds = measure_replicated(r, known, here);
+    state.SetIterationTime(seconds / r.count);
+    for (const auto& [name, image] : baselines) {
+      const auto baseline = measure(r, image);
+      if (std::min(baseline, seconds) < 0) return state.SkipWithError("qemu-img bench failed");
+      ratios[name].push_back(baseline / seconds);
+    }
   }
-  state.counters["to_plain"] = median(to_plain);
-  state.counters["to_two_files"] = median(to_two_files);
+  for (const auto& [name, all] : ratios) state.counters[name] = median(all);
 }
 
-void synced_write(benchmark::State& state) { run(state, {"4096", "500", "1", "1"}); }
-/// Uses 257 requests, because qemu-img waits for the last flush only if another request follows it.
-void sequential_write(benchmark::State& state) { run(state, {"1048576", "257", "8", "64"}); }
-void read(benchmark::State& state) { run(state, {"4096", "20000", "4", nullptr}); }
+/// qemu-img has no random pattern. This step visits the blocks in a scattered order instead.
+constexpr std::uint64_t scatter = 40'503 * page_bytes;
+constexpr std::uint64_t large = limits::MiB;
 
-BENCHMARK(synced_write)->UseManualTime()->Iterations(5);
-BENCHMARK(sequential_write)->UseManualTime()->Iterations(5);
-BENCHMARK(read)->UseManualTime()->Iterations(5);
+void scattered_read_depth_1(benchmark::State& state) { run(state, {4096, scatter, 5'000, 1}); }
+void scattered_read_depth_16(benchmark::State& state) { run(state, {4096, scatter, 30'000, 16}); }
+void sequential_read(benchmark::State& state) { run(state, {large, large, 1'024, 8}); }
+void synced_write(benchmark::State& state) { run(state, {4096, 4096, 500, 1, 1}); }
+/// Uses 257 requests, because qemu-img waits for the last flush only if another request follows it.
+void sequential_write(benchmark::State& state) { run(state, {large, large, 257, 8, 64}); }
+
+BENCHMARK(scattered_read_depth_1)->UseManualTime()->Iterations(7);
+BENCHMARK(scattered_read_depth_16)->UseManualTime()->Iterations(7);
+BENCHMARK(sequential_read)->UseManualTime()->Iterations(7);
+BENCHMARK(synced_write)->UseManualTime()->Iterations(7);
+BENCHMARK(sequential_write)->UseManualTime()->Iterations(7);
 
 /// Measures the round trip of one 4 KiB write, from the relay's socket to a replica, in one thread.
 void relay_request(benchmark::State& state) {

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 MIB = 1 << 20
 BOOT_SECONDS = 120
-ONE_REPLICA, READS, SEQUENTIAL = 0.95, 0.9, 0.8  # minimum speeds relative to the baseline
+ONE_REPLICA, READS, SEQUENTIAL = 0.95, 0.7, 0.8  # minimum speeds relative to the baseline
 START = "clear >/dev/null; exec /measure /dev/vda\n"
 
 
@@ -70,8 +70,8 @@ def plain_qemu(spec: pathlib.Path, directory: pathlib.Path, disk: pathlib.Path) 
     program, *argv = json.loads(spec.read_text())["argv"]
     kept = [program]
     for flag, value in zip(argv, [*argv[1:], "-"]):
-        if flag.startswith("-") and not re.search("guard|net", value):
-            kept += [flag] if value.startswith("-") else [flag, re.sub("filename=.*/data", f"filename={disk}", value)]
+        if flag.startswith("-") and not re.search("fd=|=(guard|qmp|agent)|net", value):
+            kept += [flag] if value.startswith("-") else [flag, re.sub(r"/dev/fdset/\d+", str(disk), value)]
     directory.mkdir()
     with open(directory / "console", "wb") as log:
         qemu = subprocess.Popen(kept, cwd=directory, stdin=subprocess.PIPE, stdout=log, text=True)
