@@ -22,7 +22,7 @@ install(FILES tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME blixard.conf)
 # The units contain the program's absolute path, which is known only at install time.
 install(CODE "
   set(BLIXARD \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}/blixard\")
-  foreach(unit blixard blixard-guest)
+  foreach(unit blixard blixard-devices blixard-guest)
     configure_file(\"${CMAKE_CURRENT_SOURCE_DIR}/\${unit}.service.in\"
       \"${CMAKE_CURRENT_BINARY_DIR}/\${unit}.service\" @ONLY)
     file(INSTALL \"${CMAKE_CURRENT_BINARY_DIR}/\${unit}.service\"

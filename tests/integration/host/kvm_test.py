@@ -145,6 +145,7 @@ class HostCases:
     def test_6_the_vm_starts_again_after_a_reboot(self):
         boot = self.boot_id()
         self.host.reboot()
+        self.assertEqual(json.loads(self.sh("blixard node show 1 -o json"))["result"]["accelerator"], "kvm")
         self.assertNotEqual(self.boot_id(), boot)
         self.assertIn("powers off", self.sh("cat /var/lib/blixard/vms/*/console.log"))
 
