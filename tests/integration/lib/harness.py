@@ -33,7 +33,7 @@ TIMEOUT = 60  # seconds for anything that should happen soon
 LOG_TAIL_LINES = 60
 STEADY = ("--election-min-ms", "4000", "--election-max-ms", "5000")  # longer than a busy machine delays a process
 CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}
-CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate called).*")
+CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate called|\(SIGABRT\): qemu).*")
 
 
 def environment(**more):
@@ -241,7 +241,7 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
     def crash(self):
-        """Returns evidence that the node or one of its guards has crashed, or None if there is none."""
+        """Returns evidence that the node, a guard or a QEMU has crashed, or None if there is none."""
         for process in filter(None, [*self.previous_processes, self.process]):
             if -(process.poll() or 0) in CRASH_SIGNALS:
                 return f"node {self.number} died of {signal.Signals(-process.returncode).name}"
