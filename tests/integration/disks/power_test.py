@@ -68,16 +68,23 @@ class Outage(Case):
                 SETTLED_SECONDS,
             )
 
+    def verify_replicas(self):
+        """Compares the replicas in full, which shows that their change maps missed nothing."""
+        self.wait_until_in_sync()
+        for name in NAMES:
+            self.assertTrue(self.nodes.ok("disk", "verify", name, timeout=SETTLED_SECONDS)["verified"]["ok"], name)
+
     def test_no_write_is_lost_when_one_host_fails(self):
         begin = time.monotonic()
+        self.wait_until_in_sync()
         for number in range(1, KILLS + 1):
-            self.wait_until_in_sync()
             host = self.nodes.node(self.show(self.random.choice(NAMES))["node"])
             fail_host = self.power.cut if number % 2 == 0 else self.power.kill
             self.assertEqual(fail_host(host, observe=self.records.check), [])
             self.wait_for_writes()
             host.start()
             self.nodes.wait_ready()
+            self.verify_replicas()
             if number % REPORT_EVERY == 0:
                 print(
                     f"{number} host failures, {self.power.losses} of which lost unsynced data: "
@@ -97,6 +104,7 @@ class Outage(Case):
                 node.start()
             self.nodes.wait_ready()
             self.wait_for_writes()
+            self.verify_replicas()
 
 
 if __name__ == "__main__":
