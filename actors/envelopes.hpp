@@ -269,6 +269,7 @@ struct replica_proposal {
 struct disk_replicated {
   disks::detached_replicator::task what;
   bool unfit = false;
+  std::optional<replication::idle_progress> progress = {};  // if set, the task is still running
 };
 struct lease_granted {
   node_id from;

@@ -25,7 +25,8 @@ class service;
 }
 namespace blixard::disks {
 class detached_replicator;
-}
+class pool_manager;
+}  // namespace blixard::disks
 namespace blixard::stats {
 class recorder;
 }
@@ -152,6 +153,8 @@ struct shared_info {
   const stats::recorder* recorder = nullptr;
   /// Replicates detached disks; null if this node does not.
   disks::detached_replicator* detached = nullptr;
+  /// Manages the storage pools; may be null.
+  disks::pool_manager* pools = nullptr;
   /// Tracks this node's long-running tasks so that they are reported to the cluster; may be null.
   images::task_board* tasks = nullptr;
   /// Runs this node's backups and queries backup targets; may be null.

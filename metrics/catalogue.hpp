@@ -240,6 +240,8 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vm_verifications, "blixard_vm_verifications_total", counter, none, "Replica verifications completed on this node.") \
   X(vm_replicas_differing, "blixard_vm_copies_differing", gauge, none, "VMs on this node whose last replica verification found differing or unreadable blocks that were not repaired.") \
   X(vm_trash, "blixard_vm_trash_bytes", gauge, none, "Disk space used on this node by deleted VMs that are still in the trash.") \
+  X(pools_filling, "blixard_pools_filling", gauge, none, "Storage pools on this node, including the data directory, whose file system is over 90 % full.") \
+  X(pools_unavailable, "blixard_pools_unavailable", gauge, none, "Storage pools that this node cannot use, for example because of a missing mount.") \
   X(vm_lease_remaining, "blixard_vm_lease_remaining_seconds", gauge, none, "Time left on this node's lease to run VMs; negative if the lease has expired.") \
   /* --- process and build: read on each scrape */ \
   X(process_cpu, "process_cpu_seconds_total", counter, none, "User and system CPU time of the process.") \

@@ -34,6 +34,21 @@ void idle_disks::on_task_done(const replication::idle_task& what, bool unfit) {
   changed_ = true;
 }
 
+std::optional<pb::Command> idle_disks::progress_report(
+    const replication::idle_task& what, const replication::idle_progress& progress) const {
+  const auto change = replicas_.report(what, progress);
+  if (!change || incarnation_ == 0 || nodes_->level < state::transfers_level) return {};
+  return command_for(*change);
+}
+
+pb::Command idle_disks::command_for(const pb::CopiesChange& change) const {
+  pb::Command c;
+  c.set_time_ms(unix_time_ms());
+  *c.mutable_copies_change() = change;
+  c.mutable_copies_change()->set_incarnation(incarnation_);
+  return c;
+}
+
 /// No task runs until this incarnation has registered, because the previous incarnation's reports
 /// about its replicas may still be in flight. None runs without a lease either: another node may
 /// have become the source.
@@ -66,12 +81,8 @@ std::vector<pb::Command> idle_disks::tick(bool has_lease) {
   update_incarnation(has_lease);
   if (changed_) plan();
   std::vector<pb::Command> out;
-  for (const auto& change : changes_) {
-    auto& c = out.emplace_back();
-    c.set_time_ms(unix_time_ms());
-    *c.mutable_copies_change() = change;
-    c.mutable_copies_change()->set_incarnation(incarnation_);
-  }
+  out.reserve(changes_.size());
+  for (const auto& change : changes_) out.push_back(command_for(change));
   return out;
 }
 

@@ -22,6 +22,9 @@ class idle_disks {
   void sync(const consensus::vm_sync& all);
   void update(const consensus::vm_update& u);
   void on_task_done(const replication::idle_task& what, bool unfit);
+  /// Returns the command that reports a task's progress, if there is one.
+  [[nodiscard]] std::optional<pb::Command> progress_report(
+      const replication::idle_task& what, const replication::idle_progress& progress) const;
   /// Called on every tick, so that thousands of simultaneous changes are handled in one batch.
   /// Returns the commands to propose, and keeps returning them until the state reflects them.
   [[nodiscard]] std::vector<pb::Command> tick(bool has_lease);
@@ -29,6 +32,7 @@ class idle_disks {
  private:
   void update_incarnation(bool has_lease);
   void plan();
+  [[nodiscard]] pb::Command command_for(const pb::CopiesChange& change) const;
 
   const shared_info& info_;
   vm::supervisor& supervisor_;

@@ -88,6 +88,7 @@ void trash_monitor::add_updates(const vm::set_aside_files& found, const pb::Node
     updates.set_key(known.key());
     updates.set_seen(seen);
     updates.set_bytes(it->second->bytes);
+    updates.set_pooled_bytes(it->second->pooled_bytes);
   }
 }
 
@@ -95,11 +96,15 @@ void trash_monitor::add_updates(const vm::set_aside_files& found, const pb::Node
 /// is still low.
 std::optional<pb::Command> trash_monitor::purge_command(const vm::set_aside_files& found,
                                                         const pb::Node& node) {
-  if (!found.needs_space || !node.removals().empty()) return std::nullopt;
-  const auto* oldest = first_to_evict(node);
   const bool is_current = std::ranges::equal(found.trash, node.trash(), {},
                                              &vm::trash_scan_result::key, &pb::TrashedFiles::key);
-  if (oldest == nullptr || !is_current) return std::nullopt;
+  if (!is_current || !node.removals().empty()) return std::nullopt;
+  auto oldest = node.trash().begin();
+  for (const auto& scanned : found.trash) {
+    if (scanned.needs_space && !oldest->held() && oldest->bytes() != 0) break;
+    ++oldest;
+  }
+  if (oldest == node.trash().end()) return std::nullopt;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   c.mutable_trash_expire()->set_key(oldest->key());

@@ -16,6 +16,7 @@
 #include "runtime/disks/replication/entries.hpp"
 #include "runtime/net/io/loop.hpp"
 #include "runtime/state/core/inventory.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/vm/host/host.hpp"
 
@@ -44,6 +45,7 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_info& 
                     .renew_ns = to_ns(limits::lease_renew_every)}),
       consoles_(to, info, supervisor),
       idle_(info, supervisor),
+      pools_(info),
       trash_(info, supervisor),
       encodes_(info.registry->counter<metric::raft_command_encodes>()),
       lease_remaining_(info.registry->gauge<metric::vm_lease_remaining>()),
@@ -82,7 +84,7 @@ vm_manager::behavior_type vm_manager::make_behavior() {
       [this](const vm_sync& all) { sync(all); },
       [this](const vm_observed& o) { observe(o); },
       [this](const replica_proposal& w) { propose_replica_change(w); },
-      [this](const disk_replicated& d) { idle_.on_task_done(d.what, d.unfit); },
+      [this](const disk_replicated& d) { on_idle_task(d); },
       [this](const logs_request& r) { logs(r); },
       [this](const console_request& r) {
         consoles_.handle(r);
@@ -116,16 +118,27 @@ void vm_manager::pass_to_supervisor(const std::shared_ptr<const pb::Vm>& vm) {
       where[n->id] = n->info->address();
   needs_addresses_.erase(id);
   if (!others.empty()) needs_addresses_[id] = vm;
+  auto passed = vm;
+  const bool waits = nodes_ && waits_for_pool_move(*vm, *nodes_);
+  if (!others.empty() && (waits || resync_bandwidth_ != 0)) {
+    auto annotated = std::make_shared<pb::Vm>(*vm);
+    annotated->set_resync_bandwidth(resync_bandwidth_);
+    annotated->set_waits_for_pool_move(waits);
+    passed = std::move(annotated);
+  }
   if (assigned_.contains(id))
-    supervisor_.set_desired(vm, std::move(where));
+    supervisor_.set_desired(std::move(passed), std::move(where));
   else
-    supervisor_.expect(id, vm, std::move(where));
+    supervisor_.expect(id, std::move(passed), std::move(where));
 }
 
-/// Passes the current node addresses to the guards, because a node's address can change.
-void vm_manager::update_addresses(std::shared_ptr<const state::inventory> nodes) {
+/// Passes the nodes' addresses, which can change, and the bandwidth limit to the guards.
+void vm_manager::update_nodes(std::shared_ptr<const state::inventory> nodes,
+                              std::uint64_t resync_bandwidth) {
   if (!nodes) return;
   nodes_ = std::move(nodes);
+  resync_bandwidth_ = nodes_->level >= state::transfers_level ? resync_bandwidth : 0;
+  if (info_.detached != nullptr) info_.detached->set_bandwidth(resync_bandwidth_);
   const auto all = needs_addresses_;
   for (const auto& [id, vm] : all) pass_to_supervisor(vm);
 }
@@ -141,7 +154,8 @@ std::set<std::string> vm_manager::replica_ids_of(const pb::Vm* vm) const {
 
 void vm_manager::update(const vm_update& u) {
   if (u.nodes) local_lease_.set_usual_duration(u.usual_lease_s * ns_per_s);
-  update_addresses(u.nodes);
+  pools_.update(u);
+  update_nodes(u.nodes, u.resync_bandwidth);
   idle_.update(u);
   // First, so that files that belong in the trash are never set aside.
   if (u.node) trash_.update_node(*u.node);
@@ -176,7 +190,8 @@ void vm_manager::sync(const vm_sync& all) {
   trash_.forget_vms();
   if (all.node) trash_.update_node(*all.node);
   for (const auto& vm : all.list) trash_.update_vm(vm_id{vm->id()}, vm.get());
-  update_addresses(all.nodes);
+  pools_.sync(all);
+  update_nodes(all.nodes, all.resync_bandwidth);
   for (const auto& vm : all.list) assigned_.insert(vm_id{vm->id()});
   const auto found = supervisor_.held();
   // If the incarnation is unchanged, the node was not declared down, so none of its VMs was
@@ -215,6 +230,11 @@ void vm_manager::propose_replica_change(const replica_proposal& w) {
   c.set_time_ms(unix_time_ms());
   *c.mutable_copies_change() = replication::change_of(w.change, w.vm, info_.self);
   propose_throttled(c);
+}
+
+void vm_manager::on_idle_task(const disk_replicated& d) {
+  if (!d.progress) return idle_.on_task_done(d.what, d.unfit);
+  if (const auto report = idle_.progress_report(d.what, *d.progress)) propose_throttled(*report);
 }
 
 void vm_manager::report() {
@@ -423,6 +443,8 @@ void vm_manager::tick() {
       if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
   report();
   report_files();
+  if (const auto command = pools_.tick(local_lease_.incarnation(), net::monotonic_ns()))
+    propose_throttled(*command);
   for (const auto& command : idle_.tick(lease_.valid_at(vm::boottime_ns())))
     propose_throttled(command);
   check_host();

@@ -22,6 +22,7 @@
 
 #include "actors/host/consoles.hpp"
 #include "actors/host/idle_disks.hpp"
+#include "actors/host/pools.hpp"
 #include "actors/host/trash_monitor.hpp"
 #include "actors/host/vm_operations.hpp"
 #include "actors/links.hpp"
@@ -47,7 +48,8 @@ class vm_manager final : public vm_actor::base {
   void observe(const vm_observed& o);
   void propose_replica_change(const replica_proposal& w);
   void pass_to_supervisor(const std::shared_ptr<const pb::Vm>& vm);
-  void update_addresses(std::shared_ptr<const state::inventory> nodes);
+  void update_nodes(std::shared_ptr<const state::inventory> nodes, std::uint64_t resync_bandwidth);
+  void on_idle_task(const disk_replicated& d);
   [[nodiscard]] std::set<std::string> replica_ids_of(const pb::Vm* vm) const;
   void logs(const logs_request& r);
   void poll_consoles();
@@ -91,7 +93,9 @@ class vm_manager final : public vm_actor::base {
   consoles consoles_;
   bool is_poll_scheduled_ = false;
 
+  std::uint64_t resync_bandwidth_ = 0;
   idle_disks idle_;
+  pools pools_;
   trash_monitor trash_;
   vm_operations operations_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> last_reports_;

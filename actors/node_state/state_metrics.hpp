@@ -46,10 +46,10 @@ struct state_metrics {
       nodes_by_condition[i].set(seen.nodes[i]);
     vcpus.set(seen.capacity.vcpus);
     memory.set(seen.capacity.memory_bytes);
-    disk.set(seen.capacity.disk_bytes);
+    disk.set(seen.capacity.in_all_pools());
     vcpus_used.set(seen.allocated.vcpus);
     memory_used.set(seen.allocated.memory_bytes);
-    disk_used.set(seen.allocated.disk_bytes);
+    disk_used.set(seen.allocated.in_all_pools());
   }
   void set(const state::backup_counts& seen) const {
     backups_by_status[pb::Cover::NEVER].set(seen.vms.never());

@@ -163,9 +163,14 @@ class node {
   heartbeat_time vm_heartbeat_{"vm actor"};
   const std::array<heartbeat_time*, 4> heartbeats_{&main_heartbeat_, &wal_heartbeat_,
                                                    &planner_heartbeat_, &vm_heartbeat_};
-  disks::receiver receiver_{
-      disks::receiver::settings{.data_dir = config_.data_dir,
-                                .note = [](const std::string& line) { spdlog::info("{}", line); }}};
+  disks::pool_manager pools_{pool_settings(config_, [this] {
+    receiver_.close_unreachable_replicas();
+    supervisor_->rescan_files();
+  })};
+  disks::receiver receiver_{disks::receiver::settings{
+      .data_dir = config_.data_dir,
+      .note = [](const std::string& line) { spdlog::info("{}", line); },
+      .place = [this](const std::string& disk) { return pools_.place_replica(disk); }}};
   actors::bridge bridge_{links_,
                          [this](node_id from, net::channel what, auto stream) {
                            // Only members may send disks or memory. Dropping the stream closes it.
@@ -327,8 +332,13 @@ start_result<void> node::start_vms() {
           [this](const auto& what) {
             caf::anon_send(links_.vm, actors::disk_replicated{what, true});
           },
-      .note = [](const std::string& line) { spdlog::info("{}", line); }});
+      .note = [](const std::string& line) { spdlog::info("{}", line); },
+      .progress =
+          [this](const auto& what, const auto& progress) {
+            caf::anon_send(links_.vm, actors::disk_replicated{what, false, progress});
+          }});
   info_.detached = detached_.get();
+  info_.pools = options.pools = &pools_;
   memory_ = std::make_unique<vm::memory_channel>(vm::memory_channel::settings{
       config_.id, tls_,
       [this](auto asked) { supervisor_->handle_migration_request(std::move(asked)); }});
@@ -563,6 +573,7 @@ void node::stop() {
   supervisor_->stop();
   memory_->stop();
   detached_->stop();
+  pools_.stop();
   images_->stop();
   loop_->post([this] { io_->shutdown(500, [this] { loop_->stop(); }); });
   loop_thread_.join();

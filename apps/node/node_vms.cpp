@@ -36,4 +36,15 @@ vm::supervisor_options vm_options(const node_config& config, const actors::links
   return options;
 }
 
+disks::pool_manager::settings pool_settings(const node_config& config,
+                                            std::function<void()> on_files_changed) {
+  const auto capacity_of = [preset = config.overcommit](std::uint64_t free, std::uint64_t used) {
+    return vm::offered({.disk_bytes = vm::disk_capacity(free, used)}, {}, preset).disk_bytes;
+  };
+  return {.data_dir = config.data_dir,
+          .self = config.id,
+          .capacity_of = capacity_of,
+          .on_files_changed = std::move(on_files_changed)};
+}
+
 }  // namespace blixard::apps

@@ -15,11 +15,17 @@ namespace blixard {
   return how.held() ? 0 : deleted.deleted_ms() + std::int64_t{how.seconds()} * 1000;
 }
 
-/// Returns the files that the node evicts first when it needs space, or null if evicting would free
-/// nothing.
+/// Returns the space that the files use in the node's data directory.
+[[nodiscard]] inline std::uint64_t unpooled_bytes_of(const pb::TrashedFiles& files) noexcept {
+  return files.bytes() - std::min(files.bytes(), files.pooled_bytes());
+}
+
+/// Returns the files that the node evicts first when the pool "default" is overcommitted, or null
+/// if evicting would free nothing there.
 [[nodiscard]] inline const pb::TrashedFiles* first_to_evict(const pb::Node& node) noexcept {
-  const auto it = std::ranges::find_if(
-      node.trash(), [](const auto& files) { return !files.held() && files.bytes() != 0; });
+  const auto it = std::ranges::find_if(node.trash(), [](const auto& files) {
+    return !files.held() && unpooled_bytes_of(files) != 0;
+  });
   return it == node.trash().end() ? nullptr : &*it;
 }
 

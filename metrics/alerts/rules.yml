@@ -139,6 +139,24 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the cluster's memory is allocated to VMs"
           description: >-
             If a node fails, there may be no capacity for its VMs. Add a node, or stop unused VMs.
+      - alert: BlixardPoolFillsUp
+        expr: max by (cluster, instance) (blixard_pools_filling) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} storage pool(s) on {{ $labels.instance }} are over 90% full"
+          description: >-
+            Guests pause when their pool is full. `blixard pool list` shows which pool it is. Run `fstrim` in the
+            guests, delete or move disks, or enlarge the file system.
+      - alert: BlixardPoolUnavailable
+        expr: max by (cluster, instance) (blixard_pools_unavailable) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} storage pool(s) on {{ $labels.instance }} are unavailable"
+          description: >-
+            The node cannot use the replicas in such a pool. `blixard pool list` shows the cause, which is usually a
+            missing mount.
       - alert: BlixardSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(blixard_wal_fsync_duration_seconds_bucket[5m]))) > 0.1

@@ -9,6 +9,7 @@ const resource& vm_resource();
 const resource& guest_resource();
 const resource& screen_resource();
 const resource& disk_resource();
+const resource& pool_resource();
 const resource& trash_resource();
 const resource& network_resource();
 const resource& rule_resource();
@@ -29,12 +30,12 @@ const resource& tool_resource();
 
 const std::vector<const resource*>& resources() {
   static const std::vector<const resource*> all{
-      &vm_resource(),     &screen_resource(),   &guest_resource(),   &disk_resource(),
-      &image_resource(),  &snapshot_resource(), &backup_resource(),  &backup_store_resource(),
-      &policy_resource(), &trash_resource(),    &network_resource(), &rule_resource(),
-      &node_resource(),   &cluster_resource(),  &event_resource(),   &task_resource(),
-      &kv_resource(),     &quota_resource(),    &access_resource(),  &token_resource(),
-      &tool_resource()};
+      &vm_resource(),           &screen_resource(), &guest_resource(),    &disk_resource(),
+      &pool_resource(),         &image_resource(),  &snapshot_resource(), &backup_resource(),
+      &backup_store_resource(), &policy_resource(), &trash_resource(),    &network_resource(),
+      &rule_resource(),         &node_resource(),   &cluster_resource(),  &event_resource(),
+      &task_resource(),         &kv_resource(),     &quota_resource(),    &access_resource(),
+      &token_resource(),        &tool_resource()};
   return all;
 }
 

@@ -29,7 +29,25 @@ std::string without_text(const reason& why) {
 
 std::string data_safety_sentence(const text_context& v, const reason& why) {
   const auto first = number_of(why, 0);
+  const auto pool = "pool " + quote(name_of(why, 0));
   switch (why.code()) {
+    case reason::LACKS_POOL:
+      return "has no " + pool;
+    case reason::POOL_UNAVAILABLE:
+      return pool + (why.said().empty() ? " is not set up yet" : " is unavailable: " + why.said());
+    case reason::POOL_AVAILABLE:
+      return pool + " is available";
+    case reason::POOL_FILLING:
+      return pool + " is over 90 % full; guests pause when it is full";
+    case reason::POOL_HAS_SPACE:
+      return pool + " has free space again";
+    case reason::DISK_MOVED:
+      return "the replica on " + v.node(first) + " has moved to " + pool;
+    case reason::DISK_NOT_MOVED:
+      return "the replica on " + v.node(first) + " could not move to " + pool + ": " + why.said();
+    case reason::MAP_DISCARDED:
+      return "the replica on " + v.node(first) +
+             " is compared in full, because a change map was discarded: " + why.said();
     case reason::TOLD_TO_VERIFY:
       return "told to verify its replicas" +
              (first == 0 ? "" : " and repair them from " + v.node(first));

@@ -58,6 +58,9 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kDiskDetach, 0, {"disk.detach", "detached", "detach it"}},
     {cmd::kDiskSet, 0, {"disk.set", "resized to #", "resize it to #"}},
     {cmd::kDiskSet, 1, {"disk.set", "I/O limits changed", "change its I/O limits"}},
+    {cmd::kDiskMove, 0, {"disk.move", "told to move to pool $", "move it to pool $"}},
+    {cmd::kPoolAdd, 0, {"pool.add", "added in $", "add it in $"}},
+    {cmd::kPoolRemove, 0, {"pool.remove", "removed", "remove it"}},
     {cmd::kDiskDelete, 0, {"disk.delete", "deleted", "delete it"}},
     {cmd::kDiskRemove, 0, {"disk.delete", "deleted", "delete it"}},
     {cmd::kDiskVerify, 0, {"disk.verify", "told to verify its replicas", "verify its replicas"}},
@@ -160,6 +163,12 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::NODE_HAS_LEFT, {"node.left", "has left the cluster"}},
     {reason::NODE_RAN_FULL, {"node.disk_full", "its disk is full"}},
     {reason::NODE_HAS_SPACE, {"node.disk_ok", "its disk is writable again"}},
+    {reason::POOL_FILLING, {"pool.filling"}},
+    {reason::POOL_HAS_SPACE, {"pool.has_space"}},
+    {reason::POOL_UNAVAILABLE, {"pool.unavailable"}},
+    {reason::POOL_AVAILABLE, {"pool.available"}},
+    {reason::DISK_MOVED, {"disk.moved"}},
+    {reason::DISK_NOT_MOVED, {"disk.move_failed"}},
     {reason::NODE_EVACUATES, {"node.evacuate"}},
     {reason::NODE_GOT_VOTE, {"node.voter", "is now a voter"}},
     {reason::NODE_LOST_VOTE, {"node.learner", "is no longer a voter"}},
@@ -217,6 +226,8 @@ std::string role_text(std::uint64_t role) {
 std::string name_text(const std::string& name) { return is_dns_label(name) ? name : quote(name); }
 
 std::string quota_setting(std::uint64_t field, std::uint64_t value) {
+  if (field == pb::Quota::kPoolsFieldNumber)
+    return "--pool for " + std::to_string(value) + (value == 1 ? " pool" : " pools");
   const bool is_size = field >= pb::Quota::kMemoryBytesFieldNumber;
   const auto amount = value == no_limit ? "none"
                       : is_size         ? format_size(value)
@@ -231,6 +242,9 @@ std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
   const auto amount = std::to_string(value);
   if (field == s::kVotersFieldNumber) return "--voters " + amount;
   if (field == s::kMovesAtOnceFieldNumber) return "--max-migrations " + amount;
+  const auto rate = value == 0 ? "none" : format_size(value) + "/s";
+  if (field == s::kResyncBandwidthFieldNumber) return "--resync-bandwidth " + rate;
+  if (field == s::kMigrationBandwidthFieldNumber) return "--migration-bandwidth " + rate;
   const auto time = format_duration_ms(value * 1000);
   if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + time;
   if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + time;

@@ -101,7 +101,14 @@ std::string fix_of(const obstacle& o) {
     case reason::LACKS_VCPUS:
     case reason::LACKS_MEMORY:
     case reason::LACKS_DISK:
+    case reason::LACKS_POOL_SPACE:
       return amount_fix(o);
+    case reason::LACKS_POOL:
+      return "add the pool to " + o.node + ": `pool add " + name_of(o.why, 0) + " DIR --node " +
+             o.v.name_or_id(o.id) + "`";
+    case reason::POOL_UNAVAILABLE:
+      return "make pool " + quote(name_of(o.why, 0)) + " available on " + o.node +
+             ": see `pool list`";
     case reason::GROUP_FULL:
       return "allow " + std::to_string(number_of(o.why, 0) + 1) +
              " per node of anti-affinity group " + quote(name_of(o.why, 0)) + " or add a node";
@@ -171,6 +178,8 @@ std::string plain_amount(const reason& why, std::uint64_t n) {
 }
 
 std::string amount(const reason& why, std::uint64_t n) {
+  if (why.code() == reason::LACKS_POOL_SPACE)
+    return size_text(n) + " in pool " + quote(name_of(why, 0));
   const auto* what = why.code() == reason::LACKS_MEMORY ? " memory"
                      : why.code() == reason::LACKS_DISK ? " disk"
                                                         : "";

@@ -358,6 +358,7 @@ std::string node_sentence(const text_context& v, const reason& why) {
     case reason::LACKS_VCPUS:
     case reason::LACKS_MEMORY:
     case reason::LACKS_DISK:
+    case reason::LACKS_POOL_SPACE:
       return "needs " + amount(why, first) + ", " +
              (why.code() == reason::LACKS_VCPUS ? std::to_string(number_of(why, 1))
                                                 : size_text(number_of(why, 1))) +

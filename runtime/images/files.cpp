@@ -1,15 +1,12 @@
 #include "runtime/images/files.hpp"
 
 #include <fcntl.h>
-#include <linux/fs.h>
-#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <ctime>
 #include <filesystem>
 #include <sstream>
@@ -27,65 +24,12 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* owner_name = "owner";
-constexpr std::size_t block_bytes = 64 * limits::KiB;
 constexpr std::size_t hash_bytes = sha256::bytes;
-const std::string zeroes(block_bytes, '\0');
 
 error cancelled() { return make_error(errc::unavailable, "the node is stopping", "try again"); }
 
 unique_fd open_to_read(const std::string& path) {
   return unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-}
-
-struct extent {
-  std::uint64_t begin = 0;
-  std::uint64_t end = 0;
-};
-
-/// Calls `f(extent)` for each chunk of the file's data, in order, skipping holes.
-template <class F>
-checked for_each_chunk(int fd, std::uint64_t size, F&& f) {
-  for (auto at = next_data(fd, 0); at < size; at = next_data(fd, at))
-    for (const auto end = std::max(at + 1, next_hole(fd, at, size)); at < end;) {
-      const extent chunk{at, std::min(at + chunk_bytes, end)};
-      if (auto ok = f(chunk); !ok) return ok;
-      at = chunk.end;
-    }
-  return {};
-}
-
-/// Copies through a buffer. Used across file systems and if copy_file_range() is unsupported.
-checked copy_range_buffered(int from, int to, extent what, const std::string& name) {
-  std::string buffer(chunk_bytes, '\0');
-  for (auto at = what.begin; at < what.end;) {
-    const auto length = std::min(chunk_bytes, what.end - at);
-    const auto n = ::pread(from, buffer.data(), length, static_cast<off_t>(at));
-    if (n < 0 && errno == EINTR) continue;
-    if (n <= 0)
-      return tl::unexpected(
-          system_error("cannot read the source of " + name, n == 0 ? EIO : errno));
-    const std::string_view got{buffer.data(), static_cast<std::size_t>(n)};
-    if (auto written = write_sparse(to, at, got); !written) return written;
-    at += got.size();
-  }
-  return {};
-}
-
-checked copy_range(int from, int to, extent what, const std::string& name) {
-  auto in = static_cast<off_t>(what.begin);
-  auto out = in;
-  while (static_cast<std::uint64_t>(in) < what.end) {
-    const auto left = what.end - static_cast<std::uint64_t>(in);
-    const auto n = ::copy_file_range(from, &in, to, &out, left, 0);
-    if (n > 0 || (n < 0 && errno == EINTR)) continue;
-    if (n == 0)
-      return tl::unexpected(
-          make_error(errc::internal, "the source of " + name + " was truncated during the copy"));
-    if (errno == EXDEV || errno == EINVAL || errno == ENOSYS || errno == EOPNOTSUPP)
-      return copy_range_buffered(from, to, {static_cast<std::uint64_t>(in), what.end}, name);
-    return tl::unexpected(system_error("cannot copy to " + name));
-  }
-  return {};
 }
 
 }  // namespace
@@ -99,7 +43,7 @@ std::string hash_of_hex(std::string_view hex) {
 checked add_file(digest& hash, int fd, std::uint64_t size, const progress_fn& progress) {
   std::uint64_t at = 0;
   std::string buffer(chunk_bytes, '\0');
-  auto done = for_each_chunk(fd, size, [&](extent e) -> checked {
+  auto done = for_each_chunk(fd, size, [&](file_extent e) -> checked {
     if (!hash.add_zeroes_until(e.begin, progress)) return tl::unexpected(cancelled());
     for (at = e.begin; at < e.end;) {
       const auto n = ::pread(fd, buffer.data(), e.end - at, static_cast<off_t>(at));
@@ -124,77 +68,10 @@ tl::expected<std::string, error> hash_file(const std::string& path, const progre
 
 // ------------------------------------------------------------------ content
 
-void write_back::written(std::uint64_t end) {
-  if (end < done_ + batch_bytes) return;
-  ::sync_file_range(fd_, static_cast<off_t>(done_), static_cast<off_t>(end - done_),
-                    SYNC_FILE_RANGE_WRITE);
-  done_ = end;
-}
-
-checked copy_sparse_file(const std::string& from, const std::string& to,
-                         const progress_fn& progress) {
-  const auto in = open_to_read(from);
-  if (!in) return tl::unexpected(system_error("cannot read " + from));
-  const unique_fd out{::open(to.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
-  if (!out) return tl::unexpected(system_error("cannot create " + to));
-  if (::ioctl(out.get(), FICLONE, in.get()) == 0) return {};
-  struct stat info {};
-  if (::fstat(in.get(), &info) != 0 || ::ftruncate(out.get(), info.st_size) != 0)
-    return tl::unexpected(system_error("cannot set the size of " + to));
-  write_back early{out.get()};
-  return for_each_chunk(in.get(), static_cast<std::uint64_t>(info.st_size), [&](extent e) {
-    return copy_range(in.get(), out.get(), e, to).and_then([&]() -> checked {
-      early.written(e.end);
-      return progress(e.end) ? checked{} : tl::unexpected(cancelled());
-    });
-  });
-}
-
 checked make_empty(const std::string& path, std::uint64_t size) {
   const unique_fd out{::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
   if (!out || ::ftruncate(out.get(), static_cast<off_t>(size)) != 0)
     return tl::unexpected(system_error("cannot create " + path));
-  return {};
-}
-
-namespace {
-
-checked write_all(int fd, std::uint64_t offset, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const auto n = ::pwrite(fd, bytes.data(), bytes.size(), static_cast<off_t>(offset));
-    if (n < 0 && errno != EINTR) return tl::unexpected(system_error("cannot write an image"));
-    if (n <= 0) continue;
-    bytes.remove_prefix(static_cast<std::size_t>(n));
-    offset += static_cast<std::uint64_t>(n);
-  }
-  return {};
-}
-
-}  // namespace
-
-checked write_sparse(int fd, std::uint64_t offset, std::string_view bytes) {
-  struct stat info {};
-  if (::fstat(fd, &info) != 0)
-    return tl::unexpected(system_error("cannot get the size of an image"));
-  const auto size = static_cast<std::uint64_t>(info.st_size);
-  const auto end = offset + bytes.size();
-  std::size_t begin = 0;  // start of the bytes that are not written yet
-  for (std::size_t at = 0; at < bytes.size();) {
-    // Align the blocks with file offsets, so that skipped blocks become real holes.
-    const auto length =
-        std::min<std::size_t>(bytes.size() - at, block_bytes - (offset + at) % block_bytes);
-    const bool is_hole =
-        offset + at >= size && std::memcmp(bytes.data() + at, zeroes.data(), length) == 0;
-    if (is_hole) {
-      if (auto ok = write_all(fd, offset + begin, bytes.substr(begin, at - begin)); !ok) return ok;
-      begin = at + length;
-    }
-    at += length;
-  }
-  if (auto ok = write_all(fd, offset + begin, bytes.substr(begin)); !ok) return ok;
-  if (end > size && ::fstat(fd, &info) == 0 && static_cast<std::uint64_t>(info.st_size) < end &&
-      ::ftruncate(fd, static_cast<off_t>(end)) != 0)
-    return tl::unexpected(system_error("cannot set the size of an image"));
   return {};
 }
 

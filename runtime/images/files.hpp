@@ -27,13 +27,14 @@
 
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/images/digest.hpp"
 
 namespace blixard::images {
 
 /// The unit in which files are read and sent.
-inline constexpr std::uint64_t chunk_bytes = 1 * limits::MiB;
+inline constexpr std::uint64_t chunk_bytes = sparse_chunk_bytes;
 /// The size of one request between nodes, and the number of requests in flight.
 inline constexpr std::uint64_t fetch_chunk_bytes = 256 * limits::KiB;
 inline constexpr std::size_t fetch_window = 32;
@@ -43,19 +44,6 @@ using checked = tl::expected<void, error>;
 /// Decodes a hexadecimal sha256 such as "e3b0c442...". Returns an empty string if it is invalid.
 [[nodiscard]] std::string hash_of_hex(std::string_view hex);
 
-/// Starts kernel writeback while a file is being written, so that the final sync is short.
-class write_back {
- public:
-  explicit write_back(int fd, std::uint64_t begin = 0) : fd_(fd), done_(begin) {}
-  /// Reports that the file has been written sequentially up to `end`.
-  void written(std::uint64_t end);
-
- private:
-  static constexpr std::uint64_t batch_bytes = 16 * limits::MiB;
-  const int fd_;
-  std::uint64_t done_;
-};
-
 /// Adds the first `size` bytes of the file to `hash`. Errors: those of system_error; unavailable if
 /// `progress` cancels.
 [[nodiscard]] checked add_file(digest& hash, int fd, std::uint64_t size,
@@ -64,15 +52,8 @@ class write_back {
 [[nodiscard]] tl::expected<std::string, error> hash_file(const std::string& path,
                                                          const progress_fn& progress,
                                                          digest_kind kind = digest_kind::sha256);
-/// Copies a file and preserves its holes, using a reflink if the file system supports it. The copy
-/// is not synced. Errors: those of hash_file.
-[[nodiscard]] checked copy_sparse_file(const std::string& from, const std::string& to,
-                                       const progress_fn& progress);
 /// Creates a sparse file of `size` bytes, without syncing it. Errors: those of system_error.
 [[nodiscard]] checked make_empty(const std::string& path, std::uint64_t size);
-/// Writes `bytes` at `offset`, but skips zero blocks beyond the current end of the file. Extends
-/// the file to cover all of `bytes`. Errors: those of system_error.
-[[nodiscard]] checked write_sparse(int fd, std::uint64_t offset, std::string_view bytes);
 [[nodiscard]] std::uint64_t size_of(const std::string& path);
 /// Returns the allocated size of the file, which excludes holes.
 [[nodiscard]] std::uint64_t allocated_size_of(const std::string& path);

@@ -481,19 +481,21 @@ void image_store::disk_loop() {
 checked image_store::make_disk(const vm::disk_base& disk,
                                const std::function<bool()>& is_wanted) const {
   if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
-  const auto path = store_.temporary("making", disk.disk);
+  const auto made = vm::path_of_created_disk(settings_.data_dir, disk.disk);
+  const auto directory = made.substr(0, made.rfind('/'));  // the image store, or in a pool
+  const bool is_in_pool = directory != store_.directory();
+  const auto path = is_in_pool ? made + ".part" : store_.temporary("making", disk.disk);
   const auto keep_going = [&](std::uint64_t) {
-    return is_wanted() && check_free_space(store_.directory(), 0).has_value();
+    return is_wanted() && check_free_space(directory, 0).has_value();
   };
-  auto done = check_free_space(store_.directory(), 0).and_then([&] {
+  auto done = check_free_space(directory, 0).and_then([&] {
     return write_disk_from_image(disk, path, keep_going);
   });
   if (done && size_of(path) < disk.bytes &&
       ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
     done = tl::unexpected(system_error("cannot set the size of " + path));
   if (done) done = sync_path(path);
-  if (auto space = check_free_space(store_.directory(), 0); !done && !space) done = space;
-  const auto made = vm::path_of_created_disk(settings_.data_dir, disk.disk);
+  if (auto space = check_free_space(directory, 0); !done && !space) done = space;
   if (done && ::rename(path.c_str(), made.c_str()) != 0)
     done = tl::unexpected(system_error("cannot rename " + path));
   if (!done) ::unlink(path.c_str());
@@ -522,7 +524,9 @@ checked image_store::write_disk_from_image(const vm::disk_base& disk, const std:
     return unpack(path);
   };
   if (::utimensat(AT_FDCWD, raw.c_str(), nullptr, 0) == 0) return copy_raw();
-  if (!check_free_space(store_.directory(), unpacked_to_file * size_of(image))) return unpack(path);
+  if (!path.starts_with(store_.directory()) ||  // a file in a pool cannot become the cached one
+      !check_free_space(store_.directory(), unpacked_to_file * size_of(image)))
+    return unpack(path);
   if (auto unpacked = unpack(path); !unpacked) return unpacked;
   if (::rename(path.c_str(), raw.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename " + path));

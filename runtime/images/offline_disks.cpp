@@ -75,11 +75,14 @@ tl::expected<vm::snapshot_info, error> image_store::copy_offline_disks(
     const auto file = settings_.data_dir + "/disks/" + disk.id + "/data";
     const auto base = std::ranges::find(files.bases, disk.id, &vm::disk_base::disk);
     std::error_code unknown;
+    const bool is_in_pool =
+        std::filesystem::is_symlink(settings_.data_dir + "/disks/" + disk.id, unknown);
     if (std::filesystem::exists(file, unknown))
       done = copy_sparse_file(file, copy, progress(disk.bytes));
     else if (disk.written)
       done = vm_error(errc::invalid_state, vm,
-                      "has a disk whose file is missing on this node: " + file);
+                      "has a disk whose file is missing on this node: " + file +
+                          (is_in_pool ? "; is its pool available?" : ""));
     else if (base != files.bases.end())
       done = copy_base(vm, *base, copy, progress(disk.bytes));
     else

@@ -78,6 +78,8 @@ constexpr operation_row operation_rows[] = {
    "its system disk cannot be detached"},
   {op::grow_disk,          "y y y y y y y y y - - y - -", "disk set --size|vm set --disk",
    "its disks cannot be enlarged"},
+  {op::move_disk,          "y y y y y y y y y - - - - -", "disk move",
+   "its disks cannot be moved to another pool"},
   {op::verify,             "- - y y y y y - y - - y - -", "disk verify",
    "its replicas cannot be compared"},
   {op::repair,             "- - - y y y y - y - - - - -", "disk verify --repair",

@@ -54,6 +54,7 @@ enum class operation : std::uint8_t {
   detach_disk,
   detach_system_disk,
   grow_disk,
+  move_disk,
   verify,
   repair,
   snapshot,

@@ -520,6 +520,8 @@ void supervisor::set_trash(std::vector<trashed_files> all) {
   impl_->store().set_trash(std::move(all));
 }
 std::shared_ptr<const set_aside_files> supervisor::kept() const { return impl_->store().kept(); }
+void supervisor::rescan_files() { impl_->store().wake(); }
+
 void supervisor::remove_set_aside(std::vector<std::string> ids) {
   // Queued behind earlier set_desired() calls, so that the files of those VMs are not removed.
   impl_->post([ids = std::move(ids)](impl& self, std::uint64_t) mutable {

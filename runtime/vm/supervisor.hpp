@@ -105,6 +105,8 @@ class supervisor {
   /// call replaces the previous list. Files of a VM that is assigned to this node are never
   /// removed. Returns immediately; completed removals appear in kept()->removed. Thread-safe.
   void remove_set_aside(std::vector<std::string> ids);
+  /// Looks for set-aside files again, and empties the trash.
+  void rescan_files();
   [[nodiscard]] supervisor_stats stats() const noexcept;
 
  private:

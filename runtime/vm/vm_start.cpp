@@ -4,8 +4,11 @@
 
 #include <utility>
 
+#include "messages/domain/pools.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/disks/pools/pool_manager.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -15,7 +18,8 @@ constexpr std::uint64_t start_poll_ms = 100;
 }  // namespace
 
 void vm_start::begin() {
-  waits_for_ = step::nothing;
+  const bool has_waited = std::exchange(waits_for_, step::nothing) == step::others;
+  if (!has_waited) began_ms_ = monotonic_ms();
   if (vm_.lifecycle_state.desired().suspends)
     return abandon_keeping_memory();  // a suspend was requested while the start was waiting
   auto blocker = suspension_.start_blocker();
@@ -23,11 +27,14 @@ void vm_start::begin() {
   if (blocker.empty() && snapshots_.holds_disks())
     blocker = "waiting for its disk to be copied for a snapshot";
   if (blocker.empty()) blocker = devices_.fetch();
-  if (!blocker.empty()) {
-    waits_for_ = step::others;
-    poll_ms_ = vm_.now_ms + start_poll_ms;
-    return vm_.lifecycle_state.preparing(blocker, vm_.now_ms);
+  if (blocker.empty()) blocker = pool_move_blocker();
+  if (!blocker.empty()) return wait(blocker);
+  if (const auto placed = vm_.environment.store().place_disks(vm_.files); !placed) {
+    if (!suspension_.resumes()) return fail(placed.error(), true);
+    // Giving up would lose the saved memory, so wait for the pool instead.
+    return wait(placed.error().message);
   }
+  if (has_waited) vm_.lifecycle_state.preparing({}, vm_.now_ms);
   auto disks = vm_.environment.store().disks_to_create(vm_.files);
   for (auto& file : warm_.to_fetch()) disks.push_back(std::move(file));
   if (!disks.empty()) {
@@ -42,6 +49,23 @@ void vm_start::begin() {
   waits_for_ = step::claim;
   claimed_for_ = vm_.files.disks;
   vm_.environment.claim_disks(vm_.id, claimed_for_);
+}
+
+void vm_start::wait(const std::string& reason) {
+  waits_for_ = step::others;
+  poll_ms_ = vm_.now_ms + start_poll_ms;
+  vm_.lifecycle_state.preparing(reason, vm_.now_ms);
+}
+
+/// A restart after a crash must be quick, so it does not wait for `disk move`.
+std::string vm_start::pool_move_blocker() const {
+  auto* const pools = vm_.environment.options().pools;
+  if (pools == nullptr) return {};
+  const bool waits = moves_disks_at_start(*vm_.wanted) && vm_.lifecycle_state.failures() == 0;
+  auto blocker = pools->prepare_start(vm_.files.disks, waits, began_ms_);
+  if (blocker.empty() && waits && vm_.wanted->waits_for_pool_move())
+    blocker = "waiting for the other replicas of its disk to move to their pool";
+  return blocker;
 }
 
 bool vm_start::cancel() {

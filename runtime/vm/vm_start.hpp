@@ -47,6 +47,8 @@ class vm_start final : public vm_hook {
  private:
   enum class step : std::uint8_t { nothing, others, disks, claim };
 
+  void wait(const std::string& reason);
+  [[nodiscard]] std::string pool_move_blocker() const;
   void start_guard(const std::vector<unique_fd>& disk_locks);
   [[nodiscard]] bool prepare_plan();
   void fail(const error& e, bool is_permanent);
@@ -59,6 +61,7 @@ class vm_start final : public vm_hook {
   warm_hook& warm_;
   step waits_for_ = step::nothing;
   std::uint64_t poll_ms_ = 0;             // when to check again whether the start may proceed
+  std::uint64_t began_ms_ = 0;            // monotonic
   std::vector<std::string> claimed_for_;  // disks of the last claim
   std::string first_disk_;                // identifies the last make_disks() call
 };

@@ -1,5 +1,5 @@
-// Finds the data in a sparse file, so that work on the file takes time in proportion to its data
-// and not to its size. A file whose file system cannot report holes counts as all data.
+// Reads, writes and copies sparse files, in time proportional to their data
+// and not to their size. A file whose file system cannot report holes counts as all data.
 #pragma once
 
 #include <unistd.h>
@@ -7,6 +7,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <tl/expected.hpp>
+
+#include "messages/errc.hpp"
+#include "messages/limits.hpp"
 
 namespace blixard {
 
@@ -24,5 +31,48 @@ namespace blixard {
   const auto at = ::lseek(fd, static_cast<off_t>(offset), SEEK_HOLE);
   return at < 0 ? size : std::min(size, static_cast<std::uint64_t>(at));
 }
+
+inline constexpr std::uint64_t sparse_chunk_bytes = limits::MiB;
+
+struct file_extent {
+  std::uint64_t begin = 0;
+  std::uint64_t end = 0;
+};
+
+/// Calls `f(extent)` for each chunk of the file's data, in order, skipping holes.
+template <class F>
+tl::expected<void, error> for_each_chunk(int fd, std::uint64_t size, F&& f) {
+  for (auto at = next_data(fd, 0); at < size; at = next_data(fd, at))
+    for (const auto end = std::max(at + 1, next_hole(fd, at, size)); at < end;) {
+      const file_extent chunk{at, std::min(at + sparse_chunk_bytes, end)};
+      if (auto ok = f(chunk); !ok) return ok;
+      at = chunk.end;
+    }
+  return {};
+}
+
+/// Starts kernel writeback while a file is being written, so that the final sync is short.
+class write_back {
+ public:
+  explicit write_back(int fd, std::uint64_t begin = 0) : fd_(fd), done_(begin) {}
+  /// Reports that the file has been written sequentially up to `end`.
+  void written(std::uint64_t end);
+
+ private:
+  static constexpr std::uint64_t batch_bytes = 16 * limits::MiB;
+  const int fd_;
+  std::uint64_t done_;
+};
+
+/// Copies a file and preserves its holes, using a reflink if the file system supports it. The copy
+/// is not synced. `progress` gets the offset after each chunk. Errors: those of system_error;
+/// unavailable if `progress` returns false.
+[[nodiscard]] tl::expected<void, error> copy_sparse_file(
+    const std::string& from, const std::string& to,
+    const std::function<bool(std::uint64_t)>& progress);
+/// Writes `bytes` at `offset`, but skips zero blocks beyond the current end of the file. Extends
+/// the file to cover all of `bytes`. Errors: those of system_error.
+[[nodiscard]] tl::expected<void, error> write_sparse(int fd, std::uint64_t offset,
+                                                     std::string_view bytes);
 
 }  // namespace blixard

@@ -42,7 +42,7 @@ invocation list_of(const completion& wanted) {
   // than printable ASCII.
   const bool is_plain =
       std::ranges::all_of(wanted.word, [](char c) { return c > ' ' && c < 0x7f; });
-  const bool is_by_name = wanted.group != "task";  // tasks are ordered by ID
+  const bool is_by_name = wanted.group != "task" && wanted.group != "pool";  // ordered by ID
   std::string before = is_plain && is_by_name ? wanted.word : std::string{};
   if (!before.empty()) {
     --before.back();

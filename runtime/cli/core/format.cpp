@@ -4,6 +4,7 @@
 #include <cctype>
 
 #include "messages/check.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/names.hpp"
@@ -105,12 +106,20 @@ bool has_more_leftovers(const pb::Node& n) {
   return static_cast<std::size_t>(n.kept_size()) >= limits::kept_files_max;
 }
 
+std::string time_left_text(std::uint32_t seconds) {
+  if (seconds == 0) return {};
+  const std::uint64_t step = seconds < 120 ? 1 : 60;
+  return ", " + format_duration_ms((seconds + step - 1) / step * step * 1000) + " left";
+}
+
 disk_row::replica shown_replica(const pb::Disk::Copy& c) {
   const char* state = c.removed()                           ? "removed"
                       : c.state() == pb::Disk::COPY_IN_SYNC ? "sync"
                       : c.state() == pb::Disk::COPY_OUT     ? "out"
                                                             : "resync";
-  return {c.node(), state, c.percent(), c.since_ms()};
+  return {c.node(),         state,
+          c.percent(),      c.since_ms(),
+          c.seconds_left(), c.has_move() ? std::optional{c.move()} : std::nullopt};
 }
 
 disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view vm) {
@@ -122,6 +131,7 @@ disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view
                .format = d.format(),
                .image = d.image()};
   if (row.name.empty() && row.image.empty()) row.name = row.vm;
+  if (row.image.empty()) row.pool = shown_pool(d.pool());
   row.leaving = d.leaving();
   row.guest_bytes = d.guest_bytes();
   for (const auto& c : d.copies()) row.replicas.push_back(shown_replica(c));
@@ -136,11 +146,17 @@ disk_row shown_disk(const pb::NamedDisk& d) {
 
 std::string replica_text(const disk_row::replica& c, const node_names& names) {
   const auto node = names.of(c.node);
+  if (c.move && c.move->percent() != 0)
+    return node + " (moving, " + std::to_string(c.move->percent()) + " %)";
+  if (c.move && c.state == "sync")
+    return node + (c.move->problem().empty() ? " (still in " : " (move failed, in ") +
+           shown_pool(c.move->from()) + ")";
   if (c.state == "sync") return node;
   if (c.state == "removed") return node + " (node removed)";
-  if (c.state == "out" && c.percent == 0)
+  if (c.state == "out" && c.percent == 0 && c.seconds_left == 0)
     return node + " (out of date since " + format_utc(c.since_ms) + ")";
-  return node + " (resyncing, " + std::to_string(c.percent) + " %)";
+  return node + (c.state == "out" ? " (comparing, " : " (resyncing, ") + std::to_string(c.percent) +
+         " %" + time_left_text(c.seconds_left) + ")";
 }
 
 std::string constraint_text(const pb::Constraint& c) {

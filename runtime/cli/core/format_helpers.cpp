@@ -1,6 +1,7 @@
 // See format_helpers.hpp.
 #include "runtime/cli/core/format_helpers.hpp"
 
+#include "messages/domain/pools.hpp"
 #include "runtime/base/text/base64.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -49,7 +50,9 @@ void put_bytes(json& to, const std::string& name, const std::string& bytes) {
 }
 
 json resources_json(const pb::Resources& r) {
-  return {{"vcpus", r.vcpus()}, {"memory_bytes", r.memory_bytes()}, {"disk_bytes", r.disk_bytes()}};
+  return {{"vcpus", r.vcpus()},
+          {"memory_bytes", r.memory_bytes()},
+          {"disk_bytes", total_disk_bytes(r)}};
 }
 
 json labels_json(const google::protobuf::RepeatedPtrField<pb::Label>& labels) {
@@ -73,9 +76,14 @@ json rejected_json(const google::protobuf::RepeatedPtrField<pb::NodeReason>& rej
 
 json replica_json(const disk_row::replica& c) {
   json out{{"node", c.node}, {"state", c.state}};
+  if (c.move)
+    out["move"] = {{"from", shown_pool(c.move->from())},
+                   {"percent", c.move->percent()},
+                   {"problem", c.move->problem()}};
   if (c.state != "out" && c.state != "resync" && c.state != "removed") return out;
   out["percent"] = c.percent;
   out["since_ms"] = c.since_ms;
+  if (c.seconds_left != 0) out["seconds_left"] = c.seconds_left;
   return out;
 }
 

@@ -111,6 +111,8 @@ constexpr std::array table_terms{
     table_term{"disk", "detaching from VM", "detached, but the VM still has the disk open"},
     table_term{"disk", "work directory", "a VM's console log and other non-disk files on a node"},
     table_term{"disk", "leftover", "unused files of a VM that now runs on another node"},
+    table_term{"disk", "comparing", "an out-of-date replica whose differences are being sought"},
+    table_term{"disk", "still in POOL", "a replica that has yet to move to the disk's pool"},
     table_term{"disk", "resyncing", "a replica that is being brought up to date"},
     table_term{"disk", "node removed", "a replica on a node that was removed from the cluster"},
     table_term{"disk", "out of date since", "a replica that has missed the writes since that time"},
@@ -144,8 +146,10 @@ std::string overview() {
       tools += (tools.empty() ? "" : ", ") + c.name();
       continue;
     }
-    // Token commands share the access row, because the screen has no line to spare.
-    const std::string_view row_of = c.group == "token" ? "access" : c.group;
+    // Some groups share a row, because the screen has no line to spare.
+    const std::string_view row_of = c.group == "token"  ? "access"
+                                    : c.group == "rule" ? "network"
+                                                        : c.group;
     if (rows.empty() || rows.back().first != row_of) rows.emplace_back(row_of, "");
     auto& verbs = rows.back().second;
     verbs += verbs.empty() ? "" : c.group == last_group ? ", " : "; " + std::string(c.group) + " ";

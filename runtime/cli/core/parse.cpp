@@ -134,6 +134,7 @@ tl::unexpected<error> unknown_flag(const command_spec& c, const std::string& fla
   for (const auto flags : {c.flags, common_flags()})
     for (const auto& f : flags) names.emplace_back(f.name);
   auto hint = flag.size() > word_max ? std::string{} : did_you_mean(flag, names);
+  if (flag == "--pool" && c.verb == "set") hint = "see help disk move";
   if (hint.empty()) hint = "see help " + c.name() + "; -- ends the flags";
   return parse_error("unknown flag " + shortened(flag) + " for " + c.name(), std::move(hint));
 }

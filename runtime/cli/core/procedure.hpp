@@ -147,6 +147,8 @@ class detached_disks {
 /// never decreases, so checking it first is safe.
 [[nodiscard]] std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan,
                                                           std::uint32_t level);
+/// The feature level of pools and bandwidth limits.
+inline constexpr std::uint32_t pools_level = 3;
 /// Returns the error for a command that needs a higher feature level.
 [[nodiscard]] error feature_level_error();
 

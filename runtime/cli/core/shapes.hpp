@@ -42,6 +42,8 @@ struct disk_row {
     std::string state;          // sync | out | resync | set aside
     std::uint32_t percent = 0;  // resynchronisation progress
     std::int64_t since_ms = 0;  // when the replica entered this state; 0: at creation
+    std::uint32_t seconds_left = 0;
+    std::optional<pb::PoolMove> move = {};
     [[nodiscard]] bool set_aside() const { return state == "set aside"; }
   };
   std::string id;
@@ -57,6 +59,7 @@ struct disk_row {
   std::string waits_for;          // the running VM to which the disk is being attached
   bool leaving = false;           // the disk is being detached from its running VM
   std::uint64_t guest_bytes = 0;  // pb::Disk.guest_bytes
+  std::string pool = {};          // empty for a leftover and for a user's image file
 };
 struct disk_items {
   std::vector<disk_row> rows;
@@ -67,6 +70,8 @@ struct disk_items {
 /// Returns true if the node may have more leftovers than it reports.
 [[nodiscard]] bool has_more_leftovers(const pb::Node& n);
 
+/// Returns ", 5m left", or nothing if `seconds` is 0.
+[[nodiscard]] std::string time_left_text(std::uint32_t seconds);
 [[nodiscard]] disk_row::replica shown_replica(const pb::Disk::Copy& c);
 /// `vm` is the VM to which the disk is attached.
 [[nodiscard]] disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view vm);

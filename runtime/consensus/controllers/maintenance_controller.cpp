@@ -62,8 +62,10 @@ void maintenance_controller::empty_trash(const state::machine& m, std::vector<pb
   if (m.trash_after({}, 1).empty()) return;
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
     const auto* oldest = first_to_evict(*n.info);
+    auto taken = n.allocated.disk_bytes;
+    for (const auto& files : n.info->trash()) taken += unpooled_bytes_of(files);
     if (oldest == nullptr || !state::is_healthy(*n.info) || n.capacity.disk_bytes == 0 ||
-        n.allocated.disk_bytes + trash_bytes_of(*n.info) <= n.capacity.disk_bytes)
+        taken <= n.capacity.disk_bytes)
       return;
     auto& expire = *out.emplace_back().mutable_trash_expire();
     expire.set_key(oldest->key());

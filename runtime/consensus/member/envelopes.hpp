@@ -162,7 +162,8 @@ struct vm_update {
   std::optional<std::vector<std::shared_ptr<const pb::DeletedVm>>> trash;
   std::shared_ptr<const pb::Node> node;           // this node, if it changed
   std::shared_ptr<const state::inventory> nodes;  // all nodes, if any changed; for their addresses
-  std::uint32_t usual_lease_s = 0;  // set with `nodes`: machine::usual_lease_seconds()
+  std::uint32_t usual_lease_s = 0;     // set with `nodes`: machine::usual_lease_seconds()
+  std::uint64_t resync_bandwidth = 0;  // set with `nodes`: as in pb::ClusterSettings
 };
 /// A VM that needs to be placed on a node.
 struct place_vm {
@@ -177,6 +178,7 @@ struct vm_sync {
   std::shared_ptr<const pb::Node> node;           // this node
   std::shared_ptr<const state::inventory> nodes;  // all nodes
   std::uint32_t usual_lease_s = 0;                // machine::usual_lease_seconds()
+  std::uint64_t resync_bandwidth = 0;
 };
 
 }  // namespace blixard::consensus

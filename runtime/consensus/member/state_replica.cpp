@@ -100,12 +100,15 @@ void state_replica::report_nodes() {
                      .list = start_order_->begin(machine_),
                      .node = reported_node_,
                      .nodes = machine_.inventory(),
-                     .usual_lease_s = machine_.usual_lease_seconds()});
+                     .usual_lease_s = machine_.usual_lease_seconds(),
+                     .resync_bandwidth = machine_.settings().resync_bandwidth()});
 }
 
 void state_replica::report_vms(bool nodes_changed) {
   start_order_->on_state_changed(machine_, changed_vms_);
   auto node = machine_.node(self_);
+  const auto bandwidth = machine_.settings().resync_bandwidth();
+  nodes_changed = std::exchange(reported_bandwidth_, bandwidth) != bandwidth || nodes_changed;
   if (changed_vms_.empty() && changed_disks_.empty() && node == reported_node_ && !nodes_changed)
     return;
   vm_update update;
@@ -121,6 +124,7 @@ void state_replica::report_vms(bool nodes_changed) {
   if (nodes_changed) {
     update.nodes = machine_.inventory();
     update.usual_lease_s = machine_.usual_lease_seconds();
+    update.resync_bandwidth = bandwidth;
   }
   if (registration_.registered() && node != reported_node_) {
     update.node = reported_node_ = std::move(node);

@@ -114,6 +114,7 @@ class state_replica {
   shared_settings shared_settings_;
   bool inventory_changed_ = true;
   std::shared_ptr<const pb::Node> reported_node_;  // this node, as last reported with the VMs
+  std::uint64_t reported_bandwidth_ = 0;
   struct pending_reads {
     ready_reads reads;
     std::uint64_t last_tick = 0;

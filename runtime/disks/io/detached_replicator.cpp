@@ -13,12 +13,15 @@
 
 #include "messages/uuid.hpp"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/link.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::disks {
@@ -28,11 +31,26 @@ constexpr std::uint64_t batch_bytes = 64 * range_bytes;  // compared per request
 constexpr std::uint64_t silence_ms = 15'000;
 constexpr int poll_interval_ms = 200;  // how often to check for cancellation
 
+std::uint64_t data_bytes_in(int fd, file_extent part) {
+  std::uint64_t out = 0;
+  for (auto at = next_data(fd, part.begin); at < part.end;) {
+    const auto end = std::max(at + 1, next_hole(fd, at, part.end));
+    out += end - at;
+    at = next_data(fd, end);
+  }
+  return out;
+}
+
 /// Copies one local disk to a replica on another node, over a single connection.
 class copier {
  public:
-  copier(const writer_info& who, std::string directory, const std::atomic<bool>& cancelled)
-      : directory_(std::move(directory)), cancelled_(cancelled), to_(who, scratch_) {
+  struct controls {
+    const std::atomic<bool>& cancelled;
+    const std::atomic<std::uint64_t>& bandwidth;
+    std::function<void(const replication::idle_progress&)> progress;
+  };
+  copier(const writer_info& who, std::string directory, controls c)
+      : directory_(std::move(directory)), controls_(std::move(c)), to_(who, scratch_) {
     if (who.tls) scratch_.make();
   }
 
@@ -43,12 +61,9 @@ class copier {
     if (auto ok = until([this] { return to_.now() == link::state::ready; }); !ok) return ok;
     if (auto ok = stamp({t.generation + 1, replication::stamp::condition::inconsistent}); !ok)
       return ok;
-    for (std::uint64_t at = 0; at < bytes;) {
-      if (auto ok = copy_batch(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
-      at += batch_bytes;
-      const auto next = std::min(next_data(data.get(), at), remote_next_data_);
-      at = std::max(at, next / range_bytes * range_bytes);  // skip holes that both files have
-    }
+    const auto parts = parts_that_may_differ(bytes);
+    if (!parts) return tl::unexpected(parts.error());
+    if (auto ok = copy_parts(data.get(), *parts); !ok) return ok;
     if (mark.status !=
         replication::stamp::condition::complete) {  // the disk has never been stamped
       mark = {.generation = t.generation, .status = replication::stamp::condition::complete};
@@ -58,11 +73,64 @@ class copier {
   }
 
  private:
+  using extents = std::vector<file_extent>;
+
+  /// Returns the changes on both sides since their newest common mark, or else the whole disk.
+  tl::expected<extents, error> parts_that_may_differ(std::uint64_t bytes) {
+    const extents whole{{0, bytes}};
+    if (!to_.has_change_maps() || ranges_in(bytes) > UINT32_MAX) return whole;
+    change_file local{directory_, bytes};
+    const auto marks = local.marks();
+    discarded_map_ = local.doubt();
+    if (marks.empty()) return whole;
+    send({.what = verb::changes}, slice::copy_of(std::as_bytes(std::span{marks})));
+    if (auto ok = await_replies(); !ok) return tl::unexpected(ok.error());
+    if (common_mark_ == 0) discarded_map_ = printable(remote_changes_.text());
+    const auto here = local.changes_since(common_mark_);
+    const auto there = runs_in(words_in(remote_changes_.bytes()), ranges_in(bytes));
+    if (!here || !there) return whole;
+    extents out;
+    for (const auto& run : replication::merged(*here, *there))
+      out.push_back({run.first * range_bytes, std::min(run.end() * range_bytes, bytes)});
+    return out;
+  }
+
+  /// Progress is measured in the local file's data, because holes take no time.
+  tl::expected<void, error> copy_parts(int fd, const extents& parts) {
+    std::uint64_t left = 0;
+    for (const auto& part : parts) left += data_bytes_in(fd, part);
+    replication::progress_meter meter{left, monotonic_ms()};
+    if (!discarded_map_.empty()) controls_.progress({.discarded_map = discarded_map_});
+    for (const auto& part : parts)
+      for (auto at = part.begin; at < part.end;) {
+        const file_extent batch{at, std::min(at + batch_bytes, part.end)};
+        if (auto ok = copy_batch(fd, at, batch.end - at); !ok) return ok;
+        left -= std::min(left, data_bytes_in(fd, batch));
+        if (meter.update(left, monotonic_ms()))
+          controls_.progress({meter.percent(), meter.seconds_left(), discarded_map_});
+        const auto next = std::min(next_data(fd, batch.end), remote_next_data_);
+        at = std::max(batch.end, next / range_bytes * range_bytes);  // skip common holes
+      }
+    return {};
+  }
+
+  /// Waits until the bandwidth limit allows `bytes` more.
+  tl::expected<void, error> pace(std::uint64_t bytes) {
+    if (pacer_.next_ms() > monotonic_ms()) {
+      if (auto ok = await_replies(); !ok) return ok;
+      const auto now_ms = std::min(monotonic_ms(), pacer_.next_ms());
+      std::this_thread::sleep_for(std::chrono::milliseconds{pacer_.next_ms() - now_ms});
+    }
+    pacer_.sent(bytes, controls_.bandwidth, monotonic_ms());
+    return {};
+  }
+
   /// Sends queued requests and processes replies until `is_done` returns true.
   template <class F>
   tl::expected<void, error> until(F&& is_done) {
     for (auto last_activity_ms = monotonic_ms(); !is_done();) {
-      if (cancelled_) return tl::unexpected(make_error(errc::cancelled, "the task was cancelled"));
+      if (controls_.cancelled)
+        return tl::unexpected(make_error(errc::cancelled, "the task was cancelled"));
       if (monotonic_ms() - last_activity_ms > silence_ms)
         return tl::unexpected(make_error(errc::timeout, "it does not answer"));
       if (to_.wants_flush())
@@ -89,6 +157,10 @@ class copier {
       if (head.what == verb::checksums && body.size() == remote_sums_.size() * checksum_bytes)
         std::memcpy(remote_sums_.data(), body.data(), body.size());
       if (head.what == verb::checksums) remote_next_data_ = head.offset;
+      if (head.what == verb::changes) {
+        common_mark_ = head.offset;
+        remote_changes_ = slice::copy_of(body);
+      }
       --outstanding_;
     }
     return {};
@@ -121,6 +193,7 @@ class copier {
         send({.what = verb::zeroes, .offset = from, .length = size});
         continue;
       }
+      if (auto ok = pace(size); !ok) return ok;
       auto bytes = buffer::make(size);
       if (auto ok = read_at(fd, from, {bytes->data(), size}); !ok) return ok;
       const auto* begin = bytes->data();
@@ -130,12 +203,16 @@ class copier {
   }
 
   const std::string directory_;
-  const std::atomic<bool>& cancelled_;
+  const controls controls_;
   net::tls_scratch scratch_;
   link to_;
   std::size_t outstanding_ = 0;
   std::vector<checksum> remote_sums_;
-  std::uint64_t remote_next_data_ = 0;  // from the last checksums reply
+  std::uint64_t remote_next_data_ = 0;    // from the last checksums reply
+  replication::mark_id common_mark_ = 0;  // this and the next: from the changes reply
+  slice remote_changes_;
+  std::string discarded_map_;
+  replication::pacer pacer_;
   std::vector<std::byte> range_ = std::vector<std::byte>(range_bytes);
 };
 
@@ -233,9 +310,14 @@ tl::unexpected<error> detached_replicator::report_unusable(const task& t, const 
 tl::expected<void, error> detached_replicator::replicate(const task& t) {
   const auto directory = directory_of(settings_.data_dir, t.disk);
   const auto path = directory + "/data";
-  if (t.fresh_bytes != 0 && ::access(path.c_str(), F_OK) != 0)
-    if (const auto made = replica_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {}); !made)
-      return tl::unexpected(made.error());
+  // A missing mount may be temporary, so it does not make the replica unfit.
+  if (auto ok = check_disk_reachable(settings_.data_dir, t.disk); !ok) return ok;
+  if (t.fresh_bytes != 0 && ::access(path.c_str(), F_OK) != 0) {
+    const auto made = place_disk(settings_.data_dir, t.disk, t.pool).and_then([&] {
+      return replica_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {});
+    });
+    if (!made) return tl::unexpected(made.error());
+  }
   const unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!data && errno == ENOENT) return report_unusable(t, "the disk is no longer on this node");
   struct stat info {};
@@ -259,7 +341,10 @@ tl::expected<void, error> detached_replicator::replicate(const task& t) {
   who.tls = settings_.tls;
   who.disks.push_back({uuid_of(t.disk), bytes});
   who.owner = *owner;
-  return copier{who, directory, cancelled_}.run(t, data, bytes, mark);
+  const auto progress = [&](const replication::idle_progress& now) {
+    if (settings_.progress) settings_.progress(t, now);
+  };
+  return copier{who, directory, {cancelled_, bandwidth_, progress}}.run(t, data, bytes, mark);
 }
 
 }  // namespace blixard::disks

@@ -1,7 +1,7 @@
 // Replicates idle disks (runtime/disks/replication/idle_replicas.hpp) to other nodes. Nothing
 // writes to such a disk, so a single pass over the local in-sync replica is enough:
 //
-//   compare checksums ─► send the ranges that differ ─► sync ─► copy the local stamp
+//   ask the change maps ─► compare checksums ─► send the ranges that differ ─► sync ─► stamp
 //
 // If the local replica is missing or was restored from a backup, it does not match the cluster's
 // record. It is then reported through settings::unfit and not replicated. This check also runs once
@@ -48,6 +48,8 @@ class detached_replicator {
     std::function<void(const task&)> unfit;
     std::function<void(const std::string&)> note;  // writes a log line
     std::chrono::milliseconds again{5'000};        // delay after a failed task
+    /// Called on the worker thread, at most once a second.
+    std::function<void(const task&, const replication::idle_progress&)> progress = {};
   };
 
   explicit detached_replicator(settings s) : settings_(std::move(s)) {}
@@ -60,6 +62,8 @@ class detached_replicator {
   /// Replaces the list of tasks, and cancels those that are not in the new list. Thread-safe; does
   /// not block.
   void set(cluster_id cluster, std::vector<task> all);
+  /// Limits the copying to this many bytes per second; 0 removes the limit. Thread-safe.
+  void set_bandwidth(std::uint64_t limit) noexcept { bandwidth_ = limit; }
   /// Cancels the tasks for a disk that a local VM is about to open. On return, the disk is not
   /// being read and its lock is free.
   void release(const std::string& disk);
@@ -81,6 +85,7 @@ class detached_replicator {
   task current_;  // the running task; its `disk` is empty if there is none
   bool stopping_ = false;
   std::atomic<bool> cancelled_{false};  // cancels the current task; written under mutex_
+  std::atomic<std::uint64_t> bandwidth_{0};
   std::thread thread_;
 };
 

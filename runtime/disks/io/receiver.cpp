@@ -1,9 +1,12 @@
 #include "runtime/disks/io/receiver.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/io/message_stream.hpp"
 
 namespace blixard::disks {
@@ -46,6 +49,19 @@ void receiver::close_connections_of(node_id writer) {
   changed_.notify_all();
 }
 
+void receiver::close_unreachable_replicas() {
+  std::unique_lock lock{mutex_};
+  auto gone = writers_;
+  lock.unlock();  // a faulty drive may block
+  std::erase_if(gone, [this](const auto& writer) {
+    return ::access(directory_of(settings_.data_dir, writer.first).c_str(), F_OK) == 0;
+  });
+  lock.lock();
+  for (const auto& [uuid, writer] : writers_)
+    if (gone.contains(uuid)) writer.by->end();
+  changed_.notify_all();
+}
+
 std::size_t receiver::connections() const {
   const std::scoped_lock lock{mutex_};
   return servers_.size();
@@ -69,6 +85,8 @@ bool receiver::stop_writer(std::unique_lock<std::mutex>& lock, const std::string
 
 tl::expected<void, error> receiver::claim(replica_server& by, const std::string& uuid,
                                           std::uint64_t generation) {
+  if (settings_.place)
+    if (auto placed = settings_.place(uuid); !placed) return placed;
   std::unique_lock lock{mutex_};
   for (auto found = writers_.find(uuid); found != writers_.end(); found = writers_.find(uuid)) {
     if (found->second.by == &by)

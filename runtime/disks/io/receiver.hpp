@@ -34,6 +34,8 @@ class receiver final : replica_server_owner {
     /// Writes a log line; called from any thread.
     std::function<void(const std::string&)> note = [](const std::string&) {};
     replica_server::timeout each;
+    /// Prepares the directory of a replica before it is opened; called from any thread.
+    std::function<tl::expected<void, error>(const std::string& uuid)> place = {};
   };
   static constexpr std::chrono::seconds timeout{10};  // how long to wait for a writer to stop
 
@@ -48,6 +50,9 @@ class receiver final : replica_server_owner {
 
   /// Closes all connections from `writer`. Thread-safe; does not block.
   void close_connections_of(node_id writer);
+  /// Closes the connections to replicas whose directory is gone, as after a lazy unmount. Their
+  /// open files would otherwise keep them in sync. Thread-safe.
+  void close_unreachable_replicas();
 
   /// Stops the remote writer of a disk, waits for its last write, and returns the replica's lock.
   /// No other node can write to the replica while the lock is held; a child process may inherit it.

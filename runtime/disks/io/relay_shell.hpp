@@ -123,6 +123,7 @@ class relay_shell {
     place last = {};                       // comparisons only: the last extent
     std::uint64_t next_data = 0;           // both files have only holes from its end to here
     replication::range_runs changed = {};  // list_changes only: where the replica may differ
+    std::string discarded_map = {};        // list_changes only
   };
 
   relay_shell(relay_thread::settings s, int wake);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/disks/io/relay_shell.hpp"
 
 namespace blixard::disks {
@@ -94,6 +95,7 @@ bool relay_shell::add_changes(job& j, const message_stream::received& m) {
 
 void relay_shell::add_whole_disk(job& j, std::uint8_t disk, const std::string& why) {
   j.changed.push_back(layout_.ranges_of_disk(disk));
+  if (!why.empty()) j.discarded_map = printable(why);
   note("comparing all of " + files_[disk].directory + " with node " + to_string(j.replica) + ": " +
        (why.empty() ? "the replicas have no common mark" : "a change map was discarded: " + why));
 }

@@ -351,7 +351,7 @@ void relay_shell::finish_if_done(job& j) {
   if (j.next_data > end && !seen.unreadable_locally)
     relay_->skip_holes(number, (j.next_data - end) / range_bytes);
   if (j.what == action::kind::list_changes && layout_.fits_in_a_run())
-    relay_->narrow(number, j.changed);
+    relay_->narrow(number, j.changed, j.discarded_map);
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });
   if (verifies)
     relay_->verify_finished(number, seen, now_ms_);

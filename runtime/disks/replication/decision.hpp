@@ -35,6 +35,7 @@ struct vm_location {
   std::uint32_t max_downtime_ms = 0;  // 0: no limit
   bool may_exceed_downtime = false;   // the alternative is a restart of the guest
   bool is_urgent = false;             // there is no time to wait for the throttling
+  std::uint64_t bandwidth = 0;        // for the memory, in bytes per second; 0: no limit
   friend bool operator==(const vm_location&, const vm_location&) = default;
 };
 
@@ -47,6 +48,7 @@ struct decision {
   std::uint64_t verify = 0;       // pb::Verifying.id of the requested verification; 0: none
   node_id repair_from;            // pb::Verifying.repair_from
   vm_location vm = {};
+  std::uint64_t resync_bandwidth = 0;  // in bytes per second; 0: no limit
   friend bool operator==(const decision&, const decision&) = default;
 };
 
@@ -91,7 +93,9 @@ struct proposal {
   std::vector<finding> found;    // empty: still running, at `percent`
   // For hand_over, which does not use `generation`:
   std::uint64_t vm_generation = 0;
-  std::uint64_t still_ms = 0;  // the downtime until the target had all of the memory
+  std::uint64_t still_ms = 0;      // the downtime until the target had all of the memory
+  std::uint32_t seconds_left = 0;  // for progress; 0: unknown
+  std::string discarded_map = {};  // why the resynchronisation compares everything, if it does
   friend bool operator==(const proposal&, const proposal&) = default;
 };
 

@@ -20,7 +20,15 @@ struct idle_task {
   /// The size of a disk that has never been written to, which is created if it is missing. 0 for
   /// all other disks.
   std::uint64_t fresh_bytes = 0;
+  std::string pool = {};  // where such a disk is created
   friend bool operator==(const idle_task&, const idle_task&) = default;
+};
+
+/// The progress of a task that copies a disk.
+struct idle_progress {
+  std::uint32_t percent = 0;
+  std::uint32_t seconds_left = 0;
+  std::string discarded_map;  // why the task compares everything, if it does
 };
 
 /// Returns the reason why the replica must not be used as a source, or null if it may. `at_least`

@@ -49,7 +49,9 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
           .arrived_attempt = vm.arrival().generation(),
           .max_downtime_ms = vm.moving().max_downtime_ms(),
           .may_exceed_downtime = vm.moving().else_cold() || vm.moving().urgent(),
-          .is_urgent = vm.moving().urgent()};
+          .is_urgent = vm.moving().urgent(),
+          .bandwidth = vm.moving().bandwidth()};
+  d.resync_bandwidth = vm.resync_bandwidth();
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
     const auto address = where.find(node_id{c.node()});
@@ -70,6 +72,8 @@ pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {
   out.set_what(static_cast<pb::CopiesChange::What>(w.what));
   out.set_copy(w.replica.value());
   out.set_percent(w.percent);
+  out.set_seconds_left(w.seconds_left);
+  out.set_discarded_map(w.discarded_map);
   out.set_opener(w.opener);
   out.set_disks(w.disks);
   out.set_differed(w.differed);

@@ -18,6 +18,21 @@ std::vector<const pb::Disk*> idle_replicas::subject::disks() const {
   return {vm->disks().pointer_begin(), vm->disks().pointer_end()};
 }
 
+pb::CopiesChange idle_replicas::subject::change(pb::CopiesChange::What what, node_id self,
+                                                node_id replica) const {
+  pb::CopiesChange out;
+  if (vm)
+    out.set_vm(vm->id());
+  else
+    out.set_disk(detached->key());
+  out.set_deleted(trash_key);
+  out.set_node(self.value());
+  out.set_generation(generation());
+  out.set_what(what);
+  out.set_copy(replica.value());
+  return out;
+}
+
 /// Builds one plan, a subject at a time.
 class idle_replicas::planner {
  public:
@@ -93,21 +108,13 @@ class idle_replicas::planner {
       is_done = false;
       if (out.size() == tasks_max) break;
       out.push_back({it.key, std::move(id), it.of.generation(), to, to ? *address_of_(to) : "",
-                     stamp, is_unwritten && disk->base().empty() ? disk->bytes() : 0});
+                     stamp, is_unwritten && disk->base().empty() ? disk->bytes() : 0,
+                     disk->pool()});
     }
     return is_done;
   }
   void propose(const subject& s, pb::CopiesChange::What what, node_id replica) {
-    auto& change = changes_.emplace_back();
-    if (s.vm)
-      change.set_vm(s.vm->id());
-    else
-      change.set_disk(s.detached->key());
-    change.set_deleted(s.trash_key);
-    change.set_node(self_.value());
-    change.set_generation(s.generation());
-    change.set_what(what);
-    change.set_copy(replica.value());
+    changes_.push_back(s.change(what, self_, replica));
   }
 
   const node_id self_;
@@ -153,6 +160,17 @@ void idle_replicas::finish(const idle_task& task, bool unfit) {
   if (task.generation > known.generation) known = {.generation = task.generation};
   known.unfit = known.unfit || unfit;
   if (!unfit || !task.to) known.done.emplace(task.disk, task.to);
+}
+
+std::optional<pb::CopiesChange> idle_replicas::report(const idle_task& task,
+                                                      const idle_progress& progress) const {
+  const auto found = subjects_.find(task.key);
+  if (found == subjects_.end() || found->second.generation() != task.generation) return {};
+  auto out = found->second.change(pb::CopiesChange::PROGRESS, self_, task.to);
+  out.set_percent(progress.percent);
+  out.set_seconds_left(progress.seconds_left);
+  out.set_discarded_map(progress.discarded_map);
+  return out;
 }
 
 idle_replicas::plan idle_replicas::next(const address_fn& address_of) {

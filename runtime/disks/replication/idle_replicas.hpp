@@ -16,6 +16,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -52,6 +53,9 @@ class idle_replicas {
 
   /// Records the result of a task. `unfit` means that the local file cannot be a source.
   void finish(const idle_task& task, bool unfit);
+  /// Returns the change that reports a task's progress, unless the task is obsolete.
+  [[nodiscard]] std::optional<pb::CopiesChange> report(const idle_task& task,
+                                                       const idle_progress& progress) const;
   [[nodiscard]] plan next(const address_fn& address_of);
   /// Returns the UUIDs of the detached disks that have a replica here.
   [[nodiscard]] std::set<std::string> detached_ids() const;
@@ -65,6 +69,8 @@ class idle_replicas {
 
     [[nodiscard]] std::uint64_t generation() const;
     [[nodiscard]] std::vector<const pb::Disk*> disks() const;
+    [[nodiscard]] pb::CopiesChange change(pb::CopiesChange::What what, node_id self,
+                                          node_id replica) const;
   };
   struct results {
     std::uint64_t generation = 0;

@@ -143,6 +143,8 @@ class migration_source {
   [[nodiscard]] std::optional<proposal> wanted() const;
   /// Returns QEMU's `downtime-limit`. It starts low, so that an idle guest gets a short pause.
   [[nodiscard]] std::uint64_t switchover_ms() const noexcept;
+  /// Returns the limit for the transfer in bytes per second, or 0.
+  [[nodiscard]] std::uint64_t bandwidth() const noexcept { return vm_.bandwidth; }
   /// The failure to report to the cluster, if any.
   [[nodiscard]] const std::optional<migration_failure>& failure() const noexcept {
     return failure_;

@@ -48,8 +48,9 @@ struct backlog {
   [[nodiscard]] bool needs_comparison() const noexcept {
     return may_differ_anywhere || !unknown.empty();
   }
+  /// Returns the ranges that are left to compare, or else to copy.
   [[nodiscard]] std::uint64_t left() const noexcept {
-    return unknown.count() + missed.count() + todo.count();
+    return unknown.empty() ? missed.count() + todo.count() : unknown.count();
   }
   /// Marks every range that is not known to be durable on the replica as dirty.
   void lost() noexcept;
@@ -110,18 +111,16 @@ struct peer {
   // Changes between in sync and out of date
   std::uint64_t out_ms = 0;  // while held: when to propose "out"
   std::optional<std::uint64_t>
-      in_sync_proposed_at;                // the generation at which "in sync" was proposed
-  std::uint64_t mirroring_since_ms = 0;   // when mirroring began
-  std::uint64_t initial_ranges_left = 0;  // ranges.left() at the start of the resynchronisation
-  std::uint32_t reported_percent = 0;
-  std::uint64_t reported_ms = 0;
+      in_sync_proposed_at;               // the generation at which "in sync" was proposed
+  std::uint64_t mirroring_since_ms = 0;  // when mirroring began
+  progress_meter progress;               // of the comparison, and then of the copying
+  std::string discarded_map;             // why the comparison covers everything
 };
 
 /// Returns the progress of the replica's resynchronisation, in percent.
 [[nodiscard]] inline std::uint32_t percent_of(const peer& p) noexcept {
-  const auto left = p.ranges.left();
-  if (p.status != replica_status::mode::out_of_date || left >= p.initial_ranges_left) return 0;
-  return static_cast<std::uint32_t>(100 - 100 * left / p.initial_ranges_left);
+  if (p.status != replica_status::mode::out_of_date) return 0;
+  return p.progress.percent_at(p.ranges.left());
 }
 
 }  // namespace blixard::replication

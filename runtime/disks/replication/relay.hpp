@@ -22,6 +22,7 @@
 #include "messages/ids.hpp"
 #include "runtime/disks/replication/change_map.hpp"
 #include "runtime/disks/replication/decision.hpp"
+#include "runtime/disks/replication/pace.hpp"
 #include "runtime/disks/replication/range_set.hpp"
 
 namespace blixard::replication {
@@ -200,8 +201,9 @@ class relay {
   // --- jobs
 
   /// Reports that the replica of a list_changes job can differ only in `runs`. Call it just before
-  /// the job is completed; without it, the whole replica is compared.
-  void narrow(std::uint32_t job, const range_runs& runs) noexcept;
+  /// the job is completed; without it, the whole replica is compared. `discarded_map` says why a
+  /// change map could not be used, if that is so.
+  void narrow(std::uint32_t job, const range_runs& runs, std::string discarded_map = {});
   /// Reports that the `count` ranges after those of a compare or verify job are holes in both
   /// files, so that they need no jobs of their own. Call it just before the job is completed.
   void skip_holes(std::uint32_t job, std::uint64_t count) noexcept;
@@ -368,6 +370,7 @@ class relay {
   std::uint32_t last_job_ = 0;
   node_id resyncing_;  // the replica that is being resynchronised
   round round_;
+  pacer pacer_;
   verification verifying_;
   std::vector<verify_read> verify_reads_;
 

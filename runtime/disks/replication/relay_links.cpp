@@ -179,8 +179,7 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
   if (injected(replication_bug::compare_skipped)) p->ranges.may_differ_anywhere = false;
   p->known_stamp = reported;
   p->requested_stamp = reported;
-  p->initial_ranges_left = p->ranges.left();
-  p->reported_percent = 0;
+  p->progress = {p->ranges.left(), now_ms};
   if (!is_writer_ && p->status == replica_status::mode::held) check_before_start(*p, now_ms);
   settle(now_ms);
 }
@@ -244,6 +243,7 @@ void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
   p.late_ranges = 0;
   p.late_flush.reset();
   p.why = std::move(why);
+  if (p.status == replica_status::mode::mirroring) p.discarded_map.clear();
   drop_jobs(p);
   p.ranges.lost();
   if (p.status == replica_status::mode::mirroring) {
@@ -308,6 +308,7 @@ std::uint64_t relay::wake_ms() const noexcept {
     if (time > settled_ms_) wake = std::min(wake, time);
   };
   at(local_stamp_retry_ms_);
+  at(pacer_.next_ms());
   at(verifying_.next_ms);
   at(verifying_.pause_until_ms);
   for (const auto& p : peers_) {

@@ -9,14 +9,6 @@
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::replication {
-namespace {
-
-/// Each progress report is a Raft log entry, so both thresholds must be reached before the next
-/// one.
-constexpr std::uint32_t progress_percent = 5;
-constexpr std::uint64_t progress_ms = 1'000;
-
-}  // namespace
 
 void relay::settle(clock_ms now_ms) {
   settled_ms_ = now_ms;
@@ -32,6 +24,7 @@ void relay::settle(clock_ms now_ms) {
     auto& p = *find(next->replica);
     p.in_sync_proposed_at = decision_.generation;
     next->differed = p.differs;
+    next->discarded_map = p.discarded_map;
   }
   if (next && next->what == change::out && injected(replication_bug::proposed_is_decided) &&
       is_writer_) {
@@ -139,16 +132,15 @@ std::optional<proposal> relay::proposal_before_start(const replica& own, clock_m
 }
 
 std::optional<proposal> relay::progress_of(peer& p, clock_ms now_ms) const {
-  const auto percent = percent_of(p);
-  if (percent >= p.reported_percent + progress_percent && now_ms >= p.reported_ms + progress_ms) {
-    p.reported_percent = percent;
-    p.reported_ms = now_ms;
-  }
-  if (p.reported_percent == 0) return {};
+  // Between the phases, the ranges that are left belong to the next one.
+  if (!p.ranges.unknown.empty() || round_.size != 0) p.progress.update(p.ranges.left(), now_ms);
+  if (p.progress.seconds_left() == 0 && p.discarded_map.empty()) return {};
   return proposal{.what = change::progress,
                   .generation = decision_.generation,
                   .replica = p.node,
-                  .percent = p.reported_percent};
+                  .percent = p.progress.percent(),
+                  .seconds_left = p.progress.seconds_left(),
+                  .discarded_map = p.discarded_map};
 }
 
 /// Returns true if both the replica's stamp and the cluster mark it as inconsistent. Only then may

@@ -40,9 +40,10 @@ void relay::start(job j, clock_ms now_ms) {
   jobs_.push_back(j);
 }
 
-void relay::narrow(std::uint32_t number, const range_runs& runs) noexcept {
+void relay::narrow(std::uint32_t number, const range_runs& runs, std::string discarded_map) {
   const auto j = std::ranges::find(jobs_, number, &job::number);
   if (j == jobs_.end()) return;
+  find(j->replica)->discarded_map = std::move(discarded_map);
   auto& ranges = find(j->replica)->ranges;
   for (const auto& run : runs) ranges.unknown.insert(run);
   ranges.may_differ_anywhere = false;
@@ -75,7 +76,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
   switch (j.what) {
     case action::kind::list_changes:
       if (std::exchange(p.ranges.may_differ_anywhere, false)) p.ranges.unknown.insert_all();
-      p.initial_ranges_left = p.ranges.left();
+      p.progress = {p.ranges.left(), now_ms};
       break;
     case action::kind::compare:
       for (std::uint32_t i = 0; i < j.ranges.count; ++i)
@@ -184,12 +185,15 @@ void relay::compare(peer& p, clock_ms now_ms) {
           now_ms);
 }
 
+/// The bandwidth limit does not apply while the guest waits for the last round.
 void relay::start_copy_jobs(peer& p, clock_ms now_ms) {
-  while (!p.ranges.todo.empty() && jobs_of(p.node) < jobs_max)
-    start({.what = action::kind::copy_ranges,
-           .replica = p.node,
-           .ranges = p.ranges.todo.take_first(copy_ranges_max)},
-          now_ms);
+  const auto limit = round_.last ? 0 : decision_.resync_bandwidth;
+  while (!p.ranges.todo.empty() && jobs_of(p.node) < jobs_max &&
+         (limit == 0 || now_ms >= pacer_.next_ms())) {
+    const auto ranges = p.ranges.todo.take_first(copy_ranges_max);
+    pacer_.sent(std::uint64_t{ranges.count} * range_bytes, limit, now_ms);
+    start({.what = action::kind::copy_ranges, .replica = p.node, .ranges = ranges}, now_ms);
+  }
 }
 
 /// Precondition: the guest is paused, so every write marked dirty has reached the local file.
@@ -199,6 +203,7 @@ void relay::next_round(peer& p, clock_ms now_ms) {
   const auto before = round_.size;
   if (injected(replication_bug::remembered_too_late) && before != 0) p.ranges.missed.clear();
   std::swap(p.ranges.todo, p.ranges.missed);
+  if (before == 0) p.progress = {p.ranges.left(), now_ms};
   round_ = {.size = p.ranges.todo.count()};
   // A guest with many writes in flight leaves as many dirty ranges at each pause, so finish when
   // the rounds stop shrinking.

@@ -160,7 +160,8 @@ void guard_migration::execute_step(migration_step step, std::uint64_t now_ms) {
       return memory_.send(std::move(stream_),
                           {.answers = true,
                            .pauses_first = pauses_first_,
-                           .switchover_ms = source_.switchover_ms()},
+                           .switchover_ms = source_.switchover_ms(),
+                           .bandwidth = source_.bandwidth()},
                           now_ms);
     case migration_step::cancel:
       return memory_.cancel("the migration was aborted");

@@ -50,7 +50,8 @@ void memory_stream::send(unique_fd to, send_options how, std::uint64_t now_ms) {
   poll_ms_ = now_ms + poll_interval_ms;
   switchover_ms_ = how.switchover_ms;
   how.pauses_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.hold_for_memory();
-  const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // the default is 1 Gbit/s
+  constexpr auto unlimited = std::uint64_t{1} << 40U;  // QEMU's default is 1 Gbit/s
+  const json parameters{{"max-bandwidth", how.bandwidth == 0 ? unlimited : how.bandwidth},
                         {"downtime-limit", switchover_ms_},
                         {"cpu-throttle-initial", 30},
                         {"cpu-throttle-increment", 20}};

@@ -38,6 +38,7 @@ class memory_stream {
     bool answers = false;      // the receiver is a QEMU, which must confirm that it has loaded
     bool pauses_first = true;  // if false, the guest runs until the last pass, throttled if needed
     std::uint64_t switchover_ms = 50;  // see set_switchover()
+    std::uint64_t bandwidth = 0;       // in bytes per second; 0: no limit
   };
   void send(unique_fd to, send_options how, std::uint64_t now_ms);
   /// While sending: QEMU starts the last pass once it expects that to take at most `ms`.

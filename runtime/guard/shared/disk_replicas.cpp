@@ -47,6 +47,7 @@ std::string encode(const replication::decision& d) {
               {"copies", std::move(replicas)},
               {"verify", d.verify},
               {"repair_from", d.repair_from.value()},
+              {"resync_bandwidth", d.resync_bandwidth},
               {"vm", json{{"generation", d.vm.generation},
                           {"node", d.vm.node.value()},
                           {"placed", d.vm.placed},
@@ -55,7 +56,8 @@ std::string encode(const replication::decision& d) {
                           {"came_with", d.vm.arrived_attempt},
                           {"max_downtime_ms", d.vm.max_downtime_ms},
                           {"may_exceed_downtime", d.vm.may_exceed_downtime},
-                          {"is_urgent", d.vm.is_urgent}}}}
+                          {"is_urgent", d.vm.is_urgent},
+                          {"bandwidth", d.vm.bandwidth}}}}
       .dump();
 }
 
@@ -74,6 +76,8 @@ std::string encode(const replication::proposal& w) {
               {"generation", w.generation},
               {"copy", w.replica.value()},
               {"percent", w.percent},
+              {"seconds_left", w.seconds_left},
+              {"discarded_map", w.discarded_map},
               {"opener", w.opener},
               {"stamped", std::move(stamped)},
               {"disks", w.disks},
@@ -95,6 +99,7 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
     d.opener = j.at("opener").get<std::uint64_t>();
     d.verify = j.value("verify", std::uint64_t{0});
     d.repair_from = node_id{j.value("repair_from", std::uint64_t{0})};
+    d.resync_bandwidth = j.value("resync_bandwidth", std::uint64_t{0});
     if (const auto vm = j.find("vm"); vm != j.end())
       d.vm = {.generation = vm->at("generation").get<std::uint64_t>(),
               .node = node_id{vm->at("node").get<std::uint64_t>()},
@@ -104,7 +109,8 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
               .arrived_attempt = vm->at("came_with").get<std::uint64_t>(),
               .max_downtime_ms = vm->value("max_downtime_ms", 0U),
               .may_exceed_downtime = vm->value("may_exceed_downtime", false),
-              .is_urgent = vm->value("is_urgent", false)};
+              .is_urgent = vm->value("is_urgent", false),
+              .bandwidth = vm->value("bandwidth", std::uint64_t{0})};
     for (const auto& c : j.at("copies"))
       d.replicas.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
                             .state = enum_from_json<replica_state>(state_names, c.at("state")),
@@ -124,6 +130,8 @@ tl::expected<replication::proposal, error> decode_proposal(std::string_view text
     w.replica = node_id{j.at("copy").get<std::uint64_t>()};
     w.percent = j.at("percent").get<std::uint32_t>();
     w.opener = j.at("opener").get<std::uint64_t>();
+    w.seconds_left = j.value("seconds_left", 0U);
+    w.discarded_map = j.value("discarded_map", "");
     w.disks = j.value("disks", 0U);
     w.differed = j.value("differed", std::uint64_t{0});
     for (const auto& node : j.at("stamped")) w.stamped.emplace_back(node.get<std::uint64_t>());

@@ -22,6 +22,8 @@ pb::VmSpec placement_fields(const pb::VmSpec& spec) {
   out.set_memory_bytes(spec.memory_bytes());
   out.set_disk_bytes(spec.disk_bytes());
   out.set_attached_bytes(spec.attached_bytes());
+  out.set_pool(spec.pool());
+  *out.mutable_pool_bytes() = spec.pool_bytes();
   out.set_backend(spec.backend());
   out.set_cpu(spec.cpu());
   out.set_firmware(spec.firmware());

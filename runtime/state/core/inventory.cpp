@@ -1,11 +1,76 @@
 // See inventory.hpp.
 #include "runtime/state/core/inventory.hpp"
 
+#include <algorithm>
 #include <utility>
 
+#include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/level.hpp"
 
 namespace blixard::state {
+
+resources resources::of_disk(const std::string& pool, std::uint64_t bytes) {
+  resources out{0, 0, bytes};
+  out.move_to_pool(pool, bytes);
+  return out;
+}
+
+std::uint64_t resources::in_pool(std::string_view pool) const noexcept {
+  if (pool.empty()) return disk_bytes;
+  const auto found = pools.find(pool);
+  return found == pools.end() ? 0 : found->second;
+}
+
+std::uint64_t resources::in_all_pools() const noexcept {
+  auto out = disk_bytes;
+  for (const auto& [name, bytes] : pools) out += bytes;
+  return out;
+}
+
+void resources::move_to_pool(const std::string& pool, std::uint64_t bytes) {
+  if (pool.empty()) return;
+  bytes = std::min(bytes, disk_bytes);
+  disk_bytes -= bytes;
+  pools[pool] += bytes;
+}
+
+resources& resources::operator+=(const resources& o) {
+  vcpus += o.vcpus;
+  memory_bytes += o.memory_bytes;
+  disk_bytes += o.disk_bytes;
+  for (const auto& [name, bytes] : o.pools)
+    if (bytes != 0) pools[name] += bytes;
+  return *this;
+}
+
+resources& resources::operator-=(const resources& o) {
+  vcpus -= o.vcpus;
+  memory_bytes -= o.memory_bytes;
+  disk_bytes -= o.disk_bytes;
+  for (const auto& [name, bytes] : o.pools)
+    if (const auto own = pools.find(name); own != pools.end()) {
+      own->second -= std::min(own->second, bytes);
+      if (own->second == 0) pools.erase(own);
+    }
+  return *this;
+}
+
+std::string_view main_pool_of(const resources& r) noexcept {
+  std::string_view out;
+  for (const auto& [name, bytes] : r.pools)
+    if (bytes > r.in_pool(out)) out = name;
+  return out;
+}
+
+/// Until a VM has been created, its spec has only `pool`, which applies to all of its disks.
+resources needs_of(const pb::VmSpec& spec, std::uint32_t level) {
+  resources out{spec.vcpus(), spec.memory_bytes(), disk_bytes_of(spec)};
+  if (level < pools_level) return out;
+  if (spec.pool_bytes().empty()) out.move_to_pool(spec.pool(), out.disk_bytes);
+  for (const auto& part : spec.pool_bytes()) out.move_to_pool(part.name(), part.bytes());
+  return out;
+}
 
 bool is_healthy(const pb::Node& n) noexcept {
   const auto s = n.state();
@@ -21,6 +86,12 @@ void to_proto(const resources& r, pb::Resources& out) {
   out.set_vcpus(r.vcpus);
   out.set_memory_bytes(r.memory_bytes);
   out.set_disk_bytes(r.disk_bytes);
+  out.clear_pools();
+  for (const auto& [name, bytes] : r.pools) {
+    auto& pool = *out.add_pools();
+    pool.set_name(name);
+    pool.set_bytes(bytes);
+  }
 }
 
 std::uint32_t inventory::group_count(std::string_view group, node_id node) const {

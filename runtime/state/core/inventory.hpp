@@ -13,6 +13,8 @@
 #include <array>
 #include <compare>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -25,6 +27,7 @@ namespace blixard::pb {
 class Node;
 class Resources;
 class Summary;
+class VmSpec;
 }  // namespace blixard::pb
 
 namespace blixard::state {
@@ -36,22 +39,28 @@ inline constexpr std::size_t node_state_count = 7;  // number of pb::NodeState v
 struct resources {
   std::uint64_t vcpus = 0;
   std::uint64_t memory_bytes = 0;
-  std::uint64_t disk_bytes = 0;
+  std::uint64_t disk_bytes = 0;  // in the pool "default"
+  /// The disk space in the other pools, by name. A sum has no entries of 0.
+  std::map<std::string, std::uint64_t, std::less<>> pools = {};
 
-  resources& operator+=(const resources& o) noexcept {
-    vcpus += o.vcpus;
-    memory_bytes += o.memory_bytes;
-    disk_bytes += o.disk_bytes;
-    return *this;
-  }
-  resources& operator-=(const resources& o) noexcept {
-    vcpus -= o.vcpus;
-    memory_bytes -= o.memory_bytes;
-    disk_bytes -= o.disk_bytes;
-    return *this;
-  }
-  friend bool operator==(const resources&, const resources&) noexcept = default;
+  /// Returns only disk space. In these functions, an empty name means the pool "default".
+  [[nodiscard]] static resources of_disk(const std::string& pool, std::uint64_t bytes);
+  [[nodiscard]] std::uint64_t in_pool(std::string_view pool) const noexcept;
+  [[nodiscard]] std::uint64_t in_all_pools() const noexcept;
+  [[nodiscard]] resources only_disks() const { return {0, 0, disk_bytes, pools}; }
+  /// Counts `bytes` of the space in the pool "default" as space in `pool` instead.
+  void move_to_pool(const std::string& pool, std::uint64_t bytes);
+
+  resources& operator+=(const resources& o);
+  resources& operator-=(const resources& o);
+  friend bool operator==(const resources&, const resources&) = default;
 };
+
+/// Returns the pool in which `r` has the most disk space. The view points into `r`.
+[[nodiscard]] std::string_view main_pool_of(const resources& r) noexcept;
+
+/// Returns the resources that a VM with this spec needs, by the rules of that feature level.
+[[nodiscard]] resources needs_of(const pb::VmSpec& spec, std::uint32_t level);
 
 /// Returns true if the node's lease is valid, even if the node accepts no new VMs.
 [[nodiscard]] bool is_healthy(const pb::Node& n) noexcept;
@@ -155,7 +164,7 @@ struct totals {
   std::array<std::uint64_t, phase_count> vms{};
   std::array<std::uint64_t, node_state_count> nodes_by_state{};
 
-  friend bool operator==(const totals&, const totals&) noexcept = default;
+  friend bool operator==(const totals&, const totals&) = default;
 };
 
 /// The nodes and their resource usage at one log index. The members are public for the state

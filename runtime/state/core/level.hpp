@@ -107,6 +107,13 @@ inline constexpr std::uint32_t downtime_limit_level = 3;
 /// A named CPU model gets the flags for mitigations, and a VM reports if it gets no named model.
 inline constexpr std::uint32_t cpu_flags_level = 3;
 
+/// Nodes can have storage pools, and disks name their pool.
+inline constexpr std::uint32_t pools_level = 3;
+
+/// Resynchronisation and migration can be limited in bandwidth. A resynchronisation reports its
+/// remaining time, and why it cannot use the change maps.
+inline constexpr std::uint32_t transfers_level = 3;
+
 /// A VM can start after other VMs, and a group can be spread over zones.
 inline constexpr std::uint32_t start_order_level = 2;
 

@@ -9,6 +9,7 @@
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/state/core/text.hpp"
 
 namespace blixard::state {
 namespace {
@@ -34,6 +35,8 @@ void set_replica_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) 
   c.set_state(state);
   c.set_since_ms(now_ms);
   c.clear_percent();
+  c.clear_seconds_left();
+  if (state != pb::Disk::COPY_REWRITTEN) c.clear_discarded_map();
 }
 
 /// Returns true if a node other than `node` has an in-sync replica.
@@ -250,6 +253,9 @@ tl::expected<void, error> change_idle_replicas(pb::Vm& vm, const pb::CopiesChang
   const auto* target = replica_on(vm, node_id{change.copy()});
   if (!has_idle_disks(vm) || target == nullptr || !is_in_sync_on(vm, node_id{change.node()}))
     return replica_error(errc::conflict, "the VM or its replicas have changed in the meantime");
+  if (change.what() == pb::CopiesChange::PROGRESS && vm.resync_node() == change.node() &&
+      !is_in_sync(*target))
+    return {};  // see record_resync_details()
   if (change.what() == pb::CopiesChange::OUT && change.copy() == change.node()) {
     if (auto done = mark_replica_out(vm, change.node(), now_ms); !done) return done;
   } else if (change.what() == pb::CopiesChange::REWRITE && !is_in_sync(*target)) {
@@ -262,6 +268,21 @@ tl::expected<void, error> change_idle_replicas(pb::Vm& vm, const pb::CopiesChang
   }
   vm.set_copies_generation(vm.copies_generation() + 1);
   return {};
+}
+
+bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change) {
+  constexpr std::size_t text_max_bytes = 256;
+  bool is_new = false;
+  for (auto& c : *disk.mutable_copies()) {
+    if (c.node() != change.copy() || is_in_sync(c)) continue;
+    if (change.what() == pb::CopiesChange::PROGRESS) {
+      c.set_percent(std::min(change.percent(), std::uint32_t{100}));
+      c.set_seconds_left(change.seconds_left());
+    }
+    is_new = c.discarded_map().empty() && !change.discarded_map().empty();
+    if (is_new) c.set_discarded_map(bounded(change.discarded_map(), text_max_bytes));
+  }
+  return is_new;
 }
 
 bool mark_replica_lost(pb::Vm& vm, node_id node, std::int64_t now_ms) {

@@ -53,4 +53,8 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation);
 [[nodiscard]] tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
                                                       std::int64_t now_ms);
 
+/// Records the progress of a resynchronisation, and why it compares everything. Returns true if
+/// that reason is new.
+bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change);
+
 }  // namespace blixard::state

@@ -3,11 +3,12 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <string_view>
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/labels.hpp"
-#include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/limits.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -109,16 +110,30 @@ struct amount {
   std::uint64_t need;
   std::uint64_t used;
   std::uint64_t total;
+  int index = 0;  // objection::constraint
 };
 
 bool check_amount(const amount& a, collector& c) {
   const std::uint64_t free = a.total - std::min(a.used, a.total);
   if (a.need <= free) return false;
   objection o = of_kind(a.kind);
+  o.constraint = a.index;
   o.need = a.need;
   o.free = free;
   o.total = a.total;
   return c.add(o);
+}
+
+bool check_pools(const request& r, const node_usage& n, const resources& used, collector& c) {
+  objection lacks_pool = of_kind(objection_kind::pool);
+  for (const auto& [pool, bytes] : r.needs.pools) {
+    const amount space{objection_kind::pool_space, bytes, used.in_pool(pool),
+                       n.capacity.in_pool(pool), lacks_pool.constraint};
+    lacks_pool.need = pool_on(*n.info, pool) == nullptr ? 1 : 0;
+    if (space.total == 0 ? c.add(lacks_pool) : check_amount(space, c)) return true;
+    ++lacks_pool.constraint;
+  }
+  return false;
 }
 
 bool check_capacity(const request& r, const node_usage& n, collector& c) {
@@ -127,7 +142,8 @@ bool check_capacity(const request& r, const node_usage& n, collector& c) {
   using enum objection_kind;
   return check_amount({vcpus, r.needs.vcpus, used.vcpus, cap.vcpus}, c) ||
          check_amount({memory, r.needs.memory_bytes, used.memory_bytes, cap.memory_bytes}, c) ||
-         check_amount({disk, r.needs.disk_bytes, used.disk_bytes, cap.disk_bytes}, c);
+         check_amount({disk, r.needs.disk_bytes, used.disk_bytes, cap.disk_bytes}, c) ||
+         check_pools(r, n, used, c);
 }
 
 bool check_group(const request& r, const node_usage& n, collector& c) {
@@ -195,6 +211,17 @@ reason state_reason(const request& r, const pb::Node& node, const objection& o) 
   return make_reason(reason::NODE_STATE, {static_cast<std::uint64_t>(state)});
 }
 
+reason pool_reason(const request& r, const pb::Node& node, const objection& o) {
+  const auto& name = std::next(r.needs.pools.begin(), o.constraint)->first;
+  if (o.kind == objection_kind::pool_space)
+    return make_reason(reason::LACKS_POOL_SPACE, {o.need, o.free, o.total}, {name});
+  const auto* pool = pool_on(node, name);
+  if (pool == nullptr) return make_reason(reason::LACKS_POOL, {}, {name});
+  auto out = make_reason(reason::POOL_UNAVAILABLE, {}, {name});
+  out.set_said(pool->problem());
+  return out;
+}
+
 reason reason_of(const request& r, const node_usage& n, const objection& o) {
   using enum objection_kind;
   switch (o.kind) {
@@ -223,6 +250,9 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
       return make_reason(reason::LACKS_MEMORY, {o.need, o.free, o.total});
     case disk:
       return make_reason(reason::LACKS_DISK, {o.need, o.free, o.total});
+    case pool:
+    case pool_space:
+      return pool_reason(r, *n.info, o);
     case group:
       return make_reason(reason::GROUP_FULL, {o.need, o.free},
                          {r.spec.placement().anti_affinity_group()});
@@ -263,6 +293,9 @@ std::uint64_t effort(const objection& o) {
       return 3 * step;
     case device:
       return 5 * step;
+    case pool:
+      return 6 * step + o.need;  // repairing a pool comes before adding one
+    case pool_space:
     case vcpus:
     case memory:
     case disk: {
@@ -331,7 +364,7 @@ request make_request(const inventory& in, const pb::VmSpec& spec, const plan_opt
   request out{
       .in = in,
       .spec = spec,
-      .needs = {spec.vcpus(), spec.memory_bytes(), disk_bytes_of(spec)},
+      .needs = needs_of(spec, in.level),
       .strategy = p.strategy(),
       .pinned = node_id{p.node()},
       .names_no_node = p.strategy() == pb::STRATEGY_MANUAL && p.node() == 0,
@@ -372,13 +405,15 @@ void explain_zones(const inventory& in, const pb::Vm& vm, pb::Decision& decision
     }
 }
 
-resources used_without(const request& r, const node_usage& n) noexcept {
+resources used_without(const request& r, const node_usage& n) {
   resources used = n.allocated;
-  if (n.id == r.resident)
+  if (n.id == r.resident) {
     used -= r.needs;
-  else if (!r.locations.empty() && is_allowed_by_disk(r, n.id))
-    // its replica is already counted
-    used.disk_bytes -= std::min(used.disk_bytes, r.needs.disk_bytes);
+  } else if (!r.locations.empty() && is_allowed_by_disk(r, n.id)) {  // its replica is counted
+    auto replica = r.needs.only_disks();
+    replica.disk_bytes = std::min(used.disk_bytes, replica.disk_bytes);
+    used -= replica;
+  }
   return used;
 }
 

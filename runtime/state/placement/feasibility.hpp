@@ -63,7 +63,7 @@ struct request {
                                    const plan_options& options);
 
 /// Returns the resources in use on the node, excluding the VM itself.
-[[nodiscard]] resources used_without(const request& r, const node_usage& n) noexcept;
+[[nodiscard]] resources used_without(const request& r, const node_usage& n);
 /// Counts the VMs of the request's group on the node, excluding the VM itself.
 [[nodiscard]] std::uint32_t group_members(const request& r, const node_usage& n);
 /// Returns the node's value of that label. Nodes without the label form one zone, as they do for
@@ -93,6 +93,8 @@ enum class objection_kind : std::uint8_t {
   vcpus,
   memory,
   disk,
+  pool,  // the node lacks the pool, or the pool is unavailable
+  pool_space,
   group,
   port,    // another VM on the node uses the port
   device,  // the node lacks the host device, or another VM uses it
@@ -102,7 +104,7 @@ enum class objection_kind : std::uint8_t {
 /// One reason against a node.
 struct objection {
   objection_kind kind;
-  int constraint = 0;       // label, device: its index in the spec
+  int constraint = 0;       // label, device: its index in the spec; pool: in request::needs
   std::uint64_t need = 0;   // resource: the amount; group: VMs on the node; port: its number
   std::uint64_t free = 0;   // resource: the free amount; group: the limit
   std::uint64_t total = 0;  // resource: the node's capacity

@@ -106,6 +106,9 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   for (const auto& p : spec.ports()) out += port_name(p.host());  // each begins with a '/'
   out += spec.tpm() ? 'T' : '-';
   for (const auto& name : spec.devices()) out += device_name(name) + '/';
+  out += spec.pool() + '/';
+  for (const auto& part : spec.pool_bytes())
+    out += part.name() + '=' + std::to_string(part.bytes()) + '/';
   out += spec.tenant();
   const auto at = out.size();
   out.resize(at + placement_bytes);

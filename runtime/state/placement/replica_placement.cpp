@@ -55,6 +55,7 @@ pb::VmSpec replica_requirements(const pb::VmSpec& spec, std::uint32_t level) {
   out.set_tenant(spec.tenant());
   out.set_backend(pb::BACKEND_QEMU);
   out.set_disk_bytes(disk_bytes_of(spec));
+  *out.mutable_pool_bytes() = spec.pool_bytes();
   if (level >= replica_repair_level) {
     // A VM that accepts any backend would start as a process on a node without QEMU.
     if (spec.backend() == pb::BACKEND_QEMU) out.set_backend(pb::BACKEND_AUTO);
@@ -115,6 +116,7 @@ class failover_check {
   failover_check(const inventory& in, const pb::Vm& vm)
       : vm_(vm), request_(make_request(in, vm.spec(), {})) {
     request_.needs.disk_bytes = 0;
+    request_.needs.pools.clear();
   }
 
   [[nodiscard]] fitness of(const node_usage& n) const {
@@ -292,6 +294,7 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
   if (in.level >= replica_repair_level ||
       (in.level >= boot_own_image_level && (is_only_a_disk(vm) || !boots_default_guest(vm.spec()))))
     wanted.needs_guest = false;
+  const auto pool = main_pool_of(wanted.needs);
   const failover_check check{in, vm};
   std::vector<std::string_view> zones;
   for (const auto& copy : vm.disks(0).copies())
@@ -310,14 +313,14 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
         (is_in_trash && n.info->trash_size() >= node_trash_max) ||
         !find_objections(wanted, n, nullptr))
       return true;
-    const auto free =
-        n.capacity.disk_bytes - std::min(n.capacity.disk_bytes, n.allocated.disk_bytes);
+    const auto size = n.capacity.in_pool(pool);
+    const auto free = size - std::min(size, n.allocated.in_pool(pool));
     const auto fit = check.of(n);
     const std::tuple score{
         fit, std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
         // Avoid nodes with old files of the VM, which may be the last copy of some data.
         std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
-        n.capacity.disk_bytes == 0 ? 0 : share(free, n.capacity.disk_bytes)};
+        size == 0 ? 0 : share(free, size)};
     if (!best || score > best_score) {
       best = n.id;
       best_score = score;

@@ -23,9 +23,10 @@ struct pair_of_amounts {
 
 std::array<pair_of_amounts, 3> after_placement(const request& r, const node_usage& n) noexcept {
   const resources used = used_without(r, n);
+  const auto pool = main_pool_of(r.needs);
   return {{{used.vcpus + r.needs.vcpus, n.capacity.vcpus},
            {used.memory_bytes + r.needs.memory_bytes, n.capacity.memory_bytes},
-           {used.disk_bytes + r.needs.disk_bytes, n.capacity.disk_bytes}}};
+           {used.in_pool(pool) + r.needs.in_pool(pool), n.capacity.in_pool(pool)}}};
 }
 
 std::int64_t mean_free_share(const request& r, const node_usage& n) noexcept {

@@ -8,6 +8,7 @@
 
 #include "messages/check.hpp"
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/level.hpp"
@@ -54,8 +55,9 @@ node_id migration_target_of(const pb::Vm& vm) noexcept {
 
 /// Returns the VM's resources. If its spec has changed since it started, the larger of the old and
 /// new values counts.
-resources needs_of_vm(const pb::Vm& vm) noexcept {
-  auto out = needs_of(vm.spec());
+resources needs_of_vm(const pb::Vm& vm) {
+  resources out{vm.spec().vcpus(), vm.spec().memory_bytes(), disk_bytes_of(vm.spec())};
+  for (const auto& [pool, bytes] : bytes_by_pool(vm)) out.move_to_pool(pool, bytes);
   if (!vm.has_runs_as()) return out;
   out.vcpus = std::max<std::uint64_t>(out.vcpus, vm.runs_as().vcpus());
   out.memory_bytes = std::max(out.memory_bytes, vm.runs_as().memory_bytes());
@@ -64,9 +66,21 @@ resources needs_of_vm(const pb::Vm& vm) noexcept {
 
 /// Returns the resources that the VM uses on its node. If the new spec does not fit there, the VM
 /// keeps running with the old one.
-resources needs_on_node(const pb::Vm& vm) noexcept {
-  if (!vm.outgrown()) return needs_of_vm(vm);
-  return {vm.runs_as().vcpus(), vm.runs_as().memory_bytes(), disk_bytes_of(vm.spec())};
+resources needs_on_node(const pb::Vm& vm) {
+  auto out = needs_of_vm(vm);
+  if (!vm.outgrown()) return out;
+  out.vcpus = vm.runs_as().vcpus();
+  out.memory_bytes = vm.runs_as().memory_bytes();
+  return out;
+}
+
+/// Returns the node and the old pool of each replica that has yet to move to its disk's pool.
+std::vector<std::pair<std::uint64_t, std::string>> old_pools_of(const pb::Vm& vm) {
+  std::vector<std::pair<std::uint64_t, std::string>> out;
+  for (const auto& disk : vm.disks())
+    for (const auto& copy : disk.copies())
+      if (copy.has_move()) out.emplace_back(copy.node(), copy.move().from());
+  return out;
 }
 
 /// Returns the host ports that the VM forwards, including those it was started with.
@@ -85,10 +99,6 @@ void add_to_count(Count& n, int by) {
 }
 
 }  // namespace
-
-resources needs_of(const pb::VmSpec& spec) noexcept {
-  return {spec.vcpus(), spec.memory_bytes(), disk_bytes_of(spec)};
-}
 
 bool is_pending(const pb::Vm& vm) noexcept {
   return vm.node() == 0 && vm.phase() == pb::PHASE_PENDING;
@@ -183,6 +193,7 @@ void fleet::put_vm(pb::Vm vm) {
   const vm_ptr old = known == nullptr ? nullptr : known->vm;
   set_placement_index(old.get(), vm);
   update_migration_state(old.get(), vm);
+  if (inventory_.level >= pools_level) update_pools_in_spec(vm);
   // A source repeats its work after an interruption, so its earlier report must become invalid.
   if (vm.resync_node() != 0 && !has_idle_disks(vm)) vm.clear_resync_node();
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
@@ -211,7 +222,8 @@ void fleet::put_vm(pb::Vm vm) {
 
   const bool same_place = old && reserved_node_of(*old) == reserved_node_of(*now) &&
                           migration_target_of(*old) == migration_target_of(*now) &&
-                          replica_only_nodes(*old) == replica_only_nodes(*now);
+                          replica_only_nodes(*old) == replica_only_nodes(*now) &&
+                          old_pools_of(*old) == old_pools_of(*now);
   if (same_place && same_needs && old->node() == now->node() && old->phase() == now->phase())
     return;
   if (!same_place || !same_needs) {
@@ -280,7 +292,8 @@ void fleet::charge(const pb::Vm& vm, sign s) {
   const int by = static_cast<int>(s);
   add_to_count(inventory_.sums.vms[phase_of(vm)], by);
   for (const auto node : replica_only_nodes(vm))
-    charge_node(node, {0, 0, disk_bytes_of(vm.spec())}, s, nullptr);
+    charge_node(node, needs_of_vm(vm).only_disks(), s, nullptr);
+  for (const auto& disk : vm.disks()) charge_old_pools(disk, s);
   if (const auto target = migration_target_of(vm)) {
     const auto needs = needs_on_node(vm);
     charge_node(target, {needs.vcpus, needs.memory_bytes, 0}, s, nullptr);
@@ -294,13 +307,21 @@ void fleet::charge(const pb::Vm& vm, sign s) {
 
 /// A detached disk uses space on each node that has a replica.
 void fleet::charge(const pb::NamedDisk& disk, sign s) {
-  const resources takes{0, 0, disk.disk().bytes()};
+  const auto takes = resources::of_disk(disk.disk().pool(), disk.disk().bytes());
   charge_tenant(tenant_of_disk(disk), 0, takes, s);
   for (const auto& c : disk.disk().copies()) {
     inventory_.remember(node_id{c.node()}, index_);
     charge_node(node_id{c.node()}, takes, s, nullptr);
   }
+  charge_old_pools(disk.disk(), s);
   bump_versions(!disk.disk().copies().empty());
+}
+
+/// Until a replica has moved, it takes space in both pools.
+void fleet::charge_old_pools(const pb::Disk& disk, sign s) {
+  for (const auto& c : disk.copies())
+    if (c.has_move() && !is_firmware(disk))
+      charge_node(node_id{c.node()}, resources::of_disk(c.move().from(), disk.bytes()), s, nullptr);
 }
 
 void fleet::charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes,
@@ -377,6 +398,7 @@ void fleet::count_node(const node_usage& n, sign s) {
 void fleet::put_node(pb::Node node) {
   const node_id id{node.id()};
   node.clear_allocated();
+  if (!node.pools().empty()) node.mutable_capacity()->clear_pools();  // derived, see write_node()
   if (node.has_drain())
     drains_.insert(id);
   else
@@ -390,6 +412,9 @@ void fleet::put_node(pb::Node node) {
   }
   now.id = id;
   now.capacity = from_proto(node.capacity());
+  for (const auto& pool : node.pools())
+    if (!pool.name().empty() && is_available(pool))
+      now.capacity.pools[pool.name()] = pool.size_bytes();
   auto before = std::exchange(now.info, std::make_shared<const pb::Node>(std::move(node)));
   if (changes_ != nullptr) replaced_.nodes.push_back({std::move(before), now.info});
   now.info_hash = hash(*now.info);
@@ -503,8 +528,9 @@ hash128 fleet::sum_from_scratch() const {
 }
 
 std::vector<const rule_set*> fleet::rule_sets() {
-  return {&vm_rules(),   &vm_set_rules(),  &report_rules(),  &node_rules(),   &file_rules(),
-          &disk_rules(), &replica_rules(), &cluster_rules(), &verify_rules(), &job_rules()};
+  return {&vm_rules(),     &vm_set_rules(), &report_rules(),  &node_rules(),
+          &file_rules(),   &disk_rules(),   &replica_rules(), &cluster_rules(),
+          &verify_rules(), &job_rules(),    &pool_rules()};
 }
 
 }  // namespace blixard::state

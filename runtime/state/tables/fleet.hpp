@@ -95,8 +95,6 @@ using tenant_tree = cow_tree<tenant_usage, tenant_order>;
 using vm_name_tree = cow_tree<vm_ptr, vm_name_order>;
 using node_tree = cow_tree<node_usage, node_order>;
 
-/// Returns the resources that a VM uses on its node.
-[[nodiscard]] resources needs_of(const pb::VmSpec& spec) noexcept;
 /// Returns true if the VM is waiting for a node.
 [[nodiscard]] bool is_pending(const pb::Vm& vm) noexcept;
 
@@ -216,6 +214,7 @@ class fleet {
   void remember(const pb::Vm& vm);
   void charge(const pb::Vm& vm, sign s);
   void charge(const pb::NamedDisk& disk, sign s);
+  void charge_old_pools(const pb::Disk& disk, sign s);
   void charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes, sign s);
   /// `resident` is the VM to count on the node, or null if the node only reserves resources for it.
   void charge_node(node_id where, const resources& needs, sign s, const pb::Vm* resident);
@@ -253,5 +252,6 @@ class fleet {
 [[nodiscard]] const rule_set& job_rules();
 [[nodiscard]] const rule_set& verify_rules();
 [[nodiscard]] const rule_set& file_rules();
+[[nodiscard]] const rule_set& pool_rules();
 
 }  // namespace blixard::state

@@ -115,6 +115,7 @@ struct demand {
   std::string_view tenant;
   std::uint64_t vms = 0;
   resources takes;
+  bool is_move = false;  // the disk space only changes its pool
 };
 
 struct rule_set {

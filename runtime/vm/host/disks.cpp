@@ -19,11 +19,12 @@
 #include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/background.hpp"
+#include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/guard/shared/record.hpp"
-#include "runtime/vm/host/directories.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -132,6 +133,7 @@ std::uint64_t bytes_below(const std::string& directory, const std::atomic<bool>&
 /// Returns the space allocated by a directory's disk. A hard-linked disk.raw counts under disks/.
 std::uint64_t disk_bytes_in(const std::string& directory) {
   std::uint64_t bytes = 0;
+  if (const auto own = stat_of(directory); own && S_ISLNK(own->st_mode)) return 0;  // in a pool
   const auto data = stat_of(directory + "/" + data_name);
   if (data && S_ISREG(data->st_mode)) bytes += held_bytes(*data);
   const auto old = stat_of(directory + "/" + old_disk_name);
@@ -147,7 +149,7 @@ tl::expected<void, error> write_record(const std::string& directory, const vm_fi
 }
 
 bool same(const set_aside_files& a, const set_aside_files& b) {
-  return a.removed == b.removed && a.trash == b.trash && a.needs_space == b.needs_space &&
+  return a.removed == b.removed && a.trash == b.trash &&
          std::ranges::equal(a.list, b.list, {}, &pb::KeptFiles::SerializeAsString,
                             &pb::KeptFiles::SerializeAsString);
 }
@@ -176,10 +178,6 @@ std::uint64_t charged_disk_bytes(const std::string& data_dir) {
     for (const auto& name : names_in(data_dir + prefix))
       if (!set_aside.contains(prefix + name)) bytes += disk_bytes_in(data_dir + prefix + name);
   return bytes;
-}
-
-std::string path_of_created_disk(const std::string& data_dir, const std::string& disk) {
-  return data_dir + "/images/disk-" + disk;
 }
 
 // ------------------------------------------------------------------ vm_store
@@ -352,6 +350,7 @@ tl::expected<void, error> vm_store::set_aside(const std::string& directory) {
 
 tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std::uint64_t bytes) {
   const std::scoped_lock names{rename_mutex_};
+  if (auto placed = place_disks(files); !placed) return tl::unexpected(placed.error());
   const std::string directory = data_dir_ + "/disks/" + files.own_disk;
   const std::string path = directory + "/" + data_name;
   const std::string second = directory_of(files.vm) + "/" + old_disk_name;
@@ -373,7 +372,8 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
       return tl::unexpected(taken.error());
   if (!disk || disk->st_size == 0)
     if (auto made = make_disk(path, bytes); !made) return tl::unexpected(made.error());
-  if (!other) (void)::link(path.c_str(), second.c_str());
+  if (!other && disks::pool_of_disk(data_dir_, files.own_disk).empty())
+    (void)::link(path.c_str(), second.c_str());
   if (!disk)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
   return path;
@@ -404,6 +404,7 @@ tl::expected<void, error> vm_store::install_created_disk(const vm_files& files,
 
 tl::expected<std::vector<qemu_disk>, error> vm_store::open_attached(const vm_files& files) {
   const std::scoped_lock names{rename_mutex_};
+  if (auto placed = place_disks(files); !placed) return tl::unexpected(placed.error());
   std::vector<qemu_disk> out;
   for (const auto& disk : files.attached) {
     auto path = open_attached_disk(files, disk);
@@ -487,7 +488,9 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
                                              : files.keeps_disks || named->leaves;
   };
   for (const auto& disk : files.disks)
-    if (!stays(disk)) paths.push_back(data_dir_ + "/disks/" + disk);
+    // A disk in an unavailable pool is set aside when the pool is back.
+    if (!stays(disk) && disks::check_disk_reachable(data_dir_, disk))
+      paths.push_back(data_dir_ + "/disks/" + disk);
   bool moved = false;
   for (const auto& path : paths) {
     if (!stat_of(path)) continue;
@@ -508,6 +511,8 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
 }
 
 tl::expected<void, error> vm_store::discard(const std::string& path) {
+  if (const auto disks = data_dir_ + "/disks/"; path.starts_with(disks))
+    return disks::discard_disk(data_dir_, path.substr(disks.size()));
   return rename_to(path, data_dir_ + "/trash/" + random_uuid());
 }
 
@@ -533,6 +538,9 @@ std::optional<vm_store::stored_directory> vm_store::scan_disk_directory(
     const std::string& name) const {
   if (uuid_of(name).empty()) return std::nullopt;
   const std::string path = data_dir_ + "/disks/" + name;
+  // It must be neither listed nor reported as removed.
+  if (!disks::check_disk_reachable(data_dir_, name))
+    return stored_directory{path, name, {}, true, true};
   auto owner = owner_of(path);
   if (owner.vm == 0 && !stat_of(path + "/" + data_name)) return std::nullopt;  // being created
   const bool used = in_use(owner, name);

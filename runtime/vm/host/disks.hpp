@@ -5,6 +5,7 @@
 //                     release removes vms/ID when a VM leaves, which leaves the disk intact
 //   vms/ID.UUID/      the directory of an earlier VM that had the same id
 //   disks/UUID/data   a managed disk, sparse and raw; vm.json next to it names the owner
+//   disks/UUID        may be a link into a pool (runtime/disks/pools/pool_files.hpp)
 //   trash/            removed files that are still being deleted, also after a restart
 //   set-aside         the directories that no VM uses here, one per line; read at startup
 //
@@ -64,6 +65,9 @@ struct trash_scan_result {
   std::string key;
   bool whole = false;  // all `needed` files exist
   std::uint64_t bytes = 0;
+  std::uint64_t pooled_bytes = 0;  // the part that is not in the data directory
+  /// The files are on a nearly full file system, where no deletion is in progress.
+  bool needs_space = false;
   friend bool operator==(const trash_scan_result&, const trash_scan_result&) = default;
 };
 
@@ -74,8 +78,6 @@ struct set_aside_files {
   /// The requested removals that are durably complete.
   std::vector<std::string> removed;
   std::vector<trash_scan_result> trash;
-  /// The file system is nearly full, and no deletion is in progress that would free space.
-  bool needs_space = false;
 };
 
 /// A named disk that is currently attached to this VM. Named disks outlive VMs.
@@ -115,10 +117,11 @@ struct vm_files {
   std::vector<attached_disk> attached;  // all other disks
   /// Ids of files that the user gave up; removed when the VM is deleted.
   std::vector<std::string> given_up;
-  std::vector<disk_base> bases;  // the disks that are created from images
-  bool keeps_disks = false;      // the disks are kept when the VM is deleted
-  bool keeps_directory = false;  // the work directory is kept too, without its secrets
-  bool moves_to_trash = false;   // the `given_up` files are kept too
+  std::vector<disk_base> bases;              // the disks that are created from images
+  std::map<std::string, std::string> pools;  // by disk id; without the pool "default"
+  bool keeps_disks = false;                  // the disks are kept when the VM is deleted
+  bool keeps_directory = false;              // the work directory is kept too, without its secrets
+  bool moves_to_trash = false;               // the `given_up` files are kept too
 };
 [[nodiscard]] vm_files files_of(const pb::Vm& vm, cluster_id cluster);
 
@@ -159,6 +162,8 @@ class vm_store {
   /// Records the VM as the owner of the files that the first release left. Errors: those of
   /// system_error.
   [[nodiscard]] tl::expected<void, error> adopt(const vm_files& files);
+  /// Prepares the directories of new disks in their pools. Errors: those of disks::place_disk().
+  [[nodiscard]] tl::expected<void, error> place_disks(const vm_files& files) const;
   /// Returns the path of the VM's own disk, after creating it with `bytes` if necessary.
   /// Precondition: open_directory() was called. Errors: those of system_error.
   [[nodiscard]] tl::expected<std::string, error> open_disk(const vm_files& files,
@@ -184,6 +189,8 @@ class vm_store {
   /// remove_set_aside() replaces the list of those that are to be removed.
   [[nodiscard]] std::shared_ptr<const set_aside_files> kept() const;
   void remove_set_aside(std::vector<std::string> ids);
+  /// Scans the directories again, and empties trash/.
+  void wake();
 
  private:
   /// A directory in vms/ or disks/.
@@ -220,7 +227,6 @@ class vm_store {
   void publish(std::shared_ptr<set_aside_files> now, std::string set_aside);
   [[nodiscard]] std::vector<std::string> to_remove() const;
   [[nodiscard]] std::set<std::string> protected_ids() const;
-  void wake();
 
   std::string data_dir_;
   std::thread thread_;
@@ -245,7 +251,7 @@ class vm_store {
   /// Cached sizes of the set-aside directories, which do not change.
   std::map<std::string, std::uint64_t> sizes_;
   std::optional<std::string> set_aside_;  // the text last written to the `set-aside` file
-  std::map<std::string, std::uint64_t> trash_sizes_;  // by key
+  std::map<std::string, trash_scan_result> trash_sizes_;  // by key
 };
 
 }  // namespace blixard::vm

@@ -1,8 +1,9 @@
-// Derives the list of a VM's files on this node from the VM's replicated state.
+// Derives the list of a VM's files on this node, and their pools, from the VM's replicated state.
 #include <utility>
 
 #include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/vm/host/disks.hpp"
 
 namespace blixard::vm {
@@ -22,6 +23,7 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
   for (const auto& disk : vm.disks()) {
     if (!disk.image().empty()) continue;
     files.disks.push_back(text(disk.id(), uuid_kind::disk));
+    if (!disk.pool().empty()) files.pools[files.disks.back()] = disk.pool();
     const bool written = !disk.format().empty();
     if (!disk.base().empty() && !written)
       files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes()});
@@ -42,6 +44,20 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
   files.keeps_disks = vm.keep_disks() || files.moves_to_trash;
   files.keeps_directory = vm.trashing().folder();
   return files;
+}
+
+std::string path_of_created_disk(const std::string& data_dir, const std::string& disk) {
+  return disks::pool_of_disk(data_dir, disk).empty() ? data_dir + "/images/disk-" + disk
+                                                     : data_dir + "/disks/" + disk + "/created";
+}
+
+tl::expected<void, error> vm_store::place_disks(const vm_files& files) const {
+  for (const auto& disk : files.disks) {
+    const auto pool = files.pools.find(disk);
+    auto placed = disks::place_disk(data_dir_, disk, pool == files.pools.end() ? "" : pool->second);
+    if (!placed) return placed;
+  }
+  return {};
 }
 
 }  // namespace blixard::vm

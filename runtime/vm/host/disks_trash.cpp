@@ -10,10 +10,11 @@
 
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/guard/shared/record.hpp"
-#include "runtime/vm/host/directories.hpp"
 #include "runtime/vm/host/disks.hpp"
 #include "runtime/vm/qemu/seed.hpp"
 
@@ -26,6 +27,12 @@ bool is_nearly_full(const std::string& directory) {
   if (::statvfs(directory.c_str(), &info) != 0) return false;
   const std::uint64_t free_bytes = std::uint64_t{info.f_bavail} * info.f_frsize;
   return free_bytes < 1024 * limits::MiB && info.f_bavail < info.f_blocks / 10;
+}
+
+/// Returns true if deleting files in the pool would relieve a shortage of space.
+bool needs_space(const std::string& data_dir, const std::string& pool) {
+  const auto root = disks::pool_root(data_dir, pool);
+  return names_in(root + "/trash").empty() && is_nearly_full(root);
 }
 
 /// Returns the space allocated by the files below a directory.
@@ -85,7 +92,8 @@ void vm_store::scan_trash(set_aside_files& into) {
     for (const char* name : {name_of::spec, seed_name}) ::unlink((work + "/" + name).c_str());
     return true;
   };
-  std::map<std::string, std::uint64_t> sizes;
+  std::map<std::string, trash_scan_result> sizes;
+  std::map<std::string, bool> is_short;  // by pool
   into.trash.clear();
   for (const auto& files : all) {
     const auto work = directory_of(files.vm);
@@ -98,18 +106,23 @@ void vm_store::scan_trash(set_aside_files& into) {
     const auto known = trash_sizes_.find(files.key);
     const bool is_known = whole && known != trash_sizes_.end();
     const bool is_idle = is_known || !has_directory || drop_secrets(files, work);
-    std::uint64_t bytes = is_known ? known->second : 0;
-    if (!is_known && is_idle) {
-      if (has_directory) bytes += allocated_size_of(work, stopping_);
-      for (const auto& id : files.disks)
-        bytes += allocated_size_of(data_dir_ + "/disks/" + id, stopping_);
-    }
-    if (whole && is_idle) sizes.emplace(files.key, bytes);
-    into.trash.push_back({files.key, whole, bytes});
+    auto found = is_known ? known->second : trash_scan_result{files.key, whole};
+    const bool measures = !is_known && is_idle;
+    const auto add = [&](const std::string& directory, const std::string& pool) {
+      const auto bytes = measures ? allocated_size_of(directory, stopping_) : 0;
+      found.bytes += bytes;
+      if (!pool.empty()) found.pooled_bytes += bytes;
+      if (!is_short.contains(pool)) is_short[pool] = needs_space(data_dir_, pool);
+      found.needs_space = found.needs_space || is_short[pool];
+    };
+    found.needs_space = false;
+    if (has_directory) add(work, {});
+    for (const auto& id : files.disks)
+      add(data_dir_ + "/disks/" + id, disks::pool_of_disk(data_dir_, id));
+    if (whole && is_idle) sizes.emplace(files.key, found);
+    into.trash.push_back(std::move(found));
   }
   trash_sizes_ = std::move(sizes);
-  into.needs_space =
-      !all.empty() && names_in(data_dir_ + "/trash").empty() && is_nearly_full(data_dir_);
 }
 
 /// Polls for changes, because nothing signals a removed file or a file system that is filling up.
@@ -118,7 +131,7 @@ void vm_store::rescan_trash() {
   if (!before) return;
   auto now = std::make_shared<set_aside_files>(*before);
   scan_trash(*now);
-  if (now->trash == before->trash && now->needs_space == before->needs_space) return;
+  if (now->trash == before->trash) return;
   const std::scoped_lock lock{mutex_};
   set_aside_files_ = std::move(now);
 }

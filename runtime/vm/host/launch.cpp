@@ -15,6 +15,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hex.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/tap.hpp"
 #include "runtime/vm/host/devices.hpp"
 #include "runtime/vm/host/host.hpp"
@@ -335,8 +336,11 @@ tl::expected<void, error> apply_incoming(qemu_request& r, const launch_context& 
 tl::expected<void, error> plan_access(launch_plan& plan, const qemu_request& r,
                                       const launch_context& context) {
   plan.passed = passed_files_of(r);
-  plan.confinement = access_of(r, {absolute(context.data_dir), context.copied.tls.key},
-                               context.info == nullptr || !context.info->image_trusted);
+  std::vector<std::string> secrets{absolute(context.data_dir), context.copied.tls.key};
+  for (const auto& pool : disks::linked_pools(context.data_dir))
+    secrets.push_back(disks::pool_root(secrets.front(), pool));
+  plan.confinement =
+      access_of(r, std::move(secrets), context.info == nullptr || !context.info->image_trusted);
   plan.confinement.is_enabled = detect_qemu().why_unconfined.empty();
   if (!r.screen) return {};
   return make_directory(context.directory + "/" + name_of::screenshots);

@@ -30,6 +30,10 @@ class Vm;
 class VmReport_One;
 }  // namespace blixard::pb
 
+namespace blixard::disks {
+class pool_manager;
+}
+
 namespace blixard::stats {
 class recorder;
 }
@@ -105,6 +109,8 @@ struct supervisor_options {
   /// Transfers guest memory between nodes. Must outlive the supervisor. Null disables live
   /// migration.
   memory_channel* memory = nullptr;
+  /// Moves disks between pools. Must outlive the supervisor. Null means that starts do not wait.
+  disks::pool_manager* pools = nullptr;
   /// Records the VMs' statistics. Must outlive the supervisor. Null disables statistics.
   stats::recorder* recorder = nullptr;
   /// Logs a line at the level "info" or "warn". Called on the supervisor's thread; may be unset.

@@ -91,6 +91,31 @@ class LargeDisk(Case):
         for file in self.files():
             self.assertLess(file.stat().st_blocks * 512, 24 * MIB // 100)
 
+    def test_a_limited_resynchronisation_shows_its_time_left_and_why_it_compares_everything(self):
+        self.start(2, "1T")
+        self.write(8, at=0)
+        eventually("the change maps are saved", lambda: all(file.exists() for file in self.files("changes")), SECONDS)
+        self.nodes.ok("cluster", "set", "--resync-bandwidth", "1M/s")
+        other = self.nodes.node(3 - self.vm()["node"])
+        changes = next(file for file in self.files("changes") if other.data in file.parents)
+        self.nodes.ok("vm", "stop", "db", "--force")
+        self.nodes.ok("wait", "vm", "db", "--for", "stopped")
+        changes.write_text("garbage")
+        with open(changes.with_name("data"), "r+b") as file:
+            file.write(b"x" * 64 * MIB)  # a minute of copying
+        self.nodes.ok("vm", "start", "db")
+
+        def task():
+            return next((t for t in self.nodes.ok("task", "list")["tasks"] if (t["seconds_left"] or 0) > 20), None)
+
+        self.assertRegex(eventually("the task has an estimate", task, SECONDS)["progress"], r"^\d+ %, \w+ left$")
+        self.assertRegex(run("ctl", "--connect", other.address, "disk", "list")[1], r"resyncing, \d+ %, \w+ left")
+        events = self.nodes.ok("event", "list", "--kind", "vm.map_discarded")["events"]
+        self.assertEqual([event["text"].split(": ")[-1] for event in events], ["it is damaged"])
+        self.nodes.ok("cluster", "set", "--resync-bandwidth", "none")
+        self.wait_until_in_sync()
+        self.verify()
+
     @full
     def test_an_attached_disk_grows_and_can_be_detached_afterwards(self):
         self.start(2, "64M")
@@ -124,7 +149,9 @@ class LargeDisk(Case):
                    lambda: (vm := self.vm())["node"] != killed.number and vm["phase"] == "running", SECONDS)
         killed.start()
         self.wait_until_in_sync()
-        read = int(pathlib.Path(f"/proc/{killed.pid}/io").read_text().split()[1])
+        total, at_startup = (int(pathlib.Path(f"/proc/{killed.pid}/{name}").read_text().split()[1])
+                             for name in ("io", f"task/{killed.pid}/io"))  # the main thread reads only the log
+        read = total - at_startup
         print(f"the returning node has read {read / (200 * MIB):.3f} of the data", file=sys.stderr)
         self.assertLess(read, 0.1 * 200 * MIB)
         self.verify()

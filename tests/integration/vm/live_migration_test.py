@@ -289,6 +289,16 @@ class Machines(MigrationCase):
         self.assert_migrates(source)
         self.assertIsNone(self.vm()["runs_as"])
 
+    @full
+    def test_a_migration_stays_below_its_bandwidth_limit(self):
+        _, target = self.start("--memory", "160M")
+        eventually("the agent answers", lambda: self.nodes.ctl("vm", "exec", "web", "true")[0] == 0, SETTLED_SECONDS)
+        self.nodes.ok("cluster", "set", "--migration-bandwidth", "8M/s")
+        began = time.monotonic()
+        sent = self.assert_migrates(target)["sent_bytes"]
+        self.assertGreater(sent, 40 << 20)
+        self.assertLess(sent / (time.monotonic() - began), 10 << 20)  # a slow machine only lowers the rate
+
     def in_guest(self, script):
         code, out, err = run("ctl", "--connect", self.nodes[0].address, "vm", "exec", "web", "--", "sh", "-c", script)
         self.assertEqual(code, 0, err)

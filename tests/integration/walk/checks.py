@@ -43,7 +43,7 @@ def of_markers(what, path, expected):
         yield "wrong markers", f"{what} has {found and sorted(found)} instead of {sorted(expected)} in {path}"
 
 
-def of_disk(rig, what, shown, disk, replicas):
+def of_disk(rig, what, shown, disk, replicas, is_in_use=False):
     if shown["bytes"] != disk.megabytes << 20:
         yield "wrong disk size", f"{what} has {shown['bytes']} bytes instead of {disk.megabytes}M"
     nodes = in_sync(shown)
@@ -54,8 +54,14 @@ def of_disk(rig, what, shown, disk, replicas):
     if not rig.down() and replicas and not len(nodes) == len(shown["copies"]) == replicas:
         yield "wrong number of replicas", f"{what} should have {replicas}: {shown['copies']}"
     for node in nodes & rig.up():
-        yield from of_markers(f"{what} on node {node}", rig.cluster.node(node).data / "disks" / shown["id"] / "data",
-                              disk.markers)
+        file = rig.cluster.node(node).data / "disks" / shown["id"] / "data"
+        yield from of_markers(f"{what} on node {node}", file, disk.markers)
+        move = next(copy.get("move") for copy in shown["copies"] if copy["node"] == node)
+        pool = "ssd" if rig.directory.resolve() / "ssd" in file.resolve().parents else "default"
+        if pool != (move["from"] if move else shown["pool"]):
+            yield "wrong pool", f"{what} is in {pool} on node {node}: {shown}"
+        if move and not is_in_use:
+            yield "a replica does not move to its pool", f"{what}: {shown}"
 
 
 def of_vm(rig, slot, vm, shown):
@@ -72,7 +78,8 @@ def of_vm(rig, slot, vm, shown):
     if not all(disk["format"] for disk in disks.values()):
         replicas = 0  # a VM's disks are replicated together, so this waits for the next start
     for name, disk in vm.disks.items():
-        yield from of_disk(rig, f"disk '{name}' of {slot.key}", disks[name], disk, replicas)
+        yield from of_disk(rig, f"disk '{name}' of {slot.key}", disks[name], disk, replicas,
+                           vm.state != "stopped")
 
 
 def of_snapshots(rig, world):
@@ -132,7 +139,7 @@ def of_empty_cluster(rig):
         if items := rig.read(resource, "list")[key]:
             yield f"`{resource} list` is not empty", items
     for node in rig.members():
-        for directory in ("vms", "disks", "images"):
+        for directory in ("vms", "disks", "images", "pools/ssd/disks", "pools/ssd/trash"):
             # Unlike rglob, os.walk skips a directory that the node has just deleted.
             paths = {os.path.join(at, name) for at, _, names in os.walk(node.data / directory) for name in names}
             if files := sorted(paths - {str(node.data / "images/owner")}):

@@ -40,8 +40,13 @@ class Rig:
             self.cluster.add()
         self.cluster.wait_ready().wait_voters()
         self.reconnect()
+        self.add_pool()
         (self.directory / "guest.raw").write_bytes(marker_guest.image())
         self.ok("image", "add", "guest", str(self.directory / "guest.raw"))
+
+    def add_pool(self):
+        (self.directory / "ssd").mkdir(exist_ok=True)
+        self.ok("pool", "add", "ssd", str(self.directory / "ssd"))
 
     def close(self):
         if self.session:
@@ -154,6 +159,7 @@ class Rig:
         node = self.cluster.add()
         self.reconnect()
         self.wait_for_node(node.number, "ready")
+        self.add_pool()
 
     def wait_for_node(self, number, state):
         def reached():

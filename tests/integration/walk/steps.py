@@ -14,10 +14,11 @@ from rig import Mismatch
 from step import ALLOWED, Refused
 
 OPERATIONS = {}
+POOLS = ("default", "ssd")
 # These also run while a node is down, unless the VM depends on that node. Before any other, the node is started again.
 WITH_A_NODE_DOWN = {"create", "create_stopped", "delete", "delete_now", "undelete", "purge", "start", "stop",
                     "power_off", "restart", "pause", "resume", "suspend", "set_label", "set_size", "set_replicas",
-                    "disk_grow", "system_disk_grow", "disk_delete", "snapshot_create", "snapshot_restore",
+                    "disk_grow", "system_disk_grow", "disk_move", "disk_delete", "snapshot_create", "snapshot_restore",
                     "snapshot_delete", "backup_create", "backup_run"}
 
 
@@ -32,6 +33,7 @@ def create_vm(s, state, *flags):
     vm = Vm(state, Disk(), s.random.choice((1, 2, 2, 3)), s.random.choice(("", "pair")))
     flags += ("--anti-affinity", vm.group) if vm.group else ()
     flags += ("--replica-lag", "1") if vm.replicas > 1 and s.random.random() < 0.3 else ()
+    flags += ("--pool", s.random.choice(POOLS))
     s.attempt("vm", "create", *s.slot.words, "--image", "guest", "--memory", "32M", "--stop-timeout", "1",
               "--replicas", str(vm.replicas), *flags, must=[s.vm and "exists"])
     s.world.vms[s.slot] = vm
@@ -276,7 +278,7 @@ def disk_named(s, name):
 @operation
 def disk_create(s):
     name = a_disk(s, *(name for name in s.slot.disks if not disk_named(s, name)))
-    s.attempt("disk", "create", name, "--size", "1M", *s.slot.of_tenant,
+    s.attempt("disk", "create", name, "--size", "1M", "--pool", s.random.choice(POOLS), *s.slot.of_tenant,
               must=[disk_named(s, name) and "there is a disk"])
     s.world.detached[name] = Disk()
 
@@ -320,6 +322,16 @@ def grow(s, name, disk, user):
 def disk_grow(s):
     name = a_disk(s, *(s.vm.attached if s.vm else ()))
     grow(s, name, disk_named(s, name), s.world.user_of(name))
+
+
+@operation
+def disk_move(s):
+    name = s.random.choice((s.slot.name, a_disk(s, *(s.vm.attached if s.vm else ()))))
+    is_system_disk = name == s.slot.name
+    user = s.vm and s.slot if is_system_disk else s.world.user_of(name)
+    s.attempt("disk", "move", name, "--pool", s.random.choice(POOLS), *s.slot.of_tenant, row=user and "disk move",
+              slot=user, must=[not (s.vm if is_system_disk else disk_named(s, name)) and "there is no disk"],
+              may=["is being attached"])
 
 
 @operation

@@ -30,8 +30,12 @@ void fill(google::protobuf::Message& m, int depth) {
       case FieldDescriptor::CPPTYPE_UINT64:
         many ? r.AddUInt64(&m, &f, 1) : r.SetUInt64(&m, &f, 1);
         break;
+      case FieldDescriptor::CPPTYPE_UINT32:
+        if (f.name() == "seconds_left") r.SetUInt32(&m, &f, 1);
+        break;
       case FieldDescriptor::CPPTYPE_ENUM:
         if (f.enum_type() == pb::HealthCheck::Kind_descriptor() ||
+            f.enum_type() == pb::Disk::CopyState_descriptor() ||
             f.enum_type() == pb::GuestOs_descriptor())
           r.SetEnumValue(&m, &f, 1);
         break;

@@ -72,7 +72,7 @@ class random_log {
     else if (what >= 28)
       network_command(c);
     else if (what >= 25)
-      disk_command(c);
+      below(4) == 0 ? pool_command(sm, c) : disk_command(c);
     else if (what >= 22)
       copies_command(sm, c);
     else if (what >= 20)
@@ -137,6 +137,33 @@ class random_log {
     n.set_name(below(4) == 0 ? "default" : net);
     n.set_subnet("10.88." + std::to_string(below(3)) + ".0/2" + std::to_string(7 + below(3)));
     if (c.has_network_set()) c.mutable_network_set()->add_fields(2 + 2 * below(3));
+  }
+
+  /// Generates a command about the pool "ssd", or a node's report on it.
+  void pool_command(const machine& sm, pb::Command& c) {
+    const auto what = below(8);
+    const auto vm = some_vm(sm);
+    const auto node = sm.node(node_id{vm->node()});
+    if (what == 0) {
+      c.mutable_pool_add()->set_name("ssd");
+      c.mutable_pool_add()->set_directory("/mnt/ssd");
+    } else if (what == 1) {
+      c.mutable_pool_remove()->set_name("ssd");
+    } else if (what < 5 || !node) {
+      c.mutable_disk_move()->set_name(below(2) == 0 ? vm->spec().name() : name("disk", 5));
+      c.mutable_disk_move()->set_pool(below(3) == 0 ? "default" : "ssd");
+    } else {
+      auto& report = *c.mutable_node_pools();
+      report.set_node(node->id());
+      report.set_incarnation(node->incarnation());
+      *report.mutable_pools() = node->pools();
+      for (auto& pool : *report.mutable_pools()) pool.set_size_bytes(below(8) * 20 * GiB);
+      for (const auto& disk : vm->disks()) {
+        auto& replica = *report.add_replicas();
+        replica.set_disk(disk.id());
+        replica.set_pool(disk.pool());
+      }
+    }
   }
 
   void disk_command(pb::Command& c) {

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "messages/domain/node_name.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/failover.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/names.hpp"
@@ -48,7 +49,13 @@ constexpr std::array cluster_set_flags{
     flag_spec{.name = "--shutdown-drain",
               .value = "TIME",
               .help = "time allowed for migrating VMs when a host shuts down; 0 disables these "
-                      "migrations [2m]"}};
+                      "migrations [2m]"},
+    flag_spec{.name = "--resync-bandwidth",
+              .value = "RATE",
+              .help = "limit for copying the disks of one VM to a replica, such as 100M/s [none]"},
+    flag_spec{.name = "--migration-bandwidth",
+              .value = "RATE",
+              .help = "limit for sending the memory of one VM [none]"}};
 constexpr std::array backup_args{arg_spec{.name = "FILE", .kind = completes::file}};
 constexpr std::array digest_flags{
     flag_spec{.name = "--at",
@@ -93,6 +100,20 @@ checked set_durations(const invocation& i, pb::ClusterSettings& to) {
   return {};
 }
 
+checked set_bandwidths(const invocation& i, pb::ClusterSettings& to) {
+  using settings = pb::ClusterSettings;
+  for (const auto& [flag, put] :
+       {std::pair{"--resync-bandwidth", &settings::set_resync_bandwidth},
+        std::pair{"--migration-bandwidth", &settings::set_migration_bandwidth}}) {
+    const auto text = i.value(flag);
+    if (!text) continue;
+    const auto rate = parse_rate(text == "none" ? "0" : *text);
+    if (!rate) return at_flag(flag, rate.error());
+    (to.*put)(*rate);
+  }
+  return {};
+}
+
 result cluster_set(const invocation& i, const request_context& c) {
   const auto voters = number_flag(i, "--voters", {1, limits::voters_max}, 0);
   if (!voters) return tl::unexpected(voters.error());
@@ -106,6 +127,7 @@ result cluster_set(const invocation& i, const request_context& c) {
   if (!max_migrations) return tl::unexpected(max_migrations.error());
   if (*max_migrations != 0) settings.set_moves_at_once(static_cast<std::uint32_t>(*max_migrations));
   if (auto ok = set_durations(i, settings); !ok) return tl::unexpected(ok.error());
+  if (auto ok = set_bandwidths(i, settings); !ok) return tl::unexpected(ok.error());
   if (settings.ByteSizeLong() == 0)
     return refuse("no setting given", "such as `cluster set --voters 5`");
   return propose(frame_kind::command, command, c);
@@ -114,6 +136,8 @@ result cluster_set(const invocation& i, const request_context& c) {
 std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
   constexpr std::uint32_t required_level = 2;
   const auto& i = plan.inv;
+  if (i.has("--resync-bandwidth") || i.has("--migration-bandwidth"))
+    return make_level_gated(plan, pools_level);
   const bool is_new = i.has("--failover-after") || i.has("--keep-deleted") ||
                       i.has("--verify-every") || i.has("--max-migrations") ||
                       i.has("--shutdown-drain");
@@ -182,7 +206,7 @@ void add_summary(const pb::Summary& s, text_fields& f) {
             (s.nodes_leaving() == 0 ? "" : ", " + std::to_string(s.nodes_leaving()) + " leaving"));
   f.add("vcpus", used_of(s.used().vcpus(), s.total().vcpus()) + " used");
   f.add("memory", size_used_of(s.used().memory_bytes(), s.total().memory_bytes()) + " used");
-  f.add("disk", size_used_of(s.used().disk_bytes(), s.total().disk_bytes()) + " used");
+  f.add("disk", size_used_of(total_disk_bytes(s.used()), total_disk_bytes(s.total())) + " used");
   f.add("vms", vms.empty() ? "none" : vms);
 }
 
@@ -195,6 +219,12 @@ void add_settings(const pb::ClusterSettings& s, text_fields& f) {
   f.add("", "--shutdown-drain " + text_of(s.shutdown_drain_seconds()) + " --keep-deleted " +
                 text_of(s.keep_deleted_seconds()) + " --verify-every " +
                 text_of(s.verify_every_seconds()));
+  const auto rate_of = [](std::uint64_t rate) {
+    return rate == 0 ? "none" : format_size(rate) + "/s";
+  };
+  if (s.resync_bandwidth() != 0 || s.migration_bandwidth() != 0)
+    f.add("", "--resync-bandwidth " + rate_of(s.resync_bandwidth()) + " --migration-bandwidth " +
+                  rate_of(s.migration_bandwidth()));
 }
 
 /// Returns the nodes that must be updated before the feature level can rise. The first release does
@@ -322,7 +352,9 @@ json settings_json(const pb::ClusterSettings& s) {
           {"max_migrations", s.moves_at_once()},
           {"shutdown_drain_seconds", s.shutdown_drain_seconds()},
           {"keep_deleted_seconds", s.keep_deleted_seconds()},
-          {"verify_every_seconds", s.verify_every_seconds()}};
+          {"verify_every_seconds", s.verify_every_seconds()},
+          {"resync_bandwidth", s.resync_bandwidth()},
+          {"migration_bandwidth", s.migration_bandwidth()}};
 }
 
 json status_json(const command_result& r) {

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "messages/domain/node_name.hpp"
+#include "messages/domain/pools.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/access.hpp"
@@ -144,12 +145,25 @@ std::string shown_state(const pb::Node& n) {
   return n.state() == pb::NODE_CORDONED && n.draining() ? "draining" : state_name(n.state());
 }
 
-/// A disk that is full or read-only has no free space for VMs.
+/// Covers all pools. A data directory that is full or read-only has no free space for VMs.
 std::uint64_t usable_disk_bytes(const pb::Node& n) {
   const auto state = shown_state(n);
   const auto all = n.capacity().disk_bytes();
   const bool is_unwritable = state == "disk_full" || state == "read_only";
-  return is_unwritable ? std::min(all, n.allocated().disk_bytes()) : all;
+  return total_disk_bytes(n.capacity()) -
+         (is_unwritable ? all - std::min(all, n.allocated().disk_bytes()) : 0);
+}
+
+/// Returns an empty string if the node has only the pool "default".
+std::string pools_summary(const pb::Node& n) {
+  std::string out{default_pool};
+  for (const auto& pool : n.pools())
+    if (!pool.name().empty())
+      out += ", " + pool.name() +
+             (!is_available(pool) ? " (unavailable)"
+              : pool.is_filling() ? " (filling)"
+                                  : "");
+  return out == default_pool ? "" : out;
 }
 
 std::string node_text(const pb::Node& n) {
@@ -161,7 +175,8 @@ std::string node_text(const pb::Node& n) {
   f.add("vcpus", used_of(n.allocated().vcpus(), n.capacity().vcpus()) + " used");
   f.add("memory",
         size_used_of(n.allocated().memory_bytes(), n.capacity().memory_bytes()) + " used");
-  f.add("disk", size_used_of(n.allocated().disk_bytes(), usable_disk_bytes(n)) + " used");
+  f.add("disk", size_used_of(total_disk_bytes(n.allocated()), usable_disk_bytes(n)) + " used");
+  f.add("pools", pools_summary(n));
   f.add("host", host_text(n));
   f.add("overcommit", n.overcommit());
   f.add("backends", dash_if(n.backends().empty(), backends_text(n)));
@@ -202,7 +217,7 @@ std::string nodes_text(const pb::NodeItems& items, bool is_wide) {
     row.push_back(shown_state(n));
     row.push_back(used_of(used.vcpus(), has.vcpus()));
     row.push_back(short_size_used_of(used.memory_bytes(), has.memory_bytes()));
-    row.push_back(short_size_used_of(used.disk_bytes(), usable_disk_bytes(n)));
+    row.push_back(short_size_used_of(total_disk_bytes(used), usable_disk_bytes(n)));
     row.push_back(backends_text(n));
     if (versioned) row.push_back(dash_if(n.version().empty(), n.version()));
     if (labelled) row.push_back(labels_text(n.labels()));

@@ -1,13 +1,16 @@
 // The `quota` commands, which limit the resources of tenants.
+#include <algorithm>
 #include <array>
 #include <utility>
 
+#include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -27,12 +30,39 @@ constexpr std::array quota_set_flags{
     flag_spec{
         .name = "--disk",
         .value = "SIZE",
-        .help = "maximum total size of disks, images and snapshots; 'none' removes the limit"}};
+        .help = "maximum total size of disks, images and snapshots; 'none' removes the limit"},
+    flag_spec{.name = "--pool",
+              .value = "POOL=SIZE",
+              .help = "maximum total size of the disks in a pool; 'none' removes the limit",
+              .repeated = true}};
 constexpr std::array quota_list_flags{limit, after, stale};
 
 checked check_tenant(const invocation& i) {
   if (is_dns_label(i.arg(0))) return {};
   return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
+}
+
+checked add_pool_limits(const invocation& i, pb::QuotaSet& to) {
+  for (const auto& text : i.values("--pool")) {
+    const auto equals = text.find('=');
+    const auto name = text.substr(0, equals);
+    if (equals == std::string::npos || !is_dns_label(name))
+      return refuse("--pool: " + build::quoted(text) + " is not POOL=SIZE", "such as ssd=100G");
+    if (text.substr(equals + 1) == "none") {
+      to.add_lift_pools(name);
+      continue;
+    }
+    const auto bytes = parse_memory_or_disk_size(text.substr(equals + 1));
+    if (!bytes) return at_flag("--pool", bytes.error());
+    auto& pool_limit = *to.mutable_quota()->add_pools();
+    pool_limit.set_name(name);
+    pool_limit.set_bytes(*bytes);
+  }
+  return {};
+}
+
+std::unique_ptr<procedure> make_quota_set(const procedure_plan& plan) {
+  return plan.inv.has("--pool") ? make_level_gated(plan, pools_level) : nullptr;
 }
 
 /// Limits that are not given stay unchanged; "none" removes a limit.
@@ -42,7 +72,8 @@ result set_quota(const invocation& i, const request_context& c) {
   pb::Command command;
   auto& wanted = *command.mutable_quota_set();
   wanted.mutable_quota()->set_tenant(i.args[0]);
-  bool any = false;
+  if (auto ok = add_pool_limits(i, wanted); !ok) return tl::unexpected(ok.error());
+  bool any = i.has("--pool");
   const std::array<std::tuple<std::string_view, std::uint32_t, void (q::*)(std::uint64_t)>, 4> all{
       {{"--vms", q::kVmsFieldNumber, &q::set_vms},
        {"--vcpus", q::kVcpusFieldNumber, &q::set_vcpus},
@@ -98,6 +129,12 @@ std::string size_use_text(std::uint64_t used, bool limited, std::uint64_t most) 
   return format_size(used) + (limited ? "/" + format_size(most) : "");
 }
 
+std::uint64_t used_in_pool(const pb::Quota& q, const std::string& pool) {
+  const auto& all = q.used().takes().pools();
+  const auto found = std::ranges::find(all, pool, &pb::PoolBytes::name);
+  return found == all.end() ? 0 : found->bytes();
+}
+
 std::string quotas_text(const pb::QuotaItems& quotas) {
   if (quotas.items().empty()) return "no quotas\n";
   text_table table({"TENANT", ">VMS", ">VCPUS", ">MEMORY", ">DISK"});
@@ -113,6 +150,9 @@ std::string quotas_text(const pb::QuotaItems& quotas) {
     };
     add_part(q.used().image_bytes(), " of images and snapshots\n");
     add_part(q.used().trash_bytes(), " of deleted VMs in the trash\n");
+    for (const auto& pool : q.pools())
+      below += q.tenant() + ": " + size_use_text(used_in_pool(q, pool.name()), true, pool.bytes()) +
+               " in pool " + shown_pool(pool.name()) + "\n";
   }
   return table.str() + below + truncation_note(quotas.truncated(), quotas.next());
 }
@@ -124,11 +164,18 @@ json quota_json(const pb::Quota& q) {
   used["vms"] = q.used().vms();
   used["image_bytes"] = q.used().image_bytes();
   used["trash_bytes"] = q.used().trash_bytes();
+  used["disk_bytes"] = q.used().takes().disk_bytes();
+  json pools = json::array();
+  for (const auto& pool : q.pools())
+    pools.push_back({{"name", shown_pool(pool.name())},
+                     {"disk_bytes", pool.bytes()},
+                     {"used_bytes", used_in_pool(q, pool.name())}});
   return {{"tenant", q.tenant()},
           {"vms", most(q.has_vms(), q.vms())},
           {"vcpus", most(q.has_vcpus(), q.vcpus())},
           {"memory_bytes", most(q.has_memory_bytes(), q.memory_bytes())},
           {"disk_bytes", most(q.has_disk_bytes(), q.disk_bytes())},
+          {"pools", std::move(pools)},
           {"used", std::move(used)}};
 }
 
@@ -137,7 +184,8 @@ json quota_json(const pb::Quota& q) {
 const resource& quota_resource() {
   static const resource all{
       .commands = {{"quota", "set", tenant_arg, quota_set_flags, "set a tenant's resource limits",
-                    "quota set acme --vms 50 --memory 200G", action::request, set_quota},
+                    "quota set acme --vms 50 --memory 200G", action::request, set_quota,
+                    make_quota_set},
                    {"quota", "show", tenant_arg, stale_flag, "show a tenant's limits and usage",
                     "quota show acme", action::request, show_quota},
                    {"quota", "list", no_args, quota_list_flags, "list the tenants that have limits",

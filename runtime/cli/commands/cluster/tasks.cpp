@@ -128,7 +128,7 @@ std::string task_progress_text(const pb::Task& t) {
     return std::to_string(t.vms_done()) + " of " + std::to_string(t.vms()) +
            (t.vms() == 1 ? " VM" : " VMs");
   auto percent = dash_if(!t.has_percent(), std::to_string(t.percent()) + " %");
-  if (!t.has_progress()) return percent;
+  if (!t.has_progress()) return percent + time_left_text(t.seconds_left());
   const auto& p = t.progress();
   auto step = enum_name_in(task_steps, p.step());
   if (p.total() != 0) return step + ", " + percent + " of " + format_size(p.total());
@@ -233,6 +233,7 @@ json task_json(const pb::Task& t) {
           {"back", t.back()},
           {"cancelled", t.cancelled()},
           {"percent", value_or_null(t.has_percent(), t.percent())},
+          {"seconds_left", value_or_null(t.seconds_left() != 0, t.seconds_left())},
           {"step", value_or_null(t.has_progress(), enum_name_in(task_steps, p.step()))},
           {"done_bytes", value_or_null(t.has_progress(), p.done())},
           {"total_bytes", value_or_null(p.total() != 0, p.total())},

@@ -2,6 +2,7 @@
 // disks, and leftover files on nodes.
 #include <algorithm>
 
+#include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -26,8 +27,16 @@ constexpr std::array attach_args{arg_spec{.name = "DISK", .kind = completes::nam
 constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "disk size, such as 50G"};
 constexpr std::array set_disk_flags{size, without_default(device_flag::iops),
                                     without_default(device_flag::bandwidth), tenant};
+constexpr flag_spec pool_flag(std::string_view help) {
+  return {.name = "--pool",
+          .value = "POOL",
+          .help = help,
+          .kind = completes::listed,
+          .choices = "pool"};
+}
+constexpr std::array move_disk_flags{pool_flag("the pool to move the disk to"), tenant};
 constexpr std::array create_disk_flags{
-    size,
+    size, pool_flag("storage pool for the disk [default]"),
     flag_spec{.name = "--replicas",
               .value = "N",
               .help = "number of replicas, 1 to 3 [same as the VM that the disk is attached to]"},
@@ -69,6 +78,19 @@ checked fill_disk_name(const invocation& i, Message& message) {
   return {};
 }
 
+template <class Message>
+checked fill_pool(const invocation& i, Message& message) {
+  const auto pool = i.value("--pool");
+  if (pool && !is_dns_label(*pool))
+    return refuse("--pool: " + build::quoted(*pool) + " is not a name", label_hint(*pool));
+  message.set_pool(pool.value_or(""));
+  return {};
+}
+
+std::unique_ptr<procedure> make_pool_gate(const procedure_plan& plan) {
+  return plan.inv.has("--pool") ? make_level_gated(plan, pools_level) : nullptr;
+}
+
 /// Builds the request for `disk create` or `disk set --size`.
 template <auto Message>
 result sized_disk_request(const invocation& i, const request_context& c) {
@@ -83,6 +105,7 @@ result sized_disk_request(const invocation& i, const request_context& c) {
     const auto replicas = number_flag(i, "--replicas", {1, 3}, 0);
     if (!replicas) return tl::unexpected(replicas.error());
     message.set_copies(static_cast<std::uint32_t>(*replicas));
+    if (auto ok = fill_pool(i, message); !ok) return tl::unexpected(ok.error());
   }
   return propose(frame_kind::command, command, c);
 }
@@ -97,6 +120,15 @@ result disk_set(const invocation& i, const request_context& c) {
   auto& set = *command.mutable_disk_set();
   const auto ok =
       fill_disk_name(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
+  if (!ok) return tl::unexpected(ok.error());
+  return propose(frame_kind::command, command, c);
+}
+
+result disk_move(const invocation& i, const request_context& c) {
+  if (!i.has("--pool")) return refuse("--pool is missing", "see `pool list`");
+  pb::Command command;
+  auto& move = *command.mutable_disk_move();
+  const auto ok = fill_disk_name(i, move).and_then([&] { return fill_pool(i, move); });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
@@ -157,6 +189,7 @@ json disk_row_json(const disk_row& row) {
           {"vm", row.vm},
           {"tenant", row.tenant},
           {"bytes", row.bytes},
+          {"pool", row.pool},
           {"format", row.format},
           {"image", row.image},
           {"copies", std::move(replicas)},
@@ -183,12 +216,32 @@ std::string pending_growth_text(const pb::NamedDisk& disk) {
          command_about("vm restart", shown_disk(disk).tenant, disk.vm()) + "' applies it\n";
 }
 
+/// Says what a move to another pool waits for, or why it has failed.
+std::string pending_move_text(const pb::NamedDisk& disk, const node_names& names) {
+  std::string out;
+  bool is_pending = false;
+  for (const auto& c : disk.disk().copies()) {
+    is_pending = is_pending || c.has_move();
+    if (!c.move().problem().empty())
+      out += "the move failed on node " + names.of(c.node()) + ": " +
+             printable(c.move().problem()) + "\n";
+  }
+  if (!is_pending || disk.vm().empty()) return out;
+  return out + "the disk moves while its VM is stopped, or during '" +
+         command_about("vm restart", shown_disk(disk).tenant, disk.vm()) + "'\n";
+}
+
 }  // namespace
 
 std::string disks_text(const disk_items& disks, const invocation& inv, std::size_t columns) {
   if (disks.rows.empty()) return "no disks\n";
   const bool with_ids = shows_all_columns(inv, columns);
   std::vector<std::string> titles{"DISK", "VM", ">SIZE", "NODES", "STATE"};
+  const bool with_pools = std::ranges::any_of(disks.rows, [](const disk_row& row) {
+    return (!row.pool.empty() && row.pool != default_pool) ||
+           std::ranges::any_of(row.replicas, [](const auto& c) { return c.move.has_value(); });
+  });
+  if (with_pools) titles.insert(titles.begin() + 3, "POOL");
   if (with_ids) titles.insert(titles.begin(), "ID");
   text_table table(std::move(titles));
   bool is_leftover = false;
@@ -204,6 +257,7 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
                                    dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
                                    dash_if(row.bytes == 0, format_size(row.bytes)),
                                    dash_if(nodes.empty(), nodes), disk_state_text(row)};
+    if (with_pools) cells.insert(cells.begin() + 3, dash_if(row.pool.empty(), row.pool));
     if (with_ids) cells.insert(cells.begin(), row.id);
     table.add(std::move(cells));
   }
@@ -238,31 +292,34 @@ result build::list_detached_disks(const invocation& list, std::string_view from,
 
 const resource& disk_resource() {
   static const resource all{
-      .commands = {command_spec{"disk", "create", disk_arg, create_disk_flags,
-                                "create an empty, detached disk", "disk create data --size 50G",
-                                action::request,
-                                sized_disk_request<&pb::Command::mutable_disk_create>},
-                   command_spec{"disk", "attach", attach_args, tenant_flags,
-                                "attach a disk to a VM, even while the VM runs",
-                                "disk attach data db", action::request, disk_attach},
-                   command_spec{"disk", "detach", disk_arg, tenant_flags,
-                                "detach a disk; the VM must be stopped only for its system disk",
-                                "disk detach data", action::request, disk_detach},
-                   command_spec{"disk", "set", disk_arg, set_disk_flags,
-                                "enlarge a disk or set its I/O limits", "disk set data --size 100G",
-                                action::request, disk_set},
-                   command_spec{"disk", "show", disk_arg, show_flags,
-                                "show a disk and its replicas", "disk show data", action::request,
-                                disk_show},
-                   command_spec{"disk", "verify", disk_arg, verify_flags,
-                                "compare the replicas of a running VM's disks", "disk verify db",
-                                action::request, disk_verify, make_verify},
-                   command_spec{"disk", "list", no_args, disk_list_flags,
-                                "list disks, and leftover files on nodes", "disk list",
-                                action::request, vm_list, make_disk_list},
-                   command_spec{"disk", "delete", disk_arg, disk_delete_flags,
-                                "delete a detached disk by name, or leftover files by id",
-                                "disk delete data", action::request, disk_delete}},
+      .commands =
+          {command_spec{"disk", "create", disk_arg, create_disk_flags,
+                        "create an empty, detached disk", "disk create data --size 50G",
+                        action::request, sized_disk_request<&pb::Command::mutable_disk_create>,
+                        make_pool_gate},
+           command_spec{"disk", "attach", attach_args, tenant_flags,
+                        "attach a disk to a VM, even while the VM runs", "disk attach data db",
+                        action::request, disk_attach},
+           command_spec{"disk", "detach", disk_arg, tenant_flags,
+                        "detach a disk; the VM must be stopped only for its system disk",
+                        "disk detach data", action::request, disk_detach},
+           command_spec{"disk", "set", disk_arg, set_disk_flags,
+                        "enlarge a disk or set its I/O limits", "disk set data --size 100G",
+                        action::request, disk_set},
+           command_spec{"disk", "move", disk_arg, move_disk_flags,
+                        "move a disk to another pool, when no guest uses it",
+                        "disk move data --pool ssd", action::request, disk_move, make_pool_gate},
+           command_spec{"disk", "show", disk_arg, show_flags, "show a disk and its replicas",
+                        "disk show data", action::request, disk_show},
+           command_spec{"disk", "verify", disk_arg, verify_flags,
+                        "compare the replicas of a running VM's disks", "disk verify db",
+                        action::request, disk_verify, make_verify},
+           command_spec{"disk", "list", no_args, disk_list_flags,
+                        "list disks, and leftover files on nodes", "disk list", action::request,
+                        vm_list, make_disk_list},
+           command_spec{"disk", "delete", disk_arg, disk_delete_flags,
+                        "delete a detached disk by name, or leftover files by id",
+                        "disk delete data", action::request, disk_delete}},
       .views = {{pb::Answer::kDisksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& disks = r.answer->disks();
@@ -270,7 +327,10 @@ const resource& disk_resource() {
                    const auto limited =
                        disks.items_size() == 1 ? limits_text(disks.items(0).disk().io()) : "";
                    return disks_text(disk_items_of(disks), inv, columns) +
-                          (disks.items_size() == 1 ? pending_growth_text(disks.items(0)) : "") +
+                          (disks.items_size() == 1
+                               ? pending_growth_text(disks.items(0)) +
+                                     pending_move_text(disks.items(0), inv.names())
+                               : "") +
                           (limited.empty() ? "" : "limited to " + limited + "\n") +
                           (in_full && disks.items_size() == 1
                                ? verify_text(disks.items(0), inv.names())

@@ -85,7 +85,8 @@ std::string plan_text(const pb::MovePlan& plan, const std::string& vm, const nod
 std::string step_text(const pb::Vm& vm, const node_names& names) {
   if (const auto* replica = replica_on(vm, node_id{vm.move_to()});
       replica != nullptr && !is_in_sync(*replica))
-    return "copying the disk, " + std::to_string(replica->percent()) + " %";
+    return "copying the disk, " + std::to_string(replica->percent()) + " %" +
+           time_left_text(replica->seconds_left());
   if (!vm.moving().live()) return "shutting down on node " + names.of(vm.node());
   const auto& sent = vm.moving().progress();
   if (sent.total_bytes() == 0) return "sending memory";

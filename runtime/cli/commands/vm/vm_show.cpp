@@ -6,6 +6,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/identity.hpp"
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_screen.hpp"
@@ -277,6 +278,7 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
     f.add(d.name().empty() ? "disk" : "disk " + d.name(),
           uuid_text(d.id()) + (d.bytes() == 0 ? "" : ", " + format_size(d.bytes())) +
               (d.format().empty() ? "" : ", " + d.format()) +
+              (d.pool().empty() ? "" : ", in pool " + d.pool()) +
               (nodes.empty() ? ", not used yet" : "," + nodes));
   }
   f.add("disks pending", pending_disks_text(vm));
@@ -371,6 +373,7 @@ json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
     out.push_back({{"id", uuid_text(d.id())},
                    {"name", d.name()},
                    {"bytes", d.bytes()},
+                   {"pool", d.image().empty() ? shown_pool(d.pool()) : ""},
                    {"image", d.image()},
                    {"format", d.format()},
                    {"io", limits_json(d.io())},

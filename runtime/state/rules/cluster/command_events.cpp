@@ -9,6 +9,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/describe/events.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -43,7 +44,7 @@ void add_setting(command_summary& summary, int field, std::uint64_t value) {
   summary.n[summary.numbers++] = value;
 }
 
-command_summary quota_summary(const pb::QuotaSet& set) {
+command_summary quota_summary(const pb::QuotaSet& set, std::uint32_t level) {
   using q = pb::Quota;
   const auto& quota = set.quota();
   command_summary out{.about = {"quota", quota.tenant(), quota.tenant()}};
@@ -57,10 +58,12 @@ command_summary quota_summary(const pb::QuotaSet& set) {
   add(q::kVcpusFieldNumber, quota.has_vcpus(), quota.vcpus());
   add(q::kMemoryBytesFieldNumber, quota.has_memory_bytes(), quota.memory_bytes());
   add(q::kDiskBytesFieldNumber, quota.has_disk_bytes(), quota.disk_bytes());
+  if (const auto pools = quota.pools_size() + set.lift_pools_size(); level >= pools_level)
+    add(q::kPoolsFieldNumber, pools != 0, static_cast<std::uint64_t>(pools));
   return out;
 }
 
-command_summary settings_summary(const pb::ClusterSettings& set) {
+command_summary settings_summary(const pb::ClusterSettings& set, std::uint32_t level) {
   using s = pb::ClusterSettings;
   command_summary out{.about = {"cluster"}};
   if (set.has_voters()) add_setting(out, s::kVotersFieldNumber, set.voters());
@@ -73,6 +76,11 @@ command_summary settings_summary(const pb::ClusterSettings& set) {
   if (set.has_moves_at_once()) add_setting(out, s::kMovesAtOnceFieldNumber, set.moves_at_once());
   if (set.has_shutdown_drain_seconds())
     add_setting(out, s::kShutdownDrainSecondsFieldNumber, set.shutdown_drain_seconds());
+  if (level < transfers_level) return out;
+  if (set.has_resync_bandwidth())
+    add_setting(out, s::kResyncBandwidthFieldNumber, set.resync_bandwidth());
+  if (set.has_migration_bandwidth())
+    add_setting(out, s::kMigrationBandwidthFieldNumber, set.migration_bandwidth());
   return out;
 }
 
@@ -224,6 +232,8 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
     case cmd::kDiskSet:
       if (c.disk_set().has_io()) return tenant_object_summary("disk", c.disk_set(), 1);
       return with_number(tenant_object_summary("disk", c.disk_set()), c.disk_set().bytes());
+    case cmd::kDiskMove:
+      return with_detail(tenant_object_summary("disk", c.disk_move()), c.disk_move().pool());
     case cmd::kDiskDelete:
       return tenant_object_summary("disk", c.disk_delete());
     case cmd::kDiskVerify:
@@ -260,12 +270,14 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
                         c.rule_create().name()}};
     case cmd::kRuleDelete:
       return rule_summary_by_name(t, c.rule_delete());
+    case cmd::kPoolAdd:
+      return {.about = {"pool", {}, c.pool_add().name()}, .detail = c.pool_add().directory()};
     case cmd::kQuotaSet:
-      return quota_summary(c.quota_set());
+      return quota_summary(c.quota_set(), t.level());
     case cmd::kQuotaDelete:
       return {.about = {"quota", c.quota_delete(), c.quota_delete()}};
     case cmd::kClusterSet:
-      return settings_summary(c.cluster_set());
+      return settings_summary(c.cluster_set(), t.level());
     case cmd::kAccessSet:
       return access_summary(c.access_set());
     case cmd::kTokenCreate:

@@ -127,7 +127,6 @@ class node_commands : command_context {
   void check_registration(const pb::Node* old, const pb::Node& now, pb::Answer& answer) const;
   void carry_over_files(const pb::Node* old, pb::Node& now);
   void release_vms_of(node_id node, bool removed);
-  void invalidate_replicas_on(node_id node);
   void return_vms_to_node(node_id node);
   [[nodiscard]] bool has_replica_and_capacity(const pb::Vm& vm, node_id node) const;
   [[nodiscard]] pb::Vm returned_to_node(const pb::Vm& vm) const;
@@ -143,7 +142,7 @@ void node_commands::carry_over_files(const pb::Node* old, pb::Node& now) {
   *now.mutable_removals() = old->removals();
   *now.mutable_former_disks() = old->former_disks();
   if (old->disk() == now.disk()) return;
-  if (old->disk() != 0) invalidate_replicas_on(node_id{now.id()});
+  if (old->disk() != 0) invalidate_replicas(*this, node_id{now.id()}, [](auto&) { return true; });
   replace_disk(old, now.disk(), now);
 }
 
@@ -219,6 +218,10 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   if (level() >= permissions_level) now.set_key(old ? old->key() : "");
   if (level() != 0) carry_over_files(old.get(), now);
   if (level() >= node_update_level) now.set_updated_index(applied.value());
+  if (level() >= pools_level) {
+    now.clear_pools();
+    if (old) *now.mutable_pools() = old->pools();
+  }
   if (is_update)
     carry_over_reports(*old, now);
   else if (level() >= trash_level)
@@ -249,7 +252,7 @@ pb::Vm node_commands::returned_to_node(const pb::Vm& vm) const {
 bool node_commands::has_replica_and_capacity(const pb::Vm& vm, node_id node) const {
   const auto& n = *vms_and_nodes.inventory().find(node);
   const bool is_counted = reserved_node_of(vm) == node;
-  const auto more = is_counted ? resources{} : needs_of(with_effective_spec(vm).spec());
+  const auto more = is_counted ? resources{} : needs_of(with_effective_spec(vm).spec(), level());
   return (vm.disks().empty() || is_in_sync_on(vm, node)) &&
          n.allocated.vcpus + more.vcpus <= n.capacity.vcpus &&
          n.allocated.memory_bytes + more.memory_bytes <= n.capacity.memory_bytes;
@@ -265,20 +268,6 @@ void node_commands::return_vms_to_node(node_id node) {
   }
   for (const auto& vm : left)
     if (has_replica_and_capacity(*vm, node)) vms_and_nodes.put_vm(returned_to_node(*vm));
-}
-
-/// Marks the node's replicas as out of date after it returns with another data directory, if
-/// another node has an in-sync replica. For a disk without another one, the node itself reports
-/// whether it still has the disk.
-void node_commands::invalidate_replicas_on(node_id node) {
-  std::vector<vm_ptr> there;
-  vms_and_nodes.vms().for_each([&](const vm_item& i) {
-    if (is_in_sync_on(*i.vm, node)) there.push_back(i.vm);
-  });
-  for (const auto& vm : there)
-    if (pb::Vm next = *vm; mark_replica_lost(next, node, time_ms))
-      vms_and_nodes.put_vm(std::move(next));
-  invalidate_detached_replicas(vms_and_nodes, node, time_ms);
 }
 
 /// Builds the DISK_AWAY reason: the VM's previous node, then the nodes with an older replica that
@@ -623,6 +612,7 @@ class node_names final : public name_listing {
 void write_node(const node_usage& n, pb::Node& out) {
   out = *n.info;
   to_proto(n.allocated, *out.mutable_allocated());
+  if (!n.capacity.pools.empty()) to_proto(n.capacity, *out.mutable_capacity());
 }
 
 void apply_membership_change(const command_context& w, const pb::ConfChange& change) {

@@ -4,7 +4,7 @@
 //
 // The disk quota counts disks by their size, and images and snapshots by the data in their files.
 // The trash may hold as much data again, so that a tenant at its limit can still replace a VM. The
-// rest of the trash counts too.
+// rest of the trash counts too. The limit for a pool counts only the disks in that pool.
 #include "runtime/state/rules/cluster/quotas.hpp"
 
 #include <algorithm>
@@ -14,8 +14,11 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -26,6 +29,7 @@ namespace {
 using google::protobuf::FieldDescriptor;
 
 constexpr std::size_t quotas_max = 10'000;
+constexpr std::size_t pool_limits_max = 64;
 
 const quota_table& quotas(const machine::tables& t) { return std::get<quota_table>(t.all); }
 
@@ -96,6 +100,23 @@ std::string quota_amount_text(const quota_amount& a, std::uint64_t n) {
   return a.bytes ? size_text(n) : std::to_string(n);
 }
 
+bool fits_pool_limits(const command_context& w, const pb::Quota& quota, const demand& more,
+                      const char* subject, pb::Answer& answer) {
+  const auto* known = w.vms_and_nodes.tenants().find(more.tenant);
+  for (const auto& limit : quota.pools()) {
+    const auto has = known == nullptr ? 0 : known->takes.in_pool(limit.name());
+    const auto needs = more.takes.in_pool(limit.name());
+    if (needs == 0 || has + needs <= limit.bytes()) continue;
+    refuse(answer, errc::quota_exceeded,
+           "tenant " + quote(more.tenant) + " may have " + size_text(limit.bytes()) + " in pool " +
+               quote(shown_pool(limit.name())) + ", has " + size_text(has) + ", and this " +
+               subject + " needs " + size_text(needs),
+           "see `quota show " + std::string{more.tenant} + "`");
+    return false;
+  }
+  return true;
+}
+
 /// Checks `more` against the quota. `subject` names the cause of the demand in the error.
 bool fits_quota(const command_context& w, const pb::Quota& quota, const other_storage& other,
                 const demand& more, const char* subject, pb::Answer& answer) {
@@ -109,7 +130,8 @@ bool fits_quota(const command_context& w, const pb::Quota& quota, const other_st
       quota_amount{"memory", quota.has_memory_bytes(), quota.memory_bytes(), use.takes.memory_bytes,
                    needs.memory_bytes, true},
       quota_amount{"disk", quota.has_disk_bytes(), quota.disk_bytes(),
-                   use.takes.disk_bytes + other.image_bytes + trash_bytes, needs.disk_bytes, true}};
+                   use.takes.in_all_pools() + other.image_bytes + trash_bytes,
+                   more.is_move ? 0 : needs.in_all_pools(), true}};
   const auto over = std::ranges::find_if(
       all, [](const quota_amount& a) { return a.has && a.more != 0 && a.used + a.more > a.limit; });
   if (over == all.end()) return true;
@@ -130,16 +152,31 @@ bool fits_quota(const command_context& w, const pb::Quota& quota, const other_st
 bool check_quota(const command_context& w, const demand& more, pb::Answer& answer) {
   const auto* quota = quotas(w.tables).find(more.tenant);
   if (quota == nullptr) return true;
-  const bool needs_disk = more.takes.disk_bytes != 0;
+  const bool needs_disk = more.takes.in_all_pools() != 0;
   const auto temporary = more.vms != 0 ? temporary_images::ignore : temporary_images::count_unused;
   const auto other = quota->has_disk_bytes() && needs_disk
                          ? storage_by_tenant(w.tables, more.tenant, temporary)[more.tenant]
                          : other_storage{};
-  return fits_quota(w, *quota, other, more,
-                    more.vms != 0 ? "VM"
-                    : needs_disk  ? "disk"
-                                  : "change",
-                    answer);
+  const auto* subject = more.vms != 0 ? "VM" : needs_disk ? "disk" : "change";
+  return fits_quota(w, *quota, other, more, subject, answer) &&
+         (w.level() < pools_level || fits_pool_limits(w, *quota, more, subject, answer));
+}
+
+/// Keeps the last limit for each pool, sorted by name.
+bool merge_pool_limits(pb::Quota& quota, const pb::QuotaSet& wanted, pb::Answer& answer) {
+  std::map<std::string, std::uint64_t> all;
+  for (const auto& limit : quota.pools()) all[stored_pool(limit.name())] = limit.bytes();
+  for (const auto& name : wanted.lift_pools()) all.erase(stored_pool(name));
+  quota.clear_pools();
+  for (const auto& [name, bytes] : all) {
+    auto& limit = *quota.add_pools();
+    limit.set_name(name);
+    limit.set_bytes(bytes);
+  }
+  if (all.size() > pool_limits_max)
+    refuse(answer, errc::too_large,
+           "a quota has limits for at most " + std::to_string(pool_limits_max) + " pools");
+  return answer.error() == 0;
 }
 
 void set_quota(const command_context& w, const pb::QuotaSet& wanted, pb::Answer& answer) {
@@ -154,6 +191,12 @@ void set_quota(const command_context& w, const pb::QuotaSet& wanted, pb::Answer&
   pb::Quota now = old == nullptr ? pb::Quota{} : *old;
   now.MergeFrom(wanted.quota());
   now.clear_used();
+  const auto is_known = [&](const pb::PoolBytes& limit) {
+    return check_pool_exists(w, stored_pool(limit.name()), answer);
+  };
+  if (w.level() >= pools_level && (!std::ranges::all_of(wanted.quota().pools(), is_known) ||
+                                   !merge_pool_limits(now, wanted, answer)))
+    return;
   for (const auto field : wanted.lift())
     if (const auto* f = pb::Quota::descriptor()->FindFieldByNumber(static_cast<int>(field));
         f != nullptr && f->has_presence() && f->cpp_type() == FieldDescriptor::CPPTYPE_UINT64)
@@ -191,9 +234,16 @@ class quota_presenter {
       used.set_image_bytes(other->second.image_bytes);
       used.set_trash_bytes(other->second.charged_trash_bytes(quota));
     }
-    use.takes.disk_bytes += used.image_bytes() + used.trash_bytes();
     used.set_vms(use.vms);
     to_proto(use.takes, *used.mutable_takes());
+    used.mutable_takes()->set_disk_bytes(use.takes.in_all_pools() + used.image_bytes() +
+                                         used.trash_bytes());
+    used.mutable_takes()->clear_pools();
+    for (const auto& limit : quota.pools()) {
+      auto& in_pool = *used.mutable_takes()->add_pools();
+      in_pool.set_name(limit.name());
+      in_pool.set_bytes(use.takes.in_pool(limit.name()));
+    }
     return out;
   }
 

@@ -59,6 +59,7 @@ void redact_secrets(pb::Vm& vm) {
 void redact_files(const permissions& caller, pb::Node& node) {
   node.clear_trash();  // shown by `trash list` instead
   if (caller.sees(everywhere)) return;
+  for (auto& pool : *node.mutable_pools()) pool.clear_directory();
   auto& kept = *node.mutable_kept();
   const auto is_hidden = [&](const pb::KeptFiles& files) {
     return !caller.sees(tenant_or_default(files.tenant()));
@@ -93,6 +94,7 @@ typed_command tenant_command(const pb::Command& c) {
   if (c.has_disk_attach()) return {"`disk attach`", c.disk_attach().tenant()};
   if (c.has_disk_detach()) return {"`disk detach`", c.disk_detach().tenant()};
   if (c.has_disk_set()) return {"`disk set`", c.disk_set().tenant()};
+  if (c.has_disk_move()) return {"`disk move`", c.disk_move().tenant()};
   if (c.has_disk_delete()) return {"`disk delete`", c.disk_delete().tenant()};
   if (c.has_disk_verify()) return {"`disk verify`", c.disk_verify().tenant()};
   if (c.has_trash_delete()) return {"`trash delete`", c.trash_delete().tenant()};
@@ -105,6 +107,8 @@ std::string_view action_text(const pb::Command& c) {
   if (c.has_node_cordon()) return c.node_cordon().cordon() ? "`node cordon`" : "`node uncordon`";
   if (c.has_node_drain()) return "`node drain`";
   if (c.has_disk_remove()) return "`disk delete ID`";
+  if (c.has_pool_add()) return "`pool add`";
+  if (c.has_pool_remove()) return "`pool remove`";
   if (c.has_quota_set()) return "`quota set`";
   if (c.has_quota_delete()) return "`quota delete`";
   if (c.has_cluster_set()) return "`cluster set`";

@@ -75,6 +75,10 @@ void set_settings(const command_context& w, const pb::ClusterSettings& wanted, p
   const auto failover = wanted.failover_after_seconds();
   if (wanted.has_failover_after_seconds() && !validate_failover(w, failover, answer)) return;
   if (w.level() >= drains_level && !validate_drain_settings(wanted, answer)) return;
+  for (const auto rate : {wanted.resync_bandwidth(), wanted.migration_bandwidth()})
+    if (w.level() >= transfers_level && rate != 0 && rate < limits::MiB)
+      return refuse(answer, errc::invalid_argument, "a bandwidth limit must be at least 1M/s",
+                    "'none' removes the limit");
   auto& table = std::get<settings_table>(w.tables.all);
   const auto* old = table.find(the_cluster);
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;

@@ -42,6 +42,11 @@ std::uint32_t percent_of(std::uint64_t done, std::uint64_t total) {
   return static_cast<std::uint32_t>(std::min(whole, 99.0));
 }
 
+void add_progress_of(const pb::Disk::Copy& copy, pb::Task& task) {
+  task.set_percent(percent_of(copy.percent(), 100));
+  task.set_seconds_left(copy.seconds_left());
+}
+
 pb::Task replica_task_of(const std::string& tenant, const std::string& name,
                          const pb::Disk::Copy& copy) {
   pb::Task out;
@@ -260,7 +265,7 @@ class task_listing final : public chunked_listing {
     } else if (copy == nullptr || is_in_sync(*copy)) {
       *task.add_waits() = make_reason(reason::IS_ENDING, {vm.node()});
     } else {
-      task.set_percent(percent_of(copy->percent(), 100));
+      add_progress_of(*copy, task);
       if (!can_move_replicas(all_.inventory, vm))
         *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
       *task.add_waits() = make_reason(reason::LACKS_COPY, {vm.move_to()});
@@ -280,14 +285,13 @@ class task_listing final : public chunked_listing {
     auto task = replica_task_of(vm.spec().tenant(), vm.spec().name(), copy);
     task.set_vm(vm.spec().name());
     task.set_node(vm.resync_node() != 0 ? vm.resync_node() : vm.node());
-    task.set_percent(percent_of(copy.percent(), 100));
+    add_progress_of(copy, task);
     add_node_wait_reason(copy.node(), task);
     if (!can_move_replicas(all_.inventory, vm))
       *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
     offer(std::move(task));
   }
 
-  /// Nodes do not report progress for the replicas of an unattached disk.
   void visit_disk(const disk_table::item& item) {
     const pb::NamedDisk& disk = *item.message;
     for (const auto& copy : disk.disk().copies()) {
@@ -296,6 +300,7 @@ class task_listing final : public chunked_listing {
       auto task = replica_task_of(tenant_of_disk(disk), disk.disk().name(), copy);
       task.set_name(disk.disk().name());
       task.set_node(disk.node());
+      if (copy.percent() != 0) add_progress_of(copy, task);
       add_node_wait_reason(copy.node(), task);
       offer(std::move(task));
     }
@@ -380,7 +385,7 @@ std::uint64_t vm_count_on(const node_usage& node) noexcept {
 }
 
 bool is_empty(const node_usage& node) noexcept {
-  return node.vms == phase_counts{} && node.allocated.disk_bytes == 0;
+  return node.vms == phase_counts{} && node.allocated.in_all_pools() == 0;
 }
 
 pb::Task drain_task_of(const pb::Node& node) {

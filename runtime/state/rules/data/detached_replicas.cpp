@@ -4,13 +4,17 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/pools.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -28,6 +32,7 @@ pb::Vm as_vm(const pb::NamedDisk& disk) {
   vm.set_uuid(disk.disk().id());
   vm.set_created_index(hash_of(object_kind::named, 0, disk.key()).low);
   *vm.add_disks() = disk.disk();
+  update_pools_in_spec(vm);
   return vm;
 }
 
@@ -213,6 +218,12 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
   answer.mutable_done();
 }
 
+pb::Why discarded_map_reason(const pb::CopiesChange& change) {
+  auto out = make_reason(reason::MAP_DISCARDED, {change.copy()});
+  out.set_said(bounded(change.discarded_map(), limits::reason_max_bytes));
+  return out;
+}
+
 /// When a replica is in sync again, it has all the data of its source and gets the same stamp.
 void change_detached_replica(const command_context& w, const pb::CopiesChange& change,
                              pb::Answer& answer) {
@@ -223,8 +234,10 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
   const bool is_current = old != nullptr && old->generation() == change.generation() && node &&
                           node->incarnation() == change.incarnation() &&
                           (old->node() == change.node() || gives_up);
+  const bool is_progress =
+      change.what() == pb::CopiesChange::PROGRESS && w.level() >= transfers_level;
   if (old == nullptr || (!is_current && !injected(replication_bug::detached_any_generation)) ||
-      (change.what() != pb::CopiesChange::IN_SYNC && !gives_up))
+      (change.what() != pb::CopiesChange::IN_SYNC && !gives_up && !is_progress))
     return refuse(answer, errc::conflict,
                   w.worded("the disk's replicas have changed in the meantime",
                            "its copies have changed meanwhile"));
@@ -235,12 +248,17 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
     return refuse(answer, errc::conflict,
                   w.worded("there is no such replica", "there is no such copy"));
   pb::NamedDisk next = *old;
+  if (w.level() >= transfers_level && record_resync_details(*next.mutable_disk(), change))
+    emit_event(w, {"disk", tenant_of_disk(next), next.disk().name(), change.copy()},
+               discarded_map_reason(change));
   for (auto& c : *next.mutable_disk()->mutable_copies()) {
-    if (c.node() != change.copy()) continue;
+    if (c.node() != change.copy() || is_progress) continue;
     c.set_state(pb::Disk::COPY_IN_SYNC);
     c.set_since_ms(w.time_ms);
     if (!injected(replication_bug::detached_unstamped)) c.set_stamp(from->stamp());
     c.clear_percent();
+    c.clear_seconds_left();
+    c.clear_discarded_map();
   }
   if (!needs_resync(fleet.inventory(), next)) next.set_node(0);
   fleet.put_disk(std::move(next));

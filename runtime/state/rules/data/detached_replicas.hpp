@@ -37,4 +37,7 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
 void change_detached_replica(const command_context& w, const pb::CopiesChange& change,
                              pb::Answer& answer);
 
+/// Returns the event for a change that has a `discarded_map`.
+[[nodiscard]] pb::Why discarded_map_reason(const pb::CopiesChange& change);
+
 }  // namespace blixard::state

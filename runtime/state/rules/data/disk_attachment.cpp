@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
@@ -46,7 +47,10 @@ bool align_replicas(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
   const disk_replicas added_replicas = disk.copies();
   const auto as_new = [](const disk_replicas& all) {  // a new disk is empty, so equal on all nodes
     disk_replicas out = all;
-    for (auto& c : out) c.clear_stamp();
+    for (auto& c : out) {
+      c.clear_stamp();
+      c.clear_move();
+    }
     return out;
   };
   if (added_replicas.empty()) {
@@ -123,6 +127,7 @@ bool add_disk_to_vm(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) 
   }
   vm.set_disks_open(vm.disks_open() || from.open());
   *vm.add_disks() = std::move(disk);
+  if (!from.disk().pool().empty()) update_pools_in_spec(vm);
   if (from.doubted()) mark_replicas_uncertain(vm, vm.copies_generation());
   return true;
 }
@@ -147,6 +152,7 @@ pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms) {
   disk.clear_leaving();
   disk.clear_guest_bytes();
   vm.mutable_disks()->DeleteSubrange(index, 1);
+  if (!disk.pool().empty()) update_pools_in_spec(vm);
   if (vm.disks().empty()) vm.clear_disks_open();
   return out;
 }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
@@ -17,6 +18,7 @@
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
@@ -58,18 +60,10 @@ class disk_commands : command_context {
                   pb::Answer& answer);
   void cancel_attach(const pb::NamedDisk& disk, pb::Answer& answer);
   [[nodiscard]] bool check_newest_replica_known(const pb::Vm& vm, pb::Answer& answer) const;
-  [[nodiscard]] bool check_disk_capacity(const replica_field& replicas, std::uint64_t bytes,
-                                         pb::Answer& answer) const;
   void show(const pb::NamedDisk& disk, pb::Answer& answer) const {
     *answer.mutable_disks()->add_items() = disk;
   }
 };
-
-void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Answer& answer) {
-  std::string what = "there is no " + disk_label(name);
-  if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
-  refuse(answer, errc::not_found, std::move(what), "see `disk list`");
-}
 
 /// Returns the hint for a caller who needs a disk that is attached to `user`.
 std::string detach_hint(const command_context& w, const pb::Vm& user, const std::string& disk) {
@@ -95,24 +89,6 @@ bool disk_commands::check_newest_replica_known(const pb::Vm& vm, pb::Answer& ans
              "which copy of the disks of " + vm_label(vm) + " is the newest shows when it starts"),
       "`vm start " + vm.spec().name() + "` first");
   return false;
-}
-
-/// Checks that each node with a replica has `bytes` of free capacity, for a new or growing disk.
-bool disk_commands::check_disk_capacity(const replica_field& replicas, std::uint64_t bytes,
-                                        pb::Answer& answer) const {
-  for (const auto& c : replicas) {
-    const auto* n = vms_and_nodes.inventory().find(node_id{c.node()});
-    if (n == nullptr || n->capacity.disk_bytes == 0 ||
-        n->capacity.disk_bytes >= n->allocated.disk_bytes + bytes)
-      continue;
-    const auto free =
-        n->capacity.disk_bytes - std::min(n->capacity.disk_bytes, n->allocated.disk_bytes);
-    refuse(answer, errc::unplaceable,
-           "node " + std::to_string(c.node()) + " has " + size_text(free) + " of disk left, and " +
-               size_text(bytes) + " are needed there");
-    return false;
-  }
-  return true;
 }
 
 void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
@@ -141,8 +117,11 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
   disk.mutable_disk()->set_bytes(request.bytes());
   disk.mutable_disk()->set_id(derive_disk_id(applied, time_ms, disk.key()));
   disk.set_copies(request.copies());
-  if (!tables.has_capacity(disk.ByteSizeLong(), answer) ||
-      !check_quotas(*this, {tenant, 0, {0, 0, request.bytes()}}, answer))
+  const auto pool = level() >= pools_level ? stored_pool(request.pool()) : std::string{};
+  disk.mutable_disk()->set_pool(pool);
+  if (!check_pool_exists(*this, pool, answer) ||
+      !tables.has_capacity(disk.ByteSizeLong(), answer) ||
+      !check_quotas(*this, {tenant, 0, resources::of_disk(pool, request.bytes())}, answer))
     return;
   show(disk, answer);
   vms_and_nodes.put_disk(std::move(disk));
@@ -207,7 +186,10 @@ void disk_commands::attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm
                       worded("` first: the disk is then replicated to the node where the VM runs",
                              "` first: then it is copied to where that runs"));
   const bool is_new = disk.disk().copies().empty();
-  if (is_new && !check_disk_capacity(next.disks(0).copies(), disk.disk().bytes(), answer)) return;
+  if (is_new ? !check_disk_space(*this, next.disks(0).copies(), disk.disk().pool(),
+                                 disk.disk().bytes(), answer)
+             : !check_nodes_have_pools(*this, next, answer))
+    return;
   next.set_generation(vm.generation() + 1);
   emit_event(next, now(), make_reason(reason::GOT_DISK, {}, {name}));
   // Cancel any pending deletion of the disk's files on these nodes.
@@ -230,8 +212,11 @@ void disk_commands::attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm
             worded(" has yet to be created from its image, which happens when its VM starts",
                    " begins as an image, which is copied when its VM starts"),
         "`vm stop " + vm.spec().name() + "` first");
-  if (disk.disk().copies().empty() && !vm.disks().empty() &&
-      !check_disk_capacity(vm.disks(0).copies(), disk.disk().bytes(), answer))
+  const auto& pool = disk.disk().pool();
+  const auto bytes = disk.disk().copies().empty() ? disk.disk().bytes() : 0;
+  disk_replicas needed_on = vm.disks().empty() ? disk_replicas{} : vm.disks(0).copies();
+  if (needed_on.empty() && !pool.empty()) needed_on.Add()->set_node(vm.node());
+  if ((bytes != 0 || !pool.empty()) && !check_disk_space(*this, needed_on, pool, bytes, answer))
     return;
   pb::Vm next = vm;
   if (disk.waits_for().empty()) {
@@ -338,8 +323,8 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
                   disk_label(request.name()) + " has " + size_text(old.bytes()) +
                       ": it can only grow, to " + size_text(spec_limits::disk_max) + " at most");
   const auto more = request.bytes() - old.bytes();
-  if (!check_disk_capacity(old.copies(), more, answer) ||
-      !check_quotas(*this, {tenant, 0, {0, 0, more}}, answer))
+  if (!check_disk_space(*this, old.copies(), old.pool(), more, answer) ||
+      !check_quotas(*this, {tenant, 0, resources::of_disk(old.pool(), more)}, answer))
     return;
   pb::NamedDisk shown = found != nullptr ? *found : to_named_disk(*vm, index);
   shown.mutable_disk()->set_bytes(request.bytes());
@@ -416,6 +401,12 @@ std::unique_ptr<listing> list_disks(const machine::tables& t, const pb::Query& q
 
 }  // namespace
 
+void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Answer& answer) {
+  std::string what = "there is no " + disk_label(name);
+  if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
+  refuse(answer, errc::not_found, std::move(what), "see `disk list`");
+}
+
 std::string disk_key(std::string_view tenant, std::string_view name) {
   std::string out{tenant};
   return (out += '/') += name;
@@ -457,7 +448,16 @@ void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms) {
     if (disk_outlives_vm(vm, vm.disks(i))) all.put_disk(remove_disk_from_vm(rest, i, now_ms));
 }
 
-void invalidate_detached_replicas(fleet& all, node_id node, std::int64_t now_ms) {
+void invalidate_replicas(const command_context& w, node_id node,
+                         const std::function<bool(const pb::Disk&)>& is_lost) {
+  auto& all = w.vms_and_nodes;
+  std::vector<vm_ptr> there;
+  all.vms().for_each([&](const vm_item& i) {
+    if (is_in_sync_on(*i.vm, node) && std::ranges::any_of(i.vm->disks(), is_lost))
+      there.push_back(i.vm);
+  });
+  for (const auto& vm : there)
+    if (pb::Vm next = *vm; mark_replica_lost(next, node, w.time_ms)) all.put_vm(std::move(next));
   std::vector<pb::NamedDisk> affected;
   all.detached_disks().items().for_each([&](const disk_table::item& i) {
     const auto& known = i.message->disk().copies();
@@ -466,14 +466,14 @@ void invalidate_detached_replicas(fleet& all, node_id node, std::int64_t now_ms)
     });
     // Skip a disk whose newest replica is unknown: the node may have lost its log but kept the disk
     // file, and that file may be the newest.
-    if (other && is_in_sync_on(known, node) && !i.message->doubted())
+    if (other && is_in_sync_on(known, node) && !i.message->doubted() && is_lost(i.message->disk()))
       affected.push_back(*i.message);
   });
   for (auto& disk : affected) {
     for (auto& c : *disk.mutable_disk()->mutable_copies()) {
       if (c.node() != node.value()) continue;
       c.set_state(pb::Disk::COPY_OUT);
-      c.set_since_ms(now_ms);
+      c.set_since_ms(w.time_ms);
     }
     disk.set_generation(disk.generation() + 1);
     all.put_disk(std::move(disk));

@@ -12,16 +12,20 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/fleet.hpp"
+#include "runtime/state/tables/table.hpp"
 
 namespace blixard::state {
 
 /// Maximum number of disks per VM: as many as one replication connection can carry.
 inline constexpr int vm_disks_max = 16;
+
+void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Answer& answer);
 
 /// Returns the VM's disk at `index` in the form that answers use.
 [[nodiscard]] pb::NamedDisk to_named_disk(const pb::Vm& vm, int index);
@@ -35,9 +39,10 @@ inline constexpr int vm_disks_max = 16;
 [[nodiscard]] bool is_disk_name_free(const fleet& all, std::string_view tenant,
                                      std::string_view name, pb::Answer& answer);
 
-/// Marks the node's replicas of detached disks as out of date, if another node has an in-sync one.
-/// Called when a node comes back with a different data directory.
-void invalidate_detached_replicas(fleet& all, node_id node, std::int64_t now_ms);
+/// Marks the node's replicas of the lost disks as out of date, if another node has an in-sync one.
+/// For a disk without another one, the node itself reports whether it still has the file.
+void invalidate_replicas(const command_context& w, node_id node,
+                         const std::function<bool(const pb::Disk&)>& is_lost);
 
 /// Turns the disks that outlive a deleted VM into detached disks.
 void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms);

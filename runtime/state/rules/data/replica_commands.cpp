@@ -137,8 +137,14 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
     answer.mutable_done();
     return;
   }
+  // First, because a replica that is in sync again has no details.
+  bool is_map_discarded = false;
+  if (level() >= transfers_level)
+    for (auto& disk : *next.mutable_disks())
+      is_map_discarded |= record_resync_details(disk, change);
   const auto done = (is_idle ? change_idle_replicas : change_replicas)(next, change, time_ms);
   if (!done) return refuse(answer, done.error().code, done.error().message);
+  if (is_map_discarded) emit_event(next, now(), discarded_map_reason(change));
   if (change.what() == pb::CopiesChange::REFIT)
     apply_disk_changes(*this, next);
   else if (old->has_verifying() && !next.has_verifying())

@@ -72,6 +72,7 @@ pb::VmSpec spec_of_test(const pb::VmSpec& original, const pb::Task& task) {
   out.set_firmware(original.firmware());
   out.set_memory_bytes(original.memory_bytes());
   out.set_disk_bytes(original.disk_bytes());
+  out.set_pool(original.pool());
   out.set_boots_own_disk(original.boots_own_disk());
   if (original.screen()) out.set_screen(true);
   out.mutable_qemu()->set_append(original.qemu().append());

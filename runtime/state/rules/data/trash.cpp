@@ -357,6 +357,7 @@ void apply_trash_report(const pb::NodeFiles& report, pb::Node& node) {
     if (it == by_key.end() || !pb::TrashedFiles::Seen_IsValid(it->second->seen())) continue;
     files.set_seen(it->second->seen());
     files.set_bytes(std::min(it->second->bytes(), spec_limits::disk_max));
+    if (!node.pools().empty()) files.set_pooled_bytes(it->second->pooled_bytes());
   }
 }
 

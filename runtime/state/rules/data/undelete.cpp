@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
@@ -45,7 +46,8 @@ class undeletion : command_context {
   void run() {
     reset_to_stopped();
     clear_job_settings(vm_, now());
-    if (!claim_name() || !check_quotas(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
+    if (!claim_name() ||
+        !check_quotas(*this, {spec().tenant(), 1, needs_of(spec(), level())}, answer_) ||
         !find_data() || !find_images() || !claim_addresses())
       return;
     drop_start_order_cycles(vms_and_nodes, *vm_.mutable_spec());
@@ -186,6 +188,12 @@ bool undeletion::refuse_without_data(node_id location) {
   if (files_status_on(vms_and_nodes.inventory(), deleted_, location) == pb::TrashedFiles::UNSEEN)
     return reject(errc::invalid_state, node + " has just started, and is still looking for " + disk,
                   "try again in a few seconds");
+  for (const auto& pool : vms_and_nodes.node(location)->pools())
+    if (!pool.problem().empty() && bytes_by_pool(vm_).contains(pool.name()))
+      return reject(
+          errc::invalid_state,
+          disk + " is in pool " + quote(pool.name()) + ", which is unavailable on " + node,
+          "see `pool list`");
   return reject(errc::invalid_state, disk + " is not on " + node + " any more",
                 "put the disk files back; or " + forced_command_hint() +
                     " restores the VM without them, and it does not start automatically");
@@ -272,6 +280,10 @@ bool undeletion::check_capacity_on(node_id node, const resources& needs) {
   if (n.capacity.disk_bytes != 0 &&
       lacks(needs.disk_bytes, n.allocated.disk_bytes, n.capacity.disk_bytes))
     what = "disk space";
+  for (const auto& [pool, bytes] : needs.pools)
+    if (n.capacity.in_pool(pool) != 0 &&
+        lacks(bytes, n.allocated.in_pool(pool), n.capacity.in_pool(pool)))
+      what = "disk space";
   return what == nullptr || n.info->state() == pb::NODE_LEFT ||
          reject(errc::unplaceable,
                 "node " + to_string(node) + " has the disk of " + label() + ", but too little " +
@@ -298,11 +310,11 @@ bool undeletion::reserve_node(const pb::VmSpec& without_attached) {
       unplaceable(spec().name(), decision_at_level(std::move(verdict), level()), level(), answer_);
       return false;
     }
-  } else if (!check_capacity_on(reserved_node_of(vm_), needs_of(without_attached))) {
+  } else if (!check_capacity_on(reserved_node_of(vm_), needs_of(without_attached, level()))) {
     return false;
   }
   return std::ranges::all_of(vm_.disks(0).copies(), [&](const pb::Disk::Copy& c) {
-    return check_capacity_on(node_id{c.node()}, {0, 0, disk_bytes_of(without_attached)});
+    return check_capacity_on(node_id{c.node()}, needs_of(without_attached, level()).only_disks());
   });
 }
 

@@ -162,8 +162,14 @@ void add_firmware_disk(const command_context& w, pb::Vm& vm) {
   disk.set_bytes(firmware_disk_bytes);
   disk.set_id(derive_disk_id(w.applied, w.time_ms, firmware_disk_name));
   // All disks of a VM have their replicas on the same nodes. The new disk is empty on all of them.
-  if (!vm.disks().empty()) *disk.mutable_copies() = vm.disks(0).copies();
-  for (auto& replica : *disk.mutable_copies()) replica.clear_stamp();
+  if (!vm.disks().empty()) {
+    *disk.mutable_copies() = vm.disks(0).copies();
+    disk.set_pool(vm.disks(0).pool());
+  }
+  for (auto& replica : *disk.mutable_copies()) {
+    replica.clear_stamp();
+    replica.clear_move();
+  }
   *vm.add_disks() = std::move(disk);
 }
 

@@ -22,6 +22,7 @@
 #include "runtime/state/placement/placement.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
@@ -239,6 +240,9 @@ void set_migration_mode(const command_context& w, const pb::MovePlan& plan,
   moving.set_max_downtime_ms(plan.max_downtime_ms());
   moving.set_urgent(plan.max_downtime_ms() != 0 &&
                     w.vms_and_nodes.node(node_id{vm.node()})->evacuating());
+  // A host that is shutting down has no time to spare.
+  if (w.level() >= transfers_level && !w.vms_and_nodes.node(node_id{vm.node()})->evacuating())
+    moving.set_bandwidth(settings_of(w.tables).migration_bandwidth());
   if (plan.live()) return;
   *moving.mutable_why() = plan.why();
   if (!is_obvious_cold_reason(plan.why()))

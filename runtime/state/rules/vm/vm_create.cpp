@@ -16,6 +16,7 @@
 #include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
@@ -212,7 +213,8 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   };
   if (const auto ok = validate(spec, w.level()); !ok)
     return reject(ok.error().code, ok.error().message, ok.error().hint);
-  if (!is_vm_name_free(w, spec, answer)) return false;
+  if (!is_vm_name_free(w, spec, answer) || !choose_pool(w, spec, create.has_restored(), answer))
+    return false;
   if (is_restored)
     drop_start_order_cycles(w.vms_and_nodes, spec);
   else if (w.level() >= start_order_level && !check_start_order(w.vms_and_nodes, {}, spec, answer))
@@ -223,7 +225,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
       !is_disk_name_free(w.vms_and_nodes, spec.tenant(), spec.name(), answer))
     return false;
   if (!w.tables.has_capacity(spec.ByteSizeLong(), answer) ||
-      !check_quotas(w, {spec.tenant(), 1, needs_of(spec)}, answer))
+      !check_quotas(w, {spec.tenant(), 1, needs_of(spec, w.level())}, answer))
     return false;
   if (w.level() != 0 && !is_test &&
       !(assign_addresses(w, vm, answer) && check_requested_ports(w, vm, answer)))
@@ -239,6 +241,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
   if (!spec.image().empty()) set_base_image(w, vm, image);
   add_firmware_disk(w, vm);
+  put_disks_into_pool(w, vm);
   if (!is_restored)
     return pending_image != nullptr ||
            plan_warm_start(w, vm, image, start_mode{create.cold()}, answer);

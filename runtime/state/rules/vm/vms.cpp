@@ -27,6 +27,7 @@
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
@@ -195,11 +196,13 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   if (vm = apply_action_to_saved_memory(*this, vm, action, answer); !vm) return;
   switch (action.action()) {
     case pb::VM_START:
-      return start(vm, action.accept_loss(), answer);
+      start(vm, action.accept_loss(), answer);
+      return move_disks_at_start(*this, *vm);
     case pb::VM_STOP:
       return stop(vm, action.force(), answer);
     case pb::VM_RESTART:
-      return restart(vm, answer);
+      restart(vm, answer);
+      return move_disks_at_start(*this, *vm);
     case pb::VM_PAUSE:
       return pause(vm, answer);
     case pb::VM_RESUME:

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "messages/domain/pools.hpp"
 #include "messages/proto.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "tests/unit/state/named_disks.hpp"
@@ -20,6 +21,8 @@ class typed_commands : public state::testing::named_disks {
     for (const std::uint64_t id : {1, 2, 3}) equip(id);
     EXPECT_EQ(type("network create lab --subnet 10.88.0.0/24").message(), "");
     EXPECT_EQ(type("vm create word --stopped").message(), "");  // for `--after word`
+    EXPECT_EQ(type("pool add word /mnt/word").message(), "");   // for `--pool word`
+    for (const std::uint64_t id : {1, 2, 3}) report_pool(id, "word", 100 * GiB);
     add_image("base", 'a', "");
     add_image("installer", 'b', "cd { bios: true }");
   }
@@ -30,7 +33,7 @@ class typed_commands : public state::testing::named_disks {
     if (inv) inv->texts = {{"user-data", "#cloud-config\npackages: [vim]\n"}};
     const auto request = inv.and_then([](const auto& i) { return i.spec->build(i, {}); });
     pb::Command command;
-    if (request && parse(command, request->body)) return f.run(command);
+    if (request && parse(command, request->body)) return run_with_ids(command);
     pb::Answer out;
     out.set_error(static_cast<std::uint32_t>(errc::invalid_argument));
     out.set_message(request ? "not a command" : request.error().message);
@@ -44,8 +47,34 @@ class typed_commands : public state::testing::named_disks {
     EXPECT_EQ(answer.message(), "");
   }
 
+  void report(std::uint64_t node, pb::NodePools what) {
+    what.set_node(node);
+    what.set_incarnation(f.node(node).incarnation());
+    pb::Command command;
+    *command.mutable_node_pools() = std::move(what);
+    EXPECT_EQ(f.run(command).message(), "");
+  }
+  void report_pool(std::uint64_t node, const std::string& name, std::uint64_t bytes,
+                   const std::string& problem = {}) {
+    pb::NodePools what;
+    auto& pool = *what.add_pools() = *pool_on(f.node(node), name);
+    pool.set_size_bytes(bytes);
+    pool.set_problem(problem);
+    report(node, std::move(what));
+  }
+
  private:
   void TestBody() override {}
+
+  /// Adds the ids that the leader would draw for a new VM.
+  pb::Answer run_with_ids(pb::Command& command) {
+    const auto next_id = [this] { return std::to_string(1'000'000'000'000'000 + ++ids_); };
+    if (command.has_vm_create()) {
+      command.mutable_vm_create()->set_uuid(next_id());
+      command.mutable_vm_create()->set_disk_id(next_id());
+    }
+    return f.run(command);
+  }
 
   void equip(std::uint64_t id) {
     auto node = state::testing::fixture::node_of(id, 16, 32 * GiB);
@@ -58,6 +87,8 @@ class typed_commands : public state::testing::named_disks {
         "types: 'pc-q35-7.2' address_bits: 40 }"));
     EXPECT_EQ(f.register_node(node).message(), "");
   }
+
+  std::uint64_t ids_ = 0;
 };
 
 }  // namespace blixard::model

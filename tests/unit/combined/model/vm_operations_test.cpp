@@ -57,6 +57,7 @@ std::optional<std::string> line_of(operation what) {
       {operation::detach_disk, "disk detach data"},
       {operation::detach_system_disk, "disk detach db"},
       {operation::grow_disk, "disk set db --size 2G"},
+      {operation::move_disk, "disk move db --pool word"},
       {operation::restore_snapshot, "snapshot restore db base"}};
   if (what == operation::snapshot || what == operation::snapshot_memory) return std::nullopt;
   if (lines.contains(what)) return lines.at(what);

@@ -98,13 +98,9 @@ std::vector<std::string> values_of(const vm_setting& s, const pb::VmSpec& spec) 
 
 TEST(vm_settings, every_field_of_the_spec_has_a_row) {
   // The first three are arguments of the command, and the cluster maintains the others.
-  std::set<std::string> covered{"name",
-                                "tenant",
-                                "desired",
-                                "attached_bytes",
-                                "boots_from_cd",
-                                "boots_own_disk",
-                                "restart.backoff_max_seconds"};
+  std::set<std::string> covered{
+      "name",          "tenant",         "desired",    "attached_bytes",
+      "boots_from_cd", "boots_own_disk", "pool_bytes", "restart.backoff_max_seconds"};
   for (const auto& s : vm_settings()) covered.emplace(s.field);
   const auto* spec = pb::VmSpec::descriptor();
   for (int i = 0; i < spec->field_count(); ++i) {

@@ -3,16 +3,38 @@
 
 #include <filesystem>
 #include <fstream>
+#include <iostream>
 #include <optional>
+#include <random>
+#include <set>
 
+#include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/disks/pools/disk_move.hpp"
 #include "tests/unit/disks/guarded_vm.hpp"
 #include "tests/unit/disks/guest.hpp"
+#include "tests/unit/tier.hpp"
 
 namespace blixard::disks {
 namespace {
 
 using namespace test;
+
+std::uint64_t bytes_read() {
+  std::ifstream io{"/proc/self/io"};
+  std::string name;
+  std::uint64_t bytes = 0;
+  io >> name >> bytes;
+  return bytes;
+}
+
+std::int64_t resident_mib() {
+  std::int64_t size = 0;
+  std::int64_t pages = 0;
+  std::ifstream{"/proc/self/statm"} >> size >> pages;
+  return pages / 256;
+}
 
 class crashed_vm : public ::testing::Test {
  protected:
@@ -64,13 +86,6 @@ class crashed_vm : public ::testing::Test {
     return share;
   }
 
-  static std::uint64_t bytes_read() {
-    std::ifstream io{"/proc/self/io"};
-    std::string name;
-    std::uint64_t bytes = 0;
-    io >> name >> bytes;
-    return bytes;
-  }
   static std::string file_in(const directory& node, const char* name) {
     return directory_of(node.path(), disk_uuid) + "/" + name;
   }
@@ -109,6 +124,60 @@ TEST_F(crashed_vm, everything_is_compared_if_another_program_has_written_to_a_re
       std::filesystem::last_write_time(data_in(remote_)) + std::chrono::seconds{1});
   EXPECT_GT(recover(), 0.99);
   EXPECT_TRUE(vm_->await_note("another program or an earlier release has written"));
+}
+
+/// The worst case: an intent covers a whole region, however little of it is written.
+TEST_F(crashed_vm, recent_random_writes_cost_all_data_in_their_regions) {
+  std::mt19937_64 random{1};
+  std::set<std::uint64_t> written{3, 70};
+  constexpr std::uint64_t page = 4 * limits::KiB;
+  start(3'600'000);
+  for (std::uint64_t n = 0; n < data_bytes / page / 50; ++n) {  // 2 % of the data
+    const auto piece = *written.insert(random() % pieces).first;
+    guest_->write(offset_of(piece) + random() % (piece_bytes / page) * page,
+                  std::string(page, 'r'));
+  }
+  crash();
+  const auto share = recover();
+  std::cout << "after random writes to 2 % of the data, " << share << " of it was compared\n";
+  EXPECT_LT(share, static_cast<double>(written.size()) / pieces + 0.05);
+}
+
+TEST(sparse_disk, the_cost_of_a_new_replica_follows_the_data_and_not_the_size) {
+  const auto measure = [](std::uint64_t size, std::uint64_t data) {
+    const directory local;
+    const directory remote;
+    const remote_node other{node_id{2}, remote.path()};
+    const std::string piece(limits::MiB, 'd');
+    {
+      const auto file = replica_file::open(local.path(), disk_uuid, size, {});
+      for (std::uint64_t at = 0; at < size; at += size / (data / piece.size()))
+        EXPECT_TRUE(file->write(at, std::as_bytes(std::span{piece})));
+    }
+    small_cluster cluster{size};
+    cluster.add_copy(2, other.address(), true);
+    const auto memory_before = resident_mib();
+    const auto read_before = bytes_read();
+    const auto began_ms = monotonic_ms();
+    guarded_vm vm{cluster, local.path(), size};
+    const guest idle{vm.take_qemu_end()};
+    vm.start();
+    EXPECT_TRUE(vm.await_begin());
+    bool is_in_sync = false;
+    for (int wait = 0; wait < 20 && !is_in_sync; ++wait) is_in_sync = vm.await_in_sync(2);
+    EXPECT_TRUE(is_in_sync) << vm.why(2);
+    const auto share = static_cast<double>(bytes_read() - read_before) / static_cast<double>(data);
+    std::cout << format_size(data) << " on " << format_size(size) << ": "
+              << monotonic_ms() - began_ms << " ms, " << resident_mib() - memory_before
+              << " MiB more memory, read " << share << " times the data\n";
+    EXPECT_GE(share, 1.0);
+    EXPECT_LT(share, 10.0) << "the holes are at least 200 times as large as the data";
+    EXPECT_GE(allocated_bytes_of(directory_of(remote.path(), disk_uuid) + "/data"), data);
+  };
+  const std::uint64_t data = is_quick_tier() ? 20 * limits::MiB : 2'000 * limits::MiB;
+  measure(4'000 * limits::GiB, data);
+  measure(400 * limits::GiB, data);
+  measure(4'000 * limits::GiB, data / 10);
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <condition_variable>
 #include <mutex>
 
+#include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "tests/unit/disks/remote_node.hpp"
@@ -28,6 +29,8 @@ struct detached : ::testing::Test {
   const directory remote;
   remote_node node{node_id{2}, remote.path()};
   detached_replicator::task task{"default/old", disk_uuid, generation, node_id{2}, node.address()};
+
+  replication::idle_progress last_progress;
 
   /// Creates the local replica with the given content and stamp.
   void write(std::string_view text, const replication::stamp& mark) const {
@@ -59,7 +62,8 @@ struct detached : ::testing::Test {
                              .done = [&](const auto&) { record(outcome::done); },
                              .unfit = [&](const auto&) { record(outcome::unfit); },
                              .note = [](const std::string&) {},
-                             .again = 10ms}};
+                             .again = 10ms,
+                             .progress = [this](auto&, auto& now) { last_progress = now; }}};
     all.set(cluster, {task});
     std::unique_lock lock{mutex};
     changed.wait_for(lock, 60s, [&] { return seen != outcome::none; });
@@ -82,6 +86,29 @@ TEST_F(detached, the_new_replica_has_the_same_data_and_stamp) {
   ASSERT_EQ(replicate(), outcome::done);
   EXPECT_TRUE(content(data_in(remote)) == content(data_in(local)));
   EXPECT_EQ(remote_stamp(), mark);
+}
+
+TEST_F(detached, only_the_changes_since_a_common_mark_are_compared) {
+  constexpr std::uint64_t unrecorded_at = limits::MiB;
+  for (const auto* dir : {&local, &remote}) {
+    const auto file = replica_file::open(dir->path(), disk_uuid, detached_bytes, "{}");
+    const std::string own = dir == &local ? "local" : "remote";
+    ASSERT_TRUE(file->write(unrecorded_at, std::as_bytes(std::span{own})));
+    file->changes().set_mark(42);
+    ASSERT_TRUE(file->write(dir == &local ? 0 : 2 * limits::MiB, std::as_bytes(std::span{own})));
+    for (int n = 0; n < 3; ++n) file->changes().checkpoint();  // until no intent is left
+    ASSERT_TRUE(write_stamp(file->directory(), {5, condition::complete}));
+  }
+  ASSERT_EQ(replicate(), outcome::done);
+  auto copy = content(data_in(remote));
+  EXPECT_EQ(copy.substr(unrecorded_at, 6), "remote");
+  copy.replace(unrecorded_at, 6, std::string_view{"local\0", 6});
+  EXPECT_TRUE(copy == content(data_in(local)));
+
+  ASSERT_TRUE(write_file(directory_of(remote.path(), disk_uuid) + "/changes", "garbage", false));
+  ASSERT_EQ(replicate(), outcome::done);
+  EXPECT_TRUE(content(data_in(remote)) == content(data_in(local)));
+  EXPECT_EQ(last_progress.discarded_map, "it is damaged");
 }
 
 TEST_F(detached, a_disk_that_never_had_a_stamp_counts_as_in_sync) {

@@ -1,5 +1,6 @@
 // Tests resynchronisation: how the relay tracks the writes that a replica has missed, and copies
 // them while the guest keeps writing.
+#include "messages/limits.hpp"
 #include "tests/unit/disks/replication/rig.hpp"
 
 namespace blixard::replication {
@@ -210,6 +211,40 @@ TEST(replica_resync, reports_its_progress) {
   ASSERT_TRUE(r.proposes(change::progress, remote_id));
   EXPECT_GT(r->wanted()->percent, 0U);
   EXPECT_LT(r->wanted()->percent, 100U);
+}
+
+TEST(replica_resync, copies_at_the_bandwidth_limit_and_estimates_the_time_left) {
+  auto r = rig::out_of_date(~0ULL, 640);  // 40 MiB
+  r.decide([](decision& d) {
+    d.resync_bandwidth = 2 * limits::MiB;
+    rig::of(d, remote_id).state = replica_state::rewritten;
+  });
+  const auto began = r.now();
+  r->paused(r.now());
+  std::uint64_t copied = 0;
+  while (r.now() < began + 5'000) {
+    copied += rig::ranges_of(r.finish_jobs(), kind::copy_ranges);
+    r.advance(r->wake_ms() - r.now());
+  }
+  EXPECT_NEAR(static_cast<double>(copied * range_bytes) / limits::MiB, 10, 1);
+  ASSERT_TRUE(r.proposes(change::progress, remote_id));
+  EXPECT_NEAR(r->wanted()->seconds_left, 15, 2);
+}
+
+TEST(replica_resync, reports_why_a_change_map_was_discarded_from_the_start) {
+  rig r({replica_state::in_sync, replica_state::out}, false, 5, 64);
+  r.finish_jobs();
+  r.decide_open();
+  r.connect(remote_id, complete_stamp(3));
+  r->finished(r.take_actions(kind::sync).at(0).job, 0, r.now());
+  const auto listing = r.take_actions(kind::list_changes).at(0).job;
+  r->narrow(listing, {{0, 64}}, "it is damaged");
+  r->finished(listing, 0, r.now());
+  ASSERT_TRUE(r.proposes(change::progress, remote_id));
+  EXPECT_EQ(r->wanted()->discarded_map, "it is damaged");
+  r.catch_up();
+  ASSERT_TRUE(r.proposes(change::in_sync, remote_id));
+  EXPECT_EQ(r->wanted()->discarded_map, "it is damaged") << "a progress report may be lost";
 }
 
 }  // namespace

@@ -234,22 +234,36 @@ std::vector<permission_case> level_2() {
   return rows;
 }
 
+std::vector<permission_case> level_3() {
+  auto rows = level_2();
+  rows.push_back({"pool_add { name: 'ssd' directory: '/mnt' }", admins_of_all});
+  rows.push_back({"pool_remove { name: 'ssd' }", admins_of_all});
+  rows.push_back({"disk_move { tenant: 'shop' name: 'x' }", in_shop});
+  return rows;
+}
+
 TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table) {
-  const auto before = f.sm.view().encode({});
   std::set<int> tried{pb::Command::kKvPut, pb::Command::kKvCas, pb::Command::kKvDelete,
                       // The authenticator checks the key-value commands. Token revocation is tested
                       // below.
                       pb::Command::kTokenRevoke};
-  for (const auto& row : level_2()) {
-    tried.insert(from_text<pb::Command>(row.command).op_case());
-    for (const std::string name : {"", "outsider", "viewer-shop", "operator-shop", "admin-shop",
-                                   "viewer-all", "operator-all", "admin-all", "root"}) {
-      ASSERT_TRUE(f.sm.load(before.bytes()));
-      const bool is_allowed = name == "root" || std::ranges::count(row.allowed, name) == 1;
-      EXPECT_EQ(code_as(name, row.command) != errc::permission_denied, is_allowed)
-          << name << ": " << row.command;
+  const auto check = [&](const std::vector<permission_case>& rows) {
+    const auto before = f.sm.view().encode({});
+    for (const auto& row : rows) {
+      tried.insert(from_text<pb::Command>(row.command).op_case());
+      for (const std::string name : {"", "outsider", "viewer-shop", "operator-shop", "admin-shop",
+                                     "viewer-all", "operator-all", "admin-all", "root"}) {
+        ASSERT_TRUE(f.sm.load(before.bytes()));
+        const bool is_allowed = name == "root" || std::ranges::count(row.allowed, name) == 1;
+        EXPECT_EQ(code_as(name, row.command) != errc::permission_denied, is_allowed)
+            << name << ": " << row.command;
+      }
     }
-  }
+    ASSERT_TRUE(f.sm.load(before.bytes()));
+  };
+  check(level_2());
+  ASSERT_EQ(code_as("", "cluster_level { level: 3 }"), errc::ok);
+  check(level_3());
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(all.field(i)->number()));

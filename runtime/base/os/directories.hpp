@@ -9,7 +9,7 @@
 
 #include "runtime/base/os/background.hpp"
 
-namespace blixard::vm {
+namespace blixard {
 
 /// Returns the names in a directory, or an empty list if it cannot be read.
 [[nodiscard]] inline std::vector<std::string> names_in(const std::string& directory) {
@@ -35,4 +35,4 @@ inline void remove_tree(const std::filesystem::path& path, const std::atomic<boo
   quiet.sleep_if_slice_used();
 }
 
-}  // namespace blixard::vm
+}  // namespace blixard

@@ -1,0 +1,118 @@
+#include "actors/host/pools.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/pools.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/disks/pools/pool_manager.hpp"
+#include "runtime/state/core/level.hpp"
+
+namespace blixard::actors {
+namespace {
+
+constexpr std::uint64_t pool_check_interval_ns = 200'000'000;
+constexpr std::uint64_t pool_report_interval_ns = 1'500'000'000;
+
+bool is_stopped_without_memory(const pb::Vm& vm) {
+  return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
+         !vm.has_suspension();
+}
+
+/// Returns true if the previous guest has gone, and the start waits for the disks to move.
+bool is_start_waiting(const pb::Vm& vm) {
+  return moves_disks_at_start(vm) && vm.phase() == pb::PHASE_STARTING;
+}
+
+void add_wanted(const pb::Disk& disk, node_id self, disks::wanted_replica wanted,
+                std::vector<disks::wanted_replica>& to) {
+  const auto* own = replica_on(disk.copies(), self);
+  if (own == nullptr || !disk.image().empty() || disk.id().size() != uuid_bytes) return;
+  wanted.disk = uuid_text(disk.id());
+  wanted.pool = disk.pool();
+  if (own->has_move()) wanted.recorded = own->move();
+  to.push_back(std::move(wanted));
+}
+
+}  // namespace
+
+pools::pools(const shared_info& info)
+    : info_(info),
+      filling_(info.registry->gauge<metrics::metric::pools_filling>()),
+      unavailable_(info.registry->gauge<metrics::metric::pools_unavailable>()) {}
+
+void pools::set_node(const pb::Node& node) {
+  info_.pools->set_pools(info_.cluster, {node.pools().begin(), node.pools().end()});
+}
+
+/// On the VM's own node, a start requests the move itself (runtime/vm/vm_start.cpp).
+void pools::set_vm(std::uint64_t id, const pb::Vm* vm) {
+  std::vector<disks::wanted_replica> all;
+  if (vm != nullptr) {
+    const bool may_move = is_stopped_without_memory(*vm) ||
+                          (vm->node() != info_.self.value() && is_start_waiting(*vm));
+    for (const auto& disk : vm->disks())
+      add_wanted(disk, info_.self, {.vm = vm_id{id}, .may_move = may_move}, all);
+  }
+  info_.pools->set_replicas("VM " + std::to_string(id), std::move(all));
+}
+
+void pools::sync(const consensus::vm_sync& all) {
+  if (info_.pools == nullptr) return;
+  info_.pools->forget_replicas();  // an update with the other replicas follows
+  for (const auto& vm : all.list) set_vm(vm->id(), vm.get());
+  if (all.node) set_node(*all.node);
+}
+
+void pools::update(const consensus::vm_update& u) {
+  if (info_.pools == nullptr) return;
+  if (u.node) set_node(*u.node);
+  for (const auto& one : u.list) set_vm(one.id, one.vm.get());
+  for (const auto& [key, disk] : u.disks) {
+    std::vector<disks::wanted_replica> all;
+    if (disk) add_wanted(disk->disk(), info_.self, {.may_move = disk->waits_for().empty()}, all);
+    info_.pools->set_replicas("disk " + key, std::move(all));
+  }
+  if (!u.trash) return;
+  std::vector<disks::wanted_replica> all;
+  for (const auto& deleted : *u.trash)
+    for (const auto& disk : deleted->vm().disks())
+      add_wanted(disk, info_.self, {.is_deleted = true}, all);
+  info_.pools->set_replicas("trash", std::move(all));
+}
+
+std::optional<pb::Command> pools::tick(std::uint64_t incarnation, std::uint64_t now_ns) {
+  if (info_.pools == nullptr || now_ns < next_check_ns_) return {};
+  next_check_ns_ = now_ns + pool_check_interval_ns;
+  const auto all = info_.pools->pools();
+  filling_.set(static_cast<std::size_t>(std::ranges::count_if(all, &pb::Pool::is_filling)));
+  unavailable_.set(static_cast<std::size_t>(
+      std::ranges::count_if(all, [](const auto& pool) { return !pool.problem().empty(); })));
+  if (incarnation == 0 || info_.level.load(std::memory_order_relaxed) < state::pools_level)
+    return {};
+  pb::Command c;
+  auto& report = *c.mutable_node_pools() = info_.pools->changes();
+  if (report.pools().empty() && report.replicas().empty()) return {};
+  next_check_ns_ = now_ns + pool_report_interval_ns;
+  c.set_time_ms(unix_time_ms());
+  report.set_node(info_.self.value());
+  report.set_incarnation(incarnation);
+  return c;
+}
+
+bool waits_for_pool_move(const pb::Vm& vm, const state::inventory& nodes) {
+  const auto is_moving = [&](const pb::Disk::Copy& c) {
+    const auto* n = nodes.find(node_id{c.node()});
+    return c.has_move() && c.move().problem().empty() && is_in_sync(c) && c.node() != vm.node() &&
+           n != nullptr && state::is_healthy(*n->info);
+  };
+  return moves_disks_at_start(vm) && std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
+           return std::ranges::any_of(disk.copies(), is_moving);
+         });
+}
+
+}  // namespace blixard::actors

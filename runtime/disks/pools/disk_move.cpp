@@ -1,0 +1,109 @@
+#include "runtime/disks/pools/disk_move.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using move_result = tl::expected<void, error>;
+
+/// A move leaves this share of the target free, so that it does not pause the guests there.
+constexpr std::uint64_t move_reserve_percent = 2;
+
+move_result check_room(const std::string& root, std::uint64_t bytes) {
+  const auto system = file_system_of(root);
+  if (!system) return tl::unexpected(system.error());
+  const auto reserve = system->total_bytes / 100 * move_reserve_percent;
+  if (system->free_bytes >= bytes + reserve) return {};
+  return tl::unexpected(make_error(errc::disk_full, "it needs " + format_size(bytes + reserve) +
+                                                        ", and the pool has only " +
+                                                        format_size(system->free_bytes) + " free"));
+}
+
+move_result copy_data(const std::string& from, const std::string& to,
+                      const std::function<bool(std::uint32_t)>& progress) {
+  if (::access(from.c_str(), F_OK) != 0 && errno == ENOENT) return {};  // it was never used
+  const auto total = std::max<std::uint64_t>(allocated_bytes_of(from), 1);
+  bool is_wanted = true;
+  const auto copied = copy_sparse_file(from, to, [&](std::uint64_t) {
+    const auto percent = std::min<std::uint64_t>(100 * allocated_bytes_of(to) / total, 99);
+    return is_wanted = progress(static_cast<std::uint32_t>(percent));
+  });
+  if (!is_wanted) return tl::unexpected(make_error(errc::cancelled, "the move was cancelled"));
+  return copied.and_then([&] { return sync_path(to); });
+}
+
+move_result copy_record(const std::string& from, const std::string& to, const char* name) {
+  const auto text = read_file(from + name);
+  if (text) return write_file(to + name, *text, true);
+  return text.error().code == errc::not_found ? move_result{} : tl::unexpected(text.error());
+}
+
+/// A stamp that did not match the old file must not match the new one.
+move_result copy_stamp(const std::string& from, const std::string& to) {
+  const auto stamp = read_stamp(from);
+  return stamp.status == replication::stamp::condition::complete
+             ? write_stamp(to, stamp, last_written(from))
+             : copy_record(from, to, "/stamp");
+}
+
+/// The hard link in the VM's directory (runtime/vm/host/disks.hpp) would keep the old file.
+void drop_link_to(const std::string& data, const std::string& vm_directory) {
+  std::error_code missing;
+  const auto link = vm_directory + "/disk.raw";
+  if (std::filesystem::equivalent(data, link, missing)) (void)::unlink(link.c_str());
+}
+
+}  // namespace
+
+std::uint64_t allocated_bytes_of(const std::string& path) {
+  constexpr std::uint64_t unit_bytes = 512;
+  struct stat file {};
+  if (::stat(path.c_str(), &file) != 0) return 0;
+  return static_cast<std::uint64_t>(file.st_blocks) * unit_bytes;
+}
+
+move_result move_disk(const disk_move& move, const std::function<bool(std::uint32_t)>& progress) {
+  const auto from = directory_of(move.data_dir, move.disk);
+  const auto root = pool_root(move.data_dir, move.pool);
+  const auto to = root + "/moving/" + move.disk;
+  if (auto ok = check_disk_reachable(move.data_dir, move.disk); !ok) return ok;
+  if (auto ok = check_pool(move.data_dir, move.pool); !ok) return ok;
+  // A guest without replicas holds only the lock of its VM.
+  const auto vm_directory = move.data_dir + "/vms/" + to_string(move.vm);
+  const auto vm_lock = take_lock(vm_directory + "/lock");
+  if (!vm_lock && vm_lock.error().code != errc::not_found) return tl::unexpected(vm_lock.error());
+  const auto lock = lock_replica(from);
+  if (!lock) return tl::unexpected(lock.error());
+  const auto clear = [&] {
+    std::error_code ignored;
+    std::filesystem::remove_all(root + "/moving", ignored);
+    std::filesystem::remove(move.data_dir + "/moving/link", ignored);
+  };
+  clear();
+  auto done = check_room(root, allocated_bytes_of(from + "/data"))
+                  .and_then([&] { return make_directory(root + "/moving"); })
+                  .and_then([&] { return make_directory(to); })
+                  .and_then([&] { return copy_data(from + "/data", to + "/data", progress); })
+                  .and_then([&] { return copy_record(from, to, "/vm.json"); })
+                  .and_then([&] { return copy_stamp(from, to); })
+                  .and_then([&] {
+                    drop_link_to(from + "/data", vm_directory);
+                    return switch_disk(move.data_dir, move.disk, move.pool);
+                  });
+  clear();
+  return done;
+}
+
+}  // namespace blixard::disks

@@ -1,0 +1,34 @@
+// Moves a replica to another pool of the same node: copies its files, and then switches to the copy
+// in one atomic step. After a crash the disk is whole in one of the two pools.
+//
+// The stamp is written again for the new file. The change map is not, so the next
+// resynchronisation is a full one unless the replicas have run in sync since.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <tl/expected.hpp>
+
+#include "messages/errc.hpp"
+#include "messages/ids.hpp"
+
+namespace blixard::disks {
+
+struct disk_move {
+  std::string data_dir;
+  std::string disk;  // the UUID as text
+  std::string pool;  // empty means "default"
+  vm_id vm;          // the VM that has the disk; unset if there is none
+};
+
+/// Blocks until the move is complete. `progress` gets the percentage, and cancels by returning
+/// false. Only one move may run at a time. Errors: conflict if the disk or the VM is in use,
+/// disk_full, cancelled, and those of check_pool() and system_error.
+[[nodiscard]] tl::expected<void, error> move_disk(
+    const disk_move& move, const std::function<bool(std::uint32_t)>& progress);
+
+/// Returns the space that a file occupies, or 0 if it is missing.
+[[nodiscard]] std::uint64_t allocated_bytes_of(const std::string& path);
+
+}  // namespace blixard::disks

@@ -1,0 +1,335 @@
+#include "runtime/disks/pools/pool_files.hpp"
+
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <filesystem>
+#include <sstream>
+#include <string_view>
+
+#include "messages/generation.hpp"
+#include "messages/unique_fd.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using pool_result = tl::expected<void, error>;
+
+constexpr std::string_view pool_link_prefix = "../pools/";
+constexpr const char* pool_marker = "/pool";
+/// Marks both directories of a disk that is changing pools. The one without a link is obsolete.
+constexpr const char* switching_marker = "/switching";
+
+struct file_system_type {
+  std::uint32_t magic;
+  const char* name;
+  bool is_network = false;
+};
+/// FUSE counts as a network file system, because GlusterFS, CephFS and sshfs use it.
+constexpr auto file_system_types = std::to_array<file_system_type>({
+    {0xEF53, "ext4"},
+    {0x58465342, "xfs"},
+    {0x9123683E, "btrfs"},
+    {0x2FC12FC1, "zfs"},
+    {0xF2F52010, "f2fs"},
+    {0xCA451A4E, "bcachefs"},
+    {0x01021994, "tmpfs"},
+    {0x794C7630, "overlay"},
+    {0x6969, "nfs", true},
+    {0xFF534D42, "cifs", true},
+    {0xFE534D42, "smb", true},
+    {0x00C36400, "ceph", true},
+    {0x65735546, "fuse", true},
+    {0x01021997, "9p", true},
+    {0x0BD00BD0, "lustre", true},
+    {0x01161970, "gfs2", true},
+    {0x7461636F, "ocfs2", true},
+    {0x6B414653, "afs", true},
+});
+
+/// Serialises the changes to the links in DATA/disks.
+class link_lock {
+ public:
+  explicit link_lock(const std::string& data_dir)
+      : fd_(::open((data_dir + "/disks").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
+    while (::flock(fd_.get(), LOCK_EX) != 0 && errno == EINTR) {
+    }
+  }
+  ~link_lock() { (void)::flock(fd_.get(), LOCK_UN); }  // a forked child may share the descriptor
+  link_lock(const link_lock&) = delete;
+  link_lock& operator=(const link_lock&) = delete;
+
+ private:
+  unique_fd fd_;
+};
+
+bool has_entry(const std::string& path) {
+  struct stat unused {};
+  return ::lstat(path.c_str(), &unused) == 0;
+}
+
+bool is_reachable(const std::string& path) { return ::access(path.c_str(), F_OK) == 0; }
+
+std::string link_target_of(const std::string& path) {
+  std::error_code no_link;
+  return std::filesystem::read_symlink(path, no_link).string();
+}
+
+pool_result make_link(const std::string& target, const std::string& path) {
+  if (::symlink(target.c_str(), path.c_str()) == 0) return {};
+  return tl::unexpected(system_error("cannot create the link " + path));
+}
+
+pool_result rename_entry(const std::string& from, const std::string& to, unsigned flags = 0) {
+  if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), flags) == 0) return {};
+  return tl::unexpected(system_error("cannot rename " + from + " to " + to));
+}
+
+std::string disk_link_target(const std::string& pool, const std::string& disk) {
+  return std::string{pool_link_prefix} + pool + "/disks/" + disk;
+}
+
+std::string new_trash_path(const std::string& root) {
+  return root + "/trash/" + std::to_string(random_bits());
+}
+
+pool_result move_to_trash(const std::string& root, const std::string& disk) {
+  return rename_entry(root + "/disks/" + disk, new_trash_path(root)).and_then([&] {
+    return sync_path(root + "/trash");
+  });
+}
+
+/// A recovered or restored cluster keeps the high bits of its id, and so keeps its pools.
+std::string root_name_of(const pool_address& pool) {
+  std::ostringstream out;
+  out << "blixard-" << std::hex << (pool.cluster.value() >> generation_bits) << std::dec << "-node"
+      << pool.node.value() << '-' << pool.name;
+  return out.str();
+}
+
+pool_result check_local_directory(const std::string& directory) {
+  const auto system = file_system_of(directory);
+  if (!system) return tl::unexpected(system.error());
+  if (!system->is_network) return {};
+  return tl::unexpected(make_error(
+      errc::unsupported, directory + " is on a network file system (" + system->type +
+                             "), where a write could arrive after its VM has failed over"));
+}
+
+/// The node cleans up its own directories, and would delete a pool inside them.
+pool_result check_outside_of_node(const std::string& data_dir, const std::string& directory) {
+  const auto resolved = [](const std::string& path) {
+    std::error_code missing;
+    return std::filesystem::weakly_canonical(path + "/", missing) / "";
+  };
+  auto pools = linked_pools(data_dir);
+  pools.emplace_back();
+  for (const auto& pool : pools)
+    if (const auto own = resolved(pool_root(data_dir, pool)).string();
+        !own.empty() && resolved(directory).string().starts_with(own))
+      return tl::unexpected(make_error(errc::invalid_argument,
+                                       directory + " is inside the node's own directory " + own));
+  return {};
+}
+
+pool_result create_root(const std::string& root, const pool_address& pool) {
+  for (const char* name : {"", "/disks", "/trash"})
+    if (auto made = make_directory(root + name); !made) {
+      if (made.error().code == errc::permission_denied)
+        made.error().message += "; the node's user must own " + pool.directory;
+      return made;
+    }
+  const auto text = "This directory holds the disks of the Blixard pool '" + pool.name +
+                    "' on node " + to_string(pool.node) + " of cluster " + to_string(pool.cluster) +
+                    ".\n";
+  return write_file(root + pool_marker, text, true).and_then([&] {
+    return sync_path(pool.directory);
+  });
+}
+
+/// Restores missing links, and removes what an interrupted switch_disk() has left behind.
+pool_result link_disks(const std::string& data_dir, const std::string& pool) {
+  const auto root = pool_root(data_dir, pool);
+  const link_lock lock{data_dir};
+  for (const auto& disk : names_in(root + "/disks")) {
+    if (uuid_of(disk).empty()) continue;
+    const auto link = data_dir + "/disks/" + disk;
+    pool_result done;
+    if (!has_entry(link))
+      done = make_link(disk_link_target(pool, disk), link);
+    else if (pool_of_disk(data_dir, disk) == pool)
+      (void)::unlink((link + switching_marker).c_str());
+    else if (is_reachable(root + "/disks/" + disk + switching_marker) && is_reachable(link))
+      done = move_to_trash(root, disk);
+    if (!done) return done;
+  }
+  return sync_path(data_dir + "/disks");
+}
+
+}  // namespace
+
+std::string pool_root(const std::string& data_dir, const std::string& pool) {
+  return pool.empty() ? data_dir : data_dir + "/pools/" + pool;
+}
+
+std::vector<std::string> linked_pools(const std::string& data_dir) {
+  auto names = names_in(data_dir + "/pools");
+  std::erase_if(names, [](const std::string& name) { return name.ends_with(".tmp"); });
+  return names;
+}
+
+pool_result check_pool(const std::string& data_dir, const std::string& pool) {
+  const auto root = pool_root(data_dir, pool);
+  if (pool.empty() || is_reachable(root + pool_marker)) return {};
+  const auto target = link_target_of(root);
+  return tl::unexpected(make_error(
+      errc::unavailable, "pool '" + pool + "' is " +
+                             (target.empty() ? "not set up on this node"
+                                             : "unavailable: " + target +
+                                                   " is missing; is its file system mounted?")));
+}
+
+pool_result attach_pool(const std::string& data_dir, const pool_address& pool, bool may_create) {
+  const auto root = (std::filesystem::path{pool.directory} / root_name_of(pool)).string();
+  const bool exists = is_reachable(root + pool_marker);
+  if (exists || may_create)
+    if (auto local = check_local_directory(pool.directory); !local) return local;
+  if (!exists && may_create)
+    if (auto created = check_outside_of_node(data_dir, pool.directory).and_then([&] {
+          return create_root(root, pool);
+        });
+        !created)
+      return created;
+  for (const char* name : {"/disks", "/pools"})
+    if (auto made = make_directory(data_dir + name); !made) return made;
+  if (const auto link = pool_root(data_dir, pool.name); link_target_of(link) != root) {
+    (void)::unlink((link + ".tmp").c_str());
+    auto linked = make_link(root, link + ".tmp")
+                      .and_then([&] { return rename_entry(link + ".tmp", link); })
+                      .and_then([&] { return sync_path(data_dir + "/pools"); })
+                      .and_then([&] { return sync_path(data_dir); });
+    if (!linked) return linked;
+  }
+  return check_pool(data_dir, pool.name).and_then([&] { return link_disks(data_dir, pool.name); });
+}
+
+void detach_pool(const std::string& data_dir, const std::string& pool) {
+  const auto link = pool_root(data_dir, pool);
+  const link_lock lock{data_dir};
+  for (const char* name : {"/disks", "/trash", "/moving"})
+    if (!names_in(link + name).empty()) return;
+  for (const char* name : {pool_marker, "/disks", "/trash", "/moving"})
+    (void)std::remove((link + name).c_str());
+  (void)::rmdir(link_target_of(link).c_str());
+  (void)::unlink(link.c_str());
+}
+
+std::string pool_of_disk(const std::string& data_dir, const std::string& disk) {
+  const auto target = link_target_of(data_dir + "/disks/" + disk);
+  if (!target.starts_with(pool_link_prefix)) return {};
+  const auto begin = pool_link_prefix.size();
+  return target.substr(begin, target.find('/', begin) - begin);
+}
+
+pool_result check_disk_reachable(const std::string& data_dir, const std::string& disk) {
+  const auto pool = pool_of_disk(data_dir, disk);
+  return has_entry(pool_root(data_dir, pool)) ? check_pool(data_dir, pool) : pool_result{};
+}
+
+pool_result place_disk(const std::string& data_dir, const std::string& disk,
+                       const std::string& pool) {
+  const auto link = data_dir + "/disks/" + disk;
+  if (is_reachable(link) || (pool.empty() && !has_entry(link))) return {};
+  const link_lock lock{data_dir};
+  if (is_reachable(link)) return {};
+  if (auto ok = check_disk_reachable(data_dir, disk); !ok) return ok;
+  if (auto ok = check_pool(data_dir, pool); !ok) return ok;
+  (void)::unlink(link.c_str());  // its pool was replaced or removed
+  if (pool.empty()) return {};
+  const auto all = pool_root(data_dir, pool) + "/disks";
+  return make_directory(all + "/" + disk)
+      .and_then([&] { return sync_path(all); })
+      .and_then([&] { return make_link(disk_link_target(pool, disk), link); })
+      .and_then([&] { return sync_path(data_dir + "/disks"); });
+}
+
+pool_result switch_disk(const std::string& data_dir, const std::string& disk,
+                        const std::string& pool) {
+  const link_lock lock{data_dir};
+  const auto link = data_dir + "/disks/" + disk;
+  const auto old_pool = pool_of_disk(data_dir, disk);
+  const auto root = pool_root(data_dir, pool);
+  const auto staged = root + "/moving/" + disk;
+  for (const auto& directory : {link, staged})
+    if (auto marked = write_file(directory + switching_marker, {}, true); !marked) return marked;
+  // What takes the place of DATA/disks/UUID. The exchange puts the old entry into the trash.
+  const auto entry = new_trash_path(data_dir);
+  const auto waiting = data_dir + "/moving/" + (pool.empty() ? disk : "link");
+  pool_result done;
+  if (!pool.empty())
+    done = make_directory(data_dir + "/moving")
+               .and_then([&] { return rename_entry(staged, root + "/disks/" + disk); })
+               .and_then([&] { return sync_path(root + "/disks"); })
+               .and_then([&] { return make_link(disk_link_target(pool, disk), waiting); });
+  if (done) done = rename_entry(waiting, link, RENAME_EXCHANGE);
+  if (!done) {
+    if (!pool.empty() && !has_entry(staged)) (void)move_to_trash(root, disk);
+    return done;
+  }
+  if (auto synced = sync_path(data_dir + "/disks"); !synced) return synced;
+  (void)rename_entry(waiting, entry);
+  if (!old_pool.empty()) (void)move_to_trash(pool_root(data_dir, old_pool), disk);
+  (void)::unlink((link + switching_marker).c_str());
+  return {};
+}
+
+pool_result discard_disk(const std::string& data_dir, const std::string& disk) {
+  const link_lock lock{data_dir};
+  if (auto ok = check_disk_reachable(data_dir, disk); !ok) return ok;
+  const auto link = data_dir + "/disks/" + disk;
+  if (const auto pool = pool_of_disk(data_dir, disk); !pool.empty() && is_reachable(link))
+    if (auto moved = move_to_trash(pool_root(data_dir, pool), disk); !moved) return moved;
+  return rename_entry(link, new_trash_path(data_dir));
+}
+
+tl::expected<file_system, error> file_system_of(const std::string& directory) {
+  struct statfs system {};
+  struct stat status {};
+  if (::statfs((directory + "/.").c_str(), &system) != 0 || ::stat(directory.c_str(), &status) != 0)
+    return tl::unexpected(system_error("cannot use " + directory));
+  const auto* type = std::ranges::find(file_system_types, static_cast<std::uint32_t>(system.f_type),
+                                       &file_system_type::magic);
+  const bool is_known = type != file_system_types.end();
+  const auto block_bytes = static_cast<std::uint64_t>(system.f_frsize);
+  return file_system{
+      .type = is_known ? type->name : "other",
+      .is_network = is_known && type->is_network,
+      .is_read_only = (system.f_flags & ST_RDONLY) != 0,
+      .device = status.st_dev,
+      .free_bytes = system.f_bavail * block_bytes,
+      .total_bytes = (system.f_blocks - system.f_bfree + system.f_bavail) * block_bytes};
+}
+
+bool has_reflinks(const std::string& directory) {
+  const auto unnamed = [&] {
+    return unique_fd{::open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600)};
+  };
+  const auto from = unnamed();
+  const auto to = unnamed();
+  return from && to && ::ioctl(to.get(), FICLONE, from.get()) == 0;
+}
+
+}  // namespace blixard::disks

@@ -1,0 +1,84 @@
+// The directories of a node's storage pools, and the links that lead to the disks in them.
+//
+//   DATA/pools/ssd   ─► DIR/blixard-CLUSTER-nodeN-ssd     the pool's root on this node
+//   DATA/disks/UUID  ─► ../pools/ssd/disks/UUID           a disk in that pool
+//
+//   ROOT/pool     the marker; without it, the pool's file system is not mounted
+//   ROOT/disks/   as in the data directory, which is the root of the pool "default"
+//   ROOT/trash/   removed disks that are still being deleted
+//   ROOT/moving/  the disk that is being copied into the pool
+//
+// All other code reaches a disk through DATA/disks/UUID. If a mount is missing, that link dangles,
+// so nothing can be written to the file system below the mount point. The links can be rebuilt from
+// the pools.
+//
+// An empty name means the pool "default". The functions may be called from any thread. Unless
+// stated otherwise, errors are as from system_error.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <tl/expected.hpp>
+#include <vector>
+
+#include "messages/errc.hpp"
+#include "messages/ids.hpp"
+
+namespace blixard::disks {
+
+[[nodiscard]] std::string pool_root(const std::string& data_dir, const std::string& pool);
+/// Returns the pools that the data directory has links to, without "default".
+[[nodiscard]] std::vector<std::string> linked_pools(const std::string& data_dir);
+/// Errors: unavailable, if the pool is not set up or its marker is missing.
+[[nodiscard]] tl::expected<void, error> check_pool(const std::string& data_dir,
+                                                   const std::string& pool);
+
+struct pool_address {
+  std::string name;
+  std::string directory;  // as given to `pool add`
+  cluster_id cluster;
+  node_id node;
+};
+/// Links the pool and all of its disks into the data directory. Creates the pool's root only if
+/// `may_create` is set. Errors: also unsupported for a network file system, invalid_argument for
+/// a directory inside the data directory or a pool, and those of check_pool().
+[[nodiscard]] tl::expected<void, error> attach_pool(const std::string& data_dir,
+                                                    const pool_address& pool, bool may_create);
+/// Removes the link to a pool, and its root if that is reachable. Does nothing while the pool has
+/// disks or trash.
+void detach_pool(const std::string& data_dir, const std::string& pool);
+
+/// Returns the pool that a disk is in, or "default" if the node has no such disk. `disk` is the
+/// UUID as text.
+[[nodiscard]] std::string pool_of_disk(const std::string& data_dir, const std::string& disk);
+/// Errors: those of check_pool() for the disk's pool, unless that pool was removed.
+[[nodiscard]] tl::expected<void, error> check_disk_reachable(const std::string& data_dir,
+                                                             const std::string& disk);
+/// Prepares a new disk's directory in `pool`. An existing disk stays where it is. Errors: also
+/// those of check_pool().
+[[nodiscard]] tl::expected<void, error> place_disk(const std::string& data_dir,
+                                                   const std::string& disk,
+                                                   const std::string& pool);
+/// Makes the complete directory ROOT/moving/UUID of `pool` the disk's directory, atomically and
+/// durably. The former directory goes to its pool's trash.
+[[nodiscard]] tl::expected<void, error> switch_disk(const std::string& data_dir,
+                                                    const std::string& disk,
+                                                    const std::string& pool);
+/// Moves a disk to its pool's trash. That is durable once DATA/trash has been synced. Errors: also
+/// those of check_disk_reachable().
+[[nodiscard]] tl::expected<void, error> discard_disk(const std::string& data_dir,
+                                                     const std::string& disk);
+
+struct file_system {
+  std::string type;  // such as "xfs"
+  bool is_network = false;
+  bool is_read_only = false;
+  std::uint64_t device = 0;
+  std::uint64_t free_bytes = 0;
+  std::uint64_t total_bytes = 0;  // without the blocks that are reserved for root
+};
+[[nodiscard]] tl::expected<file_system, error> file_system_of(const std::string& directory);
+/// Returns true if files in the directory can share blocks.
+[[nodiscard]] bool has_reflinks(const std::string& directory);
+
+}  // namespace blixard::disks

@@ -1,0 +1,221 @@
+// Tests the directories of storage pools, and moving a disk between them.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <thread>
+
+#include "messages/domain/pools.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/pools/disk_move.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
+#include "runtime/disks/pools/pool_manager.hpp"
+#include "tests/unit/disks/remote_node.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using namespace test;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+namespace fs = std::filesystem;
+
+/// A node with the pools "ssd" and "hdd", and a sparse disk of 4 TiB in "default".
+class node_pools : public ::testing::Test {
+ protected:
+  static constexpr std::uint64_t disk_size = std::uint64_t{4} << 40U;
+  static constexpr replication::stamp whole_stamp{5, replication::stamp::condition::complete, 9};
+
+  void SetUp() override {
+    fs::create_directory(data_.path() + "/trash");
+    for (const char* name : {"ssd", "hdd"}) ASSERT_TRUE(attach(name, true));
+    const auto file = replica_file::open(data_.path(), disk_uuid, disk_size, "owner");
+    ASSERT_TRUE(file);
+    ASSERT_TRUE(file->write(disk_size - 4, std::as_bytes(std::span{"last", 4})));
+    ASSERT_TRUE(write_stamp(disk(), whole_stamp, 8));
+  }
+  tl::expected<void, error> attach(const std::string& name, bool may_create) {
+    return attach_pool(data_.path(), {name, drive_.path(), cluster, node_id{1}}, may_create);
+  }
+  tl::expected<void, error> move_to(const std::string& pool, bool is_wanted = true) {
+    return move_disk({data_.path(), disk_uuid, pool, vm_id{7}}, [=](auto) { return is_wanted; });
+  }
+  std::string disk() const { return directory_of(data_.path(), disk_uuid); }
+  std::string root(const std::string& pool) const { return pool_root(data_.path(), pool); }
+  /// Hides or shows the pool's directory, as a mount does.
+  void set_mounted(const std::string& pool, bool is_mounted) const {
+    const auto target = fs::read_symlink(root(pool)).string();
+    is_mounted ? fs::rename(target + ".away", target) : fs::rename(target, target + ".away");
+  }
+  void expect_whole_in(const std::string& pool) const {
+    EXPECT_EQ(pool_of_disk(data_.path(), disk_uuid), pool);
+    EXPECT_EQ(read_stamp(disk()), whole_stamp);
+    EXPECT_EQ(last_written(disk()), 8U);
+    EXPECT_EQ(owner_in(disk()), "owner");
+    EXPECT_LT(allocated_bytes_of(disk() + "/data"), limits::MiB);
+    std::ifstream file{disk() + "/data"};
+    std::string end;
+    file.seekg(static_cast<std::streamoff>(disk_size - 4)) >> end;
+    EXPECT_EQ(end, "last");
+    for (const std::string other : {"ssd", "hdd"})
+      EXPECT_EQ(names_in(root(other) + "/disks").size(), other == pool ? 1U : 0U) << other;
+  }
+
+  const directory data_;
+  const directory drive_;
+};
+
+TEST_F(node_pools, a_disk_moves_between_any_two_pools_with_its_stamp_and_holes) {
+  for (const std::string pool : {"ssd", "hdd", "", "hdd"}) {
+    const auto moved = move_to(pool);
+    ASSERT_TRUE(moved) << moved.error().message;
+    expect_whole_in(pool);
+  }
+}
+
+TEST_F(node_pools, a_file_that_was_restored_from_a_backup_stays_suspect_after_a_move) {
+  fs::resize_file(disk() + "/data", 4096);
+  fs::copy_file(disk() + "/data", disk() + "/backup");
+  fs::rename(disk() + "/backup", disk() + "/data");
+  ASSERT_TRUE(move_to("ssd"));
+  EXPECT_EQ(read_stamp(disk()).status, replication::stamp::condition::restored);
+}
+
+TEST_F(node_pools, a_move_that_is_cancelled_or_locked_out_changes_nothing) {
+  if (!has_reflinks(data_.path())) {  // a reflink is complete at once
+    EXPECT_EQ(move_to("ssd", false).error().code, errc::cancelled);
+  }
+  fs::create_directories(data_.path() + "/vms/7");
+  for (const auto& path : {disk() + "/lock", data_.path() + "/vms/7/lock"}) {
+    const auto lock = take_lock(path);
+    EXPECT_EQ(move_to("ssd").error().code, errc::conflict);
+  }
+  expect_whole_in("");
+  EXPECT_FALSE(fs::exists(root("ssd") + "/moving"));
+}
+
+TEST_F(node_pools, only_a_marked_directory_is_removed_after_an_interrupted_switch) {
+  const auto other = root("ssd") + "/disks/" + disk_uuid;
+  fs::create_directory(other);
+  ASSERT_TRUE(attach("ssd", false));
+  EXPECT_TRUE(fs::exists(other));
+  ASSERT_TRUE(write_file(other + "/switching", {}, false));
+  ASSERT_TRUE(attach("ssd", false));
+  expect_whole_in("");
+}
+
+TEST_F(node_pools, nothing_is_created_or_removed_while_a_mount_is_missing) {
+  ASSERT_TRUE(move_to("ssd"));
+  set_mounted("ssd", false);
+  const auto before = names_in(drive_.path());
+  EXPECT_THAT(attach("ssd", false).error().message, HasSubstr("is its file system mounted?"));
+  EXPECT_FALSE(place_disk(data_.path(), disk_uuid, ""));
+  EXPECT_FALSE(place_disk(data_.path(), "ffffffff-4455-6677-8899-aabbccddeeff", "ssd"));
+  EXPECT_FALSE(replica_file::open(data_.path(), disk_uuid, disk_size, {}));
+  EXPECT_FALSE(discard_disk(data_.path(), disk_uuid));
+  EXPECT_EQ(names_in(drive_.path()), before);
+  set_mounted("ssd", true);
+  expect_whole_in("ssd");
+}
+
+TEST_F(node_pools, a_new_data_directory_finds_the_disks_of_its_node_and_no_others) {
+  ASSERT_TRUE(move_to("ssd"));
+  fs::remove_all(data_.path() + "/disks");
+  fs::remove_all(data_.path() + "/pools");
+  const directory second;
+  ASSERT_TRUE(attach_pool(second.path(), {"ssd", drive_.path(), cluster, node_id{2}}, true));
+  EXPECT_THAT(names_in(second.path() + "/disks"), IsEmpty());
+  for (const char* name : {"ssd", "hdd"}) ASSERT_TRUE(attach(name, false));
+  expect_whole_in("ssd");
+}
+
+TEST_F(node_pools, a_replaced_drive_gets_a_new_empty_replica) {
+  ASSERT_TRUE(move_to("ssd"));
+  set_mounted("ssd", false);
+  ASSERT_TRUE(attach("ssd", true));
+  ASSERT_TRUE(place_disk(data_.path(), disk_uuid, "ssd"));
+  EXPECT_THAT(names_in(disk()), IsEmpty());
+  EXPECT_EQ(pool_of_disk(data_.path(), disk_uuid), "ssd");
+}
+
+TEST_F(node_pools, a_pool_cannot_be_inside_a_directory_that_the_node_cleans_up) {
+  for (const auto& inside : {data_.path(), data_.path() + "/trash", root("ssd") + "/disks"}) {
+    const auto attached = attach_pool(data_.path(), {"new", inside, cluster, node_id{1}}, true);
+    ASSERT_FALSE(attached) << inside;
+    EXPECT_THAT(attached.error().message, HasSubstr("inside the node's own directory"));
+  }
+}
+
+TEST_F(node_pools, a_pool_is_detached_only_when_it_is_empty) {
+  ASSERT_TRUE(move_to("ssd"));
+  for (const char* name : {"ssd", "hdd"}) detach_pool(data_.path(), name);
+  EXPECT_EQ(linked_pools(data_.path()), std::vector<std::string>{"ssd"});
+  EXPECT_EQ(names_in(drive_.path()).size(), 1U);
+}
+
+class managed_pools : public node_pools {
+ protected:
+  void SetUp() override {
+    node_pools::SetUp();
+    std::vector<pb::Pool> all(2);
+    all[0].set_name("hdd");
+    all[1].set_name("ssd");
+    for (auto& pool : all) pool.set_directory(drive_.path());
+    manager_.set_pools(cluster, all);
+    manager_.set_replicas("VM 7", {{.disk = disk_uuid, .pool = "ssd", .vm = vm_id{7}}});
+  }
+  void await_start() {
+    const auto since_ms = monotonic_ms() + 1;
+    while (monotonic_ms() < since_ms ||
+           !manager_.prepare_start({disk_uuid}, true, since_ms).empty())
+      std::this_thread::sleep_for(std::chrono::milliseconds{2});
+  }
+
+  pool_manager manager_{{.data_dir = data_.path(),
+                         .self = node_id{1},
+                         .capacity_of = [](auto free, auto used) { return free + used; },
+                         .lock_timeout_ms = 20}};
+};
+
+TEST_F(managed_pools, a_disk_in_use_moves_only_for_a_start_that_waits) {
+  EXPECT_EQ(manager_.prepare_start({disk_uuid}, false, 0), "");
+  ASSERT_EQ(manager_.changes().replicas_size(), 1);
+  EXPECT_TRUE(manager_.changes().replicas(0).has_move());
+  await_start();
+  expect_whole_in("ssd");
+}
+
+TEST_F(managed_pools, a_start_goes_on_after_a_failed_move_and_the_next_one_tries_again) {
+  auto lock = take_lock(disk() + "/lock");
+  await_start();
+  EXPECT_EQ(manager_.changes().replicas(0).move().problem(), "the disk is in use");
+  lock->reset();
+  await_start();
+  expect_whole_in("ssd");
+}
+
+TEST_F(managed_pools, a_new_replica_is_refused_until_its_pool_is_known) {
+  const std::string other = "ffffffff-4455-6677-8899-aabbccddeeff";
+  EXPECT_EQ(manager_.place_replica(other).error().code, errc::unavailable);
+  manager_.set_replicas("VM 8", {{.disk = other, .pool = "hdd"}});
+  ASSERT_TRUE(manager_.place_replica(other));
+  EXPECT_EQ(pool_of_disk(data_.path(), other), "hdd");
+}
+
+TEST_F(managed_pools, a_report_has_a_bounded_number_of_replicas) {
+  std::vector<wanted_replica> all;
+  for (int n = 0; n <= pool_report_replicas_max; ++n)
+    all.push_back({.disk = uuid_text("disk number " + std::to_string(1'000 + n)),
+                   .pool = "ssd",
+                   .recorded = pb::PoolMove{}});
+  manager_.set_replicas("VM 8", all);
+  EXPECT_EQ(manager_.changes().replicas_size(), pool_report_replicas_max);
+}
+
+}  // namespace
+}  // namespace blixard::disks
