@@ -31,7 +31,21 @@ std::uint32_t direct_alignment_of(int fd) {
   return fits ? info.stx_dio_offset_align : 0;
 }
 
+/// Returns the alignment, or 0 if the file keeps using the page cache.
+std::uint32_t enable_direct_io(int fd, std::uint64_t bytes) {
+  const auto alignment = direct_alignment_of(fd);
+  const bool fits = alignment != 0 && bytes % alignment == 0;
+  return fits && ::fcntl(fd, F_SETFL, O_DIRECT) == 0 ? alignment : 0;
+}
+
 }  // namespace
+
+bool has_direct_io(const std::string& path) {
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)};
+  struct stat status {};
+  return fd && ::fstat(fd.get(), &status) == 0 &&
+         enable_direct_io(fd.get(), static_cast<std::uint64_t>(status.st_size)) != 0;
+}
 
 tl::expected<direct_file, error> open_direct(const std::string& path) {
   direct_file file{unique_fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)}};
@@ -43,9 +57,8 @@ tl::expected<direct_file, error> open_direct(const std::string& path) {
   if (size != status.st_size && ::ftruncate(file.fd.get(), size) != 0)
     return tl::unexpected(system_error("cannot resize " + path));
   file.bytes = static_cast<std::uint64_t>(size);
-  const auto alignment = direct_alignment_of(file.fd.get());
-  file.is_direct = alignment != 0 && file.bytes % alignment == 0 &&
-                   ::fcntl(file.fd.get(), F_SETFL, O_DIRECT) == 0;
+  const auto alignment = enable_direct_io(file.fd.get(), file.bytes);
+  file.is_direct = alignment != 0;
   if (file.is_direct) file.alignment = std::max(file.alignment, alignment);
   return file;
 }

@@ -38,7 +38,7 @@ tl::expected<child_process, error> guard::start_vm(const std::string& directory,
   // QEMU has opened its copies when it runs these commands, and closes them with the disk or CD.
   for (const auto& file : plan_.passed) {
     if (file.type == passed_file::kind::listener) continue;
-    if (file.type == passed_file::kind::writable) monitor_->passed_disks.push_back(file.path);
+    if (file.type != passed_file::kind::readable) monitor_->passed_disks.push_back(file.path);
     monitor_->execute_qmp("remove-fd", fdset_arguments(file.path), -1, [](const auto&) {});
   }
   if (const auto shape = decode_shape(plan_.shape); shape && shape->screen)

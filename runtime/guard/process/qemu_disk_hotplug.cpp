@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "runtime/disks/files/direct_io.hpp"
 #include "runtime/guard/shared/machine_shape.hpp"
 #include "runtime/guard/shared/qemu_names.hpp"
 
@@ -38,7 +39,10 @@ json raw_options(const std::string& node, const std::string& child, bool is_repl
 }  // namespace
 
 qemu_disk_hotplug::qemu_disk_hotplug(guard_monitor& qemu, const launch_plan& plan)
-    : qemu_(qemu), disks_(plan.disks), ports_(plan.ports) {
+    : qemu_(qemu),
+      disks_(plan.disks),
+      ports_(plan.ports),
+      uses_io_thread_(std::ranges::count(plan.argv, disk_thread_object) != 0) {
   if (const auto shape = decode_shape(plan.shape)) offers_trim_ = shape->offers_trim;
   for (const std::filesystem::path directory : plan.copied.directories) {
     std::error_code unknown;
@@ -61,19 +65,24 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
     add("blockdev-add", relay_options(relay_node(node), socket_of(node)));
     add("blockdev-add", raw_options(node, relay_node(node), true));
   } else {
+    const bool is_direct = disks::has_direct_io(disk.path);
     add("blockdev-add", {{"driver", "file"},
+                         {"cache", {{"direct", is_direct}}},
                          {"node-name", file_node(node)},
                          {"filename", fdset_path(disk.path)},
                          {"discard", "unmap"}});
-    out.back().disk = disk.path;
+    out.back().disk = {is_direct ? passed_file::kind::direct : passed_file::kind::writable,
+                       disk.path};
     add("blockdev-add", raw_options(node, file_node(node), false));
   }
-  add("device_add", {{"driver", "virtio-blk-pci"},
-                     {"id", device_of_disk(disk.id)},
-                     {"drive", node},
-                     {"discard", !disk.replicas || offers_trim_},
-                     {"bus", port},
-                     {"serial", serial_of_disk(disk.name)}});
+  json device{{"driver", "virtio-blk-pci"},
+              {"id", device_of_disk(disk.id)},
+              {"drive", node},
+              {"discard", !disk.replicas || offers_trim_},
+              {"bus", port},
+              {"serial", serial_of_disk(disk.name)}};
+  if (uses_io_thread_) device["iothread"] = disk_thread;
+  add("device_add", device);
   return out;
 }
 
@@ -96,7 +105,7 @@ void qemu_disk_hotplug::run(std::shared_ptr<const steps> all, std::size_t at, bo
     run(all, at + 1, stop_on_error, then);
   };
   if (now.file >= 0) return qemu_.execute_qmp(now.command, now.arguments, now.file, next);
-  qemu_.execute_qmp({now.command, now.arguments, {passed_file::kind::writable, now.disk}}, next);
+  qemu_.execute_qmp({now.command, now.arguments, now.disk}, next);
 }
 
 void qemu_disk_hotplug::plug(plugged_disk disk) {

@@ -66,7 +66,7 @@ class qemu_disk_hotplug {
     const char* command;
     std::string arguments;
     int file = -1;
-    std::string disk = {};  // the path of the file that the command opens
+    passed_file disk = {};  // the file that the command opens
   };
   using steps = std::vector<step>;
   using outcome = std::function<void(const std::string& failure)>;
@@ -82,6 +82,7 @@ class qemu_disk_hotplug {
   std::map<std::string, std::uint64_t> sizes_;
   std::set<std::string> on_second_node_;  // disks that have grown an odd number of times
   bool offers_trim_ = false;
+  bool uses_io_thread_;
   std::map<std::string, std::uint64_t> unplugging_;  // deadline for each unplug; 0: timed out
   std::string why_;
 };

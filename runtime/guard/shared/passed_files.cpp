@@ -22,8 +22,9 @@ std::string fdset_arguments(std::string_view path) {
 
 tl::expected<unique_fd, error> open_passed(const std::string& directory, const passed_file& file) {
   if (file.type == passed_file::kind::listener) return listen_unix(directory, file.path);
-  const int access = file.type == passed_file::kind::writable ? O_RDWR : O_RDONLY;
-  unique_fd fd{::open(file.path.c_str(), access | O_CLOEXEC)};
+  const int access = file.type == passed_file::kind::readable ? O_RDONLY : O_RDWR;
+  const int caching = file.type == passed_file::kind::direct ? O_DIRECT : 0;
+  unique_fd fd{::open(file.path.c_str(), access | caching | O_CLOEXEC)};
   if (!fd) return tl::unexpected(system_error("cannot open " + file.path));
   return fd;
 }

@@ -10,6 +10,9 @@ namespace blixard::vm {
 
 /// The block node of a VM's system disk.
 inline constexpr const char* system_disk_node = "scratch";
+/// The thread in which QEMU serves all virtio disks, and the argument that creates it.
+inline constexpr const char* disk_thread = "disks";
+inline constexpr const char* disk_thread_object = "iothread,id=disks";
 /// Return the block node name and the device id of an attached disk, and the id of a PCIe port.
 [[nodiscard]] std::string node_of_disk(std::string_view id);
 [[nodiscard]] std::string device_of_disk(std::string_view id);

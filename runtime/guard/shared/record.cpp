@@ -16,7 +16,7 @@ constexpr std::array ended_names{"itself", "command", "lease", "start"};
 constexpr std::array problem_names{"none", "loader_refused", "no_loader"};
 constexpr std::array saver_step_names{"none",    "saving",  "saved",      "not_saved",
                                       "loading", "resumed", "not_loaded", "warm"};
-constexpr std::array passed_names{"readable", "writable", "listener"};
+constexpr std::array passed_names{"readable", "writable", "listener", "direct"};
 constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
 
 template <class Enum, std::size_t N>

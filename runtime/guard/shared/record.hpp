@@ -89,7 +89,7 @@ struct confinement_plan {
 
 /// A file or socket that the guard opens for QEMU.
 struct passed_file {
-  enum class kind : std::uint8_t { readable, writable, listener };
+  enum class kind : std::uint8_t { readable, writable, listener, direct };  // direct: also writable
   kind type = kind::readable;
   std::string path;  // a listener's path is relative to the VM's directory
   friend bool operator==(const passed_file&, const passed_file&) = default;

@@ -15,6 +15,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hex.hpp"
+#include "runtime/disks/files/direct_io.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/tap.hpp"
 #include "runtime/vm/host/devices.hpp"
@@ -170,6 +171,10 @@ tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const p
     r.disks.insert(r.disks.end(), disks->begin(), disks->end());
   }
   r.copied = is_replicated(vm) && context.copied.node != 0;
+  // The guard accesses the firmware disk too, through the page cache.
+  for (auto& disk : r.disks)
+    disk.is_direct =
+        !r.copied && disk.name != firmware_disk_name && disks::has_direct_io(disk.path);
   if (!r.copied) return {};
   plan.copied = context.copied;
   plan.copied.lag_seconds = vm.spec().copy_lag_seconds();
@@ -360,6 +365,7 @@ tl::expected<void, error> plan_machine(launch_plan& plan, qemu_request& r, const
   r.vhost_compatible = r.accelerator == "kvm" && offer.has_queue_reset && !r.windows.e1000e &&
                        !context.has_older_nodes;
   r.offers_trim = !context.has_older_nodes;
+  r.uses_io_thread = offer.has_safe_io_threads;
   if (auto same = apply_incoming(r, context); !same) return same;
   plan.uses_vhost = r.uses_vhost = r.vhost_compatible && !plan.taps.empty() && open_vhost_net();
   return {};
@@ -409,6 +415,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
       if (disk.image() == spec.qemu().disk_image()) known = disk.format();
     if (auto chosen = choose_format(info, spec, r.disk_image, known); !chosen) return chosen;
     r.disk_format = info.image_format;
+    r.is_image_direct = disks::has_direct_io(r.disk_image);
     if (r.kernel.empty() && spec.firmware() == pb::FIRMWARE_UNKNOWN &&
         firmware_of(head_of_disk(r.disk_image, r.disk_format)) == pb::FIRMWARE_UEFI)
       return needs_uefi();

@@ -97,12 +97,15 @@ void add_root_ports(arguments& argv, std::size_t count) {
   }
 }
 
+/// QEMU uses its thread pool. With io_uring it could connect sockets despite its seccomp filter,
+/// and Linux AIO blocks while a sparse file allocates blocks.
 void add_disk(arguments& argv, const std::string& node, const std::string& path,
-              const std::string& format) {
+              const std::string& format, bool is_direct) {
   argv.insert(
       argv.end(),
       {"-blockdev",
-       "driver=file,node-name=" + node + "-file,filename=" + escape_option(path) + discard_option,
+       "driver=file,node-name=" + node + "-file,filename=" + escape_option(path) + discard_option +
+           (is_direct ? ",cache.direct=on" : ""),
        "-blockdev",
        "driver=" + format + ",node-name=" + node + ",file=" + node + "-file" + discard_option});
 }
@@ -131,9 +134,16 @@ void add_seed(arguments& argv, const qemu_request& r, bool microvm) {
     add_device(argv, "seed", {}, microvm);
 }
 
+void move_disks_to_io_thread(arguments& argv) {
+  for (std::size_t i = 1; i < argv.size(); ++i)
+    if (argv[i - 1] == "-device" && argv[i].starts_with("virtio-blk-"))
+      argv[i] += std::string{",iothread="} + disk_thread;
+  argv.insert(argv.end(), {"-object", disk_thread_object});
+}
+
 void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
   if (!r.disk_image.empty()) {
-    add_disk(argv, "disk0", r.disk_image, r.disk_format);
+    add_disk(argv, "disk0", r.disk_image, r.disk_format, r.is_image_direct);
     add_device(argv, "disk0", {}, microvm);
   }
   const auto attached =
@@ -153,7 +163,7 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
     if (r.copied)
       add_replicated_disk(argv, node, ++socket);
     else
-      add_disk(argv, node, fdset_path(disk.path), "raw");
+      add_disk(argv, node, fdset_path(disk.path), "raw", disk.is_direct);
     if (is_firmware_disk) continue;
     if (r.windows.is && disk.name.empty()) {
       argv.insert(argv.end(), {"-device", windows_disk_device(r, node)});
@@ -167,6 +177,7 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
                r.copied && !r.offers_trim ? no_trim_option : "");
   }
   if (!r.seed.empty()) add_seed(argv, r, microvm);
+  if (r.uses_io_thread) move_disks_to_io_thread(argv);
   if (r.copied || r.incoming) argv.emplace_back("-S");
 }
 
@@ -329,7 +340,7 @@ std::vector<passed_file> passed_files_of(const qemu_request& r) {
   using kind = passed_file::kind;
   std::vector<passed_file> out{{kind::listener, name_of::qmp}, {kind::listener, name_of::agent}};
   for (const auto& disk : r.disks)
-    if (!r.copied) out.push_back({kind::writable, disk.path});
+    if (!r.copied) out.push_back({disk.is_direct ? kind::direct : kind::writable, disk.path});
   for (const auto& cd : r.devices.drives)
     if (!cd.empty()) out.push_back({kind::readable, cd});
   return out;

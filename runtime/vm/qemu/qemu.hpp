@@ -29,8 +29,9 @@ struct qemu_port {
 /// A raw disk that the node manages.
 struct qemu_disk {
   std::string path;
-  std::string name;  // the guest sees the disk as /dev/disk/by-id/virtio-NAME; may be empty
-  std::string id;    // set for attached disks
+  std::string name;        // the guest sees the disk as /dev/disk/by-id/virtio-NAME; may be empty
+  std::string id;          // set for attached disks
+  bool is_direct = false;  // QEMU bypasses the page cache
 };
 
 /// The name of the block node for the whole firmware disk (messages/domain/firmware.hpp).
@@ -52,6 +53,7 @@ struct qemu_request {
   std::string append;      // "console=ttyS0" is prepended unless it names a console
   std::string disk_image;  // raw or qcow2, see disk_format
   std::string disk_format = "raw";
+  bool is_image_direct = false;
   /// The disks besides disk_image. Includes the firmware disk, which gets no device.
   std::vector<qemu_disk> disks;
   std::string uefi_code;  // path of OVMF; empty means BIOS
@@ -89,6 +91,7 @@ struct qemu_request {
   bool offers_s3 = false;
   /// Replicated virtio disks offer TRIM. Earlier releases could not receive such a guest.
   bool offers_trim = false;
+  bool uses_io_thread = false;  // for all virtio disks; the guest cannot tell
   /// The NICs in `links` do not offer queue reset, which vhost-net lacks in older kernels. The
   /// guest then sees the same NICs with and without vhost-net, and can migrate between such hosts.
   bool vhost_compatible = false;

@@ -115,6 +115,7 @@ qemu_capabilities parse_capabilities(std::string_view answers) {
     }
   }
   out.has_queue_reset = !types.empty() && types.begin()->first >= std::pair{7U, 2U};
+  out.has_safe_io_threads = !types.empty() && types.begin()->first >= std::pair{9U, 0U};
   for (const auto model : cpu_ladder)
     if (whole.contains(model)) out.cpus.emplace_back(model);
   for (const auto& each : types)

@@ -22,6 +22,9 @@ struct qemu_capabilities {
   unsigned address_bits = 0;
   std::vector<std::string> cpu_flags;  // see pb::Machine.cpu_flags
   bool has_queue_reset = false;        // virtio devices have this property, from QEMU 7.2 on
+  /// True from QEMU 9.0 on. Earlier versions lock an I/O thread wrongly during block jobs, and 7.2
+  /// was seen to abort in a snapshot.
+  bool has_safe_io_threads = false;
 };
 
 /// Queries a QEMU that has no machine. Blocks for about 50 ms. If QEMU does not respond, the result

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Tests replicated disks of real sizes under a real guest: growth, TRIM, and resynchronisation after a failover."""
+import os
 import pathlib
 import re
 import shutil
@@ -115,6 +116,25 @@ class LargeDisk(Case):
         self.nodes.ok("cluster", "set", "--resync-bandwidth", "none")
         self.wait_until_in_sync()
         self.verify()
+
+    def test_disks_with_one_replica_bypass_the_page_cache_in_an_io_thread(self):
+        self.nodes = self.cluster(1, "--backend", "qemu")
+        self.nodes.ok("vm", "create", "db", "--disk", "64M", "--replicas", "1", "--memory", "256M",
+                      *guests.with_agent())
+        eventually("the guest agent answers", lambda: self.nodes.ctl("vm", "exec", "db", "true")[0] == 0, SECONDS)
+        self.nodes.ok("disk", "create", "data", "--size", "64M", "--replicas", "1")
+        self.nodes.ok("disk", "attach", "data", "db")
+        eventually("the guest has both disks", lambda: self.shell("ls /sys/block | grep -c vd") == "2", SECONDS)
+        self.shell("for d in /dev/vd?; do dd if=/dev/urandom of=$d bs=1M count=8 conv=fsync; done")
+        if subprocess.check_output(["stat", "--file-system", "--format=%T", self.directory]) in (b"tmpfs\n", b"zfs\n"):
+            self.skipTest("this file system has no direct I/O")
+        qemu = pathlib.Path(f"/proc/{self.vm()['pid']}")
+        flags = {fd.resolve(): int((qemu / "fdinfo" / fd.name).read_text().split()[3], 8)
+                 for fd in (qemu / "fd").iterdir()}
+        self.assertEqual([flags[file] & os.O_DIRECT for file in self.nodes.node(1).data.glob("disks/*/data")],
+                         [os.O_DIRECT] * 2)
+        major = int(re.search(r"\d+", subprocess.check_output(["qemu-system-x86_64", "--version"], text=True))[0])
+        self.assertEqual("iothread=" in (qemu / "cmdline").read_text(), major >= 9)
 
     @full
     def test_an_attached_disk_grows_and_can_be_detached_afterwards(self):

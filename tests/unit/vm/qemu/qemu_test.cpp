@@ -2,6 +2,8 @@
 #include "runtime/vm/qemu/qemu.hpp"
 #include "runtime/guard/shared/passed_files.hpp"
 
+#include <gmock/gmock.h>
+
 #include <algorithm>
 #include <functional>
 
@@ -185,6 +187,18 @@ TEST(qemu_argv, blocks_that_the_guest_discards_are_freed_where_possible) {
   ASSERT_TRUE(apply_shape(r, of_earlier_release));
   EXPECT_TRUE(has_argument("drive=scratch,id=disk-scratch,discard=off"))
       << "a guest gets TRIM at its next boot";
+}
+
+TEST(qemu_argv, the_io_thread_serves_the_disks_and_is_not_part_of_the_machine) {
+  auto r = request();
+  r.disks.push_back({.path = "/d/disks/1/data", .is_direct = true});
+  const auto without = encode(shape_of(r));
+  EXPECT_THAT(*qemu_argv(r), testing::Each(testing::Not(testing::HasSubstr("iothread"))));
+  r.uses_io_thread = true;
+  EXPECT_THAT(*qemu_argv(r), testing::Contains("iothread,id=disks"));
+  EXPECT_THAT(*qemu_argv(r), testing::Contains(testing::EndsWith("disk-scratch,iothread=disks")));
+  EXPECT_THAT(*qemu_argv(r), testing::Contains(testing::HasSubstr("cache.direct=on")));
+  EXPECT_EQ(encode(shape_of(r)), without);
 }
 
 TEST(qemu_argv, ports_are_forwarded_from_loopback_only_and_without_ports_there_is_no_network) {
