@@ -23,4 +23,13 @@ inline constexpr std::string_view zone_label = "zone";
   return std::ranges::all_of(all, [&](const auto& c) { return satisfies(labels, c); });
 }
 
+/// Returns true if `labels` has all that a firewall rule asks for.
+[[nodiscard]] inline bool satisfies(const google::protobuf::RepeatedPtrField<pb::Label>& labels,
+                                    const google::protobuf::RepeatedPtrField<pb::LabelMatch>& all) {
+  return std::ranges::all_of(all, [&](const pb::LabelMatch& wanted) {
+    const auto it = std::ranges::find(labels, wanted.key(), &pb::Label::key);
+    return it != labels.end() && it->value() == wanted.value();
+  });
+}
+
 }  // namespace blixard

@@ -29,4 +29,10 @@ inline constexpr std::size_t expect_bytes = 200;
          options.expect().size() <= test_limits::expect_bytes;
 }
 
+/// Returns the name of the VM that gets the backup.
+[[nodiscard]] inline const std::string& target_vm_of(const pb::BackupFetch& fetch) noexcept {
+  if (fetch.has_attach()) return fetch.attach().vm();
+  return fetch.restore().name().empty() ? fetch.vm() : fetch.restore().name();
+}
+
 }  // namespace blixard

@@ -1,0 +1,21 @@
+// Which nodes store the files of images and snapshots. The nodes fetch the files by themselves
+// (runtime/images), and a drain waits for them.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard {
+
+inline constexpr std::size_t holders_wanted = 2;
+/// From this feature level on, the snapshots of a draining node get holders on other nodes.
+inline constexpr std::uint32_t drained_snapshots_level = 3;
+
+/// Returns true if the node serves and fetches files.
+[[nodiscard]] inline bool can_hold_files(const pb::Node& n) noexcept {
+  return n.state() != pb::NODE_DOWN && n.state() != pb::NODE_LEFT && n.state() != pb::NODE_JOINING;
+}
+
+}  // namespace blixard
