@@ -9,3 +9,6 @@ blixard_library(base HOT fault.cpp status_page.cpp LINK blixard_messages OpenSSL
 # Debian ships toml++ as a compiled shared library.
 target_compile_definitions(blixard_base PRIVATE TOML_HEADER_ONLY=0 TOML_SHARED_LIB=1)
 target_link_libraries(blixard_base PRIVATE tomlplusplus)
+# libcurl is loaded at run time (os/curl.hpp), so the build needs only its headers.
+pkg_check_modules(CURL REQUIRED libcurl)
+target_include_directories(blixard_base SYSTEM PRIVATE ${CURL_INCLUDE_DIRS})

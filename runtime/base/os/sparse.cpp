@@ -1,12 +1,15 @@
 #include "runtime/base/os/sparse.hpp"
 
 #include <fcntl.h>
+#include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 
 #include <array>
 #include <cstring>
+#include <span>
+#include <vector>
 
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/system.hpp"
@@ -66,6 +69,32 @@ checked copy_range(int from, int to, file_extent what, const std::string& name) 
 
 }  // namespace
 
+std::uint64_t allocated_bytes_of(const std::string& path) {
+  constexpr std::uint64_t unit_bytes = 512;  // the unit of st_blocks on every file system
+  struct stat file {};
+  if (::stat(path.c_str(), &file) != 0) return 0;
+  return static_cast<std::uint64_t>(file.st_blocks) * unit_bytes;
+}
+
+std::uint64_t unshared_bytes_of(const std::string& path) {
+  constexpr std::uint32_t extents_per_call = 1024;
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  std::vector<std::uint64_t> memory((sizeof(fiemap) + extents_per_call * sizeof(fiemap_extent)) /
+                                    sizeof(std::uint64_t));
+  auto* const map = reinterpret_cast<fiemap*>(memory.data());
+  std::uint64_t out = 0;
+  do {
+    map->fm_length = FIEMAP_MAX_OFFSET - map->fm_start;
+    map->fm_extent_count = extents_per_call;
+    if (::ioctl(fd.get(), FS_IOC_FIEMAP, map) != 0) return allocated_bytes_of(path);
+    for (const auto& one : std::span{&map->fm_extents[0], map->fm_mapped_extents}) {
+      if ((one.fe_flags & FIEMAP_EXTENT_SHARED) == 0) out += one.fe_length;
+      map->fm_start = one.fe_logical + one.fe_length;
+    }
+  } while (map->fm_mapped_extents == extents_per_call);
+  return out;
+}
+
 void write_back::written(std::uint64_t end) {
   if (end < done_ + batch_bytes) return;
   ::sync_file_range(fd_, static_cast<off_t>(done_), static_cast<off_t>(end - done_),
@@ -91,6 +120,18 @@ checked copy_sparse_file(const std::string& from, const std::string& to,
       return tl::unexpected(make_error(errc::unavailable, "the node is stopping", "try again"));
     });
   });
+}
+
+checked write_into_hole(int fd, std::uint64_t offset, std::string_view bytes) {
+  constexpr std::size_t block_bytes = 4 * limits::KiB;
+  std::size_t begin = 0;  // start of the bytes that are not written yet
+  for (std::size_t at = 0; at < bytes.size(); at += block_bytes) {
+    const auto length = std::min(block_bytes, bytes.size() - at);
+    if (std::memcmp(bytes.data() + at, zero_block.data(), length) != 0) continue;
+    if (auto ok = write_whole(fd, offset + begin, bytes.substr(begin, at - begin)); !ok) return ok;
+    begin = at + length;
+  }
+  return write_whole(fd, offset + begin, bytes.substr(begin));
 }
 
 checked write_sparse(int fd, std::uint64_t offset, std::string_view bytes) {

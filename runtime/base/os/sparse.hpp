@@ -32,6 +32,12 @@ namespace blixard {
   return at < 0 ? size : std::min(size, static_cast<std::uint64_t>(at));
 }
 
+/// Returns the space that a file occupies, or 0 if it does not exist.
+[[nodiscard]] std::uint64_t allocated_bytes_of(const std::string& path);
+/// Like allocated_bytes_of(), without the blocks that the file shares with others through reflinks.
+/// Takes time proportional to the number of extents.
+[[nodiscard]] std::uint64_t unshared_bytes_of(const std::string& path);
+
 inline constexpr std::uint64_t sparse_chunk_bytes = limits::MiB;
 
 struct file_extent {
@@ -70,6 +76,9 @@ class write_back {
 [[nodiscard]] tl::expected<void, error> copy_sparse_file(
     const std::string& from, const std::string& to,
     const std::function<bool(std::uint64_t)>& progress);
+/// Writes `bytes` into a hole, which their zero blocks stay. Errors: those of system_error.
+[[nodiscard]] tl::expected<void, error> write_into_hole(int fd, std::uint64_t offset,
+                                                        std::string_view bytes);
 /// Writes `bytes` at `offset`, but skips zero blocks beyond the current end of the file. Extends
 /// the file to cover all of `bytes`. Errors: those of system_error.
 [[nodiscard]] tl::expected<void, error> write_sparse(int fd, std::uint64_t offset,

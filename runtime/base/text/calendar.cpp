@@ -42,16 +42,20 @@ std::uint32_t date_of(date::local_days day) {
          static_cast<unsigned>(d.month()) * 100 + static_cast<unsigned>(d.day());
 }
 
-/// Finds the nearest occurrence. Searches forwards from the day before `unix_ms` if `step` is 1,
-/// and backwards from the day after it if `step` is -1.
+/// Finds the nearest occurrence. Searches forwards from shortly before `unix_ms` if `step` is 1,
+/// and backwards from shortly after it if `step` is -1.
 occurrence search(const schedule& when, std::int64_t unix_ms, int step) {
+  constexpr minutes clock_change_max{180};
   const auto now_ms = std::clamp<std::int64_t>(unix_ms, 0, latest_ms);
   const auto* zone = find_zone(when.zone);
   const auto weekdays = (when.weekdays & all_weekdays) == 0 ? all_weekdays : when.weekdays;
-  const auto today = date::floor<date::days>(local_time(zone, now_ms));
-  for (auto day = today - date::days{step};; day += date::days{step}) {
+  const minutes period = when.every_minutes != 0 ? minutes{when.every_minutes} : date::days{1};
+  const auto now = local_time(zone, now_ms);
+  const auto first_today = date::floor<date::days>(now) + minutes{when.minute} % period;
+  const auto start = (now - first_today) / period - step * (clock_change_max / period + 2);
+  for (date::local_seconds local = first_today + start * period;; local += step * period) {
+    const auto day = date::floor<date::days>(local);
     if ((weekdays >> (date::weekday{day}.iso_encoding() - 1) & 1U) == 0) continue;
-    const date::local_seconds local = day + minutes{when.minute};
     const auto at = zone != nullptr ? zone->to_sys(local, date::choose::earliest).time_since_epoch()
                                     : local.time_since_epoch();
     const std::int64_t at_ms = milliseconds{at}.count();

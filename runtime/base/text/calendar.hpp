@@ -2,9 +2,9 @@
 // Instants are milliseconds since the Unix epoch, and dates are YYYYMMDD. A zone that is unknown on
 // this host is treated as UTC.
 //
-// A schedule is due exactly once on each of its dates, even when daylight saving time changes. A
-// local time that is skipped maps to the first instant after the gap, and a local time that occurs
-// twice maps to its first occurrence.
+// A schedule is due exactly once at each of its local times, even when daylight saving time
+// changes. A local time that is skipped maps to the first instant after the gap, and a local time
+// that occurs twice maps to its first occurrence.
 #pragma once
 
 #include <cstdint>
@@ -18,6 +18,8 @@ struct schedule {
   std::uint32_t minute = 0;    // minutes after local midnight
   std::uint32_t weekdays = 0;  // bit mask, bit 0 is Monday; 0 means every day
   std::string_view zone;
+  /// If not 0, the schedule is also due at this interval from `minute`. It must divide a day.
+  std::uint32_t every_minutes = 0;
 };
 
 struct occurrence {

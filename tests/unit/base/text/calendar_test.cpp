@@ -6,6 +6,7 @@
 
 #include <cstdlib>
 #include <limits>
+#include <utility>
 
 #include "runtime/base/text/units.hpp"
 
@@ -95,6 +96,24 @@ TEST(time_of_day, is_parsed_in_the_12_hour_and_24_hour_forms) {
     EXPECT_EQ(calendar::parse_time_of_day(text), minute) << text;
   for (const char* text : {"", "2", "24:00", "2:5", "2:60", "13pm", "0am", "2a", "am", "2:00:30"})
     EXPECT_FALSE(calendar::parse_time_of_day(text)) << text;
+}
+
+TEST(calendar, an_interval_follows_the_local_clock_and_the_days_of_the_week) {
+  const auto count = [](const schedule& when, std::uint32_t date) {
+    int out = 0;
+    for (auto one = next_after(when, new_year_2027 - 24 * hour_ms); one.date <= date;) {
+      const auto next = next_after(when, one.at_ms);
+      EXPECT_EQ(last_at_or_before(when, next.at_ms - 1), one);
+      out += std::exchange(one, next).date == date ? 1 : 0;
+    }
+    return out;
+  };
+  constexpr schedule hourly{150, 0, "Europe/Berlin", 60};
+  EXPECT_EQ(format_utc(next_after(hourly, new_year_2027).at_ms), "2027-01-01 00:30:00Z");
+  EXPECT_EQ(count(hourly, 20271031), 24);
+  EXPECT_EQ(count({0, 0, "Europe/Berlin", 30}, 20270328), 46);
+  EXPECT_EQ(count({120, 0x1f, "UTC", 360}, 20270101), 4);
+  EXPECT_EQ(count({120, 0x1f, "UTC", 360}, 20270102), 0);
 }
 
 }  // namespace

@@ -1,0 +1,123 @@
+#include "runtime/base/os/curl.hpp"
+
+#include <curl/curl.h>
+#include <dlfcn.h>
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <string_view>
+
+#include "runtime/base/text/text_table.hpp"
+
+namespace blixard {
+namespace {
+
+struct curl_library {
+  decltype(&curl_easy_init) init = nullptr;
+  decltype(&curl_easy_cleanup) cleanup = nullptr;
+  decltype(&curl_easy_setopt) set = nullptr;
+  decltype(&curl_easy_perform) run = nullptr;
+  decltype(&curl_easy_getinfo) get = nullptr;
+  decltype(&curl_easy_strerror) error_text = nullptr;
+  decltype(&curl_slist_append) append = nullptr;
+  decltype(&curl_slist_free_all) free_list = nullptr;
+};
+
+std::optional<curl_library> load_curl() {
+  void* const handle = ::dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
+  if (handle == nullptr) return std::nullopt;
+  const auto find = [handle]<class Function>(Function& to, const char* name) {
+    to = reinterpret_cast<Function>(::dlsym(handle, name));
+    return to != nullptr;
+  };
+  curl_library out;
+  decltype(&curl_global_init) global_init = nullptr;
+  const bool is_complete =
+      find(global_init, "curl_global_init") && find(out.init, "curl_easy_init") &&
+      find(out.cleanup, "curl_easy_cleanup") && find(out.set, "curl_easy_setopt") &&
+      find(out.run, "curl_easy_perform") && find(out.get, "curl_easy_getinfo") &&
+      find(out.error_text, "curl_easy_strerror") && find(out.append, "curl_slist_append") &&
+      find(out.free_list, "curl_slist_free_all");
+  if (!is_complete || global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) return std::nullopt;
+  return out;
+}
+
+std::size_t append_response(char* data, std::size_t /*one*/, std::size_t size, void* to) {
+  auto& body = *static_cast<std::string*>(to);
+  if (body.size() + size > curl_response::body_max_bytes) return 0;
+  body.append(data, size);
+  return size;
+}
+
+std::size_t read_mail(char* to, std::size_t /*one*/, std::size_t size, void* from) {
+  auto& rest = *static_cast<std::string_view*>(from);
+  const auto taken = rest.copy(to, size);
+  rest.remove_prefix(taken);
+  return taken;
+}
+
+int should_abort(void* stop, curl_off_t /*a*/, curl_off_t /*b*/, curl_off_t /*c*/,
+                 curl_off_t /*d*/) {
+  return static_cast<const std::atomic<bool>*>(stop)->load() ? 1 : 0;
+}
+
+}  // namespace
+
+tl::expected<curl_response, std::string> perform(const curl_request& request,
+                                                 const std::atomic<bool>& stop) {
+  static const auto curl = load_curl();
+  if (!curl) return tl::unexpected<std::string>("libcurl.so.4 is not installed on this host");
+  const std::unique_ptr<CURL, decltype(curl->cleanup)> handle{curl->init(), curl->cleanup};
+  if (!handle) return tl::unexpected<std::string>("libcurl cannot start a request");
+  const auto set = [&](CURLoption option, auto value) { curl->set(handle.get(), option, value); };
+  const bool is_mail = request.url.starts_with("smtp");
+  std::unique_ptr<curl_slist, decltype(curl->free_list)> list{nullptr, curl->free_list};
+  for (const auto& line : is_mail ? request.mail_to : request.headers)
+    list.reset(curl->append(list.release(), line.c_str()));
+  curl_response out;
+  std::array<char, CURL_ERROR_SIZE> message{};
+  std::string ca = request.ca;
+  curl_blob trusted{ca.data(), ca.size(), CURL_BLOB_NOCOPY};
+  std::string_view mail = request.body ? *request.body : std::string_view{};
+  set(CURLOPT_URL, request.url.c_str());
+  set(CURLOPT_PROTOCOLS_STR, "http,https,smtp,smtps");
+  set(CURLOPT_NOSIGNAL, 1L);
+  set(CURLOPT_USERAGENT, "Blixard");
+  set(CURLOPT_TIMEOUT_MS, static_cast<long>(request.timeout_ms));
+  set(CURLOPT_ERRORBUFFER, message.data());
+  set(CURLOPT_WRITEFUNCTION, append_response);
+  set(CURLOPT_WRITEDATA, &out.body);
+  set(CURLOPT_NOPROGRESS, 0L);
+  set(CURLOPT_XFERINFOFUNCTION, should_abort);
+  set(CURLOPT_XFERINFODATA, &stop);
+  if (!ca.empty()) {
+    set(CURLOPT_CAINFO_BLOB, &trusted);
+    set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
+  }
+  if (!request.user.empty()) {
+    set(CURLOPT_USERNAME, request.user.c_str());
+    set(CURLOPT_PASSWORD, request.password.c_str());
+  }
+  if (is_mail) {
+    set(CURLOPT_USE_SSL,
+        static_cast<long>(request.user.empty() && ca.empty() ? CURLUSESSL_TRY : CURLUSESSL_ALL));
+    set(CURLOPT_MAIL_FROM, request.mail_from.c_str());
+    set(CURLOPT_MAIL_RCPT, list.get());
+    set(CURLOPT_UPLOAD, 1L);
+    set(CURLOPT_READFUNCTION, read_mail);
+    set(CURLOPT_READDATA, &mail);
+  } else {
+    set(CURLOPT_HTTPHEADER, list.get());
+    if (request.body) {
+      set(CURLOPT_POSTFIELDSIZE, static_cast<long>(request.body->size()));
+      set(CURLOPT_POSTFIELDS, request.body->c_str());
+    }
+  }
+  if (const auto code = curl->run(handle.get()); code != CURLE_OK)
+    return tl::unexpected(printable(message[0] != 0 ? message.data() : curl->error_text(code)));
+  curl->get(handle.get(), CURLINFO_RESPONSE_CODE, &out.status);
+  return out;
+}
+
+}  // namespace blixard

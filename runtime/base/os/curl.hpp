@@ -1,0 +1,40 @@
+// HTTP and SMTP requests to services outside the cluster, through libcurl.
+//
+// libcurl is loaded at its first use. It brings some thirty libraries, which every `blixard`
+// command and every VM's guard would otherwise load as well.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <tl/expected.hpp>
+#include <vector>
+
+namespace blixard {
+
+struct curl_request {
+  std::string url;  // http, https, smtp or smtps; redirects are not followed
+  std::vector<std::string> headers = {};
+  std::optional<std::string> body = {};  // POSTed, or the mail; without it, HTTP uses GET
+  std::string user = {};
+  std::string password = {};  // over SMTP, it is only sent with TLS
+  std::string ca = {};        // PEM; replaces the host's trusted CAs
+  std::string mail_from = {};
+  std::vector<std::string> mail_to = {};
+  std::uint32_t timeout_ms = 20'000;
+};
+
+struct curl_response {
+  static constexpr std::size_t body_max_bytes = std::size_t{1} << 20U;
+  long status = 0;
+  std::string body;
+};
+
+/// Blocks until the server has answered, with whatever HTTP status, or `stop` is set. The error is
+/// a sentence that may name the host, but not the path or a password.
+[[nodiscard]] tl::expected<curl_response, std::string> perform(const curl_request& request,
+                                                               const std::atomic<bool>& stop);
+
+}  // namespace blixard
