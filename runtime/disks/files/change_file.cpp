@@ -6,18 +6,16 @@
 #include "runtime/disks/files/change_file.hpp"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstring>
-#include <string_view>
 #include <utility>
 
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/consensus/storage/checksum.hpp"
 #include "runtime/consensus/storage/file_identity.hpp"
 #include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/replication/relay.hpp"
@@ -29,11 +27,12 @@ using word_list = std::vector<std::uint64_t>;
 using word_span = std::span<const std::uint64_t>;
 using period_list = std::vector<replication::change_map::period>;
 
-constexpr std::uint64_t map_format = 0x3150414D47484358;  // "XCHGMAP1"
+constexpr std::uint64_t map_format = 0x3250414D47484358;  // "XCHGMAP2"
 constexpr std::size_t map_header_words = 7;
 constexpr std::size_t bits_per_sector_words = 63;
 constexpr std::uint32_t region_ranges = 1'024;
 constexpr const char* changes_name = "/changes";
+constexpr const char* intents_name = "/intents";
 
 constexpr std::uint64_t touch_every_ms = 100;
 /// How much newer than `intents` the data file may be. A power failure can lose the last updates of
@@ -43,19 +42,6 @@ constexpr std::uint64_t margin_before_boot_ns = 60'000'000'000;
 
 std::uint64_t ranges_for(std::uint64_t bytes) {
   return (std::max<std::uint64_t>(bytes, 1) - 1) / replication::range_bytes + 1;
-}
-
-std::uint64_t crc_of_words(word_span words) {
-  return storage::crc32c(storage::crc_start, words.data(), words.size_bytes());
-}
-
-std::string_view text_of_words(word_span words) {
-  return {reinterpret_cast<const char*>(words.data()), words.size_bytes()};
-}
-
-word_list read_words(const std::string& path) {
-  const auto text = read_file(path).value_or("");
-  return words_in(std::as_bytes(std::span{text}));
 }
 
 /// Returns the Unix time of the file's last modification, or 0 if it is unknown.
@@ -82,6 +68,16 @@ std::optional<word_list> decode_intents(const word_list& stored, std::uint64_t i
   for (std::size_t i = 0; i + 1 < stored.size(); ++i)
     if (i % (bits_per_sector_words + 1) != bits_per_sector_words) bits.push_back(stored[i]);
   return encode_intents(bits, id) == stored ? std::optional{bits} : std::nullopt;
+}
+
+/// Calls `f` with the ranges of each region that has an intent.
+template <class F>
+void for_each_region(word_span intents, std::uint64_t ranges, const F& f) {
+  for (std::uint64_t first = 0, region = 0; first < ranges && region / 64 < intents.size();
+       first += region_ranges, ++region)
+    if ((intents[region / 64] >> (region % 64) & 1) != 0)
+      f(replication::range_run{first, static_cast<std::uint32_t>(
+                                          std::min<std::uint64_t>(region_ranges, ranges - first))});
 }
 
 std::optional<period_list> decode_periods(word_span words, std::uint64_t ranges) {
@@ -115,24 +111,44 @@ std::optional<replication::range_runs> runs_in(word_span words, std::uint64_t ra
   return words.empty() ? std::optional{out} : std::nullopt;
 }
 
-word_list words_in(std::span<const std::byte> bytes) {
-  word_list out(bytes.size() / sizeof(std::uint64_t));
-  if (!out.empty()) std::memcpy(out.data(), bytes.data(), out.size() * sizeof(std::uint64_t));
-  return out;
+std::optional<replication::range_set> saved_changes_since(const std::string& directory,
+                                                          std::uint64_t bytes, mark_id mark,
+                                                          bool is_complete) {
+  // The intents are read first, because a change leaves them only after it is in the mark's file.
+  // They are overwritten in place, so one reading may be torn.
+  for (int attempts_left = 3; attempts_left > 0; --attempts_left) {
+    const auto stored = read_words(directory + intents_name);
+    auto kept = read_kept_mark(directory, mark, ranges_for(bytes));
+    if (!kept) break;
+    const auto intents = decode_intents(stored, kept->map);
+    if (!intents || intents->empty()) continue;
+    if (is_complete)
+      for_each_region(*intents, ranges_for(bytes), [&](auto run) { kept->changed.insert(run); });
+    return std::move(kept->changed);
+  }
+  return std::nullopt;
+}
+
+unique_fd lock_change_map(const std::string& directory) {
+  unique_fd fd{::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+  while (::flock(fd.get(), LOCK_EX) != 0 && errno == EINTR) {
+  }
+  return fd;
 }
 
 // ---------------------------------------------------------------- loading
 
 change_file::change_file(std::string directory, std::uint64_t bytes)
     : directory_(std::move(directory)),
-      intents_path_(directory_ + "/intents"),
+      intents_path_(directory_ + intents_name),
       bytes_(bytes),
       data_(::open((directory_ + "/data").c_str(), O_RDONLY | O_CLOEXEC)),
-      map_(ranges_for(bytes), region_ranges) {
+      map_(ranges_for(bytes), region_ranges),
+      kept_(directory_, ranges_for(bytes)) {
   if (::access((directory_ + changes_name).c_str(), F_OK) == 0) doubt_ = load();
   if (map_.has_marks()) return;
   // If the files cannot be deleted, the next write to the data file invalidates them.
-  if (!doubt_.empty()) (void)discard();
+  if (!doubt_.empty() || ::access(intents_path_.c_str(), F_OK) == 0) (void)discard();
   id_ = random_bits();
 }
 
@@ -157,7 +173,8 @@ std::string change_file::load() {
   if (!periods || !file || !intents || intents->size() != map_.intent_words()) return damaged;
   const auto written_ns = modified_ns(data_.get());
   const bool is_before_boot = written_ns + boottime_ns() < time_of(CLOCK_REALTIME);
-  if (written_ns < stored[6] ||
+  const bool was_idle = std::ranges::all_of(*intents, [](auto word) { return word == 0; });
+  if (written_ns < stored[6] || (was_idle && written_ns != stored[6]) ||
       written_ns > modified_ns(file.get()) + (is_before_boot ? margin_before_boot_ns : margin_ns))
     return "another program or an earlier release has written to the disk's file";
   // A process that was killed may have left its last intents in the page cache.
@@ -165,6 +182,8 @@ std::string change_file::load() {
   id_ = stored[1];
   intents_ = std::move(file);
   map_.restore(std::move(*periods), *intents);
+  kept_.load(id_);
+  for_each_region(*intents, ranges_for(bytes_), [this](auto run) { kept_.record(run); });
   return {};
 }
 
@@ -192,8 +211,11 @@ void change_file::touch() const noexcept {
 bool change_file::record(std::uint64_t offset, std::uint64_t length) {
   const auto first = offset / replication::range_bytes;
   const auto count = std::max(ranges_for(offset + length), first) - first;
+  if (count == 0) return true;
+  const replication::range_run ranges{first, static_cast<std::uint32_t>(count)};
   const std::scoped_lock lock{mutex_};
-  return count == 0 || map_.record({first, static_cast<std::uint32_t>(count)});
+  kept_.record(ranges);
+  return map_.record(ranges);
 }
 
 void change_file::completed(bool has_succeeded) {
@@ -255,19 +277,20 @@ std::optional<replication::range_runs> change_file::changes_since(replication::m
 
 bool change_file::is_idle() const {
   const std::scoped_lock lock{mutex_};
-  return has_failed_ || map_.is_idle();
+  return has_failed_ || (map_.is_idle() && !kept_.has_unstored());
 }
 
 void change_file::checkpoint() {
   std::unique_lock lock{mutex_};
   if (has_failed_ || !map_.has_marks()) return;
   const auto periods = map_.begin_checkpoint();
+  auto kept = kept_.begin_save();
   lock.unlock();
   const auto file = storage::identity_of(data_.get());
   word_list words{
       map_format, id_, bytes_, file.born_ns, file.number, file.volume, modified_ns(data_.get())};
   // A mark may be saved only when all writes before it are durable.
-  if (::fsync(data_.get()) != 0) return completed(false);
+  if (::fsync(data_.get()) != 0 || !kept_.save(kept, id_)) return completed(false);
   for (const auto& period : periods) {
     words.insert(words.end(), {period.mark, std::uint64_t{period.changed.size()}});
     const auto runs = words_of(period.changed);
@@ -275,11 +298,51 @@ void change_file::checkpoint() {
   }
   words.push_back(crc_of_words(words));
   // If the map was discarded meanwhile, this file is invalid for lack of intents.
-  if (!write_file(directory_ + changes_name, text_of_words(words), true)) return;
+  if (write_file(directory_ + changes_name, text_of_words(words), true)) {
+    lock.lock();
+    map_.end_checkpoint();
+    lock.unlock();
+    (void)save_intents();
+  }
   lock.lock();
-  map_.end_checkpoint();
-  lock.unlock();
-  (void)save_intents();
+  kept_.end_save(kept);
+}
+
+void change_file::close() {
+  if (kept().empty() || is_idle()) return;
+  {
+    const std::scoped_lock lock{mutex_};
+    map_.end_writes();
+  }
+  checkpoint();
+}
+
+// ---------------------------------------------------------------- kept marks
+
+void change_file::keep(mark_id mark, mark_id spared, kept_marks::encoded_ranges changed) {
+  const std::scoped_lock lock{mutex_};
+  if (has_failed_) return;
+  if (!map_.has_marks()) map_.set_mark(random_bits() | 1);  // a map without marks has no intents
+  kept_.keep(mark, spared, std::move(changed));
+}
+
+std::vector<mark_id> change_file::kept() const {
+  const std::scoped_lock lock{mutex_};
+  std::vector<mark_id> out;
+  if (!has_failed_)
+    std::ranges::transform(kept_.all(), std::back_inserter(out), &kept_marks::entry::mark);
+  return out;
+}
+
+std::optional<replication::range_set> change_file::changes_since_kept(mark_id mark) {
+  const std::scoped_lock lock{mutex_};
+  return has_failed_ ? std::nullopt : kept_.changes_since(mark);
+}
+
+std::optional<bool> change_file::is_saved(mark_id mark) const {
+  const std::scoped_lock lock{mutex_};
+  const auto* const found = kept_.find(mark);
+  return has_failed_ || found == nullptr ? std::nullopt : std::optional{found->is_stored};
 }
 
 }  // namespace blixard::disks

@@ -2,12 +2,13 @@
 //
 //   disks/UUID/changes   the periods; replaced atomically at each checkpoint
 //   disks/UUID/intents   one bit per 64 MiB, overwritten in place; each sector has a checksum
+//   disks/UUID/since-*   the marks of backups and snapshots (kept_marks.hpp)
 //
 // Without these files, the replica is merely compared in full. They are therefore deleted at any
 // doubt: if they are damaged, or if the data file was replaced, resized or written by another
 // program, such as an earlier release. To detect such a write, the modification time of `intents`
 // follows that of the data file. A write that comes within a moment of the replica's own last one
-// goes unnoticed.
+// goes unnoticed, unless all intents are clear.
 //
 // Only the holder of the replica's lock may open the map. All functions are thread-safe.
 #pragma once
@@ -23,6 +24,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/disks/files/kept_marks.hpp"
 #include "runtime/disks/replication/change_map.hpp"
 
 namespace blixard::disks {
@@ -32,8 +34,16 @@ namespace blixard::disks {
 /// Returns nothing unless the runs are ordered and lie within `ranges`.
 [[nodiscard]] std::optional<replication::range_runs> runs_in(std::span<const std::uint64_t> words,
                                                              std::uint64_t ranges);
-/// Copies bytes into 64-bit words. An incomplete last word is dropped.
-[[nodiscard]] std::vector<std::uint64_t> words_in(std::span<const std::byte> bytes);
+
+/// Returns the changes since a kept mark as the files show them, while the replica may be in use.
+/// The result covers all writes that began before the last checkpoint, or with `is_complete`, all
+/// that began before this call. Returns nothing if the replica does not have the mark.
+[[nodiscard]] std::optional<replication::range_set> saved_changes_since(
+    const std::string& directory, std::uint64_t bytes, mark_id mark, bool is_complete);
+
+/// Waits until no other reader of the replica in `directory` uses its change map. A reader, unlike
+/// the writer, does not have the replica to itself.
+[[nodiscard]] unique_fd lock_change_map(const std::string& directory);
 
 class change_file {
  public:
@@ -63,6 +73,16 @@ class change_file {
   /// Syncs the data file and saves the map. Blocks; one call at a time. A failure loses nothing,
   /// because the intents then stay set.
   void checkpoint();
+  /// Call this after the last write. It saves the changes exactly if there are kept marks, so that
+  /// the next backup does not read whole regions. Blocks.
+  void close();
+
+  /// As in kept_marks. No write may be in flight when a new mark is kept.
+  void keep(mark_id mark, mark_id spared, kept_marks::encoded_ranges changed = {});
+  [[nodiscard]] std::vector<mark_id> kept() const;
+  [[nodiscard]] std::optional<replication::range_set> changes_since_kept(mark_id mark);
+  /// Returns whether a checkpoint has saved the kept mark, or nothing if the mark is not kept.
+  [[nodiscard]] std::optional<bool> is_saved(mark_id mark) const;
 
  private:
   [[nodiscard]] std::string load();
@@ -79,6 +99,7 @@ class change_file {
   std::mutex intents_mutex_;  // held while the intents are saved; lock it first
   mutable std::mutex mutex_;  // protects the members below
   replication::change_map map_;
+  kept_marks kept_;
   unique_fd intents_;
   std::uint64_t touched_ms_ = 0;
   bool has_failed_ = false;

@@ -5,8 +5,12 @@
 
 #include <algorithm>
 #include <array>
+#include <cstring>
+#include <vector>
 
+#include "messages/limits.hpp"
 #include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard::disks {
@@ -54,6 +58,46 @@ int zero_extent(int fd, std::uint64_t offset, std::uint64_t length) {
     offset += static_cast<std::uint64_t>(std::max<ssize_t>(n, 0));
   }
   return 0;
+}
+
+tl::expected<void, error> for_each_difference(int fd, std::uint64_t offset,
+                                              std::span<const std::byte> wanted,
+                                              const difference_fn& change) {
+  enum class block : std::uint8_t { equal, zeroes, data };
+  static constexpr std::array<std::byte, 64 * limits::KiB> zeroes{};
+  const bool is_hole = next_data(fd, offset) >= offset + wanted.size();
+  // Larger blocks keep a new file from having many small holes.
+  const std::size_t block_bytes = is_hole ? zeroes.size() : 4 * limits::KiB;
+  std::vector<std::byte> present(is_hole ? 0 : wanted.size());
+  const bool is_read = !is_hole && read_at(fd, offset, present);
+  const auto kind_at = [&](std::size_t at) {
+    const auto length = std::min(block_bytes, wanted.size() - at);
+    if (is_read && std::memcmp(&wanted[at], &present[at], length) == 0) return block::equal;
+    if (std::memcmp(&wanted[at], zeroes.data(), length) != 0) return block::data;
+    return is_hole ? block::equal : block::zeroes;
+  };
+  for (std::size_t begin = 0, end = 0; begin < wanted.size(); begin = end) {
+    const auto kind = kind_at(begin);
+    do end = std::min(end + block_bytes, wanted.size());
+    while (end < wanted.size() && kind_at(end) == kind);
+    if (kind == block::equal) continue;
+    const auto data = wanted.subspan(begin, kind == block::data ? end - begin : 0);
+    if (auto changed = change(offset + begin, end - begin, data); !changed) return changed;
+  }
+  return {};
+}
+
+tl::expected<void, error> write_differences(int fd, std::uint64_t offset,
+                                            std::span<const std::byte> wanted) {
+  constexpr const char* failed = "cannot write the copy of a disk";
+  return for_each_difference(fd, offset, wanted,
+                             [fd](std::uint64_t at, std::uint64_t length,
+                                  std::span<const std::byte> data) -> tl::expected<void, error> {
+                               if (!data.empty()) return write_at(fd, at, data, failed);
+                               if (const int code = zero_extent(fd, at, length); code != 0)
+                                 return tl::unexpected(system_error(failed, code));
+                               return {};
+                             });
 }
 
 }  // namespace blixard::disks

@@ -12,6 +12,7 @@
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/rollback.hpp"
 
 namespace blixard::disks {
 namespace {
@@ -64,6 +65,7 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
   auto lock = lock_replica(f.directory_);
   if (!lock) return tl::unexpected(lock.error());
   f.lock_ = std::move(*lock);
+  forget_rollback(f.directory_);
   const auto known = owner_in(f.directory_);
   if (!known) return tl::unexpected(known.error());
   if (*known != owner)

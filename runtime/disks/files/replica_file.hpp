@@ -4,6 +4,7 @@
 //   disks/UUID/stamp     the replica's generation and condition (stamp.hpp)
 //   disks/UUID/changes   the change map, together with `intents` (change_file.hpp)
 //   disks/UUID/vm.json   the VM that the disk belongs to
+//   disks/UUID/rollback  names the rollback that has just been carried out (rollback.hpp)
 //   disks/UUID/lock      held (flock) by the replica's writer
 //
 // This code never deletes or shrinks a file. Different threads may call different functions

@@ -21,6 +21,7 @@
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/link.hpp"
+#include "runtime/disks/io/mark_transfer.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 
@@ -64,6 +65,9 @@ class copier {
     const auto parts = parts_that_may_differ(bytes);
     if (!parts) return tl::unexpected(parts.error());
     if (auto ok = copy_parts(data.get(), *parts); !ok) return ok;
+    if (to_.has_change_maps())
+      send_kept_marks(*load_change_map(bytes), 0,
+                      [this](const message& m, slice body) { send(m, std::move(body)); });
     if (mark.status !=
         replication::stamp::condition::complete) {  // the disk has never been stamped
       mark = {.generation = t.generation, .status = replication::stamp::condition::complete};
@@ -75,18 +79,23 @@ class copier {
  private:
   using extents = std::vector<file_extent>;
 
+  [[nodiscard]] std::unique_ptr<change_file> load_change_map(std::uint64_t bytes) const {
+    const auto lock = lock_change_map(directory_);
+    return std::make_unique<change_file>(directory_, bytes);
+  }
+
   /// Returns the changes on both sides since their newest common mark, or else the whole disk.
   tl::expected<extents, error> parts_that_may_differ(std::uint64_t bytes) {
     const extents whole{{0, bytes}};
     if (!to_.has_change_maps() || ranges_in(bytes) > UINT32_MAX) return whole;
-    change_file local{directory_, bytes};
-    const auto marks = local.marks();
-    discarded_map_ = local.doubt();
+    const auto local = load_change_map(bytes);
+    const auto marks = local->marks();
+    discarded_map_ = local->doubt();
     if (marks.empty()) return whole;
     send({.what = verb::changes}, slice::copy_of(std::as_bytes(std::span{marks})));
     if (auto ok = await_replies(); !ok) return tl::unexpected(ok.error());
     if (common_mark_ == 0) discarded_map_ = printable(remote_changes_.text());
-    const auto here = local.changes_since(common_mark_);
+    const auto here = local->changes_since(common_mark_);
     const auto there = runs_in(words_in(remote_changes_.bytes()), ranges_in(bytes));
     if (!here || !there) return whole;
     extents out;

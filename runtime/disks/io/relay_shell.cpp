@@ -146,7 +146,8 @@ bool relay_shell::close_files() {
   };
   if (std::ranges::any_of(ops_, is_writing) || std::ranges::any_of(files_, is_saving)) return false;
   for (auto& file : files_) {
-    if (!std::exchange(file.changes, nullptr)) continue;
+    if (!file.changes) continue;
+    std::exchange(file.changes, nullptr)->close();
     lock_image(file.data.fd.get(), F_UNLCK);
     (void)::flock(file.data.fd.get(), LOCK_UN);
   }
@@ -276,11 +277,14 @@ void relay_shell::turn(commands& o) {
     run_actions();
   }
   if (qemu_ended_ && !exit_reported_) report_qemu_exit();
+  share_kept_marks();
+  if (const auto wanted = std::exchange(o.keep, std::nullopt)) keep_mark(*wanted);
   if (now_ms_ >= checkpoint_ms_) checkpoint();
+  report_mark();
   flush_connections();
   is_io_stuck_ = !io_.flush();
   for (const auto& s : servers_) s.nbd->flush();
-  if (std::exchange(may_have_updates_, false) || closing_) refresh_updates();
+  if (std::exchange(may_have_updates_, false) || closing_ || exit_reported_) refresh_updates();
 }
 
 void relay_shell::freeze(bool frozen) {
@@ -394,7 +398,7 @@ void relay_shell::refresh_updates() {
   if (!has_common_mark_ && relay_->may_set_mark()) schedule_checkpoint();
   const auto& proposal = relay_->wanted();
   auto replicas = relay_->replica_statuses();
-  const bool finished = exit_reported_ && relay_->is_finished();
+  const bool finished = exit_reported_ && relay_->is_finished() && close_files();
   const bool closed = closing_ && relay_->is_finished() && close_files();
   const auto drained = exit_reported_ ? relay_->drained_opener() : 0;
   if (proposal == updates_.proposal && drained == updates_.drained_opener &&

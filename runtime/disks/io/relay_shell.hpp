@@ -40,9 +40,14 @@ class relay_shell {
  public:
   /// The guard's calls since the last turn.
   struct commands {
+    struct kept_mark {
+      mark_id mark = 0;
+      mark_id spared = 0;
+    };
     std::optional<replication::decision> decided;
     std::optional<std::uint32_t> paused;
     std::optional<bool> suppress_pauses;
+    std::optional<kept_mark> keep;
     bool close = false;
     std::optional<std::vector<relay_thread::disk>> reopen;
     bool qemu_ended = false;
@@ -109,7 +114,8 @@ class relay_shell {
     link to;
     std::uint64_t dialled_ms = 0;
     std::uint64_t last_activity_ms = 0;
-    bool was_reset = false;  // closed by freeze(); not yet reported to the relay
+    bool was_reset = false;       // closed by freeze(); not yet reported to the relay
+    bool has_kept_marks = false;  // the replica has been sent all kept marks
     replication::send_order<late_request> late;
   };
   struct job {
@@ -167,6 +173,10 @@ class relay_shell {
   void schedule_checkpoint();
   void checkpoint();
   void send_mark(std::uint8_t disk, replication::mark_id mark);
+  static void send_in_order(connection& w, message m, slice body = {});
+  void keep_mark(const commands::kept_mark& wanted);
+  void report_mark();
+  void share_kept_marks();
   void ask_for_changes(connection& w, job& j, std::uint64_t op_field);
   [[nodiscard]] bool add_changes(job& j, const message_stream::received& m);
   void add_whole_disk(job& j, std::uint8_t disk, const std::string& why);

@@ -6,6 +6,7 @@
 
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/text/text_table.hpp"
+#include "runtime/disks/io/mark_transfer.hpp"
 #include "runtime/disks/io/relay_shell.hpp"
 
 namespace blixard::disks {
@@ -48,12 +49,71 @@ void relay_shell::checkpoint() {
 
 /// Nothing waits for the replies. A replica that misses a mark still has the earlier ones.
 void relay_shell::send_mark(std::uint8_t disk, replication::mark_id mark) {
-  const message m{
-      .what = verb::mark, .disk = disk, .op = op_use::mark << op_use::shift, .offset = mark};
+  for (const auto& w : connections_)
+    if (w->to.has_change_maps())
+      send_in_order(*w, {.what = verb::mark, .disk = disk, .offset = mark});
+}
+
+/// Sends a request behind the writes that an asynchronous replica lacks, and ignores its reply.
+void relay_shell::send_in_order(connection& w, message m, slice body) {
+  m.op = op_use::mark << op_use::shift;
+  w.late.put({m, std::move(body), {}}, false);
+  send_late(w);
+}
+
+// ---------------------------------------------------------------- kept marks
+
+/// Precondition: as for checkpoint().
+void relay_shell::keep_mark(const commands::kept_mark& wanted) {
+  const auto is_writing = [](const op& o) { return o.now == op::step::write; };
+  updates_.mark = wanted.mark;
+  updates_.marking = relay_thread::mark_step::refused;
+  changed_ = true;
+  if (closing_ || qemu_ended_ || !layout_.fits_in_a_run() || std::ranges::any_of(ops_, is_writing))
+    return;
+  updates_.marking = relay_thread::mark_step::set;
+  checkpoint_ms_ = now_ms_;
+  for (const auto& w : connections_)
+    w->has_kept_marks = w->has_kept_marks && relay_->gets_all_writes(w->node);
+  for (std::size_t i = 0; i < files_.size(); ++i) {
+    files_[i].changes->keep(wanted.mark, wanted.spared);
+    for (const auto& w : connections_)
+      if (w->has_kept_marks)
+        send_in_order(*w, {.what = verb::keep,
+                           .disk = static_cast<std::uint8_t>(i),
+                           .offset = wanted.mark,
+                           .length = wanted.spared});
+  }
+}
+
+/// If the last checkpoint began before the mark was set, another one is needed.
+void relay_shell::report_mark() {
+  if (updates_.marking != relay_thread::mark_step::set) return;
+  auto next = relay_thread::mark_step::saved;
+  for (const auto& file : files_) {
+    const auto is_saved = file.changes ? file.changes->is_saved(updates_.mark) : std::nullopt;
+    if (is_saved == false && !closing_ && !qemu_ended_) {
+      if (!file.is_saving_changes) checkpoint_ms_ = now_ms_;
+      return;
+    }
+    if (is_saved != true) next = relay_thread::mark_step::refused;
+  }
+  updates_.marking = next;
+  changed_ = true;
+}
+
+/// Sends the kept marks to each replica that has caught up. Precondition: as for checkpoint().
+void relay_shell::share_kept_marks() {
   for (const auto& w : connections_) {
-    if (!w->to.has_change_maps()) continue;
-    w->late.put({m, {}, {}}, false);  // behind the writes that an asynchronous replica lacks
-    send_late(*w);
+    if (w->has_kept_marks || w->to.now() != link::state::ready || !w->to.has_change_maps() ||
+        !relay_->gets_all_writes(w->node))
+      continue;
+    w->has_kept_marks = true;
+    for (std::size_t i = 0; i < files_.size(); ++i)
+      if (files_[i].changes)
+        send_kept_marks(
+            *files_[i].changes, static_cast<std::uint8_t>(i),
+            [&w](const message& m, slice body) { send_in_order(*w, m, std::move(body)); });
   }
 }
 

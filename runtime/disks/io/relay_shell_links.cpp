@@ -119,6 +119,7 @@ void relay_shell::on_message(connection& w, const message_stream::received& m) {
 void relay_shell::close(connection& w) {
   w.to.close();
   w.late.clear();
+  w.has_kept_marks = false;
   std::erase_if(jobs_, [&w](const job& j) { return j.replica == w.node; });
   for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
     if (ops_[i].read_from == w.node) {

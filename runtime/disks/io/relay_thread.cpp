@@ -129,6 +129,9 @@ void relay_thread::close() {
 void relay_thread::reopen(std::vector<disk> disks) {
   impl_->post([&] { impl_->commands_.reopen = std::move(disks); });
 }
+void relay_thread::keep_mark(replication::mark_id mark, replication::mark_id spared) {
+  impl_->post([&] { impl_->commands_.keep = {mark, spared}; });
+}
 void relay_thread::suppress_pauses(bool suppressed) {
   impl_->post([&] { impl_->commands_.suppress_pauses = suppressed; });
 }

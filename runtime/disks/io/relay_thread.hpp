@@ -56,6 +56,8 @@ class relay_thread {
     runs,       // send QMP cont, unless the guest is paused for another reason
     is_paused,  // send QMP stop, then call paused()
   };
+  /// The progress of keep_mark().
+  enum class mark_step : std::uint8_t { refused, set, saved };
   struct updates {
     guest should = guest::waits;
     std::uint32_t pause_request = 0;                // identifies the pause; pass it to paused()
@@ -66,6 +68,8 @@ class relay_thread {
     bool finished = false;             // after qemu_ended(): the relay may be destroyed
     bool closed = false;               // close() has completed; true until reopen()
     std::uint64_t drained_opener = 0;  // see replication::relay::drained_opener()
+    replication::mark_id mark = 0;     // from the last keep_mark()
+    mark_step marking = mark_step::refused;
   };
 
   /// Opens the files and starts the thread. Fails if a file or certificate is unusable.
@@ -89,6 +93,8 @@ class relay_thread {
   /// that shows the file's new size. If a disk cannot be opened, the error is added to `notes` and
   /// `closed` stays true.
   void reopen(std::vector<disk> disks);
+  /// Keeps a mark in all disks (kept_marks.hpp). The guest must stay paused until it is `set`.
+  void keep_mark(replication::mark_id mark, replication::mark_id spared);
   /// Keeps the relay from pausing the guest during a live migration. reopen() resets this.
   void suppress_pauses(bool suppressed);
   /// Freezes the relay while the node has no lease, because another node may be writing to the

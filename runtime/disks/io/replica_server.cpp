@@ -83,7 +83,8 @@ void replica_server::run() {
   syncer_.reset();
   worker_.reset();
   results_.clear();
-  for (auto& disk : disks_) disk.reset();
+  for (auto& disk : disks_)
+    if (const auto closing = std::move(disk)) closing->changes().close();
   stream_.reset();
   owner_.ended(*this, why);
 }
@@ -161,6 +162,9 @@ tl::expected<void, error> replica_server::serve(const message_stream::received& 
       if (m.head.disk < disks_max && disks_[m.head.disk] && m.head.offset != 0)
         disks_[m.head.disk]->changes().set_mark(m.head.offset);
       return post_job(m);
+    case verb::kept_changes:
+    case verb::keep:
+      return keep_mark(m);
     case verb::open:
     case verb::read:
     case verb::changes:
@@ -170,6 +174,20 @@ tl::expected<void, error> replica_server::serve(const message_stream::received& 
       break;
   }
   return refuse("the message is not a request");
+}
+
+tl::expected<void, error> replica_server::keep_mark(const message_stream::received& m) {
+  const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
+  if (file == nullptr) return refuse("the disk is not open");
+  const auto words = words_in(m.body);
+  kept_changes_.insert(kept_changes_.end(), words.begin(), words.end());
+  // Each 64 ranges take at most two words.
+  if (kept_changes_.size() > ranges_in(file->bytes()) / 32 + 2)
+    return refuse("the changes since a mark do not fit the disk");
+  if (m.head.what == verb::keep)
+    file->changes().keep(m.head.offset, m.head.length, std::exchange(kept_changes_, {}));
+  reply(m.head, {});
+  return {};
 }
 
 void replica_server::reply(message m, const tl::expected<void, error>& outcome) {

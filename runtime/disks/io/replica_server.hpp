@@ -117,6 +117,7 @@ class replica_server {
   void end_without_thread() noexcept;
 
   // These run on the worker and syncer threads.
+  [[nodiscard]] tl::expected<void, error> keep_mark(const message_stream::received& m);
   void do_job(worker_job& job);
   [[nodiscard]] tl::expected<void, error> open(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> read_or_hash(const worker_job& job, result& to);
@@ -142,6 +143,7 @@ class replica_server {
   // Each entry is set once, before any job for that disk is passed to another thread.
   std::array<std::unique_ptr<replica_file>, disks_max> disks_;
   bool any_open_ = false;
+  kept_marks::encoded_ranges kept_changes_;  // received for the next verb::keep
 
   flush_predictor predictor_;
   std::uint64_t written_ = 0;  // number of writes performed

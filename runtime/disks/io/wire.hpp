@@ -46,10 +46,15 @@ enum class verb : std::uint8_t {
   /// has, and its body the runs that have changed since (change_file.hpp). If there is no such
   /// mark, `offset` is 0, and the body may say why.
   changes = 10,
+  /// The body continues the changes for the next `keep`, as from range_set::words().
+  kept_changes = 11,
+  /// Keeps the mark `offset` (kept_marks.hpp), in order with the writes. `length` is the mark to
+  /// spare. The next `mark` saves it.
+  keep = 12,
 };
 
 namespace feature {
-inline constexpr std::byte change_maps{1};  // the server knows `mark` and `changes`
+inline constexpr std::byte change_maps{1};  // the server knows `mark` and the later verbs
 }  // namespace feature
 
 inline constexpr std::size_t header_bytes = 40;

@@ -1,6 +1,5 @@
 #include "runtime/disks/pools/disk_move.hpp"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -66,13 +65,6 @@ void drop_link_to(const std::string& data, const std::string& vm_directory) {
 }
 
 }  // namespace
-
-std::uint64_t allocated_bytes_of(const std::string& path) {
-  constexpr std::uint64_t unit_bytes = 512;
-  struct stat file {};
-  if (::stat(path.c_str(), &file) != 0) return 0;
-  return static_cast<std::uint64_t>(file.st_blocks) * unit_bytes;
-}
 
 move_result move_disk(const disk_move& move, const std::function<bool(std::uint32_t)>& progress) {
   const auto from = directory_of(move.data_dir, move.disk);

@@ -28,7 +28,4 @@ struct disk_move {
 [[nodiscard]] tl::expected<void, error> move_disk(
     const disk_move& move, const std::function<bool(std::uint32_t)>& progress);
 
-/// Returns the space that a file occupies, or 0 if it is missing.
-[[nodiscard]] std::uint64_t allocated_bytes_of(const std::string& path);
-
 }  // namespace blixard::disks

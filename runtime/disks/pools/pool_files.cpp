@@ -229,9 +229,9 @@ pool_result attach_pool(const std::string& data_dir, const pool_address& pool, b
 void detach_pool(const std::string& data_dir, const std::string& pool) {
   const auto link = pool_root(data_dir, pool);
   const link_lock lock{data_dir};
-  for (const char* name : {"/disks", "/trash", "/moving"})
+  for (const char* name : {"/disks", "/trash", "/moving", "/images", "/backup"})
     if (!names_in(link + name).empty()) return;
-  for (const char* name : {pool_marker, "/disks", "/trash", "/moving"})
+  for (const char* name : {pool_marker, "/disks", "/trash", "/moving", "/images", "/backup"})
     (void)std::remove((link + name).c_str());
   (void)::rmdir(link_target_of(link).c_str());
   (void)::unlink(link.c_str());

@@ -7,6 +7,8 @@
 //   ROOT/disks/   as in the data directory, which is the root of the pool "default"
 //   ROOT/trash/   removed disks that are still being deleted
 //   ROOT/moving/  the disk that is being copied into the pool
+//   ROOT/images/  snapshots of the pool's disks (runtime/images/files.hpp)
+//   ROOT/backup/  the files of a backup in progress
 //
 // All other code reaches a disk through DATA/disks/UUID. If a mount is missing, that link dangles,
 // so nothing can be written to the file system below the mount point. The links can be rebuilt from
@@ -45,7 +47,7 @@ struct pool_address {
 [[nodiscard]] tl::expected<void, error> attach_pool(const std::string& data_dir,
                                                     const pool_address& pool, bool may_create);
 /// Removes the link to a pool, and its root if that is reachable. Does nothing while the pool has
-/// disks or trash.
+/// other files.
 void detach_pool(const std::string& data_dir, const std::string& pool);
 
 /// Returns the pool that a disk is in, or "default" if the node has no such disk. `disk` is the

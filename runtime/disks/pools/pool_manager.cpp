@@ -13,6 +13,7 @@
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/disks/files/replica_file.hpp"
@@ -49,15 +50,18 @@ bool is_close_to(std::uint64_t a, std::uint64_t b, std::uint64_t percent) {
   return std::max(a, b) - std::min(a, b) < std::max<std::uint64_t>(b / 100 * percent, limits::MiB);
 }
 
-/// The size and file system of "default" never cause a report: its size is in the registration.
-bool is_as_recorded(const pb::Pool& now, const pb::Pool& recorded) {
+/// The node has registered with the size of "default", so only a larger change causes a report.
+bool is_as_recorded(const pb::Pool& now, const pb::Pool& recorded, std::uint64_t registered_bytes) {
   if (now.problem() != recorded.problem() || now.is_filling() != recorded.is_filling() ||
       !is_close_to(now.used_bytes(), recorded.used_bytes(), 1))
     return false;
-  return now.name().empty() || (is_close_to(now.size_bytes(), recorded.size_bytes(), 2) &&
-                                (now.size_bytes() == 0) == (recorded.size_bytes() == 0) &&
-                                now.file_system() == recorded.file_system() &&
-                                now.shares_file_system() == recorded.shares_file_system());
+  if (now.name().empty())
+    return is_close_to(now.size_bytes(),
+                       recorded.size_bytes() != 0 ? recorded.size_bytes() : registered_bytes, 5);
+  return is_close_to(now.size_bytes(), recorded.size_bytes(), 2) &&
+         (now.size_bytes() == 0) == (recorded.size_bytes() == 0) &&
+         now.file_system() == recorded.file_system() &&
+         now.shares_file_system() == recorded.shares_file_system();
 }
 
 const pb::Pool* find_pool(const std::vector<pb::Pool>& all, const std::string& name) {
@@ -176,7 +180,7 @@ pb::NodePools pool_manager::changes() const {
   for (const auto& now : measured_)
     if (const auto* recorded = find_pool(recorded_, now.name());
         recorded != nullptr && recorded->added_index() == now.added_index() &&
-        !is_as_recorded(now, *recorded))
+        !is_as_recorded(now, *recorded, registered_bytes_))
       *out.add_pools() = now;
   for (const auto& [disk, r] : replicas_) {
     if (!r.is_located || r.wanted.is_deleted || (!r.found_in && !r.wanted.recorded)) continue;
@@ -230,6 +234,8 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
   out.set_used_bytes(used_bytes_in(root));
   out.set_size_bytes(
       std::max<std::uint64_t>(settings_.capacity_of(system->free_bytes, out.used_bytes()), 1));
+  if (out.name().empty() && settings_.default_capacity)
+    out.set_size_bytes(*settings_.default_capacity);
   const auto limit = out.is_filling() ? recovered_free_percent : filling_free_percent;
   out.set_is_filling(system->free_bytes < system->total_bytes / 100 * limit);
   out.set_shares_file_system(!out.name().empty() &&
@@ -259,6 +265,7 @@ void pool_manager::run_checker() {
       settings_.on_files_changed();
     lock.lock();
     measured_ = std::move(now);
+    if (registered_bytes_ == 0) registered_bytes_ = measured_.front().size_bytes();
     if (!linked.empty()) {
       for (auto& [disk, r] : replicas_) locate(r);
       changed_.notify_all();

@@ -44,6 +44,8 @@ class pool_manager {
     std::function<std::uint64_t(std::uint64_t free_bytes, std::uint64_t used_bytes)> capacity_of;
     /// Called on either thread after a disk has moved, or a pool has come or gone.
     std::function<void()> on_files_changed = [] {};
+    /// Set if the capacity of "default" is configured, and does not follow its free space.
+    std::optional<std::uint64_t> default_capacity = {};
     std::uint64_t check_every_ms = 2'000;
     /// After this long, a disk whose lock stays held counts as failed, so that starts go on.
     std::uint64_t lock_timeout_ms = 15'000;
@@ -109,6 +111,7 @@ class pool_manager {
   cluster_id cluster_;
   std::vector<pb::Pool> recorded_;
   std::vector<pb::Pool> measured_;
+  std::uint64_t registered_bytes_ = 0;  // the first measured size of "default"
   bool is_check_due_ = false;
   std::map<std::string, replica> replicas_;                // by disk
   std::map<std::string, std::vector<std::string>> owned_;  // the disks, by owner

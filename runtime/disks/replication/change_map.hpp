@@ -69,6 +69,8 @@ class change_map {
   /// intents then omit the regions that were not written since the previous checkpoint.
   [[nodiscard]] std::vector<period> begin_checkpoint();
   void end_checkpoint() noexcept;
+  /// Reports that no more writes will come, so that the next checkpoint clears all intents.
+  void end_writes() noexcept { written_.assign(written_.size(), 0); }
 
  private:
   void add_to_last_period(const range_runs& runs);

@@ -120,4 +120,22 @@ range_run range_set::take_first(std::uint32_t max) noexcept {
   return taken;
 }
 
+std::vector<std::uint64_t> range_set::words() const {
+  std::vector<std::uint64_t> out;
+  if (!empty())
+    each_word(levels_.size() - 1, 0, [&](std::uint64_t index) {
+      out.insert(out.end(), {index, levels_.front()[index]});
+    });
+  return out;
+}
+
+bool range_set::insert_words(std::span<const std::uint64_t> words) noexcept {
+  for (; words.size() >= 2; words = words.subspan(2)) {
+    const auto width = static_cast<std::uint64_t>(std::bit_width(words[1]));
+    if (width == 0 || words[0] > size_ / 64 || words[0] * 64 + width > size_) return false;
+    insert_bits(words[0], words[1]);
+  }
+  return words.empty();
+}
+
 }  // namespace blixard::replication

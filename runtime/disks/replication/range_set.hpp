@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <memory>
+#include <span>
 #include <vector>
 
 namespace blixard::replication {
@@ -44,6 +45,11 @@ class range_set {
   /// Removes and returns the first run of consecutive members, at most `max` of them. The count is
   /// 0 if the set is empty.
   [[nodiscard]] range_run take_first(std::uint32_t max) noexcept;
+
+  /// Encodes the set compactly: the index and the bits of each word that has members, ascending.
+  [[nodiscard]] std::vector<std::uint64_t> words() const;
+  /// Inserts an encoded set. Returns false if it is malformed or does not fit.
+  [[nodiscard]] bool insert_words(std::span<const std::uint64_t> words) noexcept;
 
  private:
   struct free_words {

@@ -358,6 +358,11 @@ bool relay::may_set_mark() const noexcept {
          std::ranges::all_of(peers_, has_all_writes);
 }
 
+bool relay::gets_all_writes(node_id replica) const noexcept {
+  const auto* const p = find(replica);
+  return p != nullptr && p->status == replica_status::mode::mirroring;
+}
+
 bool relay::is_mirroring(node_id replica) const noexcept {
   const auto* const p = find(replica);
   return p != nullptr && p->status == replica_status::mode::mirroring && p->late.empty();

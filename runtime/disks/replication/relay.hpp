@@ -234,6 +234,8 @@ class relay {
   /// Returns true if the owner may set a mark in the change maps of all replicas. It must have
   /// performed all actions, and must send the mark in order with the writes.
   [[nodiscard]] bool may_set_mark() const noexcept;
+  /// Returns true if every write so far has reached the replica or is on its way there.
+  [[nodiscard]] bool gets_all_writes(node_id replica) const noexcept;
   /// Returns true if the replica is mirroring and has no asynchronous writes pending.
   [[nodiscard]] bool is_mirroring(node_id replica) const noexcept;
 

@@ -6,13 +6,14 @@
 
 #include "runtime/disks/io/nbd.hpp"
 #include "runtime/guard/shared/files.hpp"
+#include "runtime/guard/shared/qemu_names.hpp"
 
 namespace blixard::vm {
 
 disk_hotplug::disk_hotplug(const launch_plan& plan, guard_monitor& qemu,
                            std::unique_ptr<guard_disks>& replicas, guard_state& state)
     : qemu_(qemu), replicas_(replicas), state_(state), qemu_hotplug_(qemu, plan) {
-  state_.can_hotplug = true;
+  state_.can_hotplug = state_.supports_backups = true;
   state_.disks = plan.disks;
   state_.ports = plan.ports;
   state_.disk_bytes = qemu_hotplug_.sizes();
@@ -85,6 +86,11 @@ tl::expected<void, error> disk_hotplug::replicate(const replicated_disks& how,
   if (!made) return tl::unexpected(made.error());
   replicas_ = std::move(*made);
   return {};
+}
+
+void disk_hotplug::plug_backup(unique_fd socket) {
+  if (socket && std::ranges::count(qemu_hotplug_.ports(), backup_disk) == 0)
+    qemu_hotplug_.plug({backup_disk, backup_disk, {}, std::move(socket), {}});
 }
 
 void disk_hotplug::plug_pending() {

@@ -37,6 +37,8 @@ class disk_hotplug {
   void unplug(std::string_view id, std::uint64_t now_ms) {
     qemu_hotplug_.unplug(std::string{id}, now_ms);
   }
+  /// Plugs in backup_disk. It is listed in the ports and, once the guest has it, in the sizes.
+  void plug_backup(unique_fd socket);
   void handle(const std::vector<qmp_message>& events) { qemu_hotplug_.handle(events); }
   /// Plugs in the new disks, and grows the larger ones. Call this once the guest may write to them.
   void plug_pending();

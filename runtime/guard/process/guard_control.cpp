@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/guard/process/guard_impl.hpp"
 #include "runtime/guard/shared/commands.hpp"
 #include "runtime/guard/shared/disk_replicas.hpp"
@@ -130,6 +131,17 @@ void guard::set_disks(std::string_view json, std::vector<unique_fd> locks) {
     report_error(done.error().message);
 }
 
+/// Asks QEMU first, because its answer follows the pause that the supervisor has requested.
+void guard::keep_mark(std::uint64_t mark, std::uint64_t spared) {
+  if (!monitor_) return;
+  monitor_->execute_qmp("query-status", "{}", -1, [this, mark, spared](const auto& status) {
+    if (disks_ && status && !json_flag(*status, "running")) return disks_->keep_mark(mark, spared);
+    state_.mark = mark;
+    state_.marking = mark_step::refused;
+    publish(false);
+  });
+}
+
 void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
   namespace to = guard_commands;
   const auto command = to::decode(line);
@@ -151,6 +163,12 @@ void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
                  },
                  [&](to::close_disks) {
                    if (disks_) disks_->close();
+                 },
+                 [&](const to::keep_mark& c) {
+                   keep_mark(c.generation, parse_unsigned(c.text).value_or(0));
+                 },
+                 [&](to::plug_backup) {
+                   if (hotplug_) hotplug_->plug_backup(take_single_fd(files));
                  },
                  [&](to::suspend c) {
                    if (saver_) saver_->save(c.generation, guest_ms());

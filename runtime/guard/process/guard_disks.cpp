@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "runtime/disks/io/nbd.hpp"
@@ -117,6 +118,9 @@ void guard_disks::read_updates(guard_state& state) {
   state.closed = closed_;
   state.drained_opener = updates.drained_opener;
   state.proposal = updates.proposal ? encode(*updates.proposal) : std::string{};
+  // The guard refuses some marks itself, which an older report must not overwrite.
+  const std::pair marking{updates.mark, static_cast<mark_step>(updates.marking)};
+  if (std::exchange(marking_, marking) != marking) std::tie(state.mark, state.marking) = marking;
   state.replicas = describe_updates(updates);
   for (const auto& note : updates.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
 }

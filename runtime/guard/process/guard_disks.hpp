@@ -58,6 +58,7 @@ class guard_disks {
   void open_again(std::vector<unique_fd> locks);
   /// Keeps the relay from pausing the guest during a live migration.
   void suppress_pauses(bool suppressed) { relay_->suppress_pauses(suppressed); }
+  void keep_mark(std::uint64_t mark, std::uint64_t spared) { relay_->keep_mark(mark, spared); }
   /// Returns true if the relay allows the guest to run.
   [[nodiscard]] bool allows_guest_to_run() const noexcept {
     return desired_guest_state_ == guest::runs;
@@ -92,6 +93,7 @@ class guard_disks {
       guest::waits;  // the value of desired_guest_state_ last applied to QEMU
   std::uint32_t pause_ = 0;
   std::uint32_t applied_pause_ = 0;
+  std::pair<std::uint64_t, mark_step> marking_;  // as the relay last reported it
   bool finished_ = false;
   bool closed_ = false;
 };

@@ -86,6 +86,7 @@ class guard {
   void execute(std::string_view line, std::vector<unique_fd>& files);
   void pause(bool is_paused);
   void set_disks(std::string_view json, std::vector<unique_fd> locks);
+  void keep_mark(std::uint64_t mark, std::uint64_t spared);
   void accept_control();
   void drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes);
   void scan_console(std::string_view console);

@@ -60,7 +60,12 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
     out.push_back({command, arguments.dump(), file});
   };
   if (disk.lock) add("getfd", {{"fdname", lock_of(node)}}, disk.lock.get());
-  if (disk.replicas) {
+  if (disk.id == backup_disk) {
+    add("getfd", {{"fdname", socket_of(node)}}, disk.replicas.get());
+    auto options = relay_options(node, socket_of(node));
+    options["read-only"] = true;
+    add("blockdev-add", options);
+  } else if (disk.replicas) {
     add("getfd", {{"fdname", socket_of(node)}}, disk.replicas.get());
     add("blockdev-add", relay_options(relay_node(node), socket_of(node)));
     add("blockdev-add", raw_options(node, relay_node(node), true));
@@ -126,7 +131,8 @@ void qemu_disk_hotplug::plug(plugged_disk disk) {
         sizes_[shared_disk->id] = shared_disk->bytes;
       else
         qemu_.passed_disks.push_back(shared_disk->path);
-      return disks_.push_back(shared_disk->id);
+      if (shared_disk->id != backup_disk) disks_.push_back(shared_disk->id);
+      return;
     }
     why_ = "QEMU rejected disk " + shared_disk->name + ": " + failure;
     run(std::make_shared<const steps>(unplug_steps(shared_disk->id)), 0, false,

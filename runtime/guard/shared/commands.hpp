@@ -48,6 +48,16 @@ struct unplug {
 struct close_disks {
   static constexpr std::string_view verb = "close";
 };
+/// Keeps the mark `generation` in the disks of a paused guest. `text` is the mark to spare.
+struct keep_mark {
+  static constexpr std::string_view verb = "mark";
+  std::uint64_t generation = 0;
+  std::string text;
+};
+/// Gives the guest the read-only disk backup_disk, which is served on the attached NBD socket.
+struct plug_backup {
+  static constexpr std::string_view verb = "backup";
+};
 
 // Saved memory.
 
@@ -97,9 +107,10 @@ struct take_locks {
 };
 
 /// On the wire, a command is its verb, its `generation` and its `text`, separated by spaces.
-using any = std::variant<terminate, kill, pause, resume, decide, set_disks, unplug, close_disks,
-                         suspend, cancel_suspend, copy_memory, send_memory, target_digest,
-                         fail_migration, receive_memory, make_digest, take_locks>;
+using any =
+    std::variant<terminate, kill, pause, resume, decide, set_disks, unplug, close_disks, suspend,
+                 cancel_suspend, copy_memory, send_memory, target_digest, fail_migration,
+                 receive_memory, make_digest, take_locks, keep_mark, plug_backup>;
 
 /// Returns the line without its line feed. Precondition: `text` has no line feed.
 [[nodiscard]] std::string encode(const any& command);

@@ -10,6 +10,8 @@ namespace blixard::vm {
 
 /// The block node of a VM's system disk.
 inline constexpr const char* system_disk_node = "scratch";
+/// The id and the serial number of the disk that `backup attach` plugs in.
+inline constexpr const char* backup_disk = "backup";
 /// The thread in which QEMU serves all virtio disks, and the argument that creates it.
 inline constexpr const char* disk_thread = "disks";
 inline constexpr const char* disk_thread_object = "iothread,id=disks";

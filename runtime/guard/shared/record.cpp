@@ -13,6 +13,7 @@ using nlohmann::json;
 
 constexpr std::array phase_names{"starting", "running", "paused", "exited"};
 constexpr std::array ended_names{"itself", "command", "lease", "start"};
+constexpr std::array mark_step_names{"refused", "set", "saved"};
 constexpr std::array problem_names{"none", "loader_refused", "no_loader"};
 constexpr std::array saver_step_names{"none",    "saving",  "saved",      "not_saved",
                                       "loading", "resumed", "not_loaded", "warm"};
@@ -253,6 +254,9 @@ std::string encode(const guard_state& s) {
                    {"ports", s.ports},
                    {"disk_bytes", s.disk_bytes},
                    {"disks_reason", s.disks_reason},
+                   {"backups", s.supports_backups},
+                   {"mark", s.mark},
+                   {"marking", mark_step_names.at(static_cast<std::size_t>(s.marking))},
                    {"moves", s.can_migrate},
                    {"memory", json_of(s.memory)},
                    {"move_try", s.migration_attempt},
@@ -362,6 +366,10 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.ports = j.value("ports", std::vector<std::string>{});
   s.disk_bytes = j.value("disk_bytes", std::map<std::string, std::uint64_t>{});
   s.disks_reason = j.value("disks_reason", "");
+  s.supports_backups = j.value("backups", false);
+  s.mark = integer_in(j, "mark", std::uint64_t{0});
+  s.marking =
+      by_name<mark_step>(mark_step_names, j.value("marking", "")).value_or(mark_step::refused);
   s.can_migrate = j.value("moves", false);
   if (const auto memory = j.find("memory"); memory != j.end()) s.memory = memory_in(*memory);
   s.migration_attempt = integer_in(j, "move_try", std::uint64_t{0});

@@ -211,6 +211,9 @@ struct memory_state {
 /// Why UEFI did not boot a system, according to its console output (uefi_watch.hpp).
 enum class boot_problem : std::uint8_t { none, loader_refused, no_loader };
 
+/// The progress of the `mark` command. The guest may resume as soon as the mark is set.
+enum class mark_step : std::uint8_t { refused, set, saved };
+
 struct guard_state {
   guard_phase phase = guard_phase::starting;
   std::uint64_t guard_pid = 0;
@@ -263,6 +266,10 @@ struct guard_state {
   /// it empty, and cannot grow such disks.
   std::map<std::string, std::uint64_t> disk_bytes;
   std::string disks_reason;  // why a disk could not be added, removed or grown
+  // qemu: backups
+  bool supports_backups = false;  // the guard knows `mark` and `backup`
+  std::uint64_t mark = 0;         // from the last `mark` command that has made progress
+  mark_step marking = mark_step::refused;
   // qemu: live migration (guard_migration.hpp)
   bool can_migrate = false;  // the guard supports it
   memory_state memory;

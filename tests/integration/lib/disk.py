@@ -1,5 +1,6 @@
 """Simulates full and failing disks for the nodes of a test."""
 import os
+import shutil
 import subprocess
 
 LIBRARY = os.environ.get("BLIXARD_FAILING_DISK")  # built from failing_disk.cpp
@@ -18,6 +19,22 @@ def mount(case, size, *options):
     if done.returncode != 0:
         case.skipTest(f"mounting is not permitted here: {done.stderr.strip()}")
     # This cleanup runs before the nodes are killed. A lazy unmount completes when they close their last file.
+    case.addCleanup(subprocess.run, ["umount", "--lazy", path], check=True)
+    return path
+
+
+def mount_image(case, file_system, size_mib):
+    """Mounts a new file system, such as "xfs", below the test's directory. Skips the test if that is not possible."""
+    path = case.directory / f"{file_system}{size_mib}"
+    path.mkdir()
+    with open(f"{path}.img", "wb") as file:
+        file.truncate(size_mib << 20)
+    if shutil.which(f"mkfs.{file_system}") is None:
+        case.skipTest(f"there is no mkfs.{file_system}")
+    subprocess.run([f"mkfs.{file_system}", "-q", f"{path}.img"], check=True)
+    done = subprocess.run(["mount", "-o", "loop", f"{path}.img", path], capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        case.skipTest(f"mounting is not permitted here: {done.stderr.strip()}")
     case.addCleanup(subprocess.run, ["umount", "--lazy", path], check=True)
     return path
 

@@ -10,6 +10,7 @@
 #include <fstream>
 #include <map>
 
+#include "runtime/base/text/names.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "tests/unit/disks/remote_node.hpp"
 
@@ -119,6 +120,58 @@ TEST_F(stored_map, a_replica_stays_locked_while_an_earlier_writer_has_its_data_f
   EXPECT_EQ(refused.error().code, errc::conflict);
   data.reset();
   EXPECT_TRUE(lock_replica(path("")));
+}
+
+// ---------------------------------------------------------------- kept marks
+
+TEST_F(stored_map, a_kept_mark_is_exact_after_a_clean_end_and_covers_every_write_after_a_crash) {
+  const auto mark = new_kept_mark("target");
+  const auto changes = [&] { return open_replica().changes().changes_since_kept(mark).value(); };
+  {
+    const auto file = open_replica();
+    file.changes().keep(mark, 0);
+    write_range(file, 5);
+    file.changes().close();
+  }
+  EXPECT_EQ(changes().count(), 1U);
+  write_range(open_replica(), 9'000);
+  EXPECT_TRUE(saved_changes_since(path(""), size, mark, true)->contains(9'000));
+  EXPECT_TRUE(changes().contains(5) && changes().contains(9'000));
+  EXPECT_EQ(changes().count(), 1U + 1'024);
+}
+
+TEST_F(stored_map, a_kept_mark_is_unknown_if_its_file_is_damaged_or_another_program_wrote) {
+  for (const bool is_damaged : {true, false}) {
+    const auto mark = new_kept_mark({});
+    {
+      const auto file = open_replica();
+      file.changes().keep(mark, 0);
+      file.changes().close();
+    }
+    ASSERT_TRUE(open_replica().changes().changes_since_kept(mark));
+    if (is_damaged)
+      std::ofstream{path("since-") + hex_digits(mark), std::ios::app} << "12345678";
+    else
+      shift_modification_time(1);
+    EXPECT_FALSE(open_replica().changes().changes_since_kept(mark));
+  }
+}
+
+TEST_F(stored_map, a_new_mark_displaces_only_its_own_series_and_never_the_one_that_is_needed) {
+  const auto file = open_replica();
+  const auto good = new_kept_mark("target");
+  file.changes().keep(good, 0);
+  for (int attempt = 0; attempt < 9; ++attempt) {
+    file.changes().keep(new_kept_mark({}), 0);
+    file.changes().keep(new_kept_mark("target"), good);
+  }
+  EXPECT_EQ(file.changes().kept().size(), snapshot_marks_max + repository_marks_max);
+  EXPECT_EQ(file.changes().kept().front(), good);
+  for (int other = 0; other < 20; ++other)
+    file.changes().keep(new_kept_mark(std::to_string(other)), 0);
+  file.changes().close();
+  EXPECT_EQ(file.changes().kept().size(), kept_marks_max);
+  EXPECT_FALSE(has_kept_mark(path(""), good));
 }
 
 }  // namespace

@@ -25,7 +25,9 @@ TEST(guard_commands, keep_the_text_that_released_guards_understand) {
       {fail_migration{7, "no reply"}, "lost 7 no reply"},
       {receive_memory{}, "arrive"},
       {make_digest{}, "digest"},
-      {take_locks{}, "locks"}};
+      {take_locks{}, "locks"},
+      {keep_mark{7, "5"}, "mark 7 5"},
+      {plug_backup{}, "backup"}};
   std::set<std::size_t> kinds;
   for (const auto& [command, line] : all) {
     kinds.insert(command.index());

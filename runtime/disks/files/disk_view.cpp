@@ -1,0 +1,269 @@
+// The NBD client sends one read at a time:
+// https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md
+#include "runtime/disks/files/disk_view.hpp"
+
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <poll.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <filesystem>
+#include <utility>
+
+#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/change_file.hpp"
+#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/replication/relay.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using view_result = tl::expected<void, error>;
+
+constexpr std::uint64_t view_range_bytes = replication::range_bytes;
+/// A clone blocks the guest's I/O on the file, so it is made in steps of 16 MiB.
+constexpr std::uint32_t clone_step_ranges = 256;
+constexpr int cancel_check_ms = 100;
+constexpr int export_silence_ms = 60'000;
+
+std::string in_network_order(std::uint64_t value, unsigned bytes) {
+  std::string out;
+  for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
+    out.push_back(static_cast<char>(value >> (shift - 8)));
+  return out;
+}
+
+tl::unexpected<error> view_cancelled() {
+  return tl::unexpected(make_error(errc::cancelled, "the snapshot was cancelled"));
+}
+
+tl::unexpected<error> export_closed() {
+  return tl::unexpected(make_error(errc::connection_lost, "its QEMU has exited"));
+}
+
+}  // namespace
+
+view_lease::~view_lease() {
+  for (const auto& path : temporary_files) ::unlink(path.c_str());
+}
+
+mark_id mark_request::spared_in(const std::string& directory) const {
+  const auto found =
+      std::ranges::find_if(needed, [&](mark_id one) { return has_kept_mark(directory, one); });
+  return found == needed.end() ? 0 : *found;
+}
+
+void mark_idle_replica(const std::string& directory, const mark_request& wanted,
+                       view_source& disk) {
+  std::error_code unknown;
+  const auto bytes = std::filesystem::file_size(directory + "/data", unknown);
+  if (wanted.mark == 0 || unknown || bytes != disk.bytes) return;
+  const auto lock = lock_change_map(directory);
+  change_file changes{directory, bytes};
+  changes.keep(wanted.mark, wanted.spared_in(directory));
+  changes.close();
+  if (changes.is_saved(wanted.mark) != true) return;
+  disk.map_directory = directory;
+  disk.mark = wanted.mark;
+}
+
+std::uint64_t range_count_of(std::uint64_t bytes) noexcept {
+  return (std::max<std::uint64_t>(bytes, 1) - 1) / view_range_bytes + 1;
+}
+
+void add_data_ranges(int fd, std::uint64_t bytes, replication::range_set& to) {
+  for (auto at = next_data(fd, 0); at < bytes;) {
+    const auto first = at / view_range_bytes;
+    const auto end = range_count_of(std::max(at + 1, next_hole(fd, at, bytes)));
+    const auto count = std::min<std::uint64_t>(end - first, UINT32_MAX);
+    to.insert({first, static_cast<std::uint32_t>(count)});
+    at = next_data(fd, (first + count) * view_range_bytes);
+  }
+}
+
+// ---------------------------------------------------------------- opening
+
+disk_view::disk_view(view_source source, std::function<bool()> should_continue)
+    : source_(std::move(source)),
+      should_continue_(std::move(should_continue)),
+      buffer_(read_max_ranges * view_range_bytes) {}
+
+tl::expected<disk_view, error> disk_view::open(view_source source,
+                                               std::function<bool()> should_continue) {
+  disk_view out{std::move(source), std::move(should_continue)};
+  const auto& from = out.source_;
+  if (from.file.empty()) return out;
+  out.file_ = unique_fd{::open(from.file.c_str(), O_RDONLY | O_CLOEXEC)};
+  const auto end = out.file_ ? ::lseek(out.file_.get(), 0, SEEK_END) : -1;
+  if (end < 0) return tl::unexpected(system_error("cannot read " + from.file));
+  out.file_bytes_ = std::min(from.bytes, static_cast<std::uint64_t>(end));
+  if (!from.connect) return out;
+  out.saved_ = unique_fd{::open(from.saved.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!out.saved_) return tl::unexpected(system_error("cannot read " + from.saved));
+  return out;
+}
+
+/// Connects at the first read, because QEMU may limit the number of connections.
+view_result disk_view::connect() {
+  constexpr std::uint64_t fixed_newstyle_without_zeroes = 3;
+  constexpr std::uint64_t export_name_option = 1;
+  if (export_) return {};
+  auto socket = source_.connect();
+  if (!socket) return export_closed();
+  export_ = std::move(*socket);
+  const auto& name = source_.export_name;
+  std::array<std::byte, 18> greeting{};
+  std::array<std::byte, 10> size_and_flags{};
+  return receive(greeting)
+      .and_then([&] {
+        return send(in_network_order(fixed_newstyle_without_zeroes, 4) + "IHAVEOPT" +
+                    in_network_order(export_name_option, 4) + in_network_order(name.size(), 4) +
+                    name);
+      })
+      .and_then([&] { return receive(size_and_flags); });
+}
+
+// ---------------------------------------------------------------- reading
+
+/// Messages are short and the socket is empty, so a send never has to wait.
+view_result disk_view::send(const std::string& message) {
+  const auto n = ::send(export_.get(), message.data(), message.size(), MSG_NOSIGNAL);
+  if (n != std::ssize(message)) return export_closed();
+  return {};
+}
+
+view_result disk_view::receive(std::span<std::byte> into) {
+  for (int silent_ms = 0; !into.empty();) {
+    if (silent_ms > 0 && !should_continue_()) return view_cancelled();
+    if (silent_ms >= export_silence_ms)
+      return tl::unexpected(make_error(errc::timeout, "its QEMU does not respond"));
+    pollfd readable{export_.get(), POLLIN, 0};
+    silent_ms = ::poll(&readable, 1, cancel_check_ms) == 0 ? silent_ms + cancel_check_ms : 0;
+    const auto n = ::recv(export_.get(), into.data(), into.size(), MSG_DONTWAIT);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) continue;
+    if (n <= 0) return export_closed();
+    into = into.subspan(static_cast<std::size_t>(n));
+  }
+  return {};
+}
+
+view_result disk_view::read_export(std::uint64_t offset, std::span<std::byte> into) {
+  constexpr std::uint64_t request_magic = 0x25609513;
+  constexpr std::uint64_t reply_magic = 0x67446698;
+  // The flags, the command (read) and the handle are all zero.
+  const auto request = in_network_order(request_magic, 4) + std::string(12, '\0') +
+                       in_network_order(offset, 8) + in_network_order(into.size(), 4);
+  const auto success = in_network_order(reply_magic, 4) + std::string(12, '\0');
+  std::array<std::byte, 16> reply{};
+  auto replied =
+      connect().and_then([&] { return send(request); }).and_then([&] { return receive(reply); });
+  if (!replied) return replied;
+  if (std::memcmp(reply.data(), success.data(), reply.size()) == 0) return receive(into);
+  return tl::unexpected(make_error(
+      errc::internal,
+      "the snapshot was not copied: the disk cannot be read, or its old data could not be saved "
+      "before the guest overwrote it"));
+}
+
+tl::expected<std::span<const std::byte>, error> disk_view::read(replication::range_run ranges) {
+  if (!should_continue_()) return view_cancelled();
+  const auto begin = ranges.first * view_range_bytes;
+  const auto all =
+      std::span{buffer_}.first(std::min(ranges.end() * view_range_bytes, source_.bytes) - begin);
+  const auto stored = all.first(std::min(all.size(), file_bytes_ - std::min(file_bytes_, begin)));
+  std::ranges::fill(all.subspan(stored.size()), std::byte{});
+  const auto done = source_.connect ? read_export(begin, all) : read_at(file_.get(), begin, stored);
+  return done.map([&] { return std::span<const std::byte>{all}; });
+}
+
+/// The live file is searched first, because data moves from it to the saved file and never back.
+replication::range_set disk_view::data_ranges() const {
+  replication::range_set out{range_count_of(source_.bytes)};
+  for (const auto* one : {&file_, &saved_})
+    if (*one) add_data_ranges(one->get(), source_.bytes, out);
+  return out;
+}
+
+std::optional<replication::range_set> disk_view::changes_since(mark_id mark) const {
+  if (source_.map_directory.empty()) return std::nullopt;
+  return saved_changes_since(source_.map_directory, source_.bytes, mark, source_.mark == 0);
+}
+
+/// If QEMU has failed to save old data, neither file shows that range. All later reads fail.
+view_result disk_view::check() {
+  return source_.connect ? read({0, 1}).map([](auto) {}) : view_result{};
+}
+
+// ---------------------------------------------------------------- copying
+
+/// Clones the whole ranges that the file has. Returns false if that is impossible or cancelled.
+bool disk_view::clone(std::span<const placement> all, int to) {
+  for (const auto& [ranges, offset] : all) {
+    const auto end = std::min(ranges.end(), file_bytes_ / view_range_bytes);
+    for (auto at = ranges.first; at < end; at += clone_step_ranges) {
+      file_clone_range step{
+          .src_fd = file_.get(),
+          .src_offset = at * view_range_bytes,
+          .src_length = std::min<std::uint64_t>(clone_step_ranges, end - at) * view_range_bytes,
+          .dest_offset = offset + (at - ranges.first) * view_range_bytes};
+      if (!should_continue_() || ::ioctl(to, FICLONERANGE, &step) != 0) return false;
+      has_cloned_ = true;
+    }
+  }
+  return true;
+}
+
+tl::expected<std::uint64_t, error> disk_view::copy(
+    std::span<const placement> all, int to, const std::function<void(std::uint64_t)>& progress) {
+  const bool is_cloned = clone(all, to);
+  const auto written =
+      is_cloned && source_.connect && source_.mark != 0
+          ? saved_changes_since(source_.map_directory, source_.bytes, source_.mark, true)
+          : std::nullopt;
+  const auto is_right = [&](replication::range_run run) {
+    return is_cloned && run.end() <= file_bytes_ / view_range_bytes &&
+           (!source_.connect || (written && written->lacks(run) == run.count));
+  };
+  write_back early{to};
+  std::uint64_t done = 0;
+  std::uint64_t copied = 0;
+  for (const auto& [ranges, offset] : all)
+    for (auto at = ranges.first; at < ranges.end(); at += read_max_ranges) {
+      const replication::range_run run{at, static_cast<std::uint32_t>(std::min<std::uint64_t>(
+                                               read_max_ranges, ranges.end() - at))};
+      done += run.count * view_range_bytes;
+      if (is_right(run)) continue;
+      const auto target = offset + (at - ranges.first) * view_range_bytes;
+      const auto corrected =
+          read(run).and_then([&](auto wanted) { return write_differences(to, target, wanted); });
+      if (!corrected) return tl::unexpected(corrected.error());
+      if (!is_cloned) copied += run.count * view_range_bytes;
+      early.written(target);
+      progress(done);
+    }
+  return copied;
+}
+
+tl::expected<bool, error> disk_view::copy_to(
+    const std::string& path, const std::function<void(std::uint64_t, std::uint64_t)>& progress) {
+  const unique_fd to{::open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
+  if (!to || ::ftruncate(to.get(), static_cast<off_t>(source_.bytes)) != 0)
+    return tl::unexpected(system_error("cannot create " + path));
+  auto data = data_ranges();
+  const auto total = data.count() * view_range_bytes;
+  std::vector<placement> all;
+  while (!data.empty()) {
+    const auto run = data.take_first(UINT32_MAX);
+    all.push_back({run, run.first * view_range_bytes});
+  }
+  const auto copied = copy(all, to.get(), [&](std::uint64_t done) { progress(done, total); });
+  if (!copied) return tl::unexpected(copied.error());
+  return check().map([&] { return has_cloned_ && *copied == 0; });
+}
+
+}  // namespace blixard::disks

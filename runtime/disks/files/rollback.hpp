@@ -1,0 +1,37 @@
+// Rolls a replica back to a snapshot in place, by writing only what differs.
+//
+// The writes are recorded in the change map like any others, so the other replicas and the next
+// backup also transfer only those. An interrupted rollback is repeated. A completed one must not
+// be, because the guest may have written since, so the replica records which one it has had.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <tl/expected.hpp>
+
+#include "messages/errc.hpp"
+#include "runtime/disks/files/kept_marks.hpp"
+
+namespace blixard::disks {
+
+struct rollback {
+  std::string data_dir;
+  std::string disk;      // the UUID as text
+  std::string snapshot;  // a raw file that is not larger than the disk
+  mark_id mark = 0;      // where the disk equalled it; without that mark, all data is compared
+};
+
+/// Takes the replica's lock, and makes the replica durably equal to the snapshot. Errors: cancelled
+/// if `should_continue` returns false; those of replica_file.
+[[nodiscard]] tl::expected<void, error> roll_back(const rollback& what,
+                                                  const std::function<bool()>& should_continue);
+
+/// `index` is pb::Disk::Rollback.index. Errors: those of system_error.
+[[nodiscard]] tl::expected<void, error> record_rollback(const std::string& directory,
+                                                        std::uint64_t index);
+[[nodiscard]] bool has_had_rollback(const std::string& directory, std::uint64_t index);
+/// Call this before another node or another rollback overwrites the replica.
+void forget_rollback(const std::string& directory);
+
+}  // namespace blixard::disks
