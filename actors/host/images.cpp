@@ -90,6 +90,7 @@ void image_manager::answer(const local_query& q) {
     return;
   }
   open_tasks();
+  store_.set_level(info_.level.load(std::memory_order_relaxed));
   auto a = store_.answer(query);
   a.set_node(info_.self.value());
   send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
@@ -134,8 +135,7 @@ void image_manager::tick() {
   const bool due_proposals = now - refreshed_ns_ >= refresh_interval_ns;
   if (!info_.witness && !page_request_ && (due_proposals || store_.needs_refresh())) refresh();
   const bool was_answered = proposed_.empty();
-  if (info_.level.load(std::memory_order_relaxed) >= images::sparse_digest_level)
-    store_.allow_sparse_digests();
+  store_.set_level(info_.level.load(std::memory_order_relaxed));
   open_tasks();
   report_tasks();
   refresh_tasks();

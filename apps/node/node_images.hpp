@@ -12,10 +12,9 @@
 
 namespace blixard::apps {
 
-/// `to` must outlive the store.
+/// Completes the settings with the configuration and the links to the cluster. `to` must outlive
+/// the store.
 [[nodiscard]] std::unique_ptr<images::image_store> make_image_store(
-    const node_config& config, const tls_ptr& tls, const actors::links& to,
-    images::snapshot_fn snapshot, images::targets_fn targets,
-    std::function<void(const char* level, const std::string& line)> log);
+    const node_config& config, const actors::links& to, images::image_store::settings s);
 
 }  // namespace blixard::apps

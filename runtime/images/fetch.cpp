@@ -6,11 +6,16 @@
 #include <algorithm>
 #include <map>
 
+#include "messages/domain/file_ids.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/client/client.hpp"
+#include "runtime/disks/files/change_file.hpp"
+#include "runtime/disks/files/disk_view.hpp"
+#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/replication/relay.hpp"
 #include "runtime/images/chunk.hpp"
 
 namespace blixard::images {
@@ -19,25 +24,26 @@ namespace {
 constexpr std::uint32_t chunk_timeout_ms = 20'000;
 constexpr int poll_interval_ms = 200;
 
-/// Requests several chunks in parallel and writes them in order. The partial file is therefore
-/// always a valid prefix, and its hash is complete when the last chunk arrives.
+error interrupted() { return make_error(errc::unavailable, "the node is stopping"); }
+
+/// Receives a part of the file, which is all zeroes except for `data`, which starts at `offset`.
+using part_fn =
+    std::function<checked(file_extent part, std::uint64_t offset, std::string_view data)>;
+
+/// Requests several chunks in parallel, and delivers them in order.
 class transfer {
  public:
-  transfer(const fetch_source& from, int fd, std::uint64_t begin, digest& hash,
-           const progress_fn& progress)
+  transfer(const fetch_source& from, part_fn on_part, const progress_fn& progress)
       : from_(from),
-        fd_(fd),
-        hash_(hash),
+        on_part_(std::move(on_part)),
         progress_(progress),
-        next_(begin),
-        done_(begin),
-        write_back_(fd, begin),
         client_({.addresses = from.nodes, .cluster = from.cluster, .tls = from.tls}) {}
 
-  checked run() {
-    while (done_ < from_.bytes) {
-      while (failure_.code == errc::ok && next_ < from_.bytes &&
-             client_.outstanding() < fetch_window)
+  checked run(file_extent wanted) {
+    next_ = done_ = wanted.begin;
+    end_ = wanted.end;
+    while (done_ < end_) {
+      while (failure_.code == errc::ok && next_ < end_ && client_.outstanding() < fetch_window)
         request_next();
       if (failure_.code != errc::ok) return tl::unexpected(failure_);
       client_.poll(poll_interval_ms);
@@ -54,14 +60,12 @@ class transfer {
     std::string data;
   };
 
-  static error interrupted() { return make_error(errc::unavailable, "the node is stopping"); }
-
   void request_next() {
     pb::Query q;
     auto& read = *q.mutable_file_read();
     read.set_hash(from_.hash);
     read.set_offset(next_);
-    const auto length = std::min(fetch_chunk_bytes, from_.bytes - next_);
+    const auto length = std::min(fetch_chunk_bytes, end_ - next_);
     read.set_bytes(static_cast<std::uint32_t>(length));
     client_.submit({.kind = frame_kind::local,
                     .body = to_slice(q),
@@ -88,7 +92,7 @@ class transfer {
       write(end, offset, chunk->data);
     else
       pending_[at] = {end, offset, std::string{chunk->data}};
-    const auto data = std::min(chunk->offset, from_.bytes) / fetch_chunk_bytes * fetch_chunk_bytes;
+    const auto data = std::min(chunk->offset, end_) / fetch_chunk_bytes * fetch_chunk_bytes;
     if (is_hole && data > next_) {  // skip the rest of the hole
       pending_[next_] = {data, data, {}};
       next_ = data;
@@ -106,17 +110,9 @@ class transfer {
     return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
   }
 
-  /// Extends the file to `end` with zeroes, except for `data`, which starts at `offset`.
   void write(std::uint64_t end, std::uint64_t offset, std::string_view data) {
-    if (auto written = write_sparse(fd_, offset, data); !written) return fail(written.error());
-    const auto data_end = offset + data.size();
-    if (data_end < end && ::ftruncate(fd_, static_cast<off_t>(end)) != 0)
-      return fail(system_error("cannot set the size of an image"));
-    if (!hash_.add_zeroes_until(offset, progress_)) return fail(interrupted());
-    hash_.add(data);
-    if (!hash_.add_zeroes_until(end, progress_)) return fail(interrupted());
+    if (auto taken = on_part_({done_, end}, offset, data); !taken) return fail(taken.error());
     done_ = end;
-    write_back_.written(done_);
   }
 
   void fail(error why) {
@@ -124,32 +120,87 @@ class transfer {
   }
 
   const fetch_source& from_;
-  const int fd_;
-  digest& hash_;
+  const part_fn on_part_;
   const progress_fn& progress_;
-  std::uint64_t next_;  // next offset to request
-  std::uint64_t done_;  // the file is written up to this offset
-  write_back write_back_;
+  std::uint64_t next_ = 0;  // next offset to request
+  std::uint64_t done_ = 0;  // everything before this offset is delivered
+  std::uint64_t end_ = 0;
   std::map<std::uint64_t, received_range> pending_;  // ranges that arrived out of order
   error failure_{.code = errc::ok};
   client::client client_;
 };
 
+checked wrong_data(const std::string& path) {
+  ::unlink(path.c_str());
+  return tl::unexpected(
+      make_error(errc::conflict, "the data from the other nodes has the wrong sha256"));
+}
+
+/// Makes a part of the file equal to the received one. Blocks that are equal stay shared.
+checked correct_part(int fd, file_extent part, std::uint64_t offset, std::string_view data) {
+  for (const auto hole : {file_extent{part.begin, offset}, {offset + data.size(), part.end}})
+    if (const int code =
+            hole.begin < hole.end ? disks::zero_extent(fd, hole.begin, hole.end - hole.begin) : 0)
+      return tl::unexpected(system_error("cannot zero a part of a snapshot", code));
+  return data.empty() ? checked{}
+                      : disks::write_differences(fd, offset, std::as_bytes(std::span{data}));
+}
+
 }  // namespace
 
+/// The file is always a valid prefix, and its digest is complete when the last chunk arrives.
 checked fetch(const fetch_source& from, const std::string& path, const progress_fn& progress) {
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot create " + path));
   const auto begin = std::min(size_of(path), from.bytes) / fetch_chunk_bytes * fetch_chunk_bytes;
+  const bool is_hashed = kind_of_file(from.hash) == file_kind::hashed;
   digest hash{from.kind};
-  auto got = add_file(hash, fd.get(), begin, progress).and_then([&] {
-    return transfer{from, fd.get(), begin, hash, progress}.run();
+  write_back early{fd.get(), begin};
+  const auto append = [&](file_extent part, std::uint64_t offset,
+                          std::string_view data) -> checked {
+    if (auto written = write_sparse(fd.get(), offset, data); !written) return written;
+    if (offset + data.size() < part.end && ::ftruncate(fd.get(), static_cast<off_t>(part.end)) != 0)
+      return tl::unexpected(system_error("cannot set the size of an image"));
+    // XFS has reserved space beyond the former end of the file, which would stay allocated.
+    if (const auto hole = offset + data.size(); hole < part.end)
+      (void)::fallocate(fd.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                        static_cast<off_t>(hole), static_cast<off_t>(part.end - hole));
+    early.written(part.end);
+    if (!is_hashed) return {};
+    if (!hash.add_zeroes_until(offset, progress)) return tl::unexpected(interrupted());
+    hash.add(data);
+    return hash.add_zeroes_until(part.end, progress) ? checked{} : tl::unexpected(interrupted());
+  };
+  auto got = is_hashed ? add_file(hash, fd.get(), begin, progress) : checked{};
+  if (got) got = transfer{from, append, progress}.run({begin, from.bytes});
+  return !got || !is_hashed || hash.end() == from.hash ? got : wrong_data(path);
+}
+
+checked fetch_with_replica(const fetch_source& from, const std::string& directory,
+                           std::uint64_t mark, const std::string& path,
+                           const progress_fn& progress) {
+  auto done = disks::disk_view::open({.bytes = from.bytes, .file = directory + "/data"},
+                                     [&] { return progress(0); })
+                  .and_then([&](disks::disk_view replica) {
+                    return replica.copy_to(path, [](auto, auto) {});
+                  })
+                  .map([](bool) {});
+  if (!done) return done;
+  const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
+  if (!fd) return tl::unexpected(system_error("cannot open " + path));
+  transfer other_nodes{from, std::bind_front(correct_part, fd.get()), progress};
+  // The map is read after the copy, so that it covers the writes during the copy.
+  auto changed = disks::saved_changes_since(directory, from.bytes, mark, true);
+  if (!changed) done = other_nodes.run({0, from.bytes});
+  while (done && changed && !changed->empty()) {
+    const auto run = changed->take_first(UINT32_MAX);
+    done = other_nodes.run({run.first * replication::range_bytes,
+                            std::min(run.end() * replication::range_bytes, from.bytes)});
+  }
+  if (!done || kind_of_file(from.hash) != file_kind::hashed) return done;
+  return hash_file(path, progress, from.kind).and_then([&](const std::string& actual) {
+    return actual == from.hash ? checked{} : wrong_data(path);
   });
-  if (!got) return got;
-  if (hash.end() == from.hash) return {};
-  ::unlink(path.c_str());
-  return tl::unexpected(
-      make_error(errc::conflict, "the data from the other nodes has the wrong sha256"));
 }
 
 }  // namespace blixard::images

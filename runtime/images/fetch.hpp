@@ -1,6 +1,9 @@
 // Downloads an image file from other nodes in chunks. It uses a separate connection, so that
-// heartbeats and log replication are not delayed. A partial file is resumed, and the hash verifies
-// the result.
+// heartbeats and log replication are not delayed. A partial file is resumed, and its digest, if it
+// has one, verifies the result.
+//
+// A node with a replica of a snapshot's disk makes the file from that replica instead, and
+// downloads only the ranges that have changed since the snapshot's mark.
 #pragma once
 
 #include <memory>
@@ -32,5 +35,11 @@ struct fetch_source {
 /// of system_error.
 [[nodiscard]] checked fetch(const fetch_source& from, const std::string& path,
                             const progress_fn& progress);
+
+/// Like fetch(), but starts from the replica in `directory`. Without the mark, all data is
+/// compared. A partial file is useless.
+[[nodiscard]] checked fetch_with_replica(const fetch_source& from, const std::string& directory,
+                                         std::uint64_t mark, const std::string& path,
+                                         const progress_fn& progress);
 
 }  // namespace blixard::images

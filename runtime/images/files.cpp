@@ -11,12 +11,16 @@
 #include <filesystem>
 #include <sstream>
 
+#include "messages/domain/file_ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::images {
 namespace {
@@ -25,6 +29,12 @@ namespace fs = std::filesystem;
 
 constexpr const char* owner_name = "owner";
 constexpr std::size_t hash_bytes = sha256::bytes;
+/// The modification time of a restored backup, until it is written to as a disk.
+constexpr timespec unaltered_time{.tv_sec = 1'000'000'000, .tv_nsec = 0};
+
+std::uint64_t reserve_of(const struct statvfs& info) {
+  return std::min<std::uint64_t>(limits::GiB, info.f_blocks * info.f_frsize / 20);
+}
 
 error cancelled() { return make_error(errc::unavailable, "the node is stopping", "try again"); }
 
@@ -38,6 +48,10 @@ unique_fd open_to_read(const std::string& path) {
 
 std::string hash_of_hex(std::string_view hex) {
   return hex.size() == 2 * hash_bytes ? hex_decode(hex) : std::string{};
+}
+
+std::string random_id() {
+  return hex_decode(hex_digits(random_bits()) + hex_digits(random_bits()));
 }
 
 checked add_file(digest& hash, int fd, std::uint64_t size, const progress_fn& progress) {
@@ -80,12 +94,6 @@ std::uint64_t size_of(const std::string& path) {
   return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_size) : 0;
 }
 
-std::uint64_t allocated_size_of(const std::string& path) {
-  constexpr std::uint64_t unit = 512;  // st_blocks counts 512-byte units
-  struct stat info {};
-  return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_blocks) * unit : 0;
-}
-
 /// A sparse disk may be larger than the free space, but not larger than the whole file system.
 checked check_fits(const std::string& directory, const std::string& shown, std::uint64_t total,
                    std::uint64_t takes) {
@@ -102,13 +110,18 @@ checked check_fits(const std::string& directory, const std::string& shown, std::
                                    "shrinks a mostly empty disk"));
 }
 
+std::uint64_t usable_bytes_in(const std::string& directory) {
+  struct statvfs info {};
+  if (::statvfs(directory.c_str(), &info) != 0) return 0;
+  const std::uint64_t free = info.f_bavail * info.f_frsize;
+  return free - std::min(free, reserve_of(info));
+}
+
 checked check_free_space(const std::string& directory, std::uint64_t bytes) {
   struct statvfs info {};
   if (::statvfs(directory.c_str(), &info) != 0)
     return tl::unexpected(system_error("cannot get the free space of " + directory));
-  const std::uint64_t block = info.f_frsize;
-  const auto reserve = std::min<std::uint64_t>(limits::GiB, info.f_blocks * block / 20);
-  if (info.f_bavail * block >= bytes + reserve) return {};
+  if (info.f_bavail * info.f_frsize >= bytes + reserve_of(info)) return {};
   return tl::unexpected(make_error(errc::disk_full, "not enough free space in " + directory,
                                    "delete images or disks, or use another node"));
 }
@@ -124,27 +137,84 @@ std::string store::path_of(std::string_view hash) const {
                               : directory_ + "/" + hex_encode(hash);
 }
 
-std::string store::temporary(std::string_view kind, std::string_view id) const {
-  return directory_ + "/" + std::string{kind} + "-" + std::string{id};
+std::string store::directory_in(const std::string& pool) const {
+  const auto path = disks::pool_root(data_dir_, pool) + "/images";
+  return disks::check_pool(data_dir_, pool) && make_directory(path) ? path : directory_;
+}
+
+std::string store::temporary(std::string_view kind, std::string_view id,
+                             const std::string& pool) const {
+  return (pool.empty() ? directory_ : directory_in(pool)) + "/" + std::string{kind} + "-" +
+         std::string{id};
 }
 
 bool store::has(std::string_view hash) const {
   return !hash.empty() && ::access(path_of(hash).c_str(), R_OK) == 0;
 }
 
+bool store::is_altered(std::string_view hash) const {
+  struct stat info {};
+  return kind_of_file(hash) == file_kind::restored && ::stat(path_of(hash).c_str(), &info) == 0 &&
+         info.st_mtime != unaltered_time.tv_sec;
+}
+
 checked store::place(const std::string& temporary, std::string_view hash) const {
-  if (auto synced = sync_path(temporary); !synced) return synced;
-  if (::rename(temporary.c_str(), path_of(hash).c_str()) != 0)
+  const auto sync = [&](const fs::path& path) {
+    return is_backup_file(hash) ? checked{} : sync_path(path);
+  };
+  const auto directory = fs::path{temporary}.parent_path();
+  const auto path = directory / fs::path{path_of(hash)}.filename();
+  if (kind_of_file(hash) == file_kind::restored)
+    ::utimensat(AT_FDCWD, temporary.c_str(), std::array{unaltered_time, unaltered_time}.data(), 0);
+  if (auto synced = sync(temporary); !synced) return synced;
+  if (::rename(temporary.c_str(), path.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename " + temporary));
-  return sync_path(directory_);
+  if (directory == directory_) return sync(directory);
+  return sync(directory)
+      .and_then([&] { return sync(directory.parent_path()); })
+      .and_then([&] { return link(path); })
+      .and_then([&] { return sync(directory_); });
+}
+
+checked store::link(const fs::path& in_pool) const {
+  const auto fresh = temporary("link", hex_digits(random_bits()));
+  if (::symlink(in_pool.lexically_relative(directory_).c_str(), fresh.c_str()) == 0 &&
+      ::rename(fresh.c_str(), (directory_ / in_pool.filename()).c_str()) == 0)
+    return {};
+  return tl::unexpected(system_error("cannot link " + in_pool.string()));
+}
+
+void store::remove(std::string_view hash) const {
+  std::error_code ignored;
+  if (const auto target = fs::read_symlink(path_of(hash), ignored);
+      target.string().starts_with("../pools/"))
+    fs::remove(directory_ / target, ignored);
+  fs::remove(path_of(hash), ignored);
+}
+
+std::vector<fs::path> store::entries() const {
+  auto pools = disks::linked_pools(data_dir_);
+  pools.emplace_back();
+  std::vector<fs::path> out;
+  for (const auto& pool : pools) {
+    const fs::path directory = disks::pool_root(data_dir_, pool) + "/images";
+    for (const auto& name : names_in(directory)) out.push_back(directory / name);
+  }
+  return out;
 }
 
 std::vector<std::string> store::hashes() const {
   std::vector<std::string> out;
-  std::error_code failed;
-  for (fs::directory_iterator at{directory_, failed}, end; !failed && at != end;
-       at.increment(failed))
-    if (auto hash = hash_of_hex(at->path().filename().string()); !hash.empty())
+  for (const auto& name : names_in(directory_))
+    if (auto hash = hash_of_hex(name); !hash.empty()) out.push_back(std::move(hash));
+  return out;
+}
+
+std::vector<std::string> store::restore_links() const {
+  std::vector<std::string> out;
+  for (const auto& path : entries())
+    if (auto hash = hash_of_hex(path.filename().string());
+        !hash.empty() && path.parent_path() != directory_ && !has(hash) && link(path))
       out.push_back(std::move(hash));
   return out;
 }
@@ -167,11 +237,9 @@ checked store::save_owned(std::uint64_t cluster, const std::set<std::string>& ha
 }
 
 void store::touch_backups() const {
-  std::error_code failed;
-  for (fs::directory_iterator at{directory_, failed}, end; !failed && at != end;
-       at.increment(failed))
-    if (at->path().filename().string().starts_with("backup-"))
-      ::utimensat(AT_FDCWD, at->path().c_str(), nullptr, 0);
+  for (const auto& path : entries())
+    if (path.filename().string().starts_with("backup-"))
+      ::utimensat(AT_FDCWD, path.c_str(), nullptr, AT_SYMLINK_NOFOLLOW);
 }
 
 void store::clear_unfinished(
@@ -181,29 +249,31 @@ void store::clear_unfinished(
   const auto begins_with_any = [](std::string_view name, const auto& all) {
     return std::ranges::any_of(all, [&](std::string_view one) { return name.starts_with(one); });
   };
-  std::error_code failed;
-  for (fs::directory_iterator at{directory_, failed}, end; !failed && at != end;
-       at.increment(failed)) {
-    const auto name = at->path().filename().string();
+  for (const auto& path : entries()) {
+    const auto name = path.filename().string();
     if (begins_with_any(name, unfinished_prefixes) ||
         (begins_with_any(name, per_boot_prefixes) && !is_from_this_boot(name)))
-      ::unlink(at->path().c_str());
+      ::unlink(path.c_str());
   }
 }
 
 void store::tidy(std::int64_t older_than_s) const {
-  std::error_code failed;
   const auto now = unix_time_ms() / 1000;
-  for (fs::directory_iterator at{directory_, failed}, end; !failed && at != end;
-       at.increment(failed)) {
-    const auto path = at->path().string();
-    const auto name = at->path().filename().string();
+  const auto is_duplicate = [this](const fs::path& path, const std::string& hash) {
+    std::error_code unknown;
+    return path.parent_path() != directory_ && !fs::equivalent(path, path_of(hash), unknown) &&
+           !unknown && has(hash);
+  };
+  for (const auto& path : entries()) {
+    const auto name = path.filename().string();
+    const auto hash = hash_of_hex(name);
+    if (hash.empty() ? name == owner_name || name.starts_with("job-") : !is_duplicate(path, hash))
+      continue;
     // Backup files can be as large as disks, so they expire sooner. A reading client keeps them
     // alive through touch_backups().
     const auto wait = name.starts_with("backup-") ? older_than_s / 6 : older_than_s;
-    struct stat info {};
-    if (hash_of_hex(name).empty() && name != owner_name && ::stat(path.c_str(), &info) == 0 &&
-        now - std::max(info.st_mtime, info.st_ctime) > wait)
+    if (struct stat info{};
+        ::lstat(path.c_str(), &info) == 0 && now - std::max(info.st_mtime, info.st_ctime) > wait)
       ::unlink(path.c_str());
   }
 }

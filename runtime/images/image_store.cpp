@@ -12,30 +12,38 @@
 #include <set>
 #include <utility>
 
+#include "messages/domain/drains.hpp"
+#include "messages/domain/file_ids.hpp"
+#include "messages/domain/image_holders.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/proto.hpp"
 #include "messages/unique_fd.hpp"
+#include "messages/uuid.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/hash_text.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/images/chunk.hpp"
-#include "runtime/images/program.hpp"
 
 namespace blixard::images {
 namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::size_t holders_wanted = 2;
 constexpr int fetch_threads = 2;
 constexpr int disk_threads = 2;
 constexpr auto fetch_retry_delay = 3s;
 constexpr std::size_t doublings_max = 7;
-constexpr auto unknown_image_timeout = 10s;  // after this, a request for an unknown image fails
 constexpr int recheck_factor = 10;
 constexpr std::int64_t temporary_file_ttl_s = 3600;
-/// The space for an unpacked image and one disk, as a multiple of the qcow2 size.
-constexpr std::uint64_t unpacked_to_file = 8;
+/// How long the mark of a new snapshot may take to be saved on another replica.
+constexpr auto mark_timeout = 3s;
+/// Measuring the snapshots takes at most a hundredth of a thread's time.
+constexpr int measurement_pause_factor = 100;
+constexpr auto measurement_pause_min = 3s;
 
 pb::Answer refusal(errc code, std::string message) {
   pb::Answer a;
@@ -43,12 +51,6 @@ pb::Answer refusal(errc code, std::string message) {
   a.set_message(std::move(message));
   return a;
 }
-
-bool is_up(const pb::Node& n) {
-  return n.state() != pb::NODE_DOWN && n.state() != pb::NODE_LEFT && n.state() != pb::NODE_JOINING;
-}
-
-std::string unpacked_prefix() { return "raw-" + std::to_string(vm::boot_id_hash()) + "-"; }
 
 using up_nodes = std::map<std::uint64_t, const pb::Node*>;
 
@@ -59,10 +61,34 @@ bool is_first_up_holder(const pb::ImageFile& file, const up_nodes& up, std::uint
   return first != file.nodes().end() && *first == node;
 }
 
-/// Ranks the candidates for holding a file. All nodes compute the same order, and the order differs
-/// between files.
-std::uint64_t rank(const std::string& hash, std::uint64_t node) {
-  return hash_text(hash + std::to_string(node));
+/// Returns the node that should fetch the file next, or 0 if none should. All nodes compute the
+/// same result. The replicas of a snapshot's disk come first, and the order of the others differs
+/// between files. Memory files are only useful next to the disk, so they are ranked as `ranked_as`.
+std::uint64_t next_holder(const pb::Image& image, const pb::ImageFile& file,
+                          const std::string& ranked_as, const up_nodes& up,
+                          const up_nodes& rebooting, std::uint32_t level) {
+  const bool avoids_drains = image.has_source() && level >= drained_snapshots_level;
+  std::size_t holders = 0;
+  std::uint64_t best = 0;
+  std::pair<bool, std::uint64_t> best_rank;
+  for (const auto id : file.nodes())
+    if (const auto at = up.find(id);
+        at == up.end() ? rebooting.contains(id) : !(avoids_drains && evicts_replicas(*at->second)))
+      ++holders;
+  if (holders >= holders_wanted) return 0;
+  for (const auto& [id, node] : up) {
+    if ((avoids_drains && node->draining()) || std::ranges::count(file.nodes(), id) != 0) continue;
+    const std::pair rank{std::ranges::count(image.source().replicas(), id) == 0,
+                         hash_text(ranked_as + std::to_string(id))};
+    if (best != 0 && best_rank <= rank) continue;
+    best = id;
+    best_rank = rank;
+  }
+  return best;
+}
+
+bool differs_noticeably(std::uint64_t a, std::uint64_t b) {
+  return std::max(a, b) - std::min(a, b) >= std::max<std::uint64_t>(b / 20, limits::MiB);
 }
 
 /// Answers a pb::FileRead.map request with the file's data extents.
@@ -95,10 +121,11 @@ image_store::image_store(settings s)
             {.propose = settings_.propose,
              .look_up = settings_.look_up,
              .snapshot = settings_.snapshot,
-             .copy_offline_disks = std::bind_front(&image_store::copy_offline_disks, this),
+             .view_offline_disks = std::bind_front(&image_store::view_offline_disks, this),
              .targets = settings_.targets,
              .cluster = [this] { return cluster_.value(); },
-             .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_)},
+             .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_),
+             .attach = settings_.attach},
             settings_.timeout) {}
 
 image_store::~image_store() { stop(); }
@@ -109,6 +136,7 @@ checked image_store::start(cluster_id cluster) {
   store_.clear_unfinished([uploads = jobs::upload_prefix()](std::string_view name) {
     return name.starts_with(uploads) || name.starts_with(unpacked_prefix());
   });
+  (void)store_.restore_links();
   owned_ = store_.owned_by(cluster.value());
   for (auto& hash : store_.hashes())
     if (!owned_.contains(hash)) unclaimed_files_.insert(std::move(hash));
@@ -175,6 +203,8 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
       return to_slice(refusal(errc::internal, system_error("cannot read " + path).message));
     chunk.data = {to, static_cast<std::size_t>(n)};
   }
+  if (store_.is_altered(wanted.hash()))  // checked last, because a write changes the time first
+    return to_slice(refusal(errc::not_found, "the restored backup has become the disk of a VM"));
   return encode_chunk(chunk, settings_.self, std::move(memory));
 }
 
@@ -186,7 +216,7 @@ void image_store::was_read(const pb::FileRead& wanted) {
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return;
   if (wanted.offset() >= static_cast<std::uint64_t>(info.st_size))
-    ::unlink(path.c_str());
+    store_.remove(wanted.hash());
   else if (unix_time_ms() / 1000 - info.st_mtime > touch_interval_s)
     store_.touch_backups();  // the client is still reading
 }
@@ -196,8 +226,11 @@ void image_store::was_read(const pb::FileRead& wanted) {
 void image_store::refresh(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
                           bool is_current) {
   up_nodes up;
-  for (const auto& n : nodes)
-    if (is_up(n)) up.emplace(n.id(), &n);
+  up_nodes rebooting;
+  for (const auto& n : nodes) {
+    if (can_hold_files(n)) up.emplace(n.id(), &n);
+    if (is_expected_back(n, unix_time_ms())) rebooting.emplace(n.id(), &n);
+  }
   const auto self = settings_.self.value();
   std::map<std::string, known_file> known;
   std::vector<std::string> missing;
@@ -212,31 +245,28 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
     for (int i = 0; i < image.files_size() + image.memory_files_size(); ++i) {
       const bool is_memory = i >= image.files_size();
       const auto& file = is_memory ? image.memory_files(i - image.files_size()) : image.files(i);
-      // Memory files are only useful on the nodes that have the disk, so they share its ranking.
       const auto& ranked_as = is_memory ? image.files(0).hash() : file.hash();
       auto& k = known[file.hash()];
       if (k.name.empty()) k.name = image.name();  // several images can have the same file
       k.is_memory = is_memory;
       k.bytes = file.bytes();
       if (file.sparse_digest()) k.kind = digest_kind::sparse;
-      std::set<std::uint64_t> holders;
+      if (up.contains(self) && pool_on(*up.at(self), file.pool()) != nullptr) k.pool = file.pool();
+      if (!file.disk_id().empty()) k.disk = uuid_text(file.disk_id());
+      if (!image.source().stopped()) k.mark = file.mark();
+      if (kind_of_file(file.hash()) == file_kind::reflinked && is_first_up_holder(file, up, self))
+        k.own_bytes = file.own_bytes();
       (std::ranges::count(file.nodes(), self) != 0 ? k.listed : k.omitted) = true;
       for (const auto node : file.nodes()) {
         const auto at = up.find(node);
         if (at == up.end()) continue;
-        holders.insert(node);
         const auto where = parse_endpoint(at->second->address());
         if (node != self && where && std::ranges::count(k.sources, *where) == 0)
           k.sources.push_back(*where);
       }
-      if (is_short_lived || holders.empty() || holders.size() >= holders_wanted ||
-          holders.contains(self))
-        continue;
-      const bool is_next = std::ranges::none_of(up, [&](const auto& other) {
-        return !holders.contains(other.first) &&
-               rank(ranked_as, other.first) < rank(ranked_as, self);
-      });
-      if (is_next && up.contains(self)) missing.push_back(file.hash());
+      if (!is_short_lived && !k.sources.empty() &&
+          next_holder(image, file, ranked_as, up, rebooting, jobs_.level()) == self)
+        missing.push_back(file.hash());
     }
   }
   {
@@ -283,7 +313,13 @@ std::optional<pb::Command> image_store::updates() {
     report.add_passing(name);
     next_check = now + recheck_factor * settings_.temporary_check_delay;
   }
-  if (report.here().empty() && report.gone().empty() && report.passing().empty())
+  for (const auto& [hash, bytes] : std::exchange(measured_, {})) {
+    auto& space = *report.add_space();
+    space.set_hash(hash);
+    space.set_own_bytes(bytes);
+  }
+  if (report.here().empty() && report.gone().empty() && report.passing().empty() &&
+      report.space().empty())
     return std::nullopt;
   return c;
 }
@@ -322,7 +358,10 @@ void image_store::fetch_loop() {
       continue;
     }
     if (!hash) {
-      changed_.wait_for(lock, 1s);
+      if (clock::now() >= next_measurement_)
+        measure_snapshots(lock);
+      else
+        changed_.wait_for(lock, 1s);
       continue;
     }
     fetches_[*hash].running = true;
@@ -333,10 +372,64 @@ void image_store::fetch_loop() {
   }
 }
 
+/// A snapshot that shares its blocks takes more space as the disk changes.
+void image_store::measure_snapshots(std::unique_lock<std::mutex>& lock) {
+  std::map<std::string, std::uint64_t> recorded;
+  for (const auto& [hash, file] : known_files_)
+    if (file.own_bytes) recorded.emplace(hash, *file.own_bytes);
+  next_measurement_ = clock::time_point::max();
+  lock.unlock();
+  const auto begin = clock::now();
+  std::map<std::string, std::uint64_t> changed;
+  for (const auto& [hash, bytes] : recorded)
+    if (!stopping_ && store_.has(hash))
+      if (const auto now = unshared_bytes_of(store_.path_of(hash)); differs_noticeably(now, bytes))
+        changed.emplace(hash, now);
+  const auto pause = (clock::now() - begin) * measurement_pause_factor;
+  lock.lock();
+  measured_ = std::move(changed);
+  next_measurement_ = clock::now() + measurement_pause_min + pause;
+}
+
+checked image_store::fetch_into_store(const std::string& hash, known_file file,
+                                      std::size_t failures, const progress_fn& progress) const {
+  // Start with another node after each failure, in case the first node's file is damaged.
+  if (!file.sources.empty())
+    std::rotate(file.sources.begin(),
+                file.sources.begin() + static_cast<std::ptrdiff_t>(failures % file.sources.size()),
+                file.sources.end());
+  const fetch_source from{hash, file.bytes, file.sources, cluster_, settings_.tls, file.kind};
+  const auto directory = store_.directory_in(file.pool);
+  const auto keep_going = [&](std::uint64_t done) {
+    return progress(done) && check_free_space(directory, 0).has_value();
+  };
+  const auto replica = disks::directory_of(settings_.data_dir, file.disk);
+  const bool has_replica = failures == 0 && !file.disk.empty() && size_of(replica + "/data") != 0;
+  const auto has_mark = [&] { return disks::has_kept_mark(replica, file.mark); };
+  for (const auto until = clock::now() + mark_timeout;
+       has_replica && file.mark != 0 && !has_mark() && clock::now() < until && progress(0);)
+    std::this_thread::sleep_for(50ms);
+  const bool uses_replica = has_replica && (has_mark() || disks::has_reflinks(directory));
+  // Without a digest, nothing would detect the unsynced data that a reboot has lost.
+  const auto boot =
+      kind_of_file(hash) == file_kind::hashed ? "" : "-" + hex_digits(vm::boot_id_hash());
+  const auto path =
+      store_.temporary(uses_replica ? "making" : "fetch", hex_encode(hash) + boot, file.pool);
+  auto done = check_free_space(directory, 0)
+                  .and_then([&] {
+                    return uses_replica
+                               ? fetch_with_replica(from, replica, file.mark, path, keep_going)
+                               : fetch(from, path, keep_going);
+                  })
+                  .and_then([&] { return store_.place(path, hash); });
+  if (auto space = check_free_space(directory, 0); !done && !space) done = space;
+  if (!done && (uses_replica || done.error().code == errc::disk_full)) ::unlink(path.c_str());
+  return done;
+}
+
 void image_store::fetch_one(const std::string& hash) {
-  fetch_source from{.hash = hash, .cluster = cluster_, .tls = settings_.tls};
-  std::string name;
-  bool is_memory = false;
+  known_file file;
+  std::size_t failures = 0;
   {
     const std::scoped_lock lock{mutex_};
     const auto known = known_files_.find(hash);
@@ -344,29 +437,16 @@ void image_store::fetch_one(const std::string& hash) {
       fetches_.erase(hash);
       return;
     }
-    from.bytes = known->second.bytes;
-    from.kind = known->second.kind;
-    from.nodes = known->second.sources;
-    name = known->second.name;
-    is_memory = known->second.is_memory;
-    // Start with another node after each failure, in case the first node's file is damaged.
-    if (!from.nodes.empty()) {
-      const auto first = static_cast<std::ptrdiff_t>(fetches_[hash].failures % from.nodes.size());
-      std::rotate(from.nodes.begin(), from.nodes.begin() + first, from.nodes.end());
-    }
+    file = known->second;
+    failures = fetches_[hash].failures;
   }
-  const auto path = store_.temporary("fetch", hex_encode(hash));
-  const auto progress = [&](std::uint64_t done) {
+  const auto& name = file.name;
+  const bool is_memory = file.is_memory;
+  const auto done = fetch_into_store(hash, file, failures, [&](std::uint64_t bytes) {
     const std::scoped_lock lock{mutex_};
-    fetches_[hash].done = done;
-    return !stopping_ && known_files_.contains(hash) &&
-           check_free_space(store_.directory(), 0).has_value();
-  };
-  auto done = check_free_space(store_.directory(), 0)
-                  .and_then([&] { return fetch(from, path, progress); })
-                  .and_then([&] { return store_.place(path, hash); });
-  if (auto space = check_free_space(store_.directory(), 0); !done && !space) done = space;
-  if (!done && done.error().code == errc::disk_full) ::unlink(path.c_str());
+    fetches_[hash].done = bytes;
+    return !stopping_ && known_files_.contains(hash);
+  });
   if (done && is_memory) verified_.mark_verified(hash);
   const std::scoped_lock lock{mutex_};
   if (done) {
@@ -384,7 +464,7 @@ void image_store::fetch_one(const std::string& hash) {
   // Back off exponentially for memory files. No VM waits for one after all of its holders have been
   // tried, and each attempt may transfer the whole file.
   const auto doublings = is_memory ? std::min(f.failures, doublings_max) : 0;
-  const bool has_untried = is_memory && f.failures + 1 < from.nodes.size();
+  const bool has_untried = is_memory && f.failures + 1 < file.sources.size();
   f.not_before = clock::now() + (has_untried ? 0s : fetch_retry_delay * (1 << doublings));
   if (++f.failures > doublings_max && is_memory)
     f.not_before = clock::time_point::max();  // until a VM needs it
@@ -393,180 +473,17 @@ void image_store::fetch_one(const std::string& hash) {
   f.why = done.error().message;
 }
 
-// ------------------------------------------------------------------ disks
-
-void image_store::make_disks(std::vector<vm::disk_base> disks,
-                             std::function<void(vm::disk_progress)> notify) {
-  {
-    const std::scoped_lock lock{mutex_};
-    for (const auto& o : disk_requests_)
-      if (o->disks.front().disk == disks.front().disk) {  // the VM was restarted meanwhile
-        o->notify = std::move(notify);
-        o->is_cancelled = false;
-        return;
-      }
-    for (const auto& d : disks) {
-      request_file(d.hash, true);
-      const auto f = fetches_.find(d.hash);
-      const auto waits_for_it = [&](const auto& o) {
-        return std::ranges::find(o->disks, d.hash, &vm::disk_base::hash) != o->disks.end();
-      };
-      if (d.format != vm::memory_format || f == fetches_.end() ||
-          std::ranges::any_of(disk_requests_, waits_for_it))
-        continue;
-      f->second.failures = 0;  // earlier failures may no longer apply
-      f->second.not_before = {};
-    }
-    disk_requests_.push_back(std::make_shared<disk_request>(
-        disk_request{std::move(disks), std::move(notify), clock::now()}));
-  }
-  changed_.notify_all();
-}
-
-void image_store::cancel_disks(const std::string& disk) {
-  const std::scoped_lock lock{mutex_};
-  for (const auto& o : disk_requests_)
-    if (o->disks.front().disk == disk) o->is_cancelled = true;
-  std::erase_if(disk_requests_, [](const auto& o) { return o->is_cancelled && !o->running; });
-}
-
-std::shared_ptr<image_store::disk_request> image_store::next_disk_request() {
-  for (const auto& o : disk_requests_) {
-    if (o->running) continue;
-    drop_unavailable_memory(*o);
-    if (std::ranges::all_of(o->disks,
-                            [&](const auto& d) { return !o->needs(d) || store_.has(d.hash); }))
-      return o;
-  }
-  return nullptr;
-}
-
-void image_store::disk_loop() {
-  std::unique_lock lock{mutex_};
-  while (!stopping_) {
-    const auto o = next_disk_request();
-    if (!o) {
-      changed_.wait(lock);
-      continue;
-    }
-    o->running = true;
-    lock.unlock();
-    bool is_interrupted = !verify_memory_files(*o);
-    const auto is_wanted = [&] {
-      const std::scoped_lock held{mutex_};
-      is_interrupted = is_interrupted || o->is_cancelled;
-      return !is_interrupted && !stopping_;
-    };
-    checked done;
-    for (const auto& disk : o->disks)
-      if (done && !is_interrupted) done = make_disk(disk, is_wanted);
-    lock.lock();
-    if (is_interrupted) {  // the request starts over, unless it is still cancelled
-      o->running = false;
-      if (o->is_cancelled) std::erase(disk_requests_, o);
-      changed_.notify_all();
-      continue;
-    }
-    std::erase(disk_requests_, o);
-    if (stopping_) return;
-    const auto notify = o->notify;
-    lock.unlock();
-    notify({.ended = true,
-            .failure = done ? error{.code = errc::ok} : done.error(),
-            .memory_failure = o->memory_failure});
-    lock.lock();
-  }
-}
-
-checked image_store::make_disk(const vm::disk_base& disk,
-                               const std::function<bool()>& is_wanted) const {
-  if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
-  const auto made = vm::path_of_created_disk(settings_.data_dir, disk.disk);
-  const auto directory = made.substr(0, made.rfind('/'));  // the image store, or in a pool
-  const bool is_in_pool = directory != store_.directory();
-  const auto path = is_in_pool ? made + ".part" : store_.temporary("making", disk.disk);
-  const auto keep_going = [&](std::uint64_t) {
-    return is_wanted() && check_free_space(directory, 0).has_value();
-  };
-  auto done = check_free_space(directory, 0).and_then([&] {
-    return write_disk_from_image(disk, path, keep_going);
-  });
-  if (done && size_of(path) < disk.bytes &&
-      ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
-    done = tl::unexpected(system_error("cannot set the size of " + path));
-  if (done) done = sync_path(path);
-  if (auto space = check_free_space(directory, 0); !done && !space) done = space;
-  if (done && ::rename(path.c_str(), made.c_str()) != 0)
-    done = tl::unexpected(system_error("cannot rename " + path));
-  if (!done) ::unlink(path.c_str());
-  return done;
-}
-
-/// A qcow2 image is unpacked once, and the raw file is cached for an hour for further disks. If
-/// space is short, the image is unpacked separately for each disk.
-checked image_store::write_disk_from_image(const vm::disk_base& disk, const std::string& path,
-                                           const progress_fn& progress) const {
-  const auto image = store_.path_of(disk.hash);
-  const auto keep_going = [&] { return progress(0); };
-  const auto copy = [&](const std::string& from) { return copy_sparse_file(from, path, progress); };
-  const auto unpack = [&](const std::string& to) {
-    return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to},
-                       keep_going);
-  };
-  if (disk.format != "qcow2") return copy(image);
-  // The file is not synced, so its name contains the boot id and it is not reused after a reboot.
-  const auto raw = store_.directory() + "/" + unpacked_prefix() + hex_encode(disk.hash);
-  const auto copy_raw = [&]() -> checked {
-    auto copied = copy(raw);
-    if (copied || stopping_.load()) return copied;
-    if (!keep_going() && check_free_space(store_.directory(), 0)) return copied;  // cancelled
-    ::unlink(raw.c_str());  // there may be space for the disk without the cached file
-    return unpack(path);
-  };
-  if (::utimensat(AT_FDCWD, raw.c_str(), nullptr, 0) == 0) return copy_raw();
-  if (!path.starts_with(store_.directory()) ||  // a file in a pool cannot become the cached one
-      !check_free_space(store_.directory(), unpacked_to_file * size_of(image)))
-    return unpack(path);
-  if (auto unpacked = unpack(path); !unpacked) return unpacked;
-  if (::rename(path.c_str(), raw.c_str()) != 0)
-    return tl::unexpected(system_error("cannot rename " + path));
-  return copy_raw();
-}
-
-std::string image_store::progress_text(const disk_request& o) const {
-  for (const auto& d : o.disks) {
-    if (!o.needs(d) || store_.has(d.hash)) continue;
-    const auto known = known_files_.find(d.hash);
-    if (known == known_files_.end()) return "looking up its image";
-    const auto& [name, bytes, is_memory, listed, omitted, sources, kind] = known->second;
-    if (sources.empty()) return "waiting for image " + name + ": no node that has it is up";
-    const auto f = fetches_.find(d.hash);
-    if (f != fetches_.end() && !f->second.why.empty() && !f->second.running)
-      return "cannot fetch image " + name + ": " + f->second.why;
-    const auto percent = f == fetches_.end() || bytes == 0 ? 0 : f->second.done * 10 / bytes * 10;
-    return (is_memory ? "fetching the saved memory of " : "fetching image ") + name + ": " +
-           std::to_string(percent) + " %";
-  }
-  if (o.disks.front().format == vm::memory_format) return "verifying its saved memory";
-  return o.disks.front().format == vm::medium_format ? "" : "creating its disk from the image";
-}
-
-bool image_store::is_image_deleted(const disk_request& o) const {
-  const auto now = clock::now();
-  return !o.running && now - o.since > unknown_image_timeout &&
-         refreshed_at_ > o.since + unknown_image_timeout / 2 &&
-         std::ranges::any_of(o.disks, [this](const auto& d) {
-           return d.format != vm::memory_format && !known_files_.contains(d.hash) &&
-                  !store_.has(d.hash);
-         });
-}
+// ------------------------------------------------------------------ housekeeping
 
 void image_store::tick() {
   jobs_.tidy();
   std::vector<std::pair<std::function<void(vm::disk_progress)>, vm::disk_progress>> updates;
   std::vector<std::string> expired;
+  const auto found_in_pools = store_.restore_links();
   {
     const std::scoped_lock lock{mutex_};
+    for (const auto& hash : found_in_pools)
+      if (!owned_.contains(hash)) unclaimed_files_.insert(hash);
     std::erase_if(disk_requests_, [&](const auto& o) {
       if (!is_image_deleted(*o)) {
         for (const auto& d : o->disks) request_file(d.hash, true);
@@ -582,7 +499,10 @@ void image_store::tick() {
     expired = expire_unused_files();
   }
   for (const auto& [notify, what] : updates) notify(what);
-  for (const auto& path : expired) ::unlink(path.c_str());  // may be slow, so the mutex is not held
+  for (const auto& hash : expired) {  // may be slow, so the mutex is not held
+    store_.remove(hash);
+    ::unlink((store_.directory() + "/" + unpacked_prefix() + hex_encode(hash)).c_str());
+  }
   store_.tidy(temporary_file_ttl_s);
   save_owned();
 }
@@ -626,8 +546,7 @@ std::vector<std::string> image_store::expire_unused_files() {
       return std::ranges::find(o->disks, hash, &vm::disk_base::hash) != o->disks.end();
     });
     if (now - since->second < settings_.forget_after || in_use) continue;
-    out.push_back(store_.path_of(hash));
-    out.push_back(store_.directory() + "/" + unpacked_prefix() + hex_encode(hash));
+    out.push_back(hash);
     unused_since_.erase(hash);
   }
   return out;

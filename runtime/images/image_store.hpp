@@ -41,14 +41,17 @@ class image_store {
  public:
   using clock = std::chrono::steady_clock;
   struct settings {
-    std::string data_dir;  // an absolute path
-    node_id self;
+    std::string data_dir = {};  // an absolute path
+    node_id self = {};
     std::shared_ptr<net::tls_credentials> tls;
-    propose_fn propose;
-    look_up_fn look_up;
+    propose_fn propose = {};
+    look_up_fn look_up = {};
     snapshot_fn snapshot;
     std::function<void(const char* level, const std::string&)> log;
     targets_fn targets = {};
+    attach_fn attach = {};
+    /// Makes replication release a local replica (vm::supervisor_options::claim_disk).
+    std::function<tl::expected<unique_fd, error>(const std::string& disk)> claim_disk = {};
     std::chrono::seconds forget_after{600};  // delay before deleting a file that no image uses
     // Delay before the node reports a temporary image (pb::Image.passing) to the cluster, which
     // deletes the image if it is no longer needed.
@@ -71,11 +74,17 @@ class image_store {
     return jobs_.is_open_to(q, tenants);
   }
   [[nodiscard]] task_board& tasks() noexcept { return jobs_.board(); }
-  void allow_sparse_digests() noexcept { jobs_.allow_sparse_digests(); }
+  void set_level(std::uint32_t level) noexcept { jobs_.set_level(level); }
   /// Runs a job for this node itself, in the calling thread. Thread-safe.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher) {
     return jobs_.do_job(wanted, std::move(watcher));
+  }
+  /// As in `jobs`.
+  [[nodiscard]] tl::expected<disks::vm_view, error> open_view(const pb::SnapshotTake& what,
+                                                              const disks::mark_request& mark,
+                                                              job_watcher watcher) const {
+    return jobs_.open_view(what, mark, std::move(watcher));
   }
   /// Handles an Upload, JobStart, job_show or job_end query. May write one chunk. Must not be
   /// called concurrently.
@@ -114,6 +123,11 @@ class image_store {
     bool omitted = false;           // an image with this file does not list this node
     std::vector<endpoint> sources;  // the other holders that are up
     digest_kind kind = digest_kind::sha256;
+    std::string pool;  // where this node stores the file
+    // For a snapshot, as in pb::ImageFile:
+    std::string disk;                        // the UUID as text
+    std::uint64_t mark = 0;                  // 0 if no other replica has it
+    std::optional<std::uint64_t> own_bytes;  // set if this node keeps the value up to date
   };
   struct fetch_state {
     bool urgent = false;  // a VM is waiting for the file
@@ -141,21 +155,30 @@ class image_store {
   void fetch_loop();
   [[nodiscard]] std::optional<std::string> next_to_fetch();
   void fetch_one(const std::string& hash);
+  [[nodiscard]] checked fetch_into_store(const std::string& hash, known_file file,
+                                         std::size_t failures, const progress_fn& progress) const;
+  void measure_snapshots(std::unique_lock<std::mutex>& lock);
+  [[nodiscard]] std::vector<std::string> expire_unused_files();
+  void save_owned();
+  // Defined in image_store_disks.cpp.
   void disk_loop();
   [[nodiscard]] std::shared_ptr<disk_request> next_disk_request();
   [[nodiscard]] checked make_disk(const vm::disk_base& disk,
                                   const std::function<bool()>& is_wanted) const;
+  [[nodiscard]] checked create_disk(const vm::disk_base& disk,
+                                    const std::function<bool()>& is_wanted) const;
+  [[nodiscard]] checked check_unaltered(const std::string& hash) const;
   [[nodiscard]] checked write_disk_from_image(const vm::disk_base& disk, const std::string& path,
                                               const progress_fn& progress) const;
-  /// Implements copy_fn, and runs in the job's thread (offline_disks.cpp).
-  [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_offline_disks(
-      const pb::Vm& vm, const std::string& target, const progress_of_disk& progress);
-  [[nodiscard]] checked copy_base(const pb::Vm& vm, const vm::disk_base& disk,
-                                  const std::string& path, const progress_fn& progress);
+  [[nodiscard]] static std::string unpacked_prefix();
   [[nodiscard]] std::string progress_text(const disk_request& o) const;
   [[nodiscard]] bool is_image_deleted(const disk_request& o) const;
-  [[nodiscard]] std::vector<std::string> expire_unused_files();
-  void save_owned();
+  // Defined in offline_disks.cpp. These run in a job's thread.
+  [[nodiscard]] tl::expected<disks::vm_view, error> view_offline_disks(const pb::Vm& vm,
+                                                                       const std::string& temporary,
+                                                                       const progress_fn& progress);
+  [[nodiscard]] checked wait_for_base(const pb::Vm& vm, const vm::disk_base& disk,
+                                      const progress_fn& progress);
   // Defined in image_store_memory.cpp.
   [[nodiscard]] std::optional<pb::Why> memory_unavailable_reason(const disk_request& o,
                                                                  const std::string& hash) const;
@@ -184,6 +207,8 @@ class image_store {
   std::map<std::string, fetch_state> fetches_;
   std::vector<std::shared_ptr<disk_request>> disk_requests_;
   std::map<std::string, clock::time_point> unused_since_;  // unused files, and since when
+  std::map<std::string, std::uint64_t> measured_;          // own_bytes to report, by hash
+  clock::time_point next_measurement_;
   std::set<std::string> damaged_;  // damaged memory files that were not fetched again yet
   /// Files found at startup that no image has used since. They may belong to another cluster.
   std::set<std::string> unclaimed_files_;

@@ -111,7 +111,7 @@ checked foreign_vm::verify_checksum(std::size_t place, const std::string& hash) 
 checked foreign_vm::convert(const pb::ForeignDisk& disk, const std::string& path) {
   const auto progress =
       progress_of(pb::Task::COPYING, 0);  // the amount of data is not known in advance
-  return make_raw(disk, uploads_, path, [&] { return progress(allocated_size_of(path)); });
+  return make_raw(disk, uploads_, path, [&] { return progress(allocated_bytes_of(path)); });
 }
 
 bool foreign_vm::has_uefi() const {

@@ -1,17 +1,22 @@
-// The job that fetches a backup from its target, for `backup restore --vm` and `backup test`.
+// The job that fetches a backup from its target, for `backup restore`, `backup test` and `backup
+// attach`.
 //
 //   choose a backup ─► read its manifest ─► validate the VM ─► download the disks
-//     ─► create image and VM in one log entry ─► for a test: watch the boot, record the verdict
+//     ─► with --replace: take a snapshot ─► store image and VM in one log entry
+//     ─► for a test: watch the boot, record the verdict
+//
+//   choose a backup ─► read its index ─► plug a disk into the VM ─► serve it until the task ends
 //
 // Foreseeable errors are reported before the first disk is downloaded. Nothing in a repository is
 // trusted: the state machine validates the manifest's VM like any other
 // (runtime/state/rules/data/restores.hpp), and the disks are checked like any image. Until the log
 // entry is committed, only temporary files exist.
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
+#include <future>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -19,17 +24,19 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/file_ids.hpp"
 #include "messages/domain/restores.hpp"
-#include "messages/uuid.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
+#include "runtime/backups/restore/disk_server.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/store.hpp"
-#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/restores.hpp"
 #include "runtime/describe/text.hpp"
+#include "runtime/disks/io/nbd.hpp"
 #include "runtime/images/boot_watch.hpp"
 #include "runtime/images/jobs.hpp"
 
@@ -39,13 +46,21 @@ namespace {
 constexpr std::chrono::milliseconds boot_poll_interval{250};
 constexpr std::size_t verdict_max_bytes = 400;
 
-std::string random_id() {
-  std::string out(uuid_bytes, '\0');
-  for (std::size_t at = 0; at < out.size(); at += sizeof(std::uint64_t)) {
-    const auto bits = random_bits();
-    std::memcpy(&out[at], &bits, sizeof bits);
-  }
-  return out;
+/// Returns a name such as "web@before-restore-20261226-020007".
+std::string snapshot_before_restore(const std::string& tenant, const std::string& vm) {
+  auto time = format_utc(unix_time_ms());
+  std::erase_if(time, [](char c) { return c == ':' || c == '-' || c == 'Z'; });
+  std::ranges::replace(time, ' ', '-');
+  return snapshot_name{tenant, vm, "before-restore-" + time}.text();
+}
+
+/// Names the disks of a backup that the VM does not have, or returns an empty string.
+std::string describe_unattached(const archive::manifest& backup, const pb::Vm& vm) {
+  std::string names;
+  for (const auto& file : backup.files)
+    if (is_dns_label(file.disk) && std::ranges::count(vm.disks(), file.disk, &pb::Disk::name) == 0)
+      names += (names.empty() ? "" : ", ") + file.disk;
+  return names.empty() ? "" : "not restored, because the VM no longer has them: " + names;
 }
 
 /// Returns an upper bound for the size of a qcow2 file that holds a disk of this size.
@@ -70,13 +85,20 @@ class jobs::backup_restorer {
   backup_restorer& operator=(const backup_restorer&) = delete;
 
   [[nodiscard]] checked run() {
-    auto done = check_request()
-                    .and_then([&] { return all_.wait_for_task(job_); })
-                    .and_then([&] { return find(); })
-                    .and_then([&] { return read_manifest(); })
+    const auto found =
+        check_request().and_then([&] { return all_.wait_for_task(job_); }).and_then([&] {
+          return find();
+        });
+    if (wanted_.has_attach()) return found.and_then([&] { return attach(); });
+    auto done = found.and_then([&] { return read_manifest(); })
                     .and_then([&] { return check_vm(); })
+                    .and_then([&] { return save_replaced_disks(); })
                     .and_then([&] { return download_disks(); })
                     .and_then([&] { return make_vm(); });
+    // After any other error, the proposal may have been applied.
+    if (!done && (!job_.is_proposed || done.error().code == errc::conflict ||
+                  done.error().code == errc::quota_exceeded))
+      discard_snapshot();
     return wanted_.has_test() ? record_verdict(done.and_then([&] { return watch_boot(); })) : done;
   }
   [[nodiscard]] const pb::BackupFetched& fetched() const noexcept { return out_; }
@@ -90,8 +112,14 @@ class jobs::backup_restorer {
   [[nodiscard]] checked read_manifest();
   [[nodiscard]] checked check_vm();
   [[nodiscard]] checked download_disks();
-  [[nodiscard]] checked fetch_file(int place, std::uint64_t bytes_before);
+  [[nodiscard]] checked fetch_layers(int place, std::uint64_t bytes_before);
+  [[nodiscard]] checked fetch_qcow2(int place, std::uint64_t bytes_before);
+  [[nodiscard]] checked save_replaced_disks();
+  void discard_snapshot() const;
+  [[nodiscard]] tl::expected<pb::Answer, error> ask_to_check() const;
   [[nodiscard]] checked make_vm();
+  [[nodiscard]] tl::expected<pb::BackupIndex::Disk, error> find_disk_to_attach();
+  [[nodiscard]] checked attach();
   [[nodiscard]] tl::expected<pb::BackupTest, error> watch_boot() const;
   [[nodiscard]] checked record_verdict(const tl::expected<pb::BackupTest, error>& seen);
 
@@ -141,6 +169,7 @@ class jobs::backup_restorer {
   pb::StoredBackup backup_;
   archive::manifest manifest_;
   pb::BackupReturn restore_command_;
+  std::string pool_;                // of the VM's disks
   std::vector<std::string> paths_;  // local disk files, in manifest order
   bool is_backup_at_fault_ = false;
   pb::BackupFetched out_;
@@ -149,10 +178,12 @@ class jobs::backup_restorer {
 // ------------------------------------------------------------------ choosing the backup
 
 checked jobs::backup_restorer::check_request() const {
-  if (is_dns_label(tenant_) && is_dns_label(wanted_.vm()) && is_in_bounds(wanted_.test()))
-    return {};
-  return tl::unexpected(make_error(errc::invalid_argument,
-                                   "the request has an invalid tenant, VM name or test option"));
+  if (!is_dns_label(tenant_) || !is_dns_label(wanted_.vm()) || !is_in_bounds(wanted_.test()))
+    return tl::unexpected(make_error(errc::invalid_argument,
+                                     "the request has an invalid tenant, VM name or test option"));
+  if ((wanted_.has_attach() || wanted_.restore().replace()) && all_.level() < file_ids_level)
+    return tl::unexpected(make_error(errc::unsupported, "some nodes run an earlier release"));
+  return {};
 }
 
 tl::expected<std::vector<backup_target>, error> jobs::backup_restorer::targets() const {
@@ -194,6 +225,8 @@ checked jobs::backup_restorer::find() {
     else
       problem = listed.error();
   }
+  if (!wanted_.store().empty())
+    std::erase_if(all, [this](const auto& one) { return one.store().path() != wanted_.store(); });
   if (problem && all.empty()) return failed(*problem);
   if (problem) add_note("there may be a newer backup: " + problem->message);
   return choose_backup(std::move(all)).map([&] {
@@ -203,12 +236,8 @@ checked jobs::backup_restorer::find() {
 
 /// Returns the id of the existing VM with this name, or 0 if there is none.
 tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() const {
-  pb::Query q;
-  q.mutable_vm_show()->set_tenant(tenant_);
-  q.mutable_vm_show()->set_name(wanted_.vm());
-  const auto shown = all_.request_with_retries(
-      job_, [&](auto done) { all_.services_.look_up(q, std::move(done)); });
-  if (shown) return shown->vm().id();
+  const auto shown = all_.find_vm(job_, tenant_, wanted_.vm());
+  if (shown) return shown->id();
   if (shown.error().code == errc::not_found) return 0;
   return tl::unexpected(shown.error());
 }
@@ -219,18 +248,11 @@ tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() co
 checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) {
   const auto existing = id_of_existing_vm();
   if (!existing) return tl::unexpected(existing.error());
-  backups::sort_oldest_first(all, unix_time_ms());
   const auto cluster = all_.services_.cluster();
-  const auto newest = [&](const auto& counts) {
-    auto some = all;
-    std::erase_if(some, [&](const pb::StoredBackup& one) { return !counts(one.store()); });
-    return backups::find_backup(some, wanted_.taken());
-  };
-  auto found = newest([its = backups::path_of_vm(cluster, tenant_, wanted_.vm(), *existing)](
-                          const pb::BackupStore& s) { return s.path().starts_with(its); });
-  const bool is_its_own = found.has_value();
-  if (!found) found = newest([&](const pb::BackupStore& s) { return s.cluster() == cluster; });
-  if (!found && !is_scheduled()) found = newest([](const pb::BackupStore&) { return true; });
+  if (is_scheduled())
+    std::erase_if(all, [cluster](const auto& one) { return one.store().cluster() != cluster; });
+  auto found = backups::choose_backup(all, wanted_.taken(), cluster, *existing);
+  const bool is_its_own = found && backups::is_store_of(found->store(), cluster, *existing);
   const auto see = all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`";
   const auto has_none = [&](const std::string& more, const std::string& hint) {
     is_backup_at_fault_ = is_scheduled();
@@ -259,11 +281,15 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
 checked jobs::backup_restorer::read_manifest() {
   const auto text = backup_store([this](std::uint64_t) {
                       return should_continue();
-                    }).read(backup_.id(), backups::manifest_file);
+                    }).read(backup_, backups::manifest_file(backup_));
   if (!text) return failed(text.error());
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
   if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
+  if (manifest_.has_layers && all_.level() < file_ids_level)
+    return tl::unexpected(make_error(errc::unsupported,
+                                     "the backup has a format that some nodes do not support",
+                                     "update them first: see `cluster status`"));
   if (manifest_.spec.name() != wanted_.vm())
     return backup_error("the backup is damaged: it describes another VM");
   manifest_.spec.set_tenant(tenant_);
@@ -280,51 +306,92 @@ checked jobs::backup_restorer::read_manifest() {
   restore_command_.set_task(task());
   restore_command_.set_of(wanted_.vm());
   restore_command_.set_taken_ms(backup_.taken_ms());
-  return {};
+  if (!options.replace()) return {};
+  for (int i = 0; const auto& file : manifest_.files)  // for the quota, until they are fetched
+    restore_command_.mutable_image()->mutable_files(i++)->set_bytes(file.bytes);
+  return all_.find_vm(job_, tenant_, target_vm_of(wanted_)).map([&](const pb::Vm& vm) {
+    auto& replace = *restore_command_.mutable_replace();
+    replace.set_vm(vm.id());
+    replace.set_generation(vm.generation());
+    replace.set_accept_loss(options.accept_loss());
+  });
 }
 
-checked jobs::backup_restorer::check_vm() {
+tl::expected<pb::Answer, error> jobs::backup_restorer::ask_to_check() const {
   pb::Command c;
   *c.mutable_backup_return() = restore_command_;
   c.mutable_backup_return()->set_only_check(true);
-  auto is = propose(std::move(c));
+  return propose(std::move(c));
+}
+
+checked jobs::backup_restorer::check_vm() {
+  auto is = ask_to_check();
   if (is) {
-    if (!wanted_.has_test())
+    pool_ = is->vm().spec().pool();
+    if (restore_command_.has_replace())
+      add_note(describe_unattached(manifest_, is->vm()));
+    else if (!wanted_.has_test())
       add_note(archive::describe_differences(manifest_, restore_command_.create(),
                                              restore_command_.image(), &is->vm()));
     return {};
   }
   auto& why = is.error();
   if (why.code == errc::already_exists && !wanted_.has_test())
-    why.hint = "choose another name with --as NAME, or delete the existing VM first";
+    why.hint =
+        "choose another name with --as NAME, or give the existing VM these disks with --replace";
   return tl::unexpected(why);
 }
 
 // ------------------------------------------------------------------ disks
 
 checked jobs::backup_restorer::download_disks() {
-  // A test must not fail for lack of space. It needs the download, the unpacked image and the disk.
-  const std::uint64_t times = wanted_.has_test() ? 3 : 1;
-  auto done = check_fits(all_.files_.directory(), "the backup", backup_.bytes(), 0).and_then([&] {
-    return check_free_space(all_.files_.directory(), times * backup_.bytes());
-  });
+  std::uint64_t needed = 0;
+  for (const auto& file : manifest_.files) needed += std::min(file.bytes, file.disk_bytes);
+  if (!manifest_.has_layers) needed = backup_.bytes();
+  // A test must not fail for lack of space. A qcow2 file is also unpacked, and copied for the disk.
+  const std::uint64_t times = wanted_.has_test() && !manifest_.has_layers ? 3 : 1;
+  const auto directory = all_.files_.directory_in(pool_);
+  auto done = check_fits(directory, "the backup", needed, times * needed);
   std::uint64_t bytes = 0;
   for (int i = 0; done && i < restore_command_.image().files_size(); ++i) {
-    done = fetch_file(i, bytes);
-    bytes += restore_command_.image().files(i).bytes();
+    paths_.push_back(all_.file_of_job(job_, "-fetched-" + std::to_string(i), pool_));
+    done = manifest_.has_layers ? fetch_layers(i, bytes) : fetch_qcow2(i, bytes);
+    bytes += manifest_.files[static_cast<std::size_t>(i)].bytes;
   }
   return done;
 }
 
-checked jobs::backup_restorer::fetch_file(int place, std::uint64_t bytes_before) {
+checked jobs::backup_restorer::fetch_layers(int place, std::uint64_t bytes_before) {
+  const auto& entry = manifest_.files[static_cast<std::size_t>(place)];
+  const auto& path = paths_.back();
+  if (auto made = make_empty(path, entry.disk_bytes); !made) return made;
+  const unique_fd fd{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
+  if (!fd) return tl::unexpected(system_error("cannot open " + path));
+  std::atomic<std::uint64_t> received{bytes_before};
+  const auto progress = all_.progress_of(job_, pb::Task::DOWNLOADING, backup_.bytes());
+  const auto from = backup_store(
+      [&](std::uint64_t) { return progress(std::min(received.load(), backup_.bytes())); });
+  const auto fetched = backups::fetch_disk({from, backup_, entry.disk, entry.disk_bytes},
+                                           entry.bytes, fd.get(), received);
+  if (!fetched) return failed(fetched.error());
+  if (received - bytes_before < entry.bytes)
+    return backup_error("the backup is damaged: it lacks layers");
+  auto& file = *restore_command_.mutable_image()->mutable_files(place);
+  file.set_hash(file_id_of(random_id(), file_kind::restored));
+  file.set_bytes(entry.disk_bytes);
+  file.set_used_bytes(std::max<std::uint64_t>(allocated_bytes_of(path), 1));
+  file.set_pool(pool_);
+  return {};
+}
+
+checked jobs::backup_restorer::fetch_qcow2(int place, std::uint64_t bytes_before) {
   const auto& entry = manifest_.files[static_cast<std::size_t>(place)];
   const auto name = backups::disk_file(entry.disk);
-  const auto path = paths_.emplace_back(
-      all_.files_.temporary("job", hex_digits(job_.wanted.id()) + "-" + std::to_string(place)));
+  const auto& path = paths_.back();
   const auto progress = all_.progress_of(job_, pb::Task::DOWNLOADING, backup_.bytes());
   const auto dumped = backup_store([&](std::uint64_t) {
                         return progress(std::min(bytes_before + size_of(path), backup_.bytes()));
-                      }).dump(backup_.id(), name, path, largest_file_of(entry.disk_bytes));
+                      }).dump(backup_, name, path, largest_file_of(entry.disk_bytes));
   if (!dumped) return failed(dumped.error());
 
   auto& file = *restore_command_.mutable_image()->mutable_files(place);
@@ -342,6 +409,32 @@ checked jobs::backup_restorer::fetch_file(int place, std::uint64_t bytes_before)
   return {};
 }
 
+/// The state refuses the replacement if the VM changes from now on. The snapshot comes before the
+/// download, so that a lack of space or quota for both shows early.
+checked jobs::backup_restorer::save_replaced_disks() {
+  if (!restore_command_.has_replace() || restore_command_.replace().accept_loss()) return {};
+  pb::SnapshotTake what;
+  what.set_tenant(tenant_);
+  what.set_vm(target_vm_of(wanted_));
+  what.set_name(snapshot_before_restore(tenant_, what.vm()));
+  return all_.take_snapshot(job_, what)
+      .and_then([&](const pb::Image& taken) { return all_.propose_image(job_, taken, 0); })
+      .and_then([&](const pb::Image& added) {
+        out_.set_snapshot(added.name());
+        return ask_to_check();
+      })
+      .map([](const pb::Answer&) {});
+}
+
+/// Does not wait for the answer, because the job may have been cancelled.
+void jobs::backup_restorer::discard_snapshot() const {
+  if (out_.snapshot().empty()) return;
+  pb::Command c;
+  c.set_image_delete(out_.snapshot());
+  if (job_.who.via() != 0) *c.mutable_who() = job_.who;
+  all_.services_.propose(c, [](const pb::Answer&) {});
+}
+
 checked jobs::backup_restorer::make_vm() {
   if (!should_continue()) return tl::unexpected(all_.cancellation_error(job_));
   for (std::size_t i = 0; i < paths_.size(); ++i) {
@@ -354,6 +447,69 @@ checked jobs::backup_restorer::make_vm() {
   return propose(std::move(c)).map([&](const pb::Answer& made) {
     out_.set_vm(wanted_.has_test() ? wanted_.vm() : made.vm().spec().name());
   });
+}
+
+// ------------------------------------------------------------------ backup attach
+
+tl::expected<pb::BackupIndex::Disk, error> jobs::backup_restorer::find_disk_to_attach() {
+  if (!backup_.has_layers())
+    return tl::unexpected(make_error(errc::unsupported,
+                                     "the backup has the format of an earlier release",
+                                     "restore it as another VM: see `help backup restore`"));
+  const auto bytes = backup_store([this](std::uint64_t) {
+                       return should_continue();
+                     }).read(backup_, backups::index_file);
+  if (!bytes) return failed(bytes.error());
+  const auto index = backups::parse_index(*bytes);
+  if (!index) return backup_error("the backup is damaged: its index is invalid");
+  const auto& name = wanted_.attach().disk();
+  if (const auto* disk = backups::find_disk(*index, name == wanted_.vm() ? "" : name)) return *disk;
+  std::string known = wanted_.vm();
+  for (const auto& disk : index->disks())
+    if (is_dns_label(disk.name())) known += ", " + disk.name();
+  return tl::unexpected(
+      make_error(errc::not_found, "the backup has no such disk", "its disks are: " + known));
+}
+
+/// The client is told that the job has ended once the guest has the disk. The task continues.
+checked jobs::backup_restorer::attach() {
+  auto disk = find_disk_to_attach();
+  if (!disk) return tl::unexpected(disk.error());
+  auto sockets = disks::make_nbd_pair();
+  if (!sockets) return tl::unexpected(sockets.error());
+  const auto ready = std::make_shared<std::promise<checked>>();
+  const auto is_served = std::make_shared<bool>();
+  auto answer = ready->get_future();
+  all_.services_.attach({.tenant = tenant_,
+                         .vm = wanted_.attach().vm(),
+                         .socket = std::make_shared<unique_fd>(std::move(sockets->second)),
+                         .job = is_served,
+                         .done = [ready](const checked& r) { ready->set_value(r); }});
+  checked plugged;
+  const auto keep_serving = [&] {
+    if (answer.valid() && answer.wait_for(std::chrono::seconds{0}) == std::future_status::ready) {
+      plugged = answer.get();
+      out_.set_vm(wanted_.attach().vm());
+      job_.task.progress(pb::Task::SENDING, 0, 0);
+      const std::scoped_lock lock{job_.mutex};
+      *job_.shown.mutable_fetched() = out_;
+      job_.shown.set_ended(plugged.has_value());
+    }
+    return plugged && should_continue();
+  };
+  const auto from = backup_store([this](std::uint64_t) { return should_continue(); });
+  const auto directory = all_.files_.directory();
+  checked reads;
+  backups::disk_server server{{from, backup_, disk->name(), disk->bytes()},
+                              *disk,
+                              {directory, usable_bytes_in(directory), keep_serving,
+                               [&reads](const error& e) { reads = tl::unexpected(e); }}};
+  const auto served = server.serve(std::move(sockets->first));
+  // A refusal closes QEMU's socket, possibly before its reason has arrived.
+  while (served && answer.valid() && keep_serving())
+    std::this_thread::sleep_for(boot_poll_interval);
+  if (!should_continue()) return tl::unexpected(all_.cancellation_error(job_));
+  return !plugged ? plugged : !served ? served : reads;
 }
 
 // ------------------------------------------------------------------ backup test

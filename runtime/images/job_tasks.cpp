@@ -13,6 +13,7 @@
 #include <chrono>
 #include <utility>
 
+#include "messages/domain/restores.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/images/jobs.hpp"
 
@@ -42,10 +43,11 @@ pb::Task task_of(const pb::JobStart& wanted) {
     return out;
   }
   if (const auto& back = wanted.restore(); wanted.has_restore()) {
-    const auto& as = back.restore().name();
-    auto out =
-        image_task({}, std::string{tenant_or_default(back.tenant())}, as.empty() ? back.vm() : as);
-    out.set_kind(back.has_test() ? pb::Task::BACKUP_TEST : pb::Task::RESTORE);
+    auto out = image_task(back.has_attach() ? back.vm() : "",
+                          std::string{tenant_or_default(back.tenant())}, target_vm_of(back));
+    out.set_kind(back.has_test()     ? pb::Task::BACKUP_TEST
+                 : back.has_attach() ? pb::Task::ATTACH
+                                     : pb::Task::RESTORE);
     return out;
   }
   const auto& image = wanted.image();
@@ -178,7 +180,7 @@ std::optional<error> jobs::why_removed(const pb::FileRead& chunk) const {
 void jobs::remove_backup(const job& j) const {
   const std::scoped_lock lock{j.mutex};
   for (const auto& file : j.shown.image().files())
-    if (store::is_backup_file(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
+    if (store::is_backup_file(file.hash())) files_.remove(file.hash());
 }
 
 /// Ends the cancelled tasks of uploads and finished jobs. A running job handles cancellation in its

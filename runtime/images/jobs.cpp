@@ -9,11 +9,8 @@
 #include <condition_variable>
 #include <cstdlib>
 #include <fstream>
-#include <future>
 #include <optional>
 
-#include "messages/domain/vm_replicas.hpp"
-#include "messages/domain/vm_suspension.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
@@ -21,8 +18,6 @@
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/images/cd.hpp"
 #include "runtime/images/program.hpp"
-#include "runtime/model/vm_operations.hpp"
-#include "runtime/vm/host/snapshot_readiness.hpp"
 #include "runtime/vm/qemu/firmware.hpp"
 
 namespace blixard::images {
@@ -31,10 +26,10 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::size_t running_max = 8;
+/// An attached backup has no time limit, so it must not take the place of other jobs.
+constexpr std::size_t attached_max = 16;
 constexpr auto finished_job_ttl = 10min;
 constexpr auto response_timeout = 10s;
-constexpr int attempts_max = 20;
-constexpr auto retry_delay = 500ms;
 constexpr auto task_begin_timeout = 60s;
 
 pb::Answer error_answer(const error& e) {
@@ -44,20 +39,6 @@ pb::Answer error_answer(const error& e) {
   a.set_hint(e.hint);
   a.set_retry_after_ms(e.retry_after_ms);
   return a;
-}
-
-std::string id_text(std::uint64_t id) {
-  std::string bytes;
-  for (unsigned shift = 64; shift != 0; shift -= 8)
-    bytes.push_back(static_cast<char>(id >> (shift - 8)));
-  return hex_encode(bytes);
-}
-
-/// Returns true if a snapshot that failed in this attempt may succeed in the next. A supervisor
-/// asks for a retry if the VM is unknown, which is the case briefly after the VM has arrived.
-bool is_worth_retrying(const error& e, int attempt) {
-  if (!may_work_later(e.code)) return e.retry_after_ms != 0 && attempt < 3;
-  return e.code != errc::unsupported && attempt < attempts_max;
 }
 
 bool is_url(const std::string& text) {
@@ -81,16 +62,6 @@ std::uint64_t announced_bytes(const std::string& headers) {
       bytes = std::strtoull(line.c_str() + length.size(), nullptr, 10);
   }
   return bytes;
-}
-
-checked check_snapshot_allowed(const pb::Vm& vm, const pb::SnapshotTake& what) {
-  if (what.memory() && what.name().empty())
-    return tl::unexpected(
-        make_error(errc::invalid_argument, "a backup cannot include the VM's memory"));
-  const auto kind = what.memory() ? model::operation::snapshot_memory : model::operation::snapshot;
-  const auto obstacle = model::obstacle_to(kind, vm);
-  if (!obstacle) return {};
-  return tl::unexpected(model::refusal_of(kind, *obstacle, vm.spec()));
 }
 
 }  // namespace
@@ -122,10 +93,10 @@ error jobs::cancellation_error(const job& j) const {
 /// Uploads are not synced, so the name contains the boot id and an upload starts over after a
 /// reboot.
 std::string jobs::path_of_upload(std::uint64_t id) const {
-  return files_.directory() + "/" + upload_prefix() + id_text(id);
+  return files_.directory() + "/" + upload_prefix() + hex_digits(id);
 }
 
-std::string jobs::upload_prefix() { return "upload-" + id_text(vm::boot_id_hash()) + "-"; }
+std::string jobs::upload_prefix() { return "upload-" + hex_digits(vm::boot_id_hash()) + "-"; }
 
 tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) const {
   const auto path = path_of_upload(chunk.id());
@@ -206,11 +177,19 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
     uploads_.erase(wanted.id());
     return show(same->wanted.id());
   }
-  const auto busy =
-      std::ranges::count_if(all_, [](const auto& j) { return !j.second->is_finished; });
-  if (static_cast<std::size_t>(busy) >= running_max) {
-    auto e =
-        make_error(errc::overloaded, "this node is already importing as many images as it can");
+  const bool attaches = wanted.restore().has_attach();
+  const auto busy = std::ranges::count_if(all_, [attaches](const auto& j) {
+    return !j.second->is_finished && j.second->wanted.restore().has_attach() == attaches;
+  });
+  if (attaches && static_cast<std::size_t>(busy) >= attached_max)
+    return error_answer(make_error(
+        errc::quota_exceeded,
+        "the VM's node serves " + std::to_string(attached_max) + " attached backups, the maximum",
+        "see `task list --kind attach`"));
+  if (!attaches && static_cast<std::size_t>(busy) >= running_max) {
+    auto e = make_error(errc::overloaded, "this node is already working on " +
+                                              std::to_string(running_max) +
+                                              " images, snapshots and restores");
     e.retry_after_ms = 1000;
     return error_answer(e);
   }
@@ -273,9 +252,13 @@ void jobs::tidy() {
 }
 
 void jobs::run(job& j) const {
-  auto image = j.wanted.has_restore()    ? restore_backup(j)
-               : j.wanted.has_snapshot() ? take_snapshot(j)
-                                         : import(j);
+  auto image =
+      j.wanted.has_restore() ? restore_backup(j)
+      : j.wanted.has_snapshot()
+          ? take_snapshot(j, j.wanted.snapshot()).and_then([&](const pb::Image& taken) {
+              return taken.name().empty() ? tl::expected<pb::Image, error>{taken} : add(j, taken);
+            })
+          : import(j);
   {
     const std::scoped_lock lock{j.mutex};
     if (!image && j.space_error.code != errc::ok) image = tl::unexpected(j.space_error);
@@ -302,19 +285,28 @@ progress_fn jobs::progress_of(job& j, pb::Task::Step step, std::uint64_t total) 
     j.shown.set_doing(step_name(step));
     j.shown.set_done_bytes(done);
     j.shown.set_total_bytes(total);
-    if (auto space = check_free_space(files_.directory(), 0); !space) j.space_error = space.error();
+    if (auto space = check_free_space(j.directory.empty() ? files_.directory() : j.directory, 0);
+        !space)
+      j.space_error = space.error();
     return should_continue(j) && j.space_error.code == errc::ok;
   };
+}
+
+std::string jobs::file_of_job(job& j, const std::string& suffix, const std::string& pool) const {
+  auto path = files_.temporary("job", hex_digits(j.wanted.id()) + suffix, pool);
+  const std::scoped_lock lock{j.mutex};
+  j.directory = path.substr(0, path.rfind('/'));
+  return path;
 }
 
 std::vector<jobs::incoming_file> jobs::sources_of(const job& j) const {
   const auto& what = j.wanted.image();
   const auto of_job = [&](std::size_t place) {
-    return files_.temporary("job", id_text(j.wanted.id()) + "-" + std::to_string(place));
+    return files_.temporary("job", hex_digits(j.wanted.id()) + "-" + std::to_string(place));
   };
   std::vector<incoming_file> out;
   if (what.upload() == 0) {
-    out.push_back({files_.temporary("job", id_text(j.wanted.id())),
+    out.push_back({files_.temporary("job", hex_digits(j.wanted.id())),
                    what.path().empty() ? what.url() : what.path(),
                    what.hash(),
                    {}});
@@ -359,181 +351,12 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   return done ? add(j, image) : tl::unexpected(done.error());
 }
 
-/// Asks the VM's supervisor for a snapshot and waits for it. Retries after transient errors.
-tl::expected<vm::snapshot_info, error> jobs::request_snapshot(job& j,
-                                                              const std::string& target) const {
-  using result = tl::expected<vm::snapshot_info, error>;
-  const auto& what = j.wanted.snapshot();
-  // Shared with callbacks that run on another thread, possibly after this function has returned.
-  struct line {
-    std::mutex mutex;
-    std::function<bool(std::uint64_t done, std::uint64_t total)> progress;
-    std::promise<result> ready;
-  };
-  for (int i = 1;; ++i) {
-    if (auto space = check_free_space(files_.directory(), 0); !space)
-      return tl::unexpected(space.error());
-    const auto to = std::make_shared<line>();
-    to->progress = [this, &j](std::uint64_t done, std::uint64_t total) {
-      return progress_of(j, pb::Task::COPYING, total)(done);
-    };
-    auto taken = to->ready.get_future();
-    services_.snapshot({.tenant = std::string{tenant_or_default(what.tenant())},
-                        .vm = what.vm(),
-                        .target = target,
-                        .saved = files_.temporary("saved", id_text(j.wanted.id())),
-                        .progress =
-                            [to](std::uint64_t done, std::uint64_t total) {
-                              const std::scoped_lock lock{to->mutex};
-                              return to->progress && to->progress(done, total);
-                            },
-                        .done = [to](result r) { to->ready.set_value(std::move(r)); },
-                        .memory = what.memory()});
-    while (taken.wait_for(100ms) != std::future_status::ready) {
-      if (should_continue(j)) continue;
-      const std::scoped_lock lock{to->mutex};
-      to->progress = nullptr;
-      return tl::unexpected(cancellation_error(j));
-    }
-    auto info = taken.get();
-    if (info || !is_worth_retrying(info.error(), i) || !should_continue(j)) return info;
-    std::this_thread::sleep_for(retry_delay);
-  }
-}
-
-tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
-  pb::Query q;
-  q.mutable_vm_show()->set_tenant(j.wanted.snapshot().tenant());
-  q.mutable_vm_show()->set_name(j.wanted.snapshot().vm());
-  return request_with_retries(j, [&](auto done) { services_.look_up(q, std::move(done)); })
-      .map([](const pb::Answer& a) { return a.vm(); });
-}
-
-/// Copies the VM's disks, through its supervisor if possible. A VM that has no node, or is stopped
-/// on another node, could start during the copy. Its copies are therefore used only if the VM is
-/// unchanged afterwards.
-tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::string& target) const {
-  const auto before = find_vm(j);
-  if (!before) return tl::unexpected(before.error());
-  if (auto ok = check_snapshot_allowed(*before, j.wanted.snapshot()); !ok)
-    return tl::unexpected(ok.error());
-  const auto conflict = [&](const std::string& what) {  // the client starts the job again
-    return tl::unexpected(make_error(errc::conflict, "VM '" + before->spec().name() + "' " + what,
-                                     "run the command again"));
-  };
-  if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before))) {
-    auto taken = request_snapshot(j, target);
-    if (taken || !should_continue(j)) return taken;
-    const auto now = find_vm(j);
-    if (now && now->node() != self_) return conflict("has migrated to another node");
-    return taken;
-  }
-  auto info = services_.copy_offline_disks(*before, target, [&](std::uint64_t bytes) {
-    return progress_of(j, pb::Task::COPYING, bytes);
-  });
-  if (!info) return info;
-  const auto after = find_vm(j);
-  // Other replicas may have been repaired in the meantime.
-  const auto local_replica = [this](const pb::Vm& vm) {
-    const auto* own = replica_on(vm, node_id{self_});
-    return own == nullptr ? std::string{} : own->SerializeAsString();
-  };
-  if (after && after->id() == before->id() && after->generation() == before->generation() &&
-      local_replica(*after) == local_replica(*before))
-    return info;
-  for (const auto& disk : info->disks) ::unlink(disk.file.c_str());
-  if (!after) return tl::unexpected(after.error());
-  return conflict("was started or changed while its disks were copied");
-}
-
-/// Takes a point-in-time copy of the VM's disks and adds it as an image. A snapshot without a name
-/// is for a backup: it does not become an image, and its files are deleted once they have been
-/// read.
-tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
-  const auto& what = j.wanted.snapshot();
-  const auto path = files_.temporary("job", id_text(j.wanted.id()));
-  auto info = copy_disks(j, path);
-  if (!info) return tl::unexpected(info.error());
-  checked done;
-  for (std::size_t i = 0; i < info->disks.size() && info->offline_locks; ++i) {
-    auto& disk = info->disks[i];
-    const auto from = std::exchange(disk.file, path + "-" + std::to_string(i));
-    if (done && from.empty()) done = make_empty(disk.file, disk.bytes);
-    if (done && !from.empty())
-      done = copy_sparse_file(from, disk.file, progress_of(j, pb::Task::COPYING, disk.bytes));
-    if (done && size_of(disk.file) < disk.bytes &&
-        ::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
-      done = tl::unexpected(system_error("cannot set the size of " + disk.file));
-  }
-  info->offline_locks.reset();
-  pb::Image image;
-  image.set_name(what.name());
-  auto& source = *image.mutable_source();
-  source.set_tenant(std::string{tenant_or_default(what.tenant())});
-  source.set_vm(what.vm());
-  source.set_vm_id(info->vm);
-  source.set_frozen(info->frozen);
-  for (const auto& disk : info->disks)
-    if (done) done = store_disk(j, disk, image);
-  if (done && info->memory) done = store_memory(j, *info->memory, image);
-  if (done) {
-    if (what.name().empty()) return image;
-    const auto own = files_.path_of(image.files(0).hash());
-    image.set_firmware(vm::firmware_of(vm::head_of_disk(own, "raw")));
-    return add(j, image);
-  }
-  for (const auto& disk : info->disks) ::unlink(disk.file.c_str());
-  if (info->memory)
-    for (const auto* file : {&info->memory->ram, &info->memory->state}) ::unlink(file->c_str());
-  for (const auto& file : image.files())
-    if (store::is_backup_file(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
-  return tl::unexpected(done.error());
-}
-
 checked jobs::identify(const std::string& path, const progress_fn& progress,
                        pb::ImageFile& as) const {
-  as.set_sparse_digest(allows_sparse_digests_ &&
-                       is_mostly_holes(size_of(path), allocated_size_of(path)));
+  as.set_sparse_digest(level_ >= sparse_digest_level &&
+                       is_mostly_holes(size_of(path), allocated_bytes_of(path)));
   return hash_file(path, progress, as.sparse_digest() ? digest_kind::sparse : digest_kind::sha256)
       .map([&](const std::string& hash) { as.set_hash(hash); });
-}
-
-/// Moves a disk copy into the store and adds it to `image`.
-checked jobs::store_disk(job& j, const vm::snapshot_disk& disk, pb::Image& image) const {
-  pb::ImageFile file;
-  if (image.name().empty()) {
-    file.set_hash(hex_decode(id_text(j.wanted.id())) + static_cast<char>(image.files_size()));
-    if (::rename(disk.file.c_str(), files_.path_of(file.hash()).c_str()) != 0)
-      return tl::unexpected(system_error("cannot rename " + disk.file));
-  } else {
-    auto stored =
-        identify(disk.file, progress_of(j, pb::Task::CHECKING, disk.bytes), file).and_then([&] {
-          return files_.place(disk.file, file.hash());
-        });
-    if (!stored) return stored;
-  }
-  file.set_bytes(disk.bytes);
-  file.set_disk_bytes(disk.bytes);
-  file.set_format("raw");
-  file.set_disk(disk.name);
-  *image.add_files() = std::move(file);
-  return {};
-}
-
-/// Stores the memory files, in the order of pb::Image.memory_files.
-checked jobs::store_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const {
-  *image.mutable_memory() = memory.info;
-  for (const auto* path : {&memory.ram, &memory.state}) {
-    const auto bytes = size_of(*path);
-    const auto hash = hash_file(*path, progress_of(j, pb::Task::CHECKING, bytes));
-    if (!hash) return tl::unexpected(hash.error());
-    if (auto placed = files_.place(*path, *hash); !placed) return placed;
-    if (services_.mark_verified) services_.mark_verified(*hash);
-    auto& file = *image.add_memory_files();
-    file.set_hash(*hash);
-    file.set_bytes(bytes);
-  }
-  return {};
 }
 
 /// Copies the source to `path`, from a local file or from a web server.
@@ -546,7 +369,7 @@ checked jobs::fetch_file(job& j, const std::string& path) const {
     const auto size = size_of(what.path());
     return detect_format(what.path(), what.path())
         .and_then([&](const image_info&) {
-          return check_fits(files_.directory(), what.path(), size, allocated_size_of(what.path()));
+          return check_fits(files_.directory(), what.path(), size, allocated_bytes_of(what.path()));
         })
         .and_then([&] {
           return copy_sparse_file(what.path(), path, progress_of(j, pb::Task::COPYING, size));
@@ -643,13 +466,18 @@ checked jobs::wait_for_task(const job& j) const {
 tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) const {
   if (auto known = wait_for_task(j); !known) return tl::unexpected(known.error());
   j.is_proposed = true;
+  return propose_image(j, image, j.task.status().id);
+}
+
+tl::expected<pb::Image, error> jobs::propose_image(const job& j, const pb::Image& image,
+                                                   std::uint64_t task) const {
   pb::Command c;
-  c.mutable_image_add()->set_task(j.task.status().id);
+  c.mutable_image_add()->set_task(task);
   auto& added = *c.mutable_image_add()->mutable_image() = image;
   for (auto* list : {added.mutable_files(), added.mutable_memory_files()})
     for (auto& file : *list)  // at least 1, because 0 means unknown
       file.set_used_bytes(
-          std::max<std::uint64_t>(allocated_size_of(files_.path_of(file.hash())), 1));
+          std::max<std::uint64_t>(allocated_bytes_of(files_.path_of(file.hash())), 1));
   c.mutable_image_add()->set_node(self_);
   if (j.who.via() != 0) *c.mutable_who() = j.who;
   const auto a = request_with_retries(j, [&](auto done) { services_.propose(c, std::move(done)); });

@@ -25,6 +25,7 @@
 #include "runtime/images/files.hpp"
 #include "runtime/images/task_board.hpp"
 #include "runtime/vm/host/snapshot.hpp"
+#include "runtime/vm/host/supervisor_options.hpp"
 
 namespace blixard::images {
 
@@ -37,11 +38,17 @@ using snapshot_fn = std::function<void(vm::snapshot_request)>;
 /// Sends a query to the leader on behalf of this node. The callback may run on any thread.
 using look_up_fn = std::function<void(const pb::Query&, std::function<void(const pb::Answer&)>)>;
 
-/// Returns the progress callback for copying a disk of the given size.
-using progress_of_disk = std::function<progress_fn(std::uint64_t bytes)>;
-/// Copies the disks of a VM that has no node into new files, named as for snapshot_request::target.
-using copy_fn = std::function<tl::expected<vm::snapshot_info, error>(
-    const pb::Vm&, const std::string& target, const progress_of_disk&)>;
+/// Asks a local VM's supervisor to plug in a disk (vm::supervisor::attach_backup).
+using attach_fn = std::function<void(vm::backup_disk_request)>;
+
+/// Returns a view of the disks of a VM that no local supervisor has. A disk that must be unpacked
+/// first goes into a file whose name starts with `temporary`.
+using offline_view_fn = std::function<tl::expected<disks::vm_view, error>(
+    const pb::Vm&, const std::string& temporary, const progress_fn&)>;
+
+/// From this feature level on, a file can have an id instead of a digest
+/// (messages/domain/file_ids.hpp), and that of a snapshot records its disk.
+inline constexpr std::uint32_t file_ids_level = 3;
 
 /// The callbacks of a local caller that runs a job in place of a client.
 struct job_watcher {
@@ -59,10 +66,11 @@ class jobs {
     propose_fn propose;
     look_up_fn look_up;
     snapshot_fn snapshot;
-    copy_fn copy_offline_disks;
+    offline_view_fn view_offline_disks;
     targets_fn targets = {};
     std::function<std::uint64_t()> cluster = {};                      // returns the cluster id
     std::function<void(const std::string& hash)> mark_verified = {};  // marks a file as just hashed
+    attach_fn attach = {};
   };
   /// A client that has not polled for `timeout` is considered disconnected.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)
@@ -86,6 +94,10 @@ class jobs {
   /// task.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher);
+  /// Captures a VM's disks for this node itself, in the calling thread. Thread-safe.
+  [[nodiscard]] tl::expected<disks::vm_view, error> open_view(const pb::SnapshotTake& what,
+                                                              const disks::mark_request& mark,
+                                                              job_watcher watcher) const;
   /// Returns true if the caller may modify the objects of `tenant`, which may be "*".
   using may_change = std::function<bool(std::string_view tenant)>;
   /// Checks access to a job and to the backup files that it created, which requires the operator
@@ -100,12 +112,16 @@ class jobs {
   [[nodiscard]] std::optional<error> why_removed(const pb::FileRead& chunk) const;
   /// Ends cancelled tasks, and removes jobs that ended a while ago.
   void tidy();
-  /// Lets new images have sparse digests. Call it once the cluster has sparse_digest_level.
-  void allow_sparse_digests() noexcept { allows_sparse_digests_ = true; }
+  /// Passes in the cluster's feature level.
+  void set_level(std::uint32_t level) noexcept { level_ = level; }
+  [[nodiscard]] std::uint32_t level() const noexcept { return level_; }
   [[nodiscard]] task_board& board() noexcept { return board_; }
 
  private:
   using clock = std::chrono::steady_clock;
+  static constexpr int attempts_max = 20;
+  static constexpr std::chrono::milliseconds retry_delay{500};
+
   struct job {
     pb::JobStart wanted;
     pb::Who who;
@@ -118,7 +134,8 @@ class jobs {
     mutable std::atomic<clock::time_point> last_poll{clock::now()};
     // Set by the first thread that detects the cancellation, and never cleared.
     mutable std::atomic<bool> is_cancelled{false};
-    mutable std::mutex mutex;  // protects `shown` and `space_error`
+    mutable std::mutex mutex;  // protects `shown`, `directory` and `space_error`
+    std::string directory;     // that the job writes to, if it is in a pool
     pb::Job shown;
     error space_error{.code = errc::ok};  // set if the job ran out of disk space
     clock::time_point ended;
@@ -158,6 +175,23 @@ class jobs {
   [[nodiscard]] tl::expected<std::vector<std::string>, error> convert_foreign(
       job& j, const std::vector<incoming_file>& uploads, pb::Image& image) const;
 
+  // Defined in job_snapshot.cpp.
+  [[nodiscard]] tl::expected<pb::Vm, error> find_vm(const job& j, const std::string& tenant,
+                                                    const std::string& name) const;
+  [[nodiscard]] tl::expected<vm::snapshot_info, error> ask_supervisor(
+      job& j, const pb::SnapshotTake& what, const disks::mark_request& mark,
+      const std::string& pool) const;
+  [[nodiscard]] tl::expected<vm::snapshot_info, error> capture_disks(
+      job& j, const pb::SnapshotTake& what, const disks::mark_request& mark) const;
+  /// Stores the files, and returns the image that describes them. It is not added to the cluster.
+  [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j,
+                                                             const pb::SnapshotTake& what) const;
+  struct disk_copy;
+  [[nodiscard]] checked copy_disk(job& j, const disks::view_source& disk, disk_copy& to) const;
+  [[nodiscard]] checked store_disk(job& j, const disk_copy& copy, pb::Image& image) const;
+  [[nodiscard]] checked store_memory(job& j, const vm::saved_memory& memory,
+                                     pb::Image& image) const;
+
   // Defined in job_restore.cpp.
   class backup_restorer;
   [[nodiscard]] tl::expected<pb::Image, error> restore_backup(job& j) const;
@@ -169,25 +203,22 @@ class jobs {
   [[nodiscard]] std::vector<incoming_file> sources_of(const job& j) const;
   void run(job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
-  [[nodiscard]] tl::expected<vm::snapshot_info, error> request_snapshot(
-      job& j, const std::string& target) const;
-  [[nodiscard]] tl::expected<pb::Vm, error> find_vm(const job& j) const;
-  [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_disks(job& j,
-                                                                  const std::string& target) const;
-  [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j) const;
   /// Sets the hash of `as` from the file, as a sparse digest if that is allowed and worthwhile.
   [[nodiscard]] checked identify(const std::string& path, const progress_fn& progress,
                                  pb::ImageFile& as) const;
-  [[nodiscard]] checked store_disk(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
-  [[nodiscard]] checked store_memory(job& j, const vm::saved_memory& memory,
-                                     pb::Image& image) const;
   [[nodiscard]] checked fetch_file(job& j, const std::string& path) const;
   [[nodiscard]] checked verify_and_describe(job& j, const incoming_file& from,
                                             pb::ImageFile& as) const;
   [[nodiscard]] pb::Firmware detect_firmware(const std::string& path, const std::string& format,
                                              const std::function<bool()>& keep_going) const;
   [[nodiscard]] checked wait_for_task(const job& j) const;
+  /// Adds the image, which completes the job's task.
   [[nodiscard]] tl::expected<pb::Image, error> add(const job& j, const pb::Image& image) const;
+  [[nodiscard]] tl::expected<pb::Image, error> propose_image(const job& j, const pb::Image& image,
+                                                             std::uint64_t task) const;
+  /// Returns the name of a temporary file in the pool, whose free space the job then watches.
+  [[nodiscard]] std::string file_of_job(job& j, const std::string& suffix,
+                                        const std::string& pool) const;
   /// Sends a request and passes the response to the given callback.
   using send_fn = std::function<void(std::function<void(const pb::Answer&)>)>;
   [[nodiscard]] tl::expected<pb::Answer, error> request_with_retries(const job& j,
@@ -202,7 +233,7 @@ class jobs {
   const std::chrono::milliseconds timeout_;
   task_board board_;
   std::atomic<bool> stopping_{false};
-  std::atomic<bool> allows_sparse_digests_{false};  // read by the jobs' threads
+  std::atomic<std::uint32_t> level_{0};  // read by the jobs' threads
   /// By job id. Accessed by the same thread as `all_`.
   std::map<std::uint64_t, upload_task> uploads_;
   std::map<std::uint64_t, std::unique_ptr<job>> all_;  // only for the thread that handles requests

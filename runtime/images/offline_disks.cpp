@@ -1,23 +1,22 @@
-// Copies the disks of a VM that has no node, or is stopped on another node, for a snapshot or a
-// backup. No local supervisor has the VM, so each disk is copied from the source that a start would
+// Finds the disks of a VM that has no node, or is stopped on another node, for a snapshot or a
+// backup. No local supervisor has the VM, so each disk is read from the source that a start would
 // use:
 //
 //   the disk has been used    its file on this node, which must have an in-sync replica
 //   the disk has an image     the image's file, which is fetched if necessary
-//   otherwise                 nothing; the copy is empty
+//   otherwise                 nothing; the disk is empty
 //
 // Nothing is locked, and the VM is not placed on a node. The disks are written only after a start,
-// and a start appears in the log first. If the VM is unchanged afterwards (see jobs.cpp), the copy
-// is therefore consistent.
-#include <unistd.h>
-
+// and a start appears in the log first. If the VM is unchanged afterwards (see job_snapshot.cpp),
+// what was read is therefore consistent.
 #include <algorithm>
 #include <filesystem>
 #include <thread>
 
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
-#include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/rollback.hpp"
 #include "runtime/images/image_store.hpp"
 #include "runtime/vm/host/snapshot_readiness.hpp"
 
@@ -58,48 +57,51 @@ checked check_can_copy(const pb::Vm& vm, node_id here) {
 
 }  // namespace
 
-tl::expected<vm::snapshot_info, error> image_store::copy_offline_disks(
-    const pb::Vm& vm, const std::string& target, const progress_of_disk& progress) {
+tl::expected<disks::vm_view, error> image_store::view_offline_disks(const pb::Vm& vm,
+                                                                    const std::string& temporary,
+                                                                    const progress_fn& progress) {
   if (auto can = check_can_copy(vm, settings_.self); !can) return tl::unexpected(can.error());
   const auto files = vm::files_of(vm, cluster_);
   if (const auto stamps = vm::check_stamps(vm, files, settings_.data_dir, settings_.self); !stamps)
     return vm_error(vm, stamps.error());
-  auto disks = files.attached;
-  disks.insert(disks.begin(), {.id = files.own_disk,
-                               .bytes = vm.spec().disk_bytes(),
-                               .written = files.written != vm::vm_files::place::none});
-  vm::snapshot_info info{.vm = vm.id()};
-  checked done;
-  for (const auto& disk : disks) {
-    const auto copy = target + "-" + std::to_string(info.disks.size());
-    const auto file = settings_.data_dir + "/disks/" + disk.id + "/data";
+  auto all = files.attached;
+  all.insert(all.begin(), {.id = files.own_disk,
+                           .bytes = vm.spec().disk_bytes(),
+                           .written = files.written != vm::vm_files::place::none});
+  disks::vm_view view{
+      .vm = vm.id(), .is_stopped = true, .lease = std::make_shared<disks::view_lease>()};
+  for (const auto& disk : all) {
+    const auto directory = disks::directory_of(settings_.data_dir, disk.id);
     const auto base = std::ranges::find(files.bases, disk.id, &vm::disk_base::disk);
+    const bool has_base = base != files.bases.end();
+    const bool awaits_rollback =
+        has_base && base->rollback != 0 && !disks::has_had_rollback(directory, base->rollback);
     std::error_code unknown;
-    const bool is_in_pool =
-        std::filesystem::is_symlink(settings_.data_dir + "/disks/" + disk.id, unknown);
-    if (std::filesystem::exists(file, unknown))
-      done = copy_sparse_file(file, copy, progress(disk.bytes));
-    else if (disk.written)
-      done = vm_error(errc::invalid_state, vm,
-                      "has a disk whose file is missing on this node: " + file +
-                          (is_in_pool ? "; is its pool available?" : ""));
-    else if (base != files.bases.end())
-      done = copy_base(vm, *base, copy, progress(disk.bytes));
-    else
-      done = make_empty(copy, disk.bytes);
-    const auto bytes = std::max(size_of(copy), disk.bytes);
-    if (done && ::truncate(copy.c_str(), static_cast<off_t>(bytes)) != 0)
-      done = tl::unexpected(system_error("cannot set the size of " + copy));
-    info.disks.push_back({disk.name, bytes, copy});
-    if (!done) break;
+    std::string file;
+    if (std::filesystem::exists(directory + "/data", unknown) && !awaits_rollback) {
+      file = directory + "/data";
+    } else if (disk.written) {
+      return vm_error(
+          errc::invalid_state, vm,
+          "has a disk whose file is missing on this node: " + directory + "/data" +
+              (std::filesystem::is_symlink(directory, unknown) ? "; is its pool available?" : ""));
+    } else if (has_base) {
+      file =
+          view.lease->temporary_files.emplace_back(temporary + std::to_string(view.disks.size()));
+      if (auto here = wait_for_base(vm, *base, progress); !here)
+        return tl::unexpected(here.error());
+      if (base->format != "qcow2")
+        file = store_.path_of(base->hash);
+      else if (auto unpacked = write_disk_from_image(*base, file, progress); !unpacked)
+        return tl::unexpected(unpacked.error());
+    }
+    view.disks.push_back({disk.name, disk.id, std::max(size_of(file), disk.bytes), file});
   }
-  if (done) return info;
-  for (const auto& disk : info.disks) ::unlink(disk.file.c_str());
-  return tl::unexpected(done.error());
+  return view;
 }
 
-checked image_store::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std::string& path,
-                               const progress_fn& progress) {
+checked image_store::wait_for_base(const pb::Vm& vm, const vm::disk_base& disk,
+                                   const progress_fn& progress) {
   const disk_request wanted{{disk}, nullptr, clock::now()};
   for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_poll_interval)) {
     const bool should_continue = progress(0);
@@ -119,7 +121,7 @@ checked image_store::copy_base(const pb::Vm& vm, const vm::disk_base& disk, cons
                       "see `image list`");
     return vm_error(errc::cancelled, vm, "was not copied: fetching its image was cancelled");
   }
-  return write_disk_from_image(disk, path, progress);
+  return check_unaltered(disk.hash);
 }
 
 }  // namespace blixard::images

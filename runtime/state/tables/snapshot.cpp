@@ -19,7 +19,7 @@ struct snapshot_view::parts {
   blixard::term applied_term;
   std::uint64_t next_vm_id = 0;
   hash128 digest;
-  hash128 secrets_sum;  // the share of certificate authorities and backup targets in `digest`
+  hash128 secrets_sum;  // the share of secret_tables in `digest`
   copies_of<all_tables>::type tables;
 };
 
@@ -28,6 +28,12 @@ namespace {
 constexpr std::uint32_t format_version = 1;
 constexpr std::size_t chunk_bytes = 64 * 1024;
 constexpr std::size_t record_max_bytes = limits::frame_max_bytes;  // far above any real record
+
+template <class Copy, class Tables>
+constexpr bool is_copy_of_any = false;
+template <class Copy, class... Tables>
+constexpr bool is_copy_of_any<Copy, std::tuple<Tables...>> =
+    (std::is_same_v<Copy, typename Tables::copy> || ...);
 
 void conf_to_proto(const conf_state& c, pb::ConfState& out) {
   for (const node_id n : c.voters) out.add_voters(n.value());
@@ -105,8 +111,7 @@ bool snapshot_view::write(const snapshot_context& context, const byte_sink& sink
   record_writer out{sink};
   out.add(header_of(*parts_, context));
   const auto add = [&]<class Copy>(const Copy& table) {
-    constexpr bool is_secret =
-        std::is_same_v<Copy, authority_table::copy> || std::is_same_v<Copy, target_table::copy>;
+    constexpr bool is_secret = is_copy_of_any<Copy, secret_tables>;
     if (!context.is_backup || !is_secret) table.write(out);
   };
   std::apply([&](const auto&... table) { (add(table), ...); }, parts_->tables);
@@ -135,8 +140,10 @@ snapshot_view machine::tables::view() const {
   p->applied_term = applied_term;
   p->next_vm_id = next_vm_id;
   p->digest = digest();
-  p->secrets_sum = std::get<authority_table>(all).sum();
-  p->secrets_sum += std::get<target_table>(all).sum();
+  const auto add_secrets = [&]<class Table>(const Table& table) {
+    if (is_copy_of_any<typename Table::copy, secret_tables>) p->secrets_sum += table.sum();
+  };
+  std::apply([&](const auto&... table) { (add_secrets(table), ...); }, all);
   p->tables = std::apply([](const auto&... table) { return std::tuple{table.frozen()...}; }, all);
   if (injected(bug::sessions_lost)) {
     p->digest -= sessions.sum();

@@ -41,24 +41,19 @@ void snapshots_hook::handle_request(snapshot_request order, const std::string& b
     if (const auto possible = memory_.check(); !possible) return fail(possible.error());
     return take_with_memory(std::move(order));
   }
-  snapshot_info info{.vm = vm_.id, .disks = disks_to_snapshot()};
   if (vm_.is_up()) {
-    snapshot_ = make_snapshot(vm_.lifecycle_state.now() == condition::running);
-    return snapshot_->start(std::move(order), std::move(info));
+    snapshot_ = make_snapshot(vm_.lifecycle_state.now() == condition::running, order);
+    return snapshot_->start(std::move(order), {{.vm = vm_.id, .disks = disks_to_snapshot()}});
   }
   if (auto unmade = vm_.environment.store().disks_to_create(vm_.files); !unmade.empty()) {
     vm_.environment.make_disks(vm_.id, std::move(unmade));
     return reject(errc::unavailable, "has a disk that is still being created from its image",
                   "try again in a moment");
   }
-  auto locks = lock_disks(info);
-  if (!locks) return fail(locks.error());
-  const auto stamps = check_stamps(*vm_.wanted, vm_.files, vm_.environment.options().data_dir,
-                                   node_id{vm_.wanted->node()});
-  if (!stamps) return fail(stamps.error());
-  info.offline_locks = std::move(*locks);
-  offline_copy_ = info.offline_locks;
-  order.done(std::move(info));
+  auto view = view_stopped_vm();
+  if (!view) return fail(view.error());
+  offline_lease_ = view->lease;
+  order.done(snapshot_info{std::move(*view)});
 }
 
 void snapshots_hook::take_with_memory(snapshot_request order) {
@@ -66,18 +61,24 @@ void snapshots_hook::take_with_memory(snapshot_request order) {
   memory_.save(target,
                [this, order = std::move(order)](const memory_snapshot_hook::outcome& ready) {
                  if (!ready) return order.done(tl::unexpected(ready.error()));
-                 snapshot_ = make_snapshot(false, true);
-                 snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_snapshot()});
+                 snapshot_ = make_snapshot(false, order);
+                 snapshot_->start(order, {{.vm = vm_.id, .disks = disks_to_snapshot()}});
                });
 }
 
-std::vector<snapshot_disk> snapshots_hook::disks_to_snapshot() const {
-  std::vector<snapshot_disk> out;
+bool snapshots_hook::has_change_maps() const {
+  return vm_.is_up() && vm_.is_replicated() && vm_.state.supports_backups;
+}
+
+std::vector<disks::view_source> snapshots_hook::disks_to_snapshot() const {
+  std::vector<disks::view_source> out;
   const auto add = [&](const std::string& name, const std::string& id, std::uint64_t bytes) {
     // A running guest may not have the configured size yet. A stopped one gets it at its start.
     const auto size = vm_.is_up() ? vm_.size_in_guest(id).value_or(bytes)
                                   : std::max(vm_.file_size_of(id).value_or(0), bytes);
-    out.push_back({name, size, vm_.directory_of_disk(id) + "/data"});
+    const auto directory = vm_.directory_of_disk(id);
+    const bool has_map = has_change_maps() && name != firmware_disk_name;
+    out.push_back({name, id, size, directory + "/data", has_map ? directory : std::string{}});
   };
   add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);
@@ -87,10 +88,23 @@ std::vector<snapshot_disk> snapshots_hook::disks_to_snapshot() const {
   return out;
 }
 
+/// The marks are set by the reader's thread, because that takes several syncs.
+tl::expected<disks::vm_view, error> snapshots_hook::view_stopped_vm() const {
+  disks::vm_view view{.vm = vm_.id,
+                      .disks = disks_to_snapshot(),
+                      .is_stopped = true,
+                      .lease = std::make_shared<disks::view_lease>()};
+  return lock_disks(view)
+      .and_then([this] {
+        return check_stamps(*vm_.wanted, vm_.files, vm_.environment.options().data_dir,
+                            node_id{vm_.wanted->node()});
+      })
+      .map([&] { return std::move(view); });
+}
+
 /// Locks a stopped VM and its disks. The disk locks also block replicated writes, in case the VM
 /// starts on another node meanwhile.
-tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_info& of) const {
-  auto all = std::make_shared<std::vector<unique_fd>>();
+tl::expected<void, error> snapshots_hook::lock_disks(disks::vm_view& of) const {
   const auto failure = [](const error& e, const char* if_held) {
     return tl::unexpected(e.code == errc::conflict
                               ? make_error(errc::unavailable, if_held, "try again in a moment")
@@ -99,22 +113,35 @@ tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_i
   // A VM that was migrated while stopped has no directory on this node yet.
   auto own = vm_.environment.store().open_directory(vm_.files);
   if (!own) return failure(own.error(), "is starting or stopping");
-  all->push_back(std::move(*own));
+  of.lease->locks.push_back(std::move(*own));
   for (auto& disk : of.disks) {
-    const auto directory = disk.file.substr(0, disk.file.rfind('/'));
-    if (auto found = find_stopped_disk(disk); !found) return tl::unexpected(found.error());
+    const auto directory = vm_.directory_of_disk(disk.id);
+    if (auto found = find_stopped_disk(disk); !found) return found;
     // A disk that is not in disks/ yet is protected by the VM's lock.
     if (!disk.file.starts_with(directory)) continue;
     auto writer = take_read_lock(directory + "/lock");
     if (!writer) return failure(writer.error(), "has its disk in use");
-    all->push_back(std::move(*writer));
+    of.lease->locks.push_back(std::move(*writer));
   }
-  return all;
+  return {};
+}
+
+bool snapshots_hook::holds_disks() const {
+  const auto lease = offline_lease_.lock();
+  return lease && !lease->is_revoked;
+}
+
+void snapshots_hook::revoke() {
+  if (snapshot_) snapshot_->revoke();
+  const auto lease = offline_lease_.lock();
+  if (!lease || !lease->is_revocable) return;
+  lease->is_revoked = true;
+  lease->locks.clear();
 }
 
 /// Finds the file of a stopped VM's disk. A disk that no start has used yet is either still where
 /// it was created from its image, or has no file and is empty.
-tl::expected<void, error> snapshots_hook::find_stopped_disk(snapshot_disk& disk) const {
+tl::expected<void, error> snapshots_hook::find_stopped_disk(disks::view_source& disk) const {
   std::error_code unknown;
   if (std::filesystem::exists(disk.file, unknown)) return {};
   const auto& files = vm_.files;
@@ -131,7 +158,8 @@ tl::expected<void, error> snapshots_hook::find_stopped_disk(snapshot_disk& disk)
 }
 
 /// Creates the disk_snapshot. `runs` is true if the guest is running and may be paused briefly.
-std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs, bool with_memory) {
+std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs,
+                                                             const snapshot_request& order) {
   const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
   const auto shape = decode_shape(vm_.plan.shape);
   std::vector<disk_snapshot::place> places;
@@ -152,7 +180,18 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs, bool wit
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();
   guest.directory = vm_.directory;
-  if (with_memory) guest.save_memory = [this](auto then) { memory_.resume_guest(std::move(then)); };
+  if (order.memory)
+    guest.save_memory = [this](auto then) { memory_.resume_guest(std::move(then)); };
+  if (const auto mark = order.mark.mark; mark != 0 && has_change_maps()) {
+    const auto spared = order.mark.spared_in(vm_.directory_of_disk(vm_.files.own_disk));
+    guest.keep_mark = [=, this] {
+      guard_.send(guard_commands::keep_mark{mark, std::to_string(spared)});
+    };
+    guest.marking = [this, mark] {
+      return vm_.state.mark == mark ? std::optional{vm_.state.marking} : std::nullopt;
+    };
+    guest.resumes = [this] { return qemu_.resumes(); };
+  }
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }
 
@@ -167,6 +206,10 @@ void snapshots_hook::on_qmp_connected() {
 }
 
 void snapshots_hook::reconcile() {
+  if (vm_.wanted &&
+      (vm_.wanted->move_to() != 0 || vm_.wanted->desired() == pb::DESIRED_DELETED ||
+       !vm_.wanted->joining().empty() || (vm_.is_up() && vm_.wanted->has_suspension())))
+    revoke();
   if (!deadline()) memory_.abort_save();  // in case the snapshot failed before it resumed the guest
   if (!needs_cleanup_ || !vm_.wanted || vm_.state.is_migrating_out || !qemu_.is_ready() ||
       waits_for_replica() || memory_.is_in_progress() ||

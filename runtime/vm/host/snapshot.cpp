@@ -14,9 +14,10 @@ namespace {
 
 using nlohmann::json;
 
-constexpr std::uint64_t copy_poll_ms = 100;    // poll interval while copying
-constexpr std::uint64_t guest_every_ms = 5;    // poll interval while the guest is waiting
+constexpr std::uint64_t copy_poll_ms = 100;    // poll interval while the view is being read
+constexpr std::uint64_t guest_every_ms = 2;    // poll interval while the guest is waiting
 constexpr std::uint64_t settle_max_ms = 2000;  // timeout for pausing the guest
+constexpr std::uint64_t save_mark_max_ms = 60'000;
 constexpr const char* connect_device_to = "connect";
 constexpr const char* node_prefix = "\"snapshot-";  // prefix of the block node names
 
@@ -41,7 +42,7 @@ disk_snapshot::disk_snapshot(std::vector<place> places, guest g)
 
 disk_snapshot::~disk_snapshot() {
   failure_ = make_error(errc::unavailable, "the VM has left this node, or the node is stopping");
-  deliver_result();
+  finish();
 }
 
 // ------------------------------------------------------------------ QMP command lists
@@ -88,11 +89,11 @@ disk_snapshot::steps disk_snapshot::filter_steps() const {
 }
 
 disk_snapshot::steps disk_snapshot::export_steps() const {
-  const json address{{"type", "fd"}, {"data", {{"str", snapshot_copy::socket_name}}}};
+  const json address{{"type", "fd"}, {"data", {{"str", socket_name}}}};
   steps out{{"nbd-server-start",
              json{{"addr", address}}.dump(),
              {},
-             {passed_file::kind::listener, snapshot_copy::socket_name}}};
+             {passed_file::kind::listener, socket_name}}};
   for (std::size_t i = 0; i < block_names_.size(); ++i) {
     out.push_back({"blockdev-add",
                    json{{"driver", "snapshot-access"},
@@ -147,12 +148,11 @@ void disk_snapshot::start(snapshot_request order, snapshot_info info) {
   info_ = std::move(info);
   enter(stage::steps, copy_poll_ms);
   for (std::size_t i = 0; i < block_names_.size(); ++i)
-    for (const auto& prefix : {request_.saved, request_.target})
-      if (auto made = make_file(file_of(prefix, i), info_.disks[i].bytes); !made) {
-        failure_ = made.error();
-        deliver_result();
-        return enter(stage::ended, 0);
-      }
+    if (auto made = make_file(file_of(request_.saved, i), info_.view.disks[i].bytes); !made) {
+      failure_ = made.error();
+      finish();
+      return enter(stage::ended, 0);
+    }
   run(cleanup_steps(), 0, false, [this] { run(filter_steps(), 0, true, [this] { freeze(); }); });
 }
 
@@ -183,17 +183,34 @@ void disk_snapshot::freeze() {
   if (!guest_.pause_guest) return pause_if_needed();
   find_agent([this] {
     if (!agent_) return pause_if_needed();
-    agent_->freeze(guest_.now_ms());
+    agent_->freeze(request_.freeze_ms, guest_.now_ms());
     enter(stage::freezing, guest_every_ms);
   });
 }
 
 void disk_snapshot::pause_if_needed() {
-  if (!guest_.pause_guest || info_.disks.size() < 2) return insert_filters();
-  holds_guest_ = true;
-  guest_.pause_guest(true);
+  const bool needs_pause = guest_.keep_mark || info_.view.disks.size() > 1;
+  holds_guest_ = needs_pause && guest_.pause_guest;
+  if (holds_guest_) guest_.pause_guest(true);
   hold_until_ms_ = guest_.now_ms() + settle_max_ms;
-  enter(stage::settling, settle_ms);
+  if (!guest_.keep_mark) return holds_guest_ ? enter(stage::settling, settle_ms) : insert_filters();
+  resumes_at_mark_ = guest_.resumes();
+  guest_.keep_mark();
+  enter(stage::marking, guest_every_ms);
+}
+
+/// The guard sets the mark only after the guest has paused. Without a mark, the snapshot is still
+/// correct, but costs more.
+void disk_snapshot::poll_mark() {
+  const auto now = guest_.marking();
+  const bool is_late = guest_.now_ms() >= hold_until_ms_;
+  if (stage_ == stage::saving_mark && (now != mark_step::set || is_late))
+    return serve(now == mark_step::saved);
+  if (stage_ == stage::saving_mark || (!now && !is_late)) return enter(stage_, guest_every_ms);
+  if (now.value_or(mark_step::refused) != mark_step::refused) return insert_filters();
+  resumes_at_mark_.reset();
+  hold_until_ms_ = guest_.now_ms() + settle_max_ms;
+  holds_guest_ ? enter(stage::settling, settle_ms) : insert_filters();
 }
 
 void disk_snapshot::poll_guest() {
@@ -214,43 +231,57 @@ void disk_snapshot::insert_filters() {
   for (std::size_t i = 0; i < block_names_.size(); ++i)
     all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
   run(std::move(all), 0, true, [this] {
+    if (resumes_at_mark_ && resumes_at_mark_ != guest_.resumes())
+      return fail(make_error(errc::unavailable, "its guest was resumed during the snapshot"));
     if (auto copied = copy_small_disks(); !copied) return fail(copied.error());
     release_guest();
-    if (!guest_.save_memory) return copy();
+    if (!guest_.save_memory) return export_views();
     guest_.save_memory([this](tl::expected<saved_memory, error> saved) {
       if (!saved) return fail(saved.error());
       info_.memory = std::move(*saved);
-      copy();
+      export_views();
     });
   });
 }
 
-void disk_snapshot::copy() {
+void disk_snapshot::export_views() {
   run(export_steps(), 0, true, [this] {
-    std::vector<snapshot_copy::disk> disks;
-    for (std::size_t i = 0; i < block_names_.size(); ++i) {
-      auto& disk = info_.disks[i];
-      auto live = std::exchange(disk.file, file_of(request_.target, i));
-      disks.push_back(
-          {name("view", i), std::move(live), file_of(request_.saved, i), disk.file, disk.bytes});
-    }
-    copy_.emplace(guest_.directory, std::move(disks));
-    enter(stage::copying, 0);
+    hold_until_ms_ = guest_.now_ms() + save_mark_max_ms;
+    resumes_at_mark_ ? enter(stage::saving_mark, 0) : serve(false);
   });
 }
 
+/// Delivers the view. It stays readable until the reader drops the lease.
+void disk_snapshot::serve(bool has_mark) {
+  for (std::size_t i = 0; i < block_names_.size(); ++i) {
+    auto& disk = info_.view.disks[i];
+    disk.mark = has_mark ? request_.mark.mark : 0;
+    disk.saved = file_of(request_.saved, i);
+    disk.export_name = name("view", i);
+    disk.connect = [directory = guest_.directory] { return connect_unix(directory, socket_name); };
+  }
+  lease_ = info_.view.lease = std::make_shared<disks::view_lease>();
+  enter(stage::serving, guest_every_ms);
+  std::exchange(request_.done, nullptr)(std::exchange(info_, {}));
+}
+
 tl::expected<void, error> disk_snapshot::copy_small_disks() {
-  for (std::size_t i = block_names_.size(); i < info_.disks.size(); ++i) {
-    auto& disk = info_.disks[i];
+  for (std::size_t i = block_names_.size(); i < info_.view.disks.size(); ++i) {
+    auto& disk = info_.view.disks[i];
     auto bytes = read_file(disk.file, disk.bytes);
     if (!bytes) return tl::unexpected(bytes.error());
-    bytes->resize(bytes->find_last_not_of('\0') + 1);  // leave the rest sparse
-    disk.file = file_of(request_.target, i);
+    bytes->resize(bytes->find_last_not_of('\0') + 1);  // the rest counts as zeroes
+    disk.file = file_of(request_.saved, i);
     if (auto written = write_file(disk.file, *bytes, false); !written) return written;
-    if (::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
-      return tl::unexpected(system_error("cannot resize " + disk.file));
   }
   return {};
+}
+
+void disk_snapshot::revoke() {
+  const auto lease = lease_.lock();
+  if (stage_ != stage::serving || !lease || !lease->is_revocable) return;
+  lease->is_revoked = true;
+  end();
 }
 
 void disk_snapshot::release_guest() {
@@ -265,14 +296,20 @@ void disk_snapshot::tick(std::uint64_t now_ms) {
     case stage::freezing:
       poll_ms_ = now_ms + guest_every_ms;
       if (const auto frozen = agent_->is_frozen()) {
-        info_.frozen = *frozen;
+        info_.view.is_frozen = *frozen;
         pause_if_needed();
+      } else if (request_.should_continue && !request_.should_continue()) {
+        fail(make_error(errc::cancelled, "the snapshot was cancelled"));
       }
       return;
     case stage::settling:
       return poll_guest();
-    case stage::copying:
-      return poll_copy();
+    case stage::marking:
+    case stage::saving_mark:
+      return poll_mark();
+    case stage::serving:
+      if (lease_.expired()) end();
+      return;
     case stage::clearing:
       return clear();
     case stage::thawing:
@@ -288,17 +325,8 @@ std::optional<std::uint64_t> disk_snapshot::deadline() const {
   return stage_ == stage::ended ? std::nullopt : std::optional{poll_ms_};
 }
 
-void disk_snapshot::poll_copy() {
-  const auto copied = copy_->take_outcome();
-  if (copied && !*copied) return fail(copied->error());
-  if (request_.progress && !request_.progress(copy_->done_bytes(), copy_->total_bytes()))
-    return fail(make_error(errc::cancelled, "the snapshot was cancelled"));
-  if (copied) end();
-}
-
 void disk_snapshot::fail(error why) {
   failure_ = std::move(why);
-  if (copy_) copy_->cancel();
   end();
 }
 
@@ -308,25 +336,21 @@ void disk_snapshot::end() {
   run(cleanup_steps(), 0, false, [this] {
     const bool thaws = agent_ && agent_->holds_guest();
     enter(thaws ? stage::thawing : stage::ended, guest_every_ms);
-    deliver_result();
+    finish();
   });
 }
 
-/// Removes the temporary files and delivers the result, if a snapshot was requested.
-void disk_snapshot::deliver_result() {
+/// Removes the temporary files, and reports the failure if the view was never delivered.
+void disk_snapshot::finish() {
+  constexpr std::size_t small_disks_max = 1;
+  const auto saved = std::exchange(request_.saved, {});
+  for (std::size_t i = 0; !saved.empty() && i < block_names_.size() + small_disks_max; ++i)
+    ::unlink(file_of(saved, i).c_str());
   const auto done = std::exchange(request_.done, nullptr);
   if (!done) return;
-  const bool failed = failure_.code != errc::ok;
-  for (std::size_t i = 0; i < info_.disks.size(); ++i) {
-    ::unlink(file_of(request_.saved, i).c_str());
-    if (failed) ::unlink(file_of(request_.target, i).c_str());
-  }
-  if (failed && info_.memory)
+  if (info_.memory)
     for (const auto& path : {info_.memory->ram, info_.memory->state}) ::unlink(path.c_str());
-  if (failed)
-    done(tl::unexpected(failure_));
-  else
-    done(std::move(info_));
+  done(tl::unexpected(failure_));
 }
 
 }  // namespace blixard::vm

@@ -1,14 +1,14 @@
-// Takes a snapshot of a VM's disks while the guest keeps writing.
+// Keeps a point in time of a VM's disks readable while the guest continues to write.
 //
 //   before   device ─► disk
-//   taken    device ─► filter ─► disk           old data is copied to `saved` before each write
-//                        └─ view ─► target      the node copies the old content (snapshot_copy.hpp)
+//   taken    device ─► filter ─► disk        old data is copied to `saved` before each write
+//                        └─ view ─► NBD      the node reads the old content (disk_view.hpp)
 //
-// The snapshot's point in time is the insertion of the copy-before-write filters, which takes
-// milliseconds. If the guest has an agent, its file systems are frozen for that time. A guest with
-// several disks is also paused, so that the disks are consistent with each other. A guest write
-// never waits longer than `write_timeout_s` for slow storage; instead the snapshot fails. The added
-// block nodes are always removed again, if necessary by the next supervisor.
+// The point in time is the insertion of the copy-before-write filters, which takes milliseconds. If
+// the guest has an agent, its file systems are frozen for that time. The guest is also paused if it
+// has several disks, or if the relay keeps a mark, so that all of them refer to the same instant. A
+// guest write never waits longer than `write_timeout_s` for slow storage; instead the snapshot
+// fails. The added block nodes are always removed again, if necessary by the next supervisor.
 #pragma once
 
 #include <cstdint>
@@ -20,42 +20,33 @@
 #include <vector>
 
 #include "messages/errc.hpp"
+#include "runtime/disks/files/disk_view.hpp"
 #include "runtime/guard/shared/passed_files.hpp"
 #include "runtime/guard/shared/qmp.hpp"
+#include "runtime/guard/shared/record.hpp"
 #include "runtime/vm/guest/agent.hpp"
-#include "runtime/vm/host/snapshot_copy.hpp"
 #include "runtime/vm/host/warm_files.hpp"
 
 namespace blixard::vm {
 
-struct snapshot_disk {
-  std::string name;  // name of an attached disk; empty for the VM's own disk
-  std::uint64_t bytes = 0;
-  // The path of the copy. For a stopped VM no copy is made, and this is the disk itself. Empty for
-  // a new disk that has no content yet.
-  std::string file;
-};
-
-/// The result of a snapshot.
+/// The result of a snapshot. While the view's lease exists, a stopped VM cannot start, and a
+/// running one cannot migrate.
 struct snapshot_info {
-  std::uint64_t vm = 0;
-  std::vector<snapshot_disk> disks;  // the VM's own disk comes first
-  bool frozen = false;               // the guest agent froze the file systems
-  /// Set for a stopped VM, whose disks the caller still has to copy. The VM cannot start while this
-  /// is held.
-  std::shared_ptr<void> offline_locks;
+  disks::vm_view view;
   std::optional<saved_memory> memory = {};  // if requested; from the same instant as the disks
 };
 
 struct snapshot_request {
   std::string tenant;
   std::string vm;
-  std::string target;  // prefix of the new files, which get "-0", "-1", ... appended
-  std::string saved;   // prefix of temporary files, which are removed at the end
-  std::function<bool(std::uint64_t done, std::uint64_t total)> progress;  // returns false to cancel
+  std::string target;                     // prefix of the memory files
+  std::string saved;                      // prefix of temporary files, which are removed at the end
+  std::function<bool()> should_continue;  // polled until the result
   std::function<void(tl::expected<snapshot_info, error>)> done;  // called once, on any thread
   /// Includes the guest's memory. If that is impossible, the whole snapshot fails.
   bool memory = false;
+  disks::mark_request mark = {};
+  std::uint64_t freeze_ms = 60'000;  // how long the guest may take to freeze its file systems
 };
 
 class disk_snapshot {
@@ -65,6 +56,8 @@ class disk_snapshot {
   static constexpr int clear_attempts_max = 50;
   /// The usual time that a pause request needs to take effect.
   static constexpr std::uint64_t settle_ms = 50;
+  /// The socket of QEMU's NBD server, in the VM's directory.
+  static constexpr const char* socket_name = "snapshot.sock";
   /// QEMU's names of a disk's block node and of its guest device.
   struct place {
     std::string node;
@@ -81,9 +74,15 @@ class disk_snapshot {
     /// destroyed first.
     std::function<void(std::function<void(tl::expected<saved_memory, error>)>)> save_memory = {};
     std::string directory = {};  // QEMU's working directory
+    /// Asks the relay to keep the request's mark, and returns how far it has come. Unset if the
+    /// disks have no change maps.
+    std::function<void()> keep_mark = {};
+    std::function<std::optional<mark_step>()> marking = {};
+    /// Returns how often the guest has been resumed.
+    std::function<std::uint64_t()> resumes = {};
   };
 
-  /// `places` describes the first entries of snapshot_info::disks. The remaining disks are small,
+  /// `places` describes the first disks of the view. The remaining disks are small,
   /// and are copied as files while the guest is paused.
   disk_snapshot(std::vector<place> places, guest g);
   ~disk_snapshot();
@@ -96,13 +95,25 @@ class disk_snapshot {
   void tick(std::uint64_t now_ms);
   /// Returns nullopt once the snapshot has finished and its result has been delivered.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
+  /// Ends the snapshot early if its reader allows that (view_lease::is_revocable).
+  void revoke();
   /// Resumes and thaws the guest, if this snapshot has paused or frozen it.
   void release_guest();
   /// Returns true while this snapshot keeps the guest paused.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_guest_; }
 
  private:
-  enum class stage : std::uint8_t { steps, freezing, settling, copying, clearing, thawing, ended };
+  enum class stage : std::uint8_t {
+    steps,
+    freezing,
+    settling,
+    marking,
+    saving_mark,
+    serving,
+    clearing,
+    thawing,
+    ended
+  };
   struct step {
     // A QMP command, or connect_device_to: attach the device of disk `arguments` to the node `to`.
     const char* command;
@@ -122,12 +133,13 @@ class disk_snapshot {
   void pause_if_needed();
   void poll_guest();
   void insert_filters();
-  void copy();
+  void poll_mark();
+  void export_views();
+  void serve(bool has_mark);
   [[nodiscard]] tl::expected<void, error> copy_small_disks();
-  void poll_copy();
   void fail(error why);
   void end();
-  void deliver_result();
+  void finish();
 
   const std::vector<place> block_names_;
   const guest guest_;
@@ -141,7 +153,8 @@ class disk_snapshot {
   std::uint64_t hold_until_ms_ = 0;
   std::uint64_t poll_ms_ = 0;
   int clear_attempts_ = 0;
-  std::optional<snapshot_copy> copy_;
+  std::optional<std::uint64_t> resumes_at_mark_;  // unset if no mark was requested
+  std::weak_ptr<disks::view_lease> lease_;
 };
 
 }  // namespace blixard::vm

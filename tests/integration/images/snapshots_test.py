@@ -116,10 +116,7 @@ class Snapshots(Case):
 
         again = eventually("the guest counts after the restore", counted_since)
         self.assertIn(first, again)
-        eventually(
-            "the old disk is deleted",
-            lambda: not any((n.data / "disks" / old).exists() for n in cluster),
-        )
+        self.assertEqual(cluster.ok("vm", "show", "web")["disks"][0]["id"], old, "it was rolled back in place")
         names = [s["name"] for s in cluster.ok("snapshot", "list")["snapshots"]]
         self.assertEqual(names, ["good"])
         cluster.ok("snapshot", "delete", "good")  # the clone's disk does not depend on the snapshot

@@ -213,8 +213,8 @@ struct working_node : ::testing::Test {
     EXPECT_EQ(acknowledge_reports().task_begin().task().kind(), pb::Task::BACKUP);
     EXPECT_TRUE(eventually([this] { return has_pending_snapshot(); }));
     vm::snapshot_info info;
-    info.disks.push_back({.bytes = 4096, .file = pending_snapshot->target + "-0"});
-    std::ofstream(info.disks[0].file) << std::string(4096, 'x');
+    info.view.disks.push_back({.bytes = 4096, .file = directory / "data"});
+    std::ofstream(directory / "data") << std::string(4096, 'x');
     pending_snapshot->done(std::move(info));
     EXPECT_TRUE(eventually([this] { return shown(5).ended(); }));
     pb::FileRead read;
@@ -228,6 +228,21 @@ struct working_node : ::testing::Test {
   }
 };
 
+TEST_F(working_node, attached_backups_have_their_own_limit) {
+  start();
+  node_store->set_level(file_ids_level);
+  const auto attach = [this](std::uint64_t id) {
+    pb::Query q;
+    q.mutable_job_start()->set_id(id);
+    q.mutable_job_start()->mutable_restore()->set_vm("web");
+    q.mutable_job_start()->mutable_restore()->mutable_attach()->set_vm("web");
+    return static_cast<errc>(node_store->answer(q).error());
+  };
+  for (std::uint64_t id = 1; id <= 16; ++id) EXPECT_EQ(attach(id), errc::ok);
+  EXPECT_EQ(attach(17), errc::quota_exceeded);
+  EXPECT_EQ(take_snapshot(18, "before").id(), 18U);
+}
+
 TEST_F(working_node, a_task_continues_without_its_client_and_the_same_command_reattaches) {
   constexpr std::chrono::milliseconds timeout{1500};
   start(timeout);
@@ -236,8 +251,7 @@ TEST_F(working_node, a_task_continues_without_its_client_and_the_same_command_re
   ASSERT_TRUE(eventually([this] { return has_pending_snapshot(); }));
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   ASSERT_TRUE(eventually([&] { return std::chrono::steady_clock::now() > deadline; }));
-  EXPECT_TRUE(pending_snapshot->progress(30, 100));
-  EXPECT_EQ(acknowledge_reports().task_say().progress().total(), 100U);
+  EXPECT_TRUE(pending_snapshot->should_continue());
   const auto again = take_snapshot(6, "before");
   EXPECT_EQ(again.id(), 5U);
   EXPECT_EQ(again.task(), 12U);

@@ -6,11 +6,12 @@
 #include <array>
 #include <utility>
 
+#include "messages/domain/file_ids.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/data/checksums.hpp"
 #include "runtime/cli/commands/vm/firmware.hpp"
 #include "runtime/cli/commands/vm/first_boot.hpp"
@@ -145,8 +146,9 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
                                    format_size(file.bytes()),
                                    format_of(image),
                                    dash_if(file.nodes().empty(), names.of(file.nodes())),
-                                   hex_encode(file.hash()).substr(0, digits_shown) +
-                                       (file.sparse_digest() ? " (sparse)" : "")};
+                                   dash_if(kind_of_file(file.hash()) != file_kind::hashed,
+                                           hex_encode(file.hash()).substr(0, digits_shown) +
+                                               (file.sparse_digest() ? " (sparse)" : ""))};
     if (has_tenants) cells.push_back(dash_if(image.tenant().empty(), image.tenant()));
     table.add(std::move(cells));
   }
@@ -170,10 +172,21 @@ json file_json(const pb::ImageFile& file) {
           {"format", file.format()},
           {"nodes", json(std::vector(file.nodes().begin(), file.nodes().end()))},
           {"disk", file.disk()},
-          {"sparse_digest", file.sparse_digest()}};
+          {"sparse_digest", file.sparse_digest()},
+          {"hashed", kind_of_file(file.hash()) == file_kind::hashed}};
 }
 
 }  // namespace
+
+std::uint64_t space_of(const pb::Image& image) {
+  std::uint64_t out = 0;
+  for (const auto* files : {&image.files(), &image.memory_files()})
+    for (const auto& file : *files)
+      out += file.has_own_bytes()     ? file.own_bytes()
+             : file.used_bytes() != 0 ? file.used_bytes()
+                                      : file.bytes();
+  return out;
+}
 
 json image_json(const pb::Image& image) {
   json files = json::array();
@@ -189,6 +202,7 @@ json image_json(const pb::Image& image) {
           {"snapshot_of", image.source().vm()},
           {"vm_deleted", image.source().vm_deleted()},
           {"frozen", image.source().frozen()},
+          {"space_bytes", space_of(image)},
           {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}};
 }
 

@@ -27,4 +27,7 @@ namespace blixard::cli {
 
 [[nodiscard]] std::unique_ptr<procedure> make_image_add(const procedure_plan& plan);
 
+/// Returns the space that deleting the image would free on its first node.
+[[nodiscard]] std::uint64_t space_of(const pb::Image& image);
+
 }  // namespace blixard::cli

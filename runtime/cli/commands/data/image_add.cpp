@@ -2,7 +2,7 @@
 // For a URL or --on-node there is no upload, because the node fetches the file itself.
 #include <algorithm>
 
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/data/upload.hpp"
 #include "runtime/cli/core/build_helpers.hpp"

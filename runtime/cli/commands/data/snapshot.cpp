@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "messages/domain/file_ids.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -29,7 +30,7 @@ constexpr std::array snapshot_create_flags{
     flag_spec{.name = "--memory",
               .help = "also save the running guest's memory, for warm starts; clones get any "
                       "secrets in that memory"},
-    tenant, time_limit};
+    freeze_flag, tenant, time_limit};
 constexpr std::array snapshot_restore_flags{
     flag_spec{.name = "--cold", .help = "boot normally, even if the snapshot has saved memory"},
     flag_spec{
@@ -75,59 +76,56 @@ tl::expected<snapshot_ref, error> snapshot_named_in(const invocation& i) {
   return snapshot_ref{parsed_name->tenant, parsed_name->vm, parsed_name->text()};
 }
 
-/// Validates the command line. The procedure below does the actual work.
-result create_snapshot(const invocation& i, const request_context& c) {
+tl::expected<pb::SnapshotTake, error> snapshot_to_take(const invocation& i) {
   const auto wanted = snapshot_named_in(i);
   if (!wanted) return tl::unexpected(wanted.error());
-  pb::Query query;
-  auto& snapshot_request = *query.mutable_job_start()->mutable_snapshot();
-  snapshot_request.set_tenant(wanted->tenant);
-  snapshot_request.set_vm(wanted->vm);
-  snapshot_request.set_name(wanted->name);
-  snapshot_request.set_memory(i.has("--memory"));
-  return make_request(frame_kind::local, query, c);
+  return freeze_seconds_of(i).map([&](std::uint32_t freeze_seconds) {
+    pb::SnapshotTake out;
+    out.set_tenant(wanted->tenant);
+    out.set_vm(wanted->vm);
+    out.set_name(wanted->name);
+    out.set_memory(i.has("--memory"));
+    out.set_freeze_seconds(freeze_seconds);
+    return out;
+  });
+}
+
+/// Validates the command line. The procedure below does the actual work.
+result create_snapshot(const invocation& i, const request_context& c) {
+  return snapshot_to_take(i).map([&](const pb::SnapshotTake& wanted) {
+    pb::Query query;
+    *query.mutable_job_start()->mutable_snapshot() = wanted;
+    return make_request(frame_kind::local, query, c);
+  });
 }
 
 class snapshot_create final : public procedure {
  public:
   explicit snapshot_create(const procedure_plan& plan)
-      : inv_(plan.inv),
-        timeout_ms_(plan.timeout_ms),
-        snapshot_(snapshot_named_in(plan.inv)),
+      : timeout_ms_(plan.timeout_ms),
+        snapshot_(snapshot_to_take(plan.inv)),
         job_("snapshot " + plan.inv.args.back(), timeout_ms_) {}
 
   task::step start(task_clock /*now*/) override {
-    if (!snapshot_) return finish_with(snapshot_.error());
-    // Check the feature level first: a node of an earlier release would silently omit the memory.
-    return checks_level_ ? send_one(local_status(timeout_ms_)) : check_name();
+    return snapshot_ ? check_name() : finish_with(snapshot_.error());
   }
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
-    if (checks_level_ && which == 0) {
-      auto status = result_of(r);
-      if (!status.ok()) return finish_with(std::move(status));
-      return status.answer->status().level() < memory_level ? finish_with(feature_level_error())
-                                                            : check_name();
-    }
-    if (which > (checks_level_ ? 1U : 0U)) {
+    if (which != 0) {
       auto next = job_.on_reply(r);
-      return next ? std::move(*next) : finish_with(job_.end());
+      return next ? std::move(*next) : on_job_end();
     }
     auto got = result_of(r);
+    const auto& name = snapshot_->name();
     if (got.ok())
-      return finish_with(result_of(
-          make_error(errc::already_exists, "image '" + snapshot_->name + "' already exists",
-                     !is_dns_label(snapshot_->name)
-                         ? "choose another name, or delete the existing snapshot first"
-                         : "`snapshot create " + snapshot_->vm + "@" + snapshot_->name +
-                               "` uses that name for this VM only")));
+      return finish_with(result_of(make_error(
+          errc::already_exists, "image '" + name + "' already exists",
+          !is_dns_label(name) ? "choose another name, or delete the existing snapshot first"
+                              : "`snapshot create " + snapshot_->vm() + "@" + name +
+                                    "` uses that name for this VM only")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     what.set_lasts(true);
-    auto& snapshot_request = *what.mutable_snapshot();
-    snapshot_request.set_tenant(snapshot_->tenant);
-    snapshot_request.set_vm(snapshot_->vm);
-    snapshot_request.set_name(snapshot_->name);
-    snapshot_request.set_memory(inv_.has("--memory"));
+    *what.mutable_snapshot() = *snapshot_;
     return job_.start(std::move(what), {});
   }
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
@@ -135,23 +133,37 @@ class snapshot_create final : public procedure {
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
+  [[nodiscard]] task::step on_job_end() const {
+    const auto was_copied = [](const pb::ImageFile& file) {
+      return file.own_bytes() != 0 && kind_of_file(file.hash()) == file_kind::hashed;
+    };
+    auto last = finish_with(job_.end());
+    if (job_.end().ok() &&
+        std::ranges::any_of(job_.end().answer->job().image().files(), was_copied))
+      last.note = "the data was copied, because its file system has no reflinks (XFS has them)";
+    return last;
+  }
+
   [[nodiscard]] task::step check_name() const {
     pb::Query q;
-    q.set_image_show(snapshot_->name);
+    q.set_image_show(snapshot_->name());
     request_context c;
     c.timeout_ms = timeout_ms_;
     return send_one(make_request(frame_kind::query, q, c));
   }
 
-  const invocation inv_;
-  const bool checks_level_ = inv_.has("--memory");
   const std::uint32_t timeout_ms_;
-  const tl::expected<snapshot_ref, error> snapshot_;
+  const tl::expected<pb::SnapshotTake, error> snapshot_;
   node_job job_;
 };
 
+/// A node of an earlier release would silently ignore the newer flags.
 std::unique_ptr<procedure> make_create(const procedure_plan& plan) {
-  return within_time_limit(plan, std::make_unique<snapshot_create>(plan));
+  std::unique_ptr<procedure> work = std::make_unique<snapshot_create>(plan);
+  if (plan.inv.has(freeze_flag.name) || plan.inv.has("--memory"))
+    work = make_level_gated(plan, plan.inv.has(freeze_flag.name) ? layers_level : memory_level,
+                            std::move(work));
+  return within_time_limit(plan, std::move(work));
 }
 
 result restore(const invocation& i, const request_context& c) {
@@ -197,8 +209,8 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
   if (snapshots.empty())
     return "no snapshots\n" + truncation_note(images.truncated(), images.next());
   const bool any_memory = std::ranges::any_of(snapshots, &pb::Image::has_memory);
-  constexpr std::ptrdiff_t memory_column = 4;
-  std::vector<std::string> titles{"SNAPSHOT", "VM", "TAKEN", ">DISK", "FROZEN", "NODES"};
+  constexpr std::ptrdiff_t memory_column = 5;
+  std::vector<std::string> titles{"SNAPSHOT", "VM", "TAKEN", ">DISK", ">SPACE", "FROZEN", "NODES"};
   if (any_memory) titles.insert(titles.begin() + memory_column, ">MEMORY");
   text_table table(std::move(titles));
   for (const auto& one : snapshots) {
@@ -208,6 +220,7 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
             (one.source().vm_deleted() ? " (deleted)" : ""),
         format_utc(one.created_ms()),
         format_size(one.files(0).disk_bytes()),
+        format_size(space_of(one)),
         dash_if(one.has_memory(), one.source().frozen() ? "yes" : "no"),
         dash_if(one.files(0).nodes().empty(), names.of(one.files(0).nodes()))};
     if (any_memory)

@@ -4,32 +4,31 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "messages/domain/file_ids.hpp"
 #include "messages/domain/firmware.hpp"
-#include "messages/uuid.hpp"
+#include "messages/domain/image_holders.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/access/quotas.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
-#include "runtime/state/rules/cluster/quotas.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
-#include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/trash.hpp"
-#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
-#include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
-#include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/rules/vm/tpm_and_windows.hpp"
 #include "runtime/state/rules/vm/warm.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -46,26 +45,7 @@ constexpr double image_locality_margin = 0.1;  // score margin, as a node's free
 
 const image_table& images(const machine::tables& t) { return std::get<image_table>(t.all); }
 
-/// Returns null if the image does not exist or the caller may not see it.
-const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
-                                    const permissions& caller) {
-  const auto* image = images(t).find(name);
-  return image != nullptr && sees(caller, *image) ? image : nullptr;
-}
-
 constexpr std::array<std::string_view, 2> formats{"raw", "qcow2"};
-
-const char* image_kind(const pb::Image& image) {
-  return image.has_source() ? "snapshot " : "image ";
-}
-std::string label(const pb::Image& image) { return image_kind(image) + quote(image.name()); }
-
-void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer) {
-  if (level >= describe::codes_level && name.find('@') != std::string_view::npos)
-    refuse(answer, errc::not_found, "there is no snapshot " + quote(name), "see `snapshot list`");
-  else
-    refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
-}
 
 bool node_has_file(const pb::ImageFile& file, std::uint64_t node) {
   return std::ranges::find(file.nodes(), node) != file.nodes().end();
@@ -132,7 +112,6 @@ class image_commands : command_context {
   void add(const pb::ImageAdd& request, pb::Answer& answer);
   void files(const pb::ImageFiles& report, pb::Answer& answer);
   void remove(const std::string& name, pb::Answer& answer);
-  void restore(const pb::SnapshotRestore& request, pb::Answer& answer);
   [[nodiscard]] bool is_needed(const pb::Image& image) const {
     return !waiting_for(vms_and_nodes, image).empty() ||
            !detached_disk_waiting_for(image).empty() || is_needed_by_trash(*this, image);
@@ -144,13 +123,10 @@ class image_commands : command_context {
     return image.files_size() + (level() >= warm_level ? image.memory_files_size() : 0);
   }
   [[nodiscard]] bool is_valid_image(const pb::Image& image, pb::Answer& answer) const;
-  void record_boot_settings(pb::SnapshotSource& source) const;
-  [[nodiscard]] bool may_restore(const pb::Vm& vm, const pb::Image& image,
-                                 pb::Answer& answer) const;
+  void record_source(pb::SnapshotSource& source) const;
   [[nodiscard]] bool is_obsolete_temporary(const pb::Image& image) const;
   [[nodiscard]] std::string detached_disk_waiting_for(const pb::Image& image) const;
   [[nodiscard]] pb::Image without_shared_files(const pb::Image& image) const;
-  [[nodiscard]] std::string disk_id(const pb::SnapshotRestore& request, int index) const;
 };
 
 bool image_commands::is_valid_image(const pb::Image& image, pb::Answer& answer) const {
@@ -173,13 +149,13 @@ bool image_commands::is_valid_image(const pb::Image& image, pb::Answer& answer) 
                                  std::ranges::find(formats, f.format()) != formats.end();
                         });
   if (!is_valid)
-    refuse(answer, errc::invalid_argument, label(image) + " has no files, or unusable ones");
+    refuse(answer, errc::invalid_argument, image_label(image) + " has no files, or unusable ones");
   return is_valid;
 }
 
 /// Records the source VM's boot settings that are not on its disks, so that a clone boots the same
-/// way.
-void image_commands::record_boot_settings(pb::SnapshotSource& source) const {
+/// way, and the nodes that can make the snapshot from their replicas.
+void image_commands::record_source(pb::SnapshotSource& source) const {
   const auto vm = vms_and_nodes.vm(vm_id{source.vm_id()});
   if (!vm) return;
   source.set_tpm(vm->spec().tpm());
@@ -189,6 +165,9 @@ void image_commands::record_boot_settings(pb::SnapshotSource& source) const {
   source.set_initrd(vm->spec().qemu().initrd());
   source.set_append(vm->spec().qemu().append());
   source.set_firmware(vm->spec().firmware());
+  if (level() < rollback_level) return;
+  const auto replicas = locations_of(*vm, level());
+  source.mutable_replicas()->Assign(replicas.begin(), replicas.end());
 }
 
 void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
@@ -206,7 +185,8 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
       !std::ranges::equal(old->memory_files(), image.memory_files(), same);
   if (has_other_tenant || has_other_memory ||
       (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
-    return refuse(answer, errc::already_exists, "there is an " + label(*old),
+    return refuse(answer, errc::already_exists,
+                  worded(image_label(*old) + " already exists", "there is an " + image_label(*old)),
                   "choose another name, or `image delete " + image.name() + "` first");
   if (old != nullptr) {  // a repeated command, or another one for the same files
     *answer.mutable_images()->add_items() = *old;
@@ -225,8 +205,7 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   record_lineage(*this, image);
   image.set_created_ms(time_ms);
   image.set_created_index(applied.value());
-  if (level() >= boot_own_image_level && image.has_source())
-    record_boot_settings(*image.mutable_source());
+  if (level() >= boot_own_image_level && image.has_source()) record_source(*image.mutable_source());
   for (int f = 0; f < count_files(image); ++f) {
     auto& file = file_at(image, f);
     file.clear_nodes();
@@ -247,6 +226,9 @@ void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
                              " is not there as that incarnation"));
   const std::set<std::string_view> here(report.here().begin(), report.here().end());
   const std::set<std::string_view> gone(report.gone().begin(), report.gone().end());
+  std::map<std::string_view, std::uint64_t> measured;
+  if (level() >= rollback_level)
+    for (const auto& one : report.space()) measured.emplace(one.hash(), one.own_bytes());
   std::vector<pb::Image> changed;
   table().items().for_each([&](const image_table::item& i) {
     pb::Image now;
@@ -254,12 +236,14 @@ void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
       const auto& file = file_at(*i.message, f);
       const bool is_new = here.contains(file.hash()) && !node_has_file(file, report.node());
       const bool is_lost = gone.contains(file.hash()) && node_has_file(file, report.node());
-      if (!is_new && !is_lost) continue;
+      const auto space = measured.find(file.hash());
+      if (!is_new && !is_lost && space == measured.end()) continue;
       if (now.name().empty()) now = *i.message;
+      if (space != measured.end()) file_at(now, f).set_own_bytes(space->second);
       auto& nodes = *file_at(now, f).mutable_nodes();
       if (is_new)
         nodes.Add(report.node());
-      else
+      else if (is_lost)
         nodes.erase(std::remove(nodes.begin(), nodes.end(), report.node()), nodes.end());
     }
     if (!now.name().empty()) changed.push_back(std::move(now));
@@ -316,26 +300,27 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
   if (!users.empty()) {
     const auto user = vms_and_nodes.vm(*users.begin());
     if (!tables.caller_permissions.sees(user->spec().tenant()))
-      return refuse(answer, errc::invalid_state,
-                    label(*old) + " is in use: a VM of another tenant has yet to start from it");
+      return refuse(
+          answer, errc::invalid_state,
+          image_label(*old) + " is in use: a VM of another tenant has yet to start from it");
     const auto& first = user->spec().name();
     const auto& tenant = user->spec().tenant();
     const auto tenant_flag = tenant == default_tenant ? std::string{} : " --tenant " + tenant;
     const auto more = users.size() == 1 ? "" : " and " + std::to_string(users.size() - 1) + " more";
     if (!own_copies)
       return refuse(answer, errc::invalid_state,
-                    label(*old) + " is in use: VM " + quote(first) + more + " began as it",
+                    image_label(*old) + " is in use: VM " + quote(first) + more + " began as it",
                     "delete the VM first; see `image show " + name + "`");
     const auto start = "`vm start " + first + tenant_flag + "` creates its disk";
     const auto wait = "`wait vm " + first + tenant_flag + "` waits until it has its disk";
     return refuse(answer, errc::invalid_state,
-                  label(*old) + " is in use: VM " + quote(first) + more +
+                  image_label(*old) + " is in use: VM " + quote(first) + more +
                       (users.size() == 1 ? " has" : " have") + " yet to start from it",
                   user->desired() == pb::DESIRED_RUNNING ? wait : start);
   }
   if (const auto disk = detached_disk_waiting_for(exclusive); !disk.empty())
     return refuse(answer, errc::invalid_state,
-                  label(*old) + " is in use: disk " + quote(disk) +
+                  image_label(*old) + " is in use: disk " + quote(disk) +
                       worded(" has yet to be created from it", " is still to be made of it"),
                   "delete the disk first");
   emit_deletion_event(*this);
@@ -359,101 +344,6 @@ std::string image_commands::detached_disk_waiting_for(const pb::Image& image) co
   return found;
 }
 
-// ---------------------------------------------------------------- restore
-
-bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
-                                 pb::Answer& answer) const {
-  const std::string vm_text = "VM " + quote(vm.spec().name());
-  const auto reject = [&](std::string why, std::string hint) {
-    refuse(answer, errc::invalid_state, std::move(why), std::move(hint));
-    return false;
-  };
-  if (!check_allowed(operation::restore_snapshot, vm, level(), answer)) return false;
-  if (!check_supports_disks(vm, answer)) return false;
-  if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
-    return reject(label(image) + " is a CD, not a disk", {});
-  if (!has_own_disk(vm)) return reject(vm_text + " has no disk of its own", {});
-  for (const auto& disk : vm.disks()) {
-    const auto* file = file_for(*this, image, vm, disk);
-    if (file == nullptr && is_firmware(disk)) continue;  // it is recreated empty
-    if (file == nullptr)
-      return reject(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
-                        quote(disk.name()),
-                    "`disk detach " + disk.name() + "` first, and attach it again");
-    const bool is_available = std::ranges::any_of(
-        file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_present(node_id{n}); });
-    if (!is_available)
-      return reject(
-          worded("no node that has " + label(image) + " is up",
-                 "no node that has " + label(image) + " is there"),
-          worded("the restore would delete the current disk, so wait until such a node is "
-                 "up; see `image show ",
-                 "its present disk would be gone: wait for one of them; see `image show ") +
-              image.name() + "`");
-    if (file->disk_bytes() > disk.bytes())
-      return reject(label(image) + " needs a disk of " + size_text(file->disk_bytes()) + ", and " +
-                        vm_text + " has " + size_text(disk.bytes()),
-                    "`disk set " + (disk.name().empty() ? vm.spec().name() : disk.name()) +
-                        " --size " + std::to_string(file->disk_bytes()) +
-                        worded("` enlarges the disk", "` lets it grow"));
-  }
-  return true;
-}
-
-/// Returns the id for a restored disk: the random id from the request, or one derived from the log
-/// index, which is unique. Nodes identify files by id alone, so only a caller with access to all
-/// tenants may choose one.
-std::string image_commands::disk_id(const pb::SnapshotRestore& request, int index) const {
-  if (tables.caller_permissions.changes(everywhere) && index < request.disk_ids_size() &&
-      request.disk_ids(index).size() == uuid_bytes &&
-      !vms_and_nodes.owner_of(request.disk_ids(index)))
-    return request.disk_ids(index);
-  return derive_disk_id(applied, time_ms, request.vm() + "/" + std::to_string(index));
-}
-
-/// Replaces the VM's disks with new ones, which are created from the snapshot on whichever node the
-/// VM starts next. The files of the old disks are deleted.
-void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& answer) {
-  const auto tenant = tenant_or_default(request.tenant());
-  const auto vm = vms_and_nodes.vm(tenant, request.vm());
-  if (!vm) return no_such_vm(tables, answer, tenant, request.vm());
-  const auto* image = find_visible_image(tables, request.image(), tables.caller_permissions);
-  if (image == nullptr && level() >= named_with_vm_level)
-    image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
-  if (image == nullptr) return refuse_unknown_image(level(), request.image(), answer);
-  if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
-      !may_restore(*vm, *image, answer) || !check_firmware_for_restore(*this, *vm, *image, answer))
-    return;
-  pb::Vm next = *vm;
-  next.clear_keys_index();  // the UEFI variables come from the snapshot
-  next.clear_variables_index();
-  next.mutable_spec()->clear_new_tpm();  // so does the TPM state
-  if (next.node() != 0) {
-    leave_files(next, false);
-    next.set_node(0);
-  }
-  removal_lists lists;
-  for (int i = 0; i < next.disks_size(); ++i) {
-    auto& disk = *next.mutable_disks(i);
-    for (const auto& replica : disk.copies()) lists[node_id{replica.node()}].push_back(disk.id());
-    disk.set_id(disk_id(request, i));
-    disk.clear_copies();
-    disk.clear_format();
-    const auto* file = file_for(*this, *image, next, disk);
-    set_base_image(disk, file != nullptr ? *file : pb::ImageFile::default_instance());
-  }
-  next.set_copies_generation(vm->copies_generation() + 1);
-  next.clear_disks_open();
-  next.set_generation(vm->generation() + 1);
-  emit_event(next, now(),
-             make_reason(reason::GOES_BACK, {image->has_source() ? 1U : 0U}, {image->name()}));
-  report_omitted_disks(*this, next, *image);
-  if (!plan_warm_start(*this, next, *image, start_mode{request.cold()}, answer)) return;
-  *answer.mutable_vm() = next;
-  vms_and_nodes.put_vm(std::move(next));
-  request_removals(vms_and_nodes, lists);
-}
-
 void show_image(const machine::tables& t, const std::string& name, const permissions& caller,
                 pb::Answer& out) {
   const auto* image = find_visible_image(t, name, caller);
@@ -462,6 +352,50 @@ void show_image(const machine::tables& t, const std::string& name, const permiss
 }
 
 }  // namespace
+
+const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
+                                    const permissions& caller) {
+  const auto* image = images(t).find(name);
+  return image != nullptr && sees(caller, *image) ? image : nullptr;
+}
+
+std::string image_label(const pb::Image& image) {
+  return (image.has_source() ? "snapshot " : "image ") + quote(image.name());
+}
+
+void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer) {
+  if (level >= describe::codes_level && name.find('@') != std::string_view::npos)
+    refuse(answer, errc::not_found, "there is no snapshot " + quote(name), "see `snapshot list`");
+  else
+    refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
+}
+
+std::vector<std::string> snapshots_awaited_by_drain(const inventory& in,
+                                                    const image_table::tree& all, node_id node) {
+  std::vector<std::string> out;
+  if (in.level < drained_snapshots_level || all.empty() || !can_hold_files(*in.find(node)->info))
+    return out;
+  const auto can_take_over = [&](std::uint64_t id) {
+    const auto* n = in.find(node_id{id});
+    return n != nullptr && can_hold_files(*n->info) && !n->info->draining() &&
+           n->info->incarnation() != 0;
+  };
+  std::size_t wanted = 0;
+  in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
+    return (wanted += can_take_over(n.id.value()) ? 1 : 0) < holders_wanted;
+  });
+  const auto is_awaited = [&](const pb::ImageFile& file) {
+    return node_has_file(file, node.value()) &&
+           std::cmp_less(std::ranges::count_if(file.nodes(), can_take_over), wanted);
+  };
+  all.for_each([&](const image_table::item& i) {
+    const pb::Image& image = *i.message;
+    if (image.has_source() && (std::ranges::any_of(image.files(), is_awaited) ||
+                               std::ranges::any_of(image.memory_files(), is_awaited)))
+      out.push_back(image.name());
+  });
+  return out;
+}
 
 void forget_image_files_on(const command_context& w, node_id node) {
   auto& table = std::get<image_table>(w.tables.all);
@@ -502,6 +436,19 @@ void delete_temporary_image(const command_context& w, const std::string& name, l
   table.put(std::move(backdated));
 }
 
+bool check_not_taken(const command_context& w, const pb::Image& image, pb::Answer& answer) {
+  const auto& users = w.vms_and_nodes.by<image_index>();
+  const auto is_taken = [&users](const pb::ImageFile& file) {
+    return kind_of_file(file.hash()) == file_kind::restored &&
+           !(users.unwritten_from_base(file.hash()).empty() &&
+             users.written_from_base(file.hash()).empty());
+  };
+  if (w.level() < layers_level || std::ranges::none_of(image.files(), is_taken)) return true;
+  refuse(answer, errc::invalid_state, image_label(image) + " becomes the disk of a restored VM",
+         "restore the backup again, or take a snapshot of that VM");
+  return false;
+}
+
 bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* pending_image,
                    pb::Image& found, pb::Answer& answer) {
   if (spec.image().empty()) return true;
@@ -516,9 +463,11 @@ bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* 
     refuse_unknown_image(w.level(), spec.image(), answer);
     return false;
   }
+  if (!check_not_taken(w, *image, answer)) return false;
   if (pending_image != nullptr &&
       (pending_image->files().empty() || pending_image->files_size() > vm_disks_max))
-    return reject(errc::invalid_argument, label(*pending_image) + " has no files, or too many", {});
+    return reject(errc::invalid_argument,
+                  image_label(*pending_image) + " has no files, or too many", {});
   if (spec.backend() == pb::BACKEND_PROCESS || !spec.process().argv().empty())
     return reject(errc::invalid_argument,
                   w.worded("a process has no disk, so it cannot use an image",
@@ -530,15 +479,15 @@ bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* 
                            "its disk is either an image of the cluster or a file of yours"),
                   w.worded("omit one of them", "leave one of the two out"));
   if (w.level() >= devices_level && image->has_cd() && !image->cd().is_disk_too())
-    return reject(errc::invalid_argument, label(*image) + " is a CD, not a disk",
+    return reject(errc::invalid_argument, image_label(*image) + " is a CD, not a disk",
                   "use it in a CD drive: --cdrom " + image->name() + " --disk SIZE");
   const auto& own = image->files(0);
   if (spec.disk_bytes() == 0) spec.set_disk_bytes(own.disk_bytes());
   if (spec.disk_bytes() < own.disk_bytes())
     return reject(
         errc::invalid_argument,
-        label(*image) + " needs a disk of " + size_text(own.disk_bytes()) + ", and this one has " +
-            size_text(spec.disk_bytes()),
+        image_label(*image) + " needs a disk of " + size_text(own.disk_bytes()) +
+            ", and this one has " + size_text(spec.disk_bytes()),
         w.worded("omit --disk, or give a larger size", "leave --disk out, or give it more"));
   found = *image;
   const auto names = disk_names_for(w, found, spec);
@@ -630,6 +579,12 @@ node_id node_preferring_image(const command_context& w, const pb::Vm& vm,
   const node_id best{decision.node()};
   const auto strategy = vm.spec().placement().strategy();
   const auto* image = images(w.tables).find(vm.spec().image());
+  // A restored backup becomes the disk where it was fetched, and would have to be copied elsewhere.
+  if (image != nullptr && kind_of_file(image->files(0).hash()) == file_kind::restored &&
+      options.locations.empty())
+    for (const auto holder : image->files(0).nodes())
+      if (fits(w.vms_and_nodes.inventory(), vm.spec(), node_id{holder}, options))
+        return node_id{holder};
   const bool is_new = std::ranges::any_of(
       vm.disks(), [](const pb::Disk& d) { return !d.base().empty() && d.format().empty(); });
   if (image == nullptr || !is_new || !options.locations.empty() || decision.candidates().empty() ||
@@ -660,7 +615,7 @@ const rule_set& image_rules() {
                     size_check::not_needed, needs::nodes_only,
                     run<&c::backup_tested, apply_test_report>},
                    {c::kSnapshotRestoreFieldNumber, 1, proposer::client, size_check::not_needed,
-                    needs::tenant_operator, run<&c::snapshot_restore, &image_commands::restore>}},
+                    needs::tenant_operator, run<&c::snapshot_restore, restore_snapshot>}},
       .queries = {{.field = q::kImageShowFieldNumber,
                    .needs = needs::any_role,
                    .answer = reply_filtered<&q::image_show, show_image>},

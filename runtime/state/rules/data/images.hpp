@@ -8,11 +8,32 @@
 // created. Below independent_disks_level, it also cannot be deleted while a VM's spec names it.
 #pragma once
 
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/placement/placement.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
+
+/// Returns null if the image does not exist or the caller may not see it.
+[[nodiscard]] const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
+                                                  const permissions& caller);
+/// Returns "image 'NAME'" or "snapshot 'NAME'".
+[[nodiscard]] std::string image_label(const pb::Image& image);
+/// A fetched backup is not copied, so only the VM that was restored may use its image. Returns
+/// false and sets the error in `answer` if the image has that VM.
+[[nodiscard]] bool check_not_taken(const command_context& w, const pb::Image& image,
+                                   pb::Answer& answer);
+void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer);
+
+/// Returns the snapshots on a draining node that other nodes have yet to fetch. Takes O(images).
+[[nodiscard]] std::vector<std::string> snapshots_awaited_by_drain(const inventory& in,
+                                                                  const image_table::tree& all,
+                                                                  node_id node);
 
 /// Records that a node that was removed no longer has the file of any image.
 void forget_image_files_on(const command_context& w, node_id node);

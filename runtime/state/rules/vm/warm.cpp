@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_screen.hpp"
 #include "messages/domain/vm_warm.hpp"
@@ -18,7 +19,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/placement/mobility.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
 namespace blixard::state {
@@ -48,6 +49,14 @@ std::uint64_t hash_of_logins(const pb::FirstBoot& boot) {
   std::string all = boot.user();
   for (const auto& key : keys) all += "\n" + key;
   return hash_text(all);
+}
+
+constexpr std::string_view static_mark = "static ";
+
+/// Returns the NIC's entry for pb::SavedMemory.addresses.
+std::string saved_address_of(const pb::Nic& nic) {
+  return has_lan_address(nic) ? std::string{static_mark} + nic.address() + " " + nic.address6()
+                              : nic.address();
 }
 
 std::vector<std::uint64_t> disk_sizes_of(const pb::Vm& vm) {
@@ -86,15 +95,19 @@ reason warm_spec_mismatch(const pb::Vm& vm, const pb::SavedMemory& memory, bool 
   require_same(std::ranges::equal(spec.cdroms(), memory.cdroms()), "--cdrom");
   require_same(spec.devices().empty(), "--device");
   require_same(!spec.tpm(), "--tpm");
-  // A bridged NIC, which has no cluster address, is configured without an MTU, so it is not the
-  // same device as a NIC on a cluster network.
+  // A bridged NIC is configured without an MTU, so it is not the same device as a routed one.
   require_same(std::ranges::equal(vm.nics(), memory.addresses(),
                                   [](const pb::Nic& nic, const std::string& saved) {
-                                    return nic.address().empty() == saved.empty();
+                                    return is_on_lan(nic) != parse_ipv4(saved).has_value();
                                   }),
                "--network");
+  // A guest gets a static address only when it boots.
+  const auto is_static = [](const std::string& saved) { return saved.starts_with(static_mark); };
+  require_same(itself || (std::ranges::none_of(vm.nics(), has_lan_address) &&
+                          std::ranges::none_of(memory.addresses(), is_static)),
+               "--ip");
   if (itself && vm.nics_size() == memory.networks_size()) {  // the guest keeps its old addresses
-    require_same(std::ranges::equal(vm.nics(), memory.addresses(), {}, &pb::Nic::address), "--ip");
+    require_same(std::ranges::equal(vm.nics(), memory.addresses(), {}, saved_address_of), "--ip");
     require_same(std::ranges::equal(vm.nics(), memory.macs(), {}, &pb::Nic::mac), "--mac");
   }
   // A guest receives these settings only when it boots.
@@ -103,6 +116,7 @@ reason warm_spec_mismatch(const pb::Vm& vm, const pb::SavedMemory& memory, bool 
   require_same(itself || logins == 0 || logins == memory.logins(), "--user or --ssh-key");
   require_same(itself || boot.password_hash().empty(), "--password-hash");
   require_same(itself || boot.user_data().empty(), "--user-data");
+  require_same(itself || boot.network_config().empty(), "--network-config");
   require_same(memory.first_boot() || boot.hostname().empty(), "--hostname");
   return out.names().empty() ? reason{} : out;
 }
@@ -219,7 +233,7 @@ bool record_memory_config(const command_context& w, pb::Image& image, pb::Answer
   for (const auto& nic : vm->nics()) {
     memory.add_networks(nic.network());
     memory.add_macs(nic.mac());
-    memory.add_addresses(nic.address());
+    memory.add_addresses(saved_address_of(nic));
   }
   *memory.mutable_cdroms() = spec.cdroms();
   memory.set_screen(has_screen(spec));

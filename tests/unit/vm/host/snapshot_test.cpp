@@ -62,7 +62,7 @@ struct scripted_qemu {
 class fake_views {
  public:
   explicit fake_views(const std::string& directory)
-      : listener_(std::move(*listen_unix(directory, snapshot_copy::socket_name))),
+      : listener_(std::move(*listen_unix(directory, disk_snapshot::socket_name))),
         thread_([this](const std::stop_token& stop) {
           for (pollfd pending{listener_.get(), POLLIN, 0}; !stop.stop_requested();)
             if (::poll(&pending, 1, 10) == 1 && answers)
@@ -145,7 +145,8 @@ struct snapshots : ::testing::Test {
   std::uint64_t now_ms = 1000;
   std::optional<tl::expected<snapshot_info, error>> result;
   bool should_continue = true;
-  std::chrono::milliseconds copy_wait{10};
+  std::optional<mark_step> marking;  // what the relay answers; unset if the VM has none
+  std::uint64_t resumes = 0;
   guest_agent channel{dir.path(), [](int) {}};
 
   std::unique_ptr<disk_snapshot> make(std::size_t disks) {
@@ -153,48 +154,68 @@ struct snapshots : ::testing::Test {
     std::vector<disk_snapshot::place> places;
     for (std::size_t i = 0; i < disks; ++i)
       places.push_back({qemu.drives[i], "/disk/" + std::to_string(i)});
-    return std::make_unique<disk_snapshot>(
-        std::move(places),
-        disk_snapshot::guest{
-            [this](const file_command& what, const qmp_client::answer_handler& done) {
-              qemu.execute(what.command, what.arguments, done);
-            },
-            [this](bool offline_locks) {
-              qemu.paused = offline_locks;
-              qemu.events.emplace_back(offline_locks ? "stop" : "cont");
-            },
-            [this] { return now_ms; },
-            &channel,
-            {},
-            vm_dir.path()});
+    disk_snapshot::guest guest{
+        [this](const file_command& what, const qmp_client::answer_handler& done) {
+          qemu.execute(what.command, what.arguments, done);
+        },
+        [this](bool pause) {
+          qemu.paused = pause;
+          qemu.events.emplace_back(pause ? "stop" : "cont");
+        },
+        [this] { return now_ms; },
+        &channel,
+        {},
+        vm_dir.path()};
+    if (marking) {
+      guest.keep_mark = [this] { qemu.events.emplace_back("mark"); };
+      guest.marking = [this] { return marking; };
+      guest.resumes = [this] { return resumes; };
+    }
+    return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
   }
   void start(disk_snapshot& s) {
-    snapshot_info info{.vm = 1, .disks = {}, .frozen = false, .offline_locks = nullptr};
+    snapshot_info info{{.vm = 1}};
     write_byte(vm_dir / "data", 0);
-    info.disks.resize(qemu.drives.size(), {"", disk_bytes, vm_dir / "data"});
+    info.view.disks.resize(qemu.drives.size(), {.bytes = disk_bytes, .file = vm_dir / "data"});
     s.start({.tenant = "default",
              .vm = "web",
              .target = dir / "target",
              .saved = dir / "saved",
-             .progress =
-                 [this](std::uint64_t, std::uint64_t) {
-                   // The copy takes real time. Doubling the wait keeps the simulated time short
-                   // even if the copy takes seconds.
-                   std::this_thread::sleep_for(copy_wait);
-                   if (copy_wait < std::chrono::seconds{2}) copy_wait *= 2;
-                   return should_continue;
-                 },
-             .done = [this](auto r) { result = std::move(r); }},
+             .should_continue = [this] { return should_continue; },
+             .done = [this](auto r) { result = std::move(r); },
+             .mark = {.mark = 7},
+             .freeze_ms = freeze_ms},
             std::move(info));
   }
-  /// Runs the snapshot until it finishes, for at most one minute of simulated time.
-  void run(disk_snapshot& s, fake_agent* agent = nullptr) {
-    for (const auto until = now_ms + 60'000; s.deadline() && now_ms < until; now_ms += 5) {
+  /// Runs the snapshot until `is_reached`, for at most two minutes of simulated time.
+  void run_until(disk_snapshot& s, fake_agent* agent, const std::function<bool()>& is_reached) {
+    for (const auto until = now_ms + 120'000; !is_reached() && now_ms < until; now_ms += 5) {
       s.tick(now_ms);
       channel.work(now_ms);
       if (agent != nullptr) agent->work();
     }
   }
+  void run_until_result(disk_snapshot& s, fake_agent* agent = nullptr) {
+    run_until(s, agent, [this] { return result.has_value(); });
+  }
+  /// Releases the view as soon as there is one, and runs the snapshot until it finishes.
+  void run(disk_snapshot& s, fake_agent* agent = nullptr) {
+    run_until(s, agent, [&] {
+      if (result && *result) (*result)->view.lease.reset();
+      return !s.deadline();
+    });
+  }
+  tl::expected<bool, error> copy() {
+    return disks::disk_view::open(
+               (*result)->view.disks[0],
+               [this] { return should_continue || !std::exchange(has_asked, true); })
+        .and_then([&](disks::disk_view view) {
+          return view.copy_to(vm_dir / "copy", [](auto, auto) {});
+        });
+  }
+
+  static constexpr std::uint64_t freeze_ms = 20'000;
+  bool has_asked = false;  // a copy is cancelled only after it has begun
 };
 
 using strings = std::vector<std::string>;
@@ -205,7 +226,6 @@ TEST_F(snapshots, of_one_disk_do_not_pause_the_guest) {
   run(*s);
   ASSERT_TRUE(result && *result);
   EXPECT_EQ(qemu.events, (strings{"connected to snapshot-filter-0", "connected to scratch"}));
-  EXPECT_EQ((*result)->disks[0].file, dir / "target-0");
   EXPECT_FALSE(std::filesystem::exists(dir / "saved-0"));
 }
 
@@ -226,7 +246,7 @@ TEST_F(snapshots, are_taken_while_the_agent_has_frozen_the_file_systems) {
   start(*s);
   run(*s, &agent);
   ASSERT_TRUE(result && *result);
-  EXPECT_TRUE((*result)->frozen);
+  EXPECT_TRUE((*result)->view.is_frozen);
   // The thaw reaches the agent asynchronously, so its order relative to this event is not fixed.
   EXPECT_EQ(std::erase(qemu.events, "connected to scratch"), 1U);
   EXPECT_EQ(qemu.events, (strings{"guest-fsfreeze-freeze", "connected to snapshot-filter-0",
@@ -239,14 +259,13 @@ TEST_F(snapshots, do_not_wait_for_an_unresponsive_agent_but_still_thaw_the_guest
   agent.answers = false;
   const auto s = make(1);
   start(*s);
-  while (!result && now_ms < 60'000) {
-    s->tick(now_ms += 5);
-    channel.work(now_ms);
-    agent.work();
-  }
+  run_until_result(*s, &agent);
   ASSERT_TRUE(result && *result);
-  EXPECT_FALSE((*result)->frozen);
-  EXPECT_LT(now_ms, 1000 + agent_request{}.within_ms + 1000);
+  EXPECT_FALSE((*result)->view.is_frozen);
+  EXPECT_GT(now_ms, 1000 + freeze_ms);
+  EXPECT_LT(now_ms, 1000 + freeze_ms + 1000);
+  (*result)->view.lease.reset();
+  run_until(*s, &agent, [this] { return !qemu.exports; });
   EXPECT_TRUE(s->deadline()) << "the guest still has to be thawed";
   agent.answers = true;
   run(*s, &agent);
@@ -265,46 +284,98 @@ TEST_F(snapshots, leave_nothing_behind_when_a_step_fails) {
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
-TEST_F(snapshots, can_be_cancelled_while_qemu_does_not_answer_the_copy) {
-  views.answers = false;
+TEST_F(snapshots, can_be_cancelled_while_the_guest_is_freezing) {
+  qemu.has_agent = true;
+  fake_agent agent{dir.path(), qemu.events};
+  agent.answers = false;
   const auto s = make(1);
   start(*s);
   should_continue = false;
-  run(*s);
+  run_until_result(*s, &agent);
   ASSERT_TRUE(result && !*result);
   EXPECT_EQ(result->error().code, errc::cancelled);
-  EXPECT_EQ(qemu.drives[0], "scratch");
+  EXPECT_LT(now_ms, 1000 + freeze_ms);
+}
+
+TEST_F(snapshots, set_their_mark_in_the_same_pause_as_the_filter) {
+  marking = mark_step::saved;
+  const auto s = make(1);
+  start(*s);
+  run(*s);
+  ASSERT_TRUE(result && *result);
+  EXPECT_EQ((*result)->view.disks[0].mark, 7U);
+  EXPECT_EQ(qemu.events, (strings{"stop", "mark", "connected to snapshot-filter-0", "cont",
+                                  "connected to scratch"}));
+}
+
+TEST_F(snapshots, have_no_mark_unless_the_relay_has_saved_it) {
+  for (const auto step : {mark_step::refused, mark_step::set}) {
+    marking = step;
+    result.reset();
+    const auto s = make(1);
+    start(*s);
+    run(*s);
+    ASSERT_TRUE(result && *result);
+    EXPECT_EQ((*result)->view.disks[0].mark, 0U);
+  }
+}
+
+TEST_F(snapshots, fail_if_the_guest_has_run_between_the_mark_and_the_filter) {
+  marking = mark_step::saved;
+  const auto s = make(1);
+  start(*s);
+  ++resumes;
+  run(*s);
+  ASSERT_TRUE(result && !*result);
+  EXPECT_FALSE(qemu.paused);
+}
+
+TEST_F(snapshots, last_as_long_as_their_lease_unless_it_may_be_revoked) {
+  const auto s = make(1);
+  start(*s);
+  run_until(*s, nullptr, [] { return false; });
+  s->revoke();
+  EXPECT_TRUE(qemu.exports);
+  const auto lease = (*result)->view.lease;
+  lease->is_revocable = true;
+  s->revoke();
+  EXPECT_TRUE(lease->is_revoked);
   EXPECT_FALSE(qemu.exports);
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
+TEST_F(snapshots, a_copy_can_be_cancelled_while_qemu_does_not_answer) {
+  views.answers = false;
+  const auto s = make(1);
+  start(*s);
+  run_until_result(*s);
+  should_continue = false;
+  EXPECT_EQ(copy().error().code, errc::cancelled);
+}
+
 TEST_F(snapshots, read_only_the_extents_that_hold_data_or_that_the_guest_has_freed_since) {
   disk_bytes = 1024 * limits::GiB;
-  views.answers = false;
   write_byte(vm_dir / "data", 700 * limits::GiB);
   const auto s = make(1);
   start(*s);
+  run_until_result(*s);
   write_byte(dir / "saved-0", 300 * limits::GiB);
-  views.answers = true;
-  run(*s);
-  ASSERT_TRUE(result && *result);
-  const auto& copy = (*result)->disks[0].file;
-  for (const std::uint64_t gib : {0, 300, 700}) EXPECT_EQ(byte_at(copy, gib * limits::GiB), 'v');
-  EXPECT_EQ(byte_at(copy, 500 * limits::GiB), '\0');
+  ASSERT_TRUE(copy());
+  const auto file = vm_dir / "copy";
+  for (const std::uint64_t gib : {0, 300, 700}) EXPECT_EQ(byte_at(file, gib * limits::GiB), 'v');
+  EXPECT_EQ(byte_at(file, 500 * limits::GiB), '\0');
   struct stat info {};
-  ASSERT_EQ(::stat(copy.c_str(), &info), 0);
+  ASSERT_EQ(::stat(file.c_str(), &info), 0);
   EXPECT_EQ(static_cast<std::uint64_t>(info.st_size), disk_bytes);
   EXPECT_LT(info.st_blocks * 512, 1 << 20);
 }
 
-TEST_F(snapshots, fail_if_qemu_cannot_read_the_old_data) {
+TEST_F(snapshots, a_copy_fails_if_qemu_cannot_read_the_old_data) {
   views.is_broken = true;
   const auto s = make(1);
   start(*s);
-  run(*s);
-  ASSERT_TRUE(result && !*result);
-  EXPECT_EQ(result->error().code, errc::internal);
-  EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
+  run_until_result(*s);
+  EXPECT_EQ(copy().error().code, errc::internal);
 }
 
 TEST_F(snapshots, left_over_from_an_earlier_node_process_are_removed) {

@@ -1,0 +1,209 @@
+// See rollback.hpp.
+#include "runtime/state/rules/data/rollback.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
+#include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/warm.hpp"
+
+namespace blixard::state {
+namespace {
+
+class disk_rollback : command_context {
+ public:
+  explicit disk_rollback(const command_context& w) : command_context(w) {}
+
+  void restore(const pb::SnapshotRestore& request, pb::Answer& answer);
+  [[nodiscard]] bool may_restore(const pb::Vm& vm, const pb::Image& image,
+                                 pb::Answer& answer) const;
+  /// Returns the files of the old disks.
+  [[nodiscard]] removal_lists replace_disks(pb::Vm& vm, const pb::SnapshotRestore& request) const;
+
+ private:
+  [[nodiscard]] std::string disk_id(const pb::SnapshotRestore& request, int index) const;
+  [[nodiscard]] bool can_keep_disks(const pb::Vm& vm, const pb::Image& image) const;
+  void plan_in_place(pb::Vm& vm, const pb::Image& image) const;
+};
+
+bool disk_rollback::may_restore(const pb::Vm& vm, const pb::Image& image,
+                                pb::Answer& answer) const {
+  const std::string vm_text = "VM " + quote(vm.spec().name());
+  const auto reject = [&](std::string why, std::string hint) {
+    refuse(answer, errc::invalid_state, std::move(why), std::move(hint));
+    return false;
+  };
+  const auto label =
+      image.passing() && level() >= rollback_level ? std::string{"the backup"} : image_label(image);
+  if (!check_allowed(operation::restore_snapshot, vm, level(), answer)) return false;
+  if (!check_supports_disks(vm, answer) || !check_not_taken(*this, image, answer)) return false;
+  if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
+    return reject(image_label(image) + " is a CD, not a disk", {});
+  if (!has_own_disk(vm)) return reject(vm_text + " has no disk of its own", {});
+  for (const auto& disk : vm.disks()) {
+    const auto* file = file_for(*this, image, vm, disk);
+    if (file == nullptr && is_firmware(disk)) continue;  // it is recreated empty
+    if (file == nullptr)
+      return reject(
+          label + worded(" does not contain disk ", " has nothing of disk ") + quote(disk.name()),
+          "`disk detach " + disk.name() + "` first, and attach it again");
+    const bool is_available = std::ranges::any_of(
+        file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_present(node_id{n}); });
+    if (!is_available)
+      return reject(
+          worded("no node that has " + image_label(image) + " is up",
+                 "no node that has " + image_label(image) + " is there"),
+          worded("the restore would delete the current disk, so wait until such a node is "
+                 "up; see `image show ",
+                 "its present disk would be gone: wait for one of them; see `image show ") +
+              image.name() + "`");
+    if (file->disk_bytes() > disk.bytes())
+      return reject(label + " needs a disk of " + size_text(file->disk_bytes()) + ", and " +
+                        vm_text + " has " + size_text(disk.bytes()),
+                    "`disk set " + (disk.name().empty() ? vm.spec().name() : disk.name()) +
+                        " --size " + std::to_string(file->disk_bytes()) +
+                        worded("` enlarges the disk", "` lets it grow"));
+  }
+  return true;
+}
+
+/// Returns the id for a restored disk: the random id from the request, or one derived from the log
+/// index, which is unique. Nodes identify files by id alone, so only a caller with access to all
+/// tenants may choose one.
+std::string disk_rollback::disk_id(const pb::SnapshotRestore& request, int index) const {
+  if (tables.caller_permissions.changes(everywhere) && index < request.disk_ids_size() &&
+      request.disk_ids(index).size() == uuid_bytes &&
+      !vms_and_nodes.owner_of(request.disk_ids(index)))
+    return request.disk_ids(index);
+  return derive_disk_id(applied, time_ms, request.vm() + "/" + std::to_string(index));
+}
+
+removal_lists disk_rollback::replace_disks(pb::Vm& vm, const pb::SnapshotRestore& request) const {
+  if (vm.node() != 0) {
+    leave_files(vm, false);
+    vm.set_node(0);
+  }
+  removal_lists lists;
+  for (int i = 0; i < vm.disks_size(); ++i) {
+    auto& disk = *vm.mutable_disks(i);
+    for (const auto& replica : disk.copies()) lists[node_id{replica.node()}].push_back(disk.id());
+    disk.set_id(disk_id(request, i));
+    disk.clear_copies();
+    disk.clear_rollback();
+  }
+  vm.clear_disks_open();
+  return lists;
+}
+
+bool disk_rollback::can_keep_disks(const pb::Vm& vm, const pb::Image& image) const {
+  const auto can_keep = [&](const pb::Disk& disk) {
+    const auto* file = file_for(*this, image, vm, disk);
+    return file != nullptr && file->format() == raw_format && disk.id().size() == uuid_bytes &&
+           (!disk.format().empty() || disk.has_rollback());
+  };
+  return level() >= rollback_level && !image.has_memory() && can_be_replicated(vm) &&
+         vm.move_to() == 0 && !is_newest_replica_unknown(vm) && has_reachable_replica(*this, vm) &&
+         std::ranges::all_of(vm.disks(), can_keep);
+}
+
+/// Any in-sync replica can be rolled back. Because the disks count as open, the start then marks
+/// the others as out of date. No stamp is required, because nothing of the old content is kept.
+void disk_rollback::plan_in_place(pb::Vm& vm, const pb::Image& image) const {
+  for (auto& disk : *vm.mutable_disks()) {
+    const auto* file = file_for(*this, image, vm, disk);
+    disk.mutable_rollback()->set_index(applied.value());
+    disk.mutable_rollback()->set_mark(file->disk_id() == disk.id() ? file->mark() : 0);
+    for (auto& replica : *disk.mutable_copies()) replica.clear_stamp();
+  }
+  vm.set_disks_open(is_replicated(vm));
+  vm.clear_disks_opener();
+}
+
+void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto vm = vms_and_nodes.vm(tenant, request.vm());
+  if (!vm) return no_such_vm(tables, answer, tenant, request.vm());
+  const auto* image = find_visible_image(tables, request.image(), tables.caller_permissions);
+  if (image == nullptr && level() >= named_with_vm_level)
+    image = std::get<image_table>(tables.all)
+                .find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
+  if (image == nullptr) return refuse_unknown_image(level(), request.image(), answer);
+  if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
+      !check_can_restore(*this, *vm, *image, answer))
+    return;
+  pb::Vm next = *vm;
+  next.clear_keys_index();  // the UEFI variables come from the snapshot
+  next.clear_variables_index();
+  next.mutable_spec()->clear_new_tpm();  // so does the TPM state
+  removal_lists lists;
+  if (can_keep_disks(*vm, *image))
+    plan_in_place(next, *image);
+  else
+    lists = replace_disks(next, request);
+  for (auto& disk : *next.mutable_disks()) {
+    disk.clear_format();
+    const auto* file = file_for(*this, *image, next, disk);
+    set_base_image(disk, file != nullptr ? *file : pb::ImageFile::default_instance());
+  }
+  next.set_copies_generation(vm->copies_generation() + 1);
+  next.set_generation(vm->generation() + 1);
+  if (!image->passing() || level() < rollback_level)  // `backup restore` has its own event
+    emit_event(next, now(),
+               make_reason(reason::GOES_BACK, {image->has_source() ? 1U : 0U}, {image->name()}));
+  report_omitted_disks(*this, next, *image);
+  if (!plan_warm_start(*this, next, *image, start_mode{request.cold()}, answer)) return;
+  *answer.mutable_vm() = next;
+  vms_and_nodes.put_vm(std::move(next));
+  request_removals(vms_and_nodes, lists);
+}
+
+}  // namespace
+
+void restore_snapshot(const command_context& w, const pb::SnapshotRestore& request,
+                      pb::Answer& answer) {
+  disk_rollback{w}.restore(request, answer);
+}
+
+bool check_can_restore(const command_context& w, const pb::Vm& vm, const pb::Image& image,
+                       pb::Answer& answer) {
+  return disk_rollback{w}.may_restore(vm, image, answer) &&
+         check_firmware_for_restore(w, vm, image, answer);
+}
+
+bool awaits_rollback(const pb::Vm& vm) {
+  return is_fully_stopped(vm) && !vm.disks().empty() &&
+         std::ranges::all_of(vm.disks(), &pb::Disk::has_rollback);
+}
+
+removal_lists recreate_disks(const command_context& w, pb::Vm& vm) {
+  pb::SnapshotRestore request;
+  request.set_vm(std::to_string(vm.id()));  // one entry may change VMs with the same name
+  vm.set_copies_generation(vm.copies_generation() + 1);
+  return disk_rollback{w}.replace_disks(vm, request);
+}
+
+bool has_reachable_replica(const command_context& w, const pb::Vm& vm) {
+  return std::ranges::any_of(locations_of(vm, w.level()), [&](std::uint64_t node) {
+    return w.vms_and_nodes.is_present(node_id{node});
+  });
+}
+
+}  // namespace blixard::state

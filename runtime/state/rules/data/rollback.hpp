@@ -1,0 +1,37 @@
+// Gives a stopped VM's disks the content of a snapshot or an image. The nodes do the work when the
+// VM starts next, in one of two ways:
+//
+//   in place    the disks keep their ids and replicas, and only what differs is written
+//               (runtime/disks/files/rollback.hpp); the other replicas are then resynchronised
+//   new disks   they are created from the snapshot on any node, and the old files are deleted
+//
+// New disks are used for a qcow2 image, for a snapshot with memory, and if no replica is reachable.
+#pragma once
+
+#include <cstdint>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+/// From this feature level on, disks are rolled back in place.
+inline constexpr std::uint32_t rollback_level = 3;
+
+void restore_snapshot(const command_context& w, const pb::SnapshotRestore& request,
+                      pb::Answer& answer);
+/// Returns false and sets the error in `answer` if the VM cannot get the image's content.
+[[nodiscard]] bool check_can_restore(const command_context& w, const pb::Vm& vm,
+                                     const pb::Image& image, pb::Answer& answer);
+
+/// Returns true if all of the VM's disks are to be rolled back in place, and it has not been
+/// started.
+[[nodiscard]] bool awaits_rollback(const pb::Vm& vm);
+/// Gives a VM that awaits its rollback new disks instead, so that it no longer needs its replicas.
+/// Returns their files, for request_removals().
+[[nodiscard]] removal_lists recreate_disks(const command_context& w, pb::Vm& vm);
+/// Returns true if a node that is up has an in-sync replica of the VM's disks.
+[[nodiscard]] bool has_reachable_replica(const command_context& w, const pb::Vm& vm);
+
+}  // namespace blixard::state
