@@ -90,7 +90,12 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
   blixard::backups::assignment work;
   work.run = *run;
   if (const auto* target = policies.target(run->url())) work.target = *target;
-  if (const auto vm = machine.vm(vm_id{run->vm_id()})) work.vm = *vm;
+  if (const auto vm = machine.vm(vm_id{run->vm_id()})) {
+    work.vm = *vm;
+    work.networks = policies.networks_of(*vm);
+    work.rules = policies.rules_of(*vm);
+    work.services = policies.services_of(*vm);
+  }
   if (run->vm_id() == 0)
     work.save_state = [view = std::make_shared<state::snapshot_view>(machine.view()), &info](
                           const std::string& path, const std::function<bool()>& should_continue) {
@@ -115,7 +120,9 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
   const auto find_vm = [&](const auto& of) {
     return machine.vm(tenant_or_default(of.tenant()), of.vm());
   };
-  if (const auto vm = request.has_list() ? find_vm(request.list()) : find_vm(request.remove()))
+  if (const auto vm = request.has_list()      ? find_vm(request.list())
+                      : request.has_protect() ? find_vm(request.protect())
+                                              : find_vm(request.remove()))
     known.vm_id = vm->id();
   auto report =
       info.backup_service == nullptr

@@ -75,7 +75,7 @@ tl::expected<fetched_state, error> fetch_state(const backup_target& target,
   const auto file = directory + "/" + backups::state_file;
   const auto read = [&]() -> tl::expected<fetched_state, error> {
     const auto dumped = backups::store{target, one->store().path()}.dump(
-        one->id(), backups::state_file, file, state_file_max_bytes);
+        *one, backups::state_file, file, state_file_max_bytes);
     if (!dumped) return tl::unexpected(static_cast<const error&>(dumped.error()));
     storage::posix_file_system fs;
     auto state = consensus::read_backup(fs, file);

@@ -16,18 +16,18 @@ std::unique_ptr<backups::service> make_backup_service(
     const node_config& config, const actors::links& to, const actors::shared_info& info,
     images::image_store& image_store,
     std::function<void(const char* level, const std::string& line)> log) {
-  const auto data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string();
-  const images::store files{data_dir};
   backups::service::settings s;
-  s.here.directory = data_dir + "/backup";
+  s.here.data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string();
   s.here.do_job = [&image_store](const pb::JobStart& job, const backups::watcher& watch,
                                  const std::function<bool()>& should_continue) {
     return image_store.do_job(job, {watch, should_continue});
   };
-  s.here.path_of = [files](const pb::ImageFile& file) { return files.path_of(file.hash()); };
-  s.here.check_space_for_copy = [files](const std::string& path) {
-    return images::check_free_space(files.directory(), images::allocated_size_of(path));
+  s.here.open_view = [&image_store](const pb::SnapshotTake& what, const disks::mark_request& mark,
+                                    const backups::watcher& watch,
+                                    const std::function<bool()>& should_continue) {
+    return image_store.open_view(what, mark, {watch, should_continue});
   };
+  s.here.free_bytes = images::usable_bytes_in;
   s.propose = [&to](pb::Command c) {
     caf::anon_send(to.images, actors::image_command{
                                   std::make_shared<const pb::Command>(std::move(c)), nullptr});

@@ -22,7 +22,9 @@ std::string backed_up_text(const reason& why) {
   return "backed up" + by_policy(why) + " in " +
          (seconds < 120 ? std::to_string(seconds) + " s" : std::to_string(seconds / 60) + " min") +
          ": " + size_text(number_of(why, 0)) + "; the backup store grew by " +
-         size_text(number_of(why, 1)) + (why.said().empty() ? "" : "; " + why.said());
+         size_text(number_of(why, 1)) +
+         (name_of(why, 1).empty() ? "" : "; all data was read, because " + name_of(why, 1)) +
+         (why.said().empty() ? "" : "; " + why.said());
 }
 
 std::string run_failed_text(const char* what, const reason& why, const std::string& cause) {

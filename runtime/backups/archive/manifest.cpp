@@ -47,8 +47,18 @@ json manifest_json(const manifest::file& f) {
 }
 
 json manifest_json(const pb::Nic& nic) {
-  return {
+  json out{
       {"network", nic.network()}, {"address", nic.address()}, {"mac", hex_encode(nic.mac(), ":")}};
+  if (nic.has_lan()) out["address6"] = nic.address6();  // a routed one follows from `address`
+  return out;
+}
+
+json message_json(const google::protobuf::Message& message) {
+  std::string text;
+  google::protobuf::util::JsonPrintOptions how;
+  how.preserve_proto_field_names = true;
+  (void)google::protobuf::util::MessageToJsonString(message, &text, how);
+  return json::parse(text);
 }
 
 // ---------------------------------------------------------------- parsing
@@ -76,6 +86,19 @@ std::uint64_t id_at(const unordered& j, const char* key) {
 unordered list_at(const unordered& j, const char* key) {
   const auto it = j.find(key);
   return it != j.end() && it->is_array() ? *it : unordered::array();
+}
+
+bool parse_message(const unordered& j, google::protobuf::Message& into) {
+  google::protobuf::util::JsonParseOptions how;
+  how.ignore_unknown_fields = true;  // a newer release may have added fields
+  return google::protobuf::util::JsonStringToMessage(j.dump(), &into, how).ok();
+}
+
+template <class Message>
+bool parse_messages(const unordered& j, const char* key, std::vector<Message>& into) {
+  return std::ranges::all_of(list_at(j, key), [&](const unordered& one) {
+    return parse_message(one, into.emplace_back());
+  });
 }
 
 manifest::file parse_file(const unordered& j, std::string path, std::string disk) {
@@ -106,6 +129,7 @@ pb::Restored parse_identity(const unordered& j) {
     auto& nic = *out.add_nics();
     nic.set_network(text_at(one, "network"));
     nic.set_address(text_at(one, "address"));
+    nic.set_address6(text_at(one, "address6"));
     auto mac = text_at(one, "mac");
     std::erase(mac, ':');
     nic.set_mac(hex_decode(mac));
@@ -157,16 +181,9 @@ std::string path_beside(const std::string& file, const std::string& disk, std::u
 }
 
 std::string text_of(const manifest& m) {
-  std::string spec;
-  google::protobuf::util::JsonPrintOptions how;
-  how.preserve_proto_field_names = true;
-  (void)google::protobuf::util::MessageToJsonString(m.spec, &spec, how);
-  json out{{"backup", 1},
-           {"vm", m.spec.name()},
-           {"taken", format_utc(m.taken_ms)},
-           {"frozen", m.frozen},
-           {"uuid", uuid_text(m.had.uuid())},
-           {"nics", json::array()}};
+  json out{{"backup", m.has_layers ? 2 : 1},  {"vm", m.spec.name()},
+           {"taken", format_utc(m.taken_ms)}, {"frozen", m.frozen},
+           {"uuid", uuid_text(m.had.uuid())}, {"nics", json::array()}};
   for (const auto& nic : m.had.nics()) out["nics"].push_back(manifest_json(nic));
   out.update(manifest_json(m.files.front()));
   out["attached"] = json::array();
@@ -176,7 +193,11 @@ std::string text_of(const manifest& m) {
     one.update(manifest_json(f));
     out["attached"].push_back(std::move(one));
   }
-  out["spec"] = json::parse(spec);
+  out["spec"] = message_json(m.spec);
+  if (!m.was_running) out["running"] = false;
+  for (const auto& network : m.networks) out["networks"].push_back(message_json(network));
+  for (const auto& rule : m.rules) out["rules"].push_back(message_json(rule));
+  for (const auto& service : m.services) out["services"].push_back(message_json(service));
   return out.dump(2) + "\n";
 }
 
@@ -193,11 +214,12 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
     return unusable_backup(manifest_of(path) + " is missing, or does not contain the VM's settings",
                            "`image add NAME FILE` imports only the disk", errc::not_found);
   manifest out;
-  google::protobuf::util::JsonParseOptions how;
-  how.ignore_unknown_fields = true;  // a newer release may have added fields
-  if (!google::protobuf::util::JsonStringToMessage(j["spec"].dump(), &out.spec, how).ok())
+  if (!parse_message(j["spec"], out.spec) || !parse_messages(j, "networks", out.networks) ||
+      !parse_messages(j, "rules", out.rules) || !parse_messages(j, "services", out.services))
     return unusable_backup(manifest_of(path) + " does not describe a VM");
   out.taken_ms = parse_utc(text_at(j, "taken")).value_or(0);
+  out.has_layers = number_at(j, "backup") == 2;
+  out.was_running = !j.contains("running") || j["running"] != false;
   out.had = parse_identity(j);
   out.files.push_back(parse_file(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {

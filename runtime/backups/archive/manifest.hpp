@@ -33,8 +33,14 @@ struct manifest {
   std::int64_t taken_ms = 0;
   bool frozen = false;  // the guest agent froze the file systems
   pb::VmSpec spec;
-  pb::Restored had;         // the VM's UUID and addresses
-  std::vector<file> files;  // the VM's own disk first
+  // For a backup on a target. With layers, each file is a directory (layers/layer.hpp).
+  bool has_layers = false;
+  bool was_running = true;
+  std::vector<pb::Network> networks;  // those of the VM and of its services
+  std::vector<pb::Rule> rules;        // those of its tenant, on these networks
+  std::vector<pb::Service> services;  // those that select the VM
+  pb::Restored had;                   // the VM's UUID and addresses
+  std::vector<file> files;            // the VM's own disk first
 };
 
 [[nodiscard]] std::string manifest_of(const std::string& path);

@@ -147,7 +147,7 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
     auto& file = *out.add_files();
     file.set_hash(f.sha256.size() == sha256::bytes ? f.sha256 : std::string(sha256::bytes, '?'));
     file.set_disk_bytes(f.disk_bytes);
-    file.set_format("qcow2");
+    file.set_format(m.has_layers ? "raw" : "qcow2");
     // A copy under a new name gets new disk names, because the original VM may still exist.
     const bool is_nameless = f.disk.empty() || f.disk == firmware_disk_name;
     file.set_disk(is_nameless || !has_new_name ? f.disk : derived_name(f.disk, vm));

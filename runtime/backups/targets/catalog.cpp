@@ -154,4 +154,18 @@ tl::expected<pb::StoredBackup, error> find_backup(const std::vector<pb::StoredBa
                  "see `backup list`"));
 }
 
+tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup> all,
+                                                    std::string_view time, std::uint64_t cluster,
+                                                    std::uint64_t vm_id) {
+  sort_oldest_first(all, unix_time_ms());
+  std::ranges::stable_sort(all, {}, [&](const pb::StoredBackup& one) {
+    return std::pair{is_store_of(one.store(), cluster, vm_id), one.store().cluster() == cluster};
+  });
+  return find_backup(all, time);
+}
+
+bool is_store_of(const pb::BackupStore& s, std::uint64_t cluster, std::uint64_t vm_id) {
+  return vm_id != 0 && s.path().starts_with(path_of_vm(cluster, s.tenant(), s.vm(), vm_id));
+}
+
 }  // namespace blixard::backups

@@ -46,5 +46,13 @@ namespace blixard::backups {
 /// sorted oldest first. Errors: not_found.
 [[nodiscard]] tl::expected<pb::StoredBackup, error> find_backup(
     const std::vector<pb::StoredBackup>& all, std::string_view time);
+/// Like find_backup(), among backups of VMs with the same name, in any order. Prefers those of the
+/// VM with the id `vm_id`, and then those of this cluster.
+[[nodiscard]] tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup> all,
+                                                                  std::string_view time,
+                                                                  std::uint64_t cluster,
+                                                                  std::uint64_t vm_id);
+[[nodiscard]] bool is_store_of(const pb::BackupStore& s, std::uint64_t cluster,
+                               std::uint64_t vm_id);
 
 }  // namespace blixard::backups

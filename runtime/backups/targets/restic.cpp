@@ -28,6 +28,7 @@ using steady = std::chrono::steady_clock;
 
 constexpr int poll_interval_ms = 100;
 constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // later output is discarded
+constexpr int pipe_bytes = 1 << 20;                               // a chunk of a file
 constexpr auto feed_interval = 250ms;
 constexpr auto cleanup_timeout = 3s;
 /// A process that waits for an unreachable NFS server may survive even SIGKILL.
@@ -170,7 +171,7 @@ class child {
     }
     while (read_pipes(0)) {
     }
-    if (const auto why = check_output_limit()) return tl::unexpected(*why);
+    if (const auto why = check_output()) return tl::unexpected(*why);
     if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) return output_ + line_;
     if (WIFSIGNALED(*status_))
       return tl::unexpected(
@@ -198,16 +199,21 @@ class child {
     if (!pipes_[0] && !pipes_[1]) return false;
     std::array<pollfd, 2> on{{{pipes_[0].get(), POLLIN, 0}, {pipes_[1].get(), POLLIN, 0}}};
     if (::poll(on.data(), on.size(), wait_ms) <= 0) return false;
-    std::array<char, 16384> block{};
     for (std::size_t i = 0; i < on.size(); ++i) {
       if (on[i].revents == 0) continue;
-      const auto n = ::read(on[i].fd, block.data(), block.size());
-      const std::string_view text{block.data(), static_cast<std::size_t>(std::max<ssize_t>(n, 0))};
+      const auto n = ::read(on[i].fd, block_.data(), block_.size());
+      const std::string_view text{block_.data(), static_cast<std::size_t>(std::max<ssize_t>(n, 0))};
       if (text.empty()) pipes_[i].reset();
-      if (i == 0) parse_output(text);
+      if (i == 0) call_.sink ? pass_output(text) : parse_output(text);
       if (i == 1 && errors_.size() < errors_max_bytes) errors_ += text;
     }
     return true;
+  }
+
+  void pass_output(std::string_view bytes) {
+    done_ += bytes.size();
+    last_progress_ = steady::now();
+    if (!check_output()) is_refused_ = !call_.sink(bytes);
   }
 
   void parse_output(std::string_view text) {
@@ -242,17 +248,16 @@ class child {
     if (options_.progress) options_.progress(done, total);
   }
 
-  std::optional<diagnosis> check_output_limit() {
-    if (struct stat info{}; call_.output >= 0 && ::fstat(call_.output, &info) == 0)
-      advance(static_cast<std::uint64_t>(info.st_size), 0);
-    const auto bytes = call_.output >= 0 ? done_ : output_.size() + line_.size();
+  [[nodiscard]] std::optional<diagnosis> check_output() const {
+    if (is_refused_) return diagnosis{problem::stopped};
+    const auto bytes = call_.sink ? done_ : output_.size() + line_.size();
     if (bytes <= call_.output_max_bytes) return std::nullopt;
     return diagnosis{problem::other, "its output is larger than expected"};
   }
 
   std::optional<diagnosis> reason_to_stop() {
     if (options_.should_continue && !options_.should_continue()) return diagnosis{problem::stopped};
-    if (const auto why = check_output_limit()) return why;
+    if (const auto why = check_output()) return why;
     const auto found = diagnose(errors_);
     if (is_final(found.cause)) return found;
     if (steady::now() - last_progress_ < call_.timeout) return std::nullopt;
@@ -277,6 +282,8 @@ class child {
   const restic_call& call_;
   const restic_options& options_;
   std::optional<int> status_;
+  std::vector<char> block_ = std::vector<char>(pipe_bytes);
+  bool is_refused_ = false;  // by the sink
   std::string output_;
   std::string line_;  // the current, incomplete line
   std::string errors_;
@@ -344,10 +351,11 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
   pipe_ends errors;
   pipe_ends watchdog;  // the read end stays open here, so writes never raise SIGPIPE
   (void)::fcntl(watchdog.write_end.get(), F_SETFL, O_NONBLOCK);
-  const pid_t pid = start(arguments(target, path, call, options), call.directory,
-                          {given[0].get(), call.output >= 0 ? call.output : output.write_end.get(),
-                           errors.write_end.get(), given[1].get(), given[2].get(), given[3].get(),
-                           given[4].get(), given[5].get(), watchdog.read_end.get()});
+  if (call.sink) (void)::fcntl(output.read_end.get(), F_SETPIPE_SZ, pipe_bytes);
+  const pid_t pid = start(
+      arguments(target, path, call, options), call.directory,
+      {given[0].get(), output.write_end.get(), errors.write_end.get(), given[1].get(),
+       given[2].get(), given[3].get(), given[4].get(), given[5].get(), watchdog.read_end.get()});
   if (pid == 0) return fail({problem::other, "restic could not be started: " + system_text()});
   output.write_end.reset();
   errors.write_end.reset();

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <tl/expected.hpp>
 #include <vector>
 
@@ -24,7 +25,7 @@ namespace blixard::backups {
 struct restic_options {
   /// Polled ten times a second; restic is killed immediately if it returns false. Optional.
   std::function<bool()> should_continue = {};
-  /// Reports bytes while files are stored or fetched. `total` is 0 if it is unknown.
+  /// Reports bytes while files are stored.
   std::function<void(std::uint64_t done, std::uint64_t total)> progress = {};
   std::uint32_t upload_kib = 0;  // KiB per second; 0 means unlimited
   /// Returns the remaining time of the node's lease. Unset if the work needs no lease.
@@ -37,7 +38,8 @@ struct restic_call {
   std::chrono::seconds timeout{120};
   std::string directory = {};  // the working directory
   std::string input = {};
-  int output = -1;  // file descriptor for standard output; -1 returns the output
+  /// If set, receives the standard output unchanged. restic is killed if it returns false.
+  std::function<bool(std::string_view)> sink = {};
   std::uint64_t output_max_bytes = std::uint64_t{64} << 20U;
 };
 

@@ -1,7 +1,5 @@
 #include "runtime/backups/targets/run.hpp"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <filesystem>
 #include <utility>
@@ -10,17 +8,20 @@
 #include "messages/domain/retention.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/backups/archive/manifest.hpp"
+#include "runtime/backups/layers/layer_writer.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/packing.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::backups {
 namespace {
 
-namespace fs = std::filesystem;
+using upload_result = tl::expected<store::added, failure>;
 
+constexpr const char* run_directory = "/backup";
 /// A run that deletes this many backups follows a change of the rules, and frees their space.
 constexpr std::uint32_t prune_after_expired = 3;
 
@@ -33,6 +34,17 @@ pb::RunEnd with_outcome(const checked& done, pb::RunEnd end) {
 
 checked as_checked(const store::done& done) {
   return done ? checked{} : checked{tl::unexpected<error>(done.error())};
+}
+
+tl::unexpected<failure> local_failure(const error& why) { return tl::unexpected(failure{why}); }
+
+pb::SnapshotTake snapshot_of(const pb::Run& run) {
+  pb::SnapshotTake take;
+  take.set_tenant(run.tenant());
+  take.set_vm(run.vm());
+  take.set_name(run.snapshot());
+  take.set_freeze_seconds(run.freeze_seconds());
+  return take;
 }
 
 class backup_run {
@@ -59,12 +71,9 @@ class backup_run {
   pb::RunEnd execute() {
     // Open the target first, so that the guest is not disturbed if the target is unreachable.
     const auto done =
-        as_checked(open().map_error([this](failure f) { return with_fix(std::move(f)); }))
-            .and_then([this] { return prepare_files(); })
-            .and_then([this] {
-              return as_checked(
-                  upload().map_error([this](failure f) { return with_fix(std::move(f)); }));
-            });
+        as_checked(open().and_then([this] { return upload(); }).map_error([this](failure f) {
+          return with_fix(std::move(f));
+        }));
     if (!done) {
       pb::RunEnd failed;
       if (result_.has_expired()) *failed.mutable_expired() = result_.expired();
@@ -93,8 +102,6 @@ class backup_run {
                 std::to_string(fewer.last()) + "`, then `policy run " + policy + "`";
     return f;
   }
-
-  [[nodiscard]] std::string files() const { return environment_.directory + "/files"; }
 
   /// A retry may remove all locks, because it starts only after the previous attempt or its node's
   /// lease has ended.
@@ -163,95 +170,157 @@ class backup_run {
     if (store_number_ == stores_max) return tl::unexpected(damage);
     result_.set_warning(damage.message + "; this backup started a new repository");
     existing_backups_.clear();
+    parent_.Clear();
     ++store_number_;
     return create_store();
   }
 
-  // ---------------------------------------------------------------- preparing the files
+  // ---------------------------------------------------------------- adding the files
 
-  checked prepare_files() {
-    auto done =
-        make_directory(environment_.directory).and_then([this] { return make_directory(files()); });
+  checked create_directory(const std::string& pool) {
+    directory_ = disks::pool_root(environment_.data_dir, pool) + run_directory;
+    return make_directory(directory_);
+  }
+
+  /// The state can be saved only once, so a repeated upload uses the same file.
+  upload_result add_state(const store& to) {
+    if (directory_.empty()) {
+      backup_.set_taken_ms(unix_time_ms());
+      const auto saved = create_directory({}).and_then([this] {
+        return work_.save_state(directory_ + "/" + state_file, options_.should_continue);
+      });
+      if (!saved) return local_failure(saved.error());
+      std::error_code unknown;
+      backup_.set_bytes(std::filesystem::file_size(directory_ + "/" + state_file, unknown));
+    }
+    return to.add(directory_, "cluster", backup_, {});
+  }
+
+  tl::expected<disks::vm_view, error> open_view(const disks::mark_request& mark) {
+    remove_run_files(environment_.data_dir);
+    auto view = environment_.open_view(snapshot_of(run_), mark, watch_, options_.should_continue);
+    if (!view) return view;
+    if (view->vm != run_.vm_id())
+      return tl::unexpected(make_error(errc::conflict, "the VM's name now belongs to another VM"));
     backup_.set_taken_ms(unix_time_ms());
-    // Without a later timestamp, a changed file could look unchanged to restic.
-    if (parent_.taken_ms() >= backup_.taken_ms()) parent_.Clear();
-    if (done)
-      done = run_.vm_id() == 0
-                 ? work_.save_state(files() + "/" + state_file, options_.should_continue)
-                 : prepare_vm_files();
-    std::error_code unknown;
-    for (fs::directory_iterator it{files(), unknown}, end; !unknown && it != end;
-         it.increment(unknown))
-      backup_.set_bytes(backup_.bytes() + it->file_size(unknown));
-    return done;
+    backup_.set_frozen(view->is_frozen);
+    backup_.set_stopped(view->is_stopped);
+    backup_.set_has_layers(run_.writes_layers());
+    return create_directory(disks::pool_of_disk(environment_.data_dir, view->disks.front().id))
+        .map([&] { return std::move(*view); });
   }
 
-  /// If there are placeholders, takes a new snapshot and converts all disks in full.
-  store::done prepare_files_in_full() {
-    if (std::exchange(placeholders_, 0) == 0) return {};
-    parent_.Clear();
-    backup_.clear_bytes();
-    backup_.clear_disks();
-    std::error_code ignored;
-    fs::remove_all(environment_.directory, ignored);
-    return prepare_files().map_error([](const error& why) { return failure{why}; });
-  }
-
-  checked prepare_vm_files() {
-    pb::JobStart job;
-    job.set_id(run_.id());
-    job.mutable_snapshot()->set_tenant(run_.tenant());
-    job.mutable_snapshot()->set_vm(run_.vm());
-    const auto image = environment_.do_job(job, watch_, options_.should_continue);
-    if (!image) return tl::unexpected(image.error());
-    // Move all files now, because the image store deletes backup files that are not being read.
-    checked done;
-    for (const auto& file : image->files())
-      if (::rename(environment_.path_of(file).c_str(), raw_path_of(file).c_str()) != 0)
-        done = tl::unexpected(system_error("cannot move " + environment_.path_of(file)));
-    if (image->source().vm_id() != run_.vm_id())
-      done = tl::unexpected(make_error(errc::conflict, "the VM's name now belongs to another VM"));
+  checked write_manifest(std::vector<archive::manifest::file> files) {
     auto vm = work_.vm;
     apply_pending_settings(vm);  // include changes that are pending until the next start
     archive::manifest about;
+    about.has_layers = backup_.has_layers();
     about.taken_ms = backup_.taken_ms();
-    about.frozen = image->source().frozen();
+    about.frozen = backup_.frozen();
+    about.was_running = vm.desired() != pb::DESIRED_STOPPED;
     about.spec = vm.spec();
     about.had.set_uuid(vm.uuid());
     *about.had.mutable_nics() = vm.nics();
-    backup_.set_frozen(about.frozen);
-    for (const auto& file : image->files())
-      if (done) done = add_disk(file, about);
-    const auto path = files() + "/" + manifest_file;
-    return done.and_then([&] { return write_file(path, archive::text_of(about), false); })
-        .and_then([&] { return set_modified(path, backup_.taken_ms()); });
+    about.networks = work_.networks;
+    about.rules = work_.rules;
+    about.services = work_.services;
+    about.files = std::move(files);
+    backup_.clear_bytes();
+    for (const auto& file : about.files) backup_.set_bytes(backup_.bytes() + file.bytes);
+    return write_file(directory_ + "/" + manifest_file(backup_), archive::text_of(about), false);
   }
 
-  [[nodiscard]] std::string raw_path_of(const pb::ImageFile& file) const {
-    return environment_.directory + "/raw-" + file.disk();
+  upload_result add_qcow2_files(const store& to) {
+    const auto packed = open_view({}).and_then([this](const disks::vm_view& view) {
+      return pack_disks(view, directory_, environment_.free_bytes(directory_),
+                        options_.should_continue)
+          .and_then([&](const std::vector<std::uint64_t>& sizes) {
+            std::vector<archive::manifest::file> files;
+            files.reserve(sizes.size());
+            for (const auto& disk : view.disks)
+              files.push_back({.disk = disk.name,
+                               .path = disk_file(disk.name),
+                               .disk_bytes = disk.bytes,
+                               .bytes = sizes[files.size()]});
+            return write_manifest(std::move(files));
+          });
+    });
+    return packed ? to.add(directory_, run_.vm(), backup_, {}) : local_failure(packed.error());
   }
 
-  checked add_disk(const pb::ImageFile& file, archive::manifest& about) {
-    archive::manifest::file entry;
-    entry.disk = file.disk();
-    entry.path = files() + "/" + disk_file(file.disk());
-    entry.disk_bytes = file.disk_bytes();
-    const auto& known = parent_.disks();
-    const auto former = std::ranges::find(known, file.disk(), &pb::PackedDisk::name);
-    auto packed = pack_disk({.raw = raw_path_of(file),
-                             .to = entry.path,
-                             .now_ms = backup_.taken_ms(),
-                             .former = former == known.end() ? nullptr : &*former,
-                             .check_space_for_copy = environment_.check_space_for_copy,
-                             .should_continue = options_.should_continue});
-    ::unlink(raw_path_of(file).c_str());
-    if (!packed) return tl::unexpected(packed.error());
-    if (packed->packed_ms() != backup_.taken_ms()) ++placeholders_;
-    packed->set_name(file.disk());
-    entry.bytes = packed->bytes();
-    about.files.push_back(std::move(entry));
-    *backup_.add_disks() = std::move(*packed);
-    return {};
+  /// Returns an empty index, and records why, if the backup cannot be based on the last good one.
+  tl::expected<pb::BackupIndex, failure> read_parent_index(const store& from) {
+    const auto start_over = [this](const char* why) {
+      result_.set_why_full(why);
+      return pb::BackupIndex{};
+    };
+    if (parent_.id().empty()) return start_over("it is the first backup in its repository");
+    if (!parent_.has_layers()) return start_over("the previous backup has an earlier format");
+    if (is_parent_unusable_)
+      return start_over("the repository lacks a part of the previous backup");
+    const auto bytes = from.read(parent_, index_file);
+    if (!bytes && !blames_backup(bytes.error())) return tl::unexpected(bytes.error());
+    auto index = parse_index(bytes.value_or(""));
+    if (!index) return start_over("the index of the previous backup is damaged");
+    result_.clear_why_full();
+    return std::move(*index);
+  }
+
+  /// Runs `restic backup`. If the repository lacks a chunk of a placeholder's file, restic reads
+  /// the placeholder and then reports a failure. A backup in which a placeholder was read for any
+  /// reason must never be marked good.
+  upload_result add_batch(const store& to, const std::string& parent, std::uint64_t placeholders) {
+    auto added = to.add(directory_, run_.vm(), backup_, placeholders == 0 ? std::string{} : parent);
+    if (added && added->unread != placeholders)
+      added =
+          local_failure(make_error(errc::invalid_state, "restic did not reuse the earlier layers"));
+    if (!added && added.error().cause == problem::other && placeholders != 0)
+      is_parent_unusable_ = true;
+    return added;
+  }
+
+  /// Each batch is a restic snapshot that is based on the one before. Only the last is complete.
+  upload_result add_layers(const store& to) {
+    const auto parent = read_parent_index(to);
+    if (!parent) return tl::unexpected(parent.error());
+    auto view = open_view({disks::new_kept_mark(run_.url()), marks_of(*parent)});
+    if (!view) return local_failure(view.error());
+    const auto progress = [this](std::uint64_t done, std::uint64_t total) {
+      watch_(pb::Task::COPYING, done, total);
+    };
+    layer_writer writer{
+        std::move(*view),
+        {directory_, environment_.free_bytes(directory_), options_.should_continue, progress}};
+    if (const auto begun = writer.begin(*parent); !begun) return local_failure(begun.error());
+    result_.set_read_bytes(writer.read_bytes());
+    if (!writer.why_full().empty()) result_.set_why_full(writer.why_full());
+    std::vector<archive::manifest::file> files;
+    for (const auto& disk : writer.index().disks())
+      files.push_back({.disk = disk.name(),
+                       .path = disk_directory(disk.name()),
+                       .disk_bytes = disk.bytes(),
+                       .bytes = layer_bytes(disk)});
+    for (store::added total{.id = parent_.id()};;) {
+      auto written = writer.write_batch();
+      if (written && writer.is_complete()) written = write_manifest(files);
+      if (!written) return local_failure(written.error());
+      const auto added = add_batch(to, total.id, writer.placeholders());
+      if (!added) return added;
+      total = {added->id, total.bytes + added->bytes};
+      if (writer.is_complete()) return total;
+      existing_backups_.emplace_back().set_id(added->id);  // it is not good, so it gets deleted
+    }
+  }
+
+  upload_result add_files(const store& to) {
+    if (run_.vm_id() == 0) return add_state(to);
+    if (!run_.writes_layers()) return add_qcow2_files(to);
+    const bool may_repeat = !is_parent_unusable_;
+    auto added = add_layers(to);
+    if (added || !may_repeat || !is_parent_unusable_) return added;
+    // Refresh the list, so that the bad backup is deleted later.
+    if (auto now = to.list()) existing_backups_ = std::move(*now);
+    return add_layers(to);
   }
 
   // ---------------------------------------------------------------- writing the repository
@@ -259,9 +328,7 @@ class backup_run {
   store::done upload() {
     auto done = upload_once();
     if (!done && done.error().cause == problem::damaged)
-      done = abandon_store(done.error())
-                 .and_then([this] { return prepare_files_in_full(); })
-                 .and_then([this] { return upload_once(); });
+      done = abandon_store(done.error()).and_then([this] { return upload_once(); });
     // On a full target, free the space of unwanted backups and try once more. Also remove this
     // attempt's data, which takes space that other backups need.
     for (bool may_retry = !existing_backups_.empty();
@@ -271,23 +338,6 @@ class backup_run {
       done = upload_once();
     }
     return done;
-  }
-
-  /// Runs `restic backup`. If the repository lacks a chunk of a placeholder's file, restic reads
-  /// the placeholder and then reports a failure. A backup in which a placeholder was read for any
-  /// reason must never be marked good, so it is repeated in full.
-  tl::expected<store::added, failure> add_files(const store& to) {
-    const auto add = [&] {
-      return to.add(files(), run_.vm_id() == 0 ? "cluster" : run_.vm(), backup_,
-                    placeholders_ == 0 ? std::string{} : parent_.id());
-    };
-    auto added = add();
-    const bool is_doubtful =
-        added ? added->unread != placeholders_ : added.error().cause == problem::other;
-    if (placeholders_ == 0 || !is_doubtful) return added;
-    // Refresh the list, so that the bad backup is deleted later.
-    if (auto now = to.list()) existing_backups_ = std::move(*now);
-    return prepare_files_in_full().and_then(add);
   }
 
   store::done upload_once() {
@@ -304,10 +354,13 @@ class backup_run {
     return done.and_then([&] { return to.mark_good(added->id); });
   }
 
-  /// Returns the policy's good backups, oldest first. Other policies have their own retention.
+  /// Returns the good backups that the policy's rules apply to, oldest first. Other policies have
+  /// their own rules.
   [[nodiscard]] std::vector<pb::StoredBackup> own_backups() const {
     auto out = existing_backups_;
-    std::erase_if(out, [this](const auto& b) { return !b.good() || b.policy() != run_.policy(); });
+    std::erase_if(out, [this](const auto& b) {
+      return !b.good() || b.is_protected() || b.policy() != run_.policy();
+    });
     return out;
   }
 
@@ -367,8 +420,8 @@ class backup_run {
   int store_number_ = 1;                            // number of the current repository
   std::vector<pb::StoredBackup> existing_backups_;  // its existing backups
   pb::StoredBackup parent_;                         // the last good one among them
-  std::uint64_t placeholders_ =
-      0;  // files that are placeholders for those of `parent_` (packing.hpp)
+  bool is_parent_unusable_ = false;
+  std::string directory_;  // of the files that restic stores
   pb::StoredBackup backup_;
   pb::RunEnd result_;
 };
@@ -377,10 +430,7 @@ pb::JobStart job_of(const pb::Run& run) {
   pb::JobStart job;
   job.set_id(run.id());
   if (run.kind() == pb::Run::SNAPSHOT) {
-    auto& take = *job.mutable_snapshot();
-    take.set_tenant(run.tenant());
-    take.set_vm(run.vm());
-    take.set_name(run.snapshot());
+    *job.mutable_snapshot() = snapshot_of(run);
   } else {
     auto& fetch = *job.mutable_restore();
     fetch.set_tenant(run.tenant());
@@ -393,6 +443,14 @@ pb::JobStart job_of(const pb::Run& run) {
 
 }  // namespace
 
+void remove_run_files(const std::string& data_dir) {
+  auto pools = disks::linked_pools(data_dir);
+  pools.emplace_back();
+  std::error_code ignored;
+  for (const auto& pool : pools)
+    std::filesystem::remove_all(disks::pool_root(data_dir, pool) + run_directory, ignored);
+}
+
 pb::RunEnd execute_run(const assignment& work, const run_environment& here, const watcher& watch,
                        const std::function<bool()>& should_continue) {
   if (work.run.kind() != pb::Run::BACKUP) {
@@ -404,8 +462,7 @@ pb::RunEnd execute_run(const assignment& work, const run_environment& here, cons
   auto target = parse_target(work.run.url(), work.target.secrets());
   if (!target) return with_outcome(tl::unexpected(target.error()), {});
   auto end = backup_run{work, here, std::move(*target), watch, should_continue}.execute();
-  std::error_code ignored;
-  fs::remove_all(here.directory, ignored);
+  remove_run_files(here.data_dir);
   return end;
 }
 

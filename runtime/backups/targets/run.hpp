@@ -1,6 +1,7 @@
 // Executes one attempt of a policy run, on the node to which the replicated state has assigned it.
 //
-//   open repository ─► snapshot ─► qcow2 ─► restic backup ─► check ─► tag `good` ─► forget ─► prune
+//   open repository ─► snapshot ─► layers ─► restic backup ─► check ─► tag `good` ─► forget ─►
+//   prune
 //
 // An attempt may be killed at any step. A backup without the tag is ignored, and the next good run
 // deletes it. No backup is deleted before a new good one exists, except that a run on a full target
@@ -16,9 +17,11 @@
 #include <functional>
 #include <string>
 #include <tl/expected.hpp>
+#include <vector>
 
 #include "messages/errc.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/disks/files/disk_view.hpp"
 
 namespace blixard::backups {
 
@@ -35,6 +38,9 @@ struct assignment {
   pb::Run run;
   pb::BackupTarget target;
   pb::Vm vm;
+  std::vector<pb::Network> networks;  // those of the VM and of its services
+  std::vector<pb::Rule> rules;        // those of its tenant, on these networks
+  std::vector<pb::Service> services;  // those that select the VM
   /// For a run without a VM: writes the same file as `cluster backup`.
   std::function<checked(const std::string& path, const std::function<bool()>& should_continue)>
       save_state;
@@ -43,19 +49,25 @@ struct assignment {
 /// The services that a run needs from its node.
 struct run_environment {
   std::uint64_t cluster = 0;
-  std::string directory;  // a scratch directory for the run alone
+  std::string data_dir;  // a run writes its files to `backup` in the pool of the VM's disk
   /// Runs an image job (runtime/images/jobs.hpp) to completion. The job polls `should_continue`,
   /// and stops if it returns false.
   std::function<tl::expected<pb::Image, error>(const pb::JobStart&, const watcher& watch,
                                                const std::function<bool()>& should_continue)>
       do_job;
-  /// Returns the path of a file of an unnamed snapshot.
-  std::function<std::string(const pb::ImageFile&)> path_of;
-  /// Checks that there is enough free space for a second copy of the file.
-  std::function<checked(const std::string& path)> check_space_for_copy;
+  /// Captures the VM's disks at one point in time. The callbacks are as for `do_job`.
+  std::function<tl::expected<disks::vm_view, error>(
+      const pb::SnapshotTake&, const disks::mark_request&, const watcher& watch,
+      const std::function<bool()>& should_continue)>
+      open_view;
+  /// Returns how much may be written to the directory's file system.
+  std::function<std::uint64_t(const std::string& directory)> free_bytes;
   /// Returns the remaining lease time, or 0 if the node has no lease. Thread-safe.
   std::function<std::chrono::milliseconds()> lease_left;
 };
+
+/// Deletes the files that a run has left in any pool.
+void remove_run_files(const std::string& data_dir);
 
 /// Executes the attempt and returns its result, with id and node unset. `should_continue` is polled
 /// several times a second. Blocks.

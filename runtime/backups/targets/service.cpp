@@ -1,7 +1,5 @@
 #include "runtime/backups/targets/service.hpp"
 
-#include <filesystem>
-
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/capabilities.hpp"
 
@@ -83,8 +81,7 @@ bool service::wait_while_assigned(const pb::Run& run, std::chrono::milliseconds 
 void service::work() {
   const background low_priority;
   drop_capabilities();
-  std::error_code ignored;
-  std::filesystem::remove_all(settings_.here.directory, ignored);
+  remove_run_files(settings_.here.data_dir);
   while (const auto taken = next()) {
     const auto& run = taken->run;
     while (!has_lease() && wait_while_assigned(run, lease_poll_interval)) {

@@ -7,9 +7,10 @@
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
-#include <sstream>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/backups/layers/layer.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -29,35 +30,10 @@ constexpr std::chrono::minutes long_timeout{30};
 constexpr std::chrono::seconds probe_timeout{25};
 constexpr std::int64_t clock_skew_ms = 15 * std::int64_t{60'000};
 constexpr std::size_t id_bytes = 4;
-constexpr std::string_view disk_tag = "disk=";
 
 std::string text_in(const json& j, const char* key) {
   const auto it = j.find(key);
   return it != j.end() && it->is_string() ? it->get<std::string>() : std::string{};
-}
-
-/// Formats the tag disk=NAME:FINGERPRINT:BYTES:TIME
-std::string tag_of(const pb::PackedDisk& disk) {
-  return std::string{disk_tag} + disk.name() + ":" + hex_encode(disk.fingerprint()) + ":" +
-         std::to_string(disk.bytes()) + ":" + std::to_string(disk.packed_ms());
-}
-
-/// Parses a disk tag. An invalid tag is ignored, so that disk is read again in the next run.
-void add_disk_of(const std::string& tag, pb::StoredBackup& to) {
-  if (!tag.starts_with(disk_tag)) return;
-  std::istringstream parts{tag.substr(disk_tag.size())};
-  const auto next = [&parts] {
-    std::string part;
-    std::getline(parts, part, ':');
-    return part;
-  };
-  pb::PackedDisk disk;
-  disk.set_name(next());
-  disk.set_fingerprint(hex_decode(next()));
-  disk.set_bytes(parse_unsigned(next(), INT64_MAX).value_or(0));
-  disk.set_packed_ms(static_cast<std::int64_t>(parse_unsigned(next(), INT64_MAX).value_or(0)));
-  if (disk.bytes() != 0 && disk.packed_ms() != 0 && disk.packed_ms() <= to.taken_ms())
-    *to.add_disks() = std::move(disk);
 }
 
 pb::StoredBackup backup_of(const tagged& snapshot) {
@@ -71,20 +47,25 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   out.set_frozen(snapshot.has("frozen"));
   out.set_good(snapshot.has("good"));
   out.set_asked(snapshot.has("asked"));
-  for (const auto& tag : snapshot.tags) add_disk_of(tag, out);
+  out.set_has_layers(snapshot.has("layers"));
+  out.set_is_protected(snapshot.has("protected"));
+  out.set_stopped(snapshot.has("stopped"));
   return out;
 }
 
 std::string tags_of(const pb::StoredBackup& b) {
-  auto out = "taken=" + std::to_string(b.taken_ms()) + ",run=" + std::to_string(b.run()) +
-             ",policy=" + b.policy() + ",date=" + std::to_string(b.date()) +
-             ",bytes=" + std::to_string(b.bytes()) + (b.frozen() ? ",frozen" : "") +
-             (b.asked() ? ",asked" : "");
-  for (const auto& disk : b.disks()) out += "," + tag_of(disk);
-  return out;
+  return "taken=" + std::to_string(b.taken_ms()) + ",run=" + std::to_string(b.run()) +
+         ",policy=" + b.policy() + ",date=" + std::to_string(b.date()) +
+         ",bytes=" + std::to_string(b.bytes()) + (b.frozen() ? ",frozen" : "") +
+         (b.asked() ? ",asked" : "") + (b.has_layers() ? ",layers" : "") +
+         (b.stopped() ? ",stopped" : "");
 }
 
 }  // namespace
+
+const char* manifest_file(const pb::StoredBackup& backup) {
+  return backup.has_layers() ? layers_manifest_file : "disk.qcow2.json";
+}
 
 std::string disk_file(const std::string& disk) {
   return disk.empty() ? "disk.qcow2" : "disk-" + disk + ".qcow2";
@@ -176,29 +157,58 @@ tl::expected<std::vector<pb::StoredBackup>, failure> store::list() const {
   return out;
 }
 
-tl::expected<std::string, failure> store::read(const std::string& id,
+tl::expected<std::string, failure> store::read(const pb::StoredBackup& backup,
                                                const std::string& file) const {
-  return run_restic(target_, path_,
-                    {.words = {"dump", "--no-lock", id, file},
-                     .timeout = long_timeout,
-                     .output_max_bytes = file_max_bytes},
-                    options_);
+  constexpr std::uint64_t small_file_max_bytes = 256 * limits::MiB;  // the index of a huge disk
+  std::string out;
+  const auto append = [&out](std::string_view bytes) {
+    out += bytes;
+    return true;
+  };
+  return stream(backup, file, append, small_file_max_bytes).map([&] { return std::move(out); });
 }
 
-store::done store::dump(const std::string& id, const std::string& file, const std::string& to,
-                        std::uint64_t max_bytes) const {
+/// `backup protect` may have changed the backup's id meanwhile. It is then found by its tags, for
+/// which restic must read all snapshots.
+store::done store::stream(const pb::StoredBackup& backup, const std::string& path,
+                          std::function<bool(std::string_view)> sink,
+                          std::uint64_t max_bytes) const {
+  bool has_begun = false;
+  const auto dump_of = [&](std::vector<std::string> words) {
+    words.insert(words.begin(), {"dump", "--no-lock"});
+    words.push_back(path);
+    const auto pass_on = [&](std::string_view bytes) {
+      has_begun = true;
+      return sink(bytes);
+    };
+    return run_restic(target_, path_,
+                      {.words = std::move(words),
+                       .timeout = long_timeout,
+                       .sink = pass_on,
+                       .output_max_bytes = max_bytes},
+                      options_)
+        .map([](const std::string&) {});
+  };
+  auto by_id = dump_of({backup.id()});
+  if (by_id || has_begun || by_id.error().cause != problem::other) return by_id;
+  auto by_tags = dump_of({"--tag", "good,taken=" + std::to_string(backup.taken_ms()), "latest"});
+  return by_tags || has_begun ? by_tags : by_id;
+}
+
+store::done store::dump(const pb::StoredBackup& backup, const std::string& file,
+                        const std::string& to, std::uint64_t max_bytes) const {
   const unique_fd fd{::open(to.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(failure{system_error("cannot create " + to)});
-  const auto output = run_restic(target_, path_,
-                                 {.words = {"dump", "--no-lock", id, file},
-                                  .timeout = long_timeout,
-                                  .output = fd.get(),
-                                  .output_max_bytes = max_bytes},
-                                 options_);
-  if (output) return {};
-  ::unlink(to.c_str());
-  if (output.error().cause != problem::full) return tl::unexpected(output.error());
-  return tl::unexpected(failure{system_error("cannot write " + to, ENOSPC)});
+  tl::expected<void, error> written;
+  std::uint64_t size = 0;
+  const auto append = [&](std::string_view bytes) {
+    written = write_sparse(fd.get(), std::exchange(size, size + bytes.size()), bytes);
+    return written.has_value();
+  };
+  auto dumped = stream(backup, file, append, max_bytes);
+  if (!written) dumped = tl::unexpected(failure{written.error()});
+  if (!dumped) ::unlink(to.c_str());
+  return dumped;
 }
 
 // ---------------------------------------------------------------- writing
@@ -271,6 +281,19 @@ store::done store::mark_good(const std::string& id) const {
   if (std::ranges::any_of(*all, is_marked)) return {};
   return tl::unexpected(
       failure_of({problem::other, "the backup could not be marked as good"}, target_, path_));
+}
+
+tl::expected<pb::StoredBackup, failure> store::protect(const pb::StoredBackup& backup,
+                                                       bool on) const {
+  const auto all =
+      change({{"tag", on ? "--add" : "--remove", "protected", backup.id()}}).and_then([&] {
+        return list();
+      });
+  if (!all) return tl::unexpected(all.error());
+  for (const auto& one : *all)
+    if (one.good() && one.taken_ms() == backup.taken_ms() && one.is_protected() == on) return one;
+  return tl::unexpected(
+      failure_of({problem::other, "the backup's tags could not be changed"}, target_, path_));
 }
 
 /// Deletes by id, because one mistake in restic's own retention flags could delete all backups.

@@ -2,13 +2,16 @@
 //
 //   clusters/catalog   lists the other repositories (catalog.hpp)
 //   clusters/ID        a cluster's state: /cluster.backup
-//   TENANT/VM.ID       a VM: /disk.qcow2, /disk-NAME.qcow2, /disk.qcow2.json
+//   TENANT/VM.ID       a VM: its layers (layers/layer.hpp), or below feature level 3
+//                      /disk.qcow2, /disk-NAME.qcow2 and /disk.qcow2.json
 //
-// The files have the formats of `cluster backup` and `backup create`. All other information about a
-// backup is in its snapshot's tags. Readers take no lock, so a read-only target can be read.
+// The other files have the formats of `cluster backup` and `backup create`. All other information
+// about a backup is in its snapshot's tags. Readers take no lock, so a read-only target can be
+// read.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -21,8 +24,9 @@
 namespace blixard::backups {
 
 inline constexpr const char* state_file = "cluster.backup";
-inline constexpr const char* manifest_file = "disk.qcow2.json";
-/// Returns a disk's file name. `disk` is the name of an attached disk, or empty for the VM's own.
+[[nodiscard]] const char* manifest_file(const pb::StoredBackup& backup);
+/// Returns a disk's qcow2 file name. `disk` is the name of an attached disk, or empty for the VM's
+/// own.
 [[nodiscard]] std::string disk_file(const std::string& disk);
 
 /// Returns a VM's repository path. It depends on the cluster id, so two clusters never write to the
@@ -76,11 +80,15 @@ class store {
   /// Returns the backups, oldest first. Only url and path are set in their `store` field.
   [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> list() const;
   /// Returns the content of a small file in a backup.
-  [[nodiscard]] tl::expected<std::string, failure> read(const std::string& id,
+  [[nodiscard]] tl::expected<std::string, failure> read(const pb::StoredBackup& backup,
                                                         const std::string& file) const;
+  /// Passes a file's content, or a directory as a tar archive, to `sink` until that returns false.
+  [[nodiscard]] done stream(const pb::StoredBackup& backup, const std::string& path,
+                            std::function<bool(std::string_view)> sink,
+                            std::uint64_t max_bytes = UINT64_MAX) const;
   /// Restores a file to the new file `to`, without syncing it. Removes `to` on failure.
-  [[nodiscard]] done dump(const std::string& id, const std::string& file, const std::string& to,
-                          std::uint64_t max_bytes = UINT64_MAX) const;
+  [[nodiscard]] done dump(const pb::StoredBackup& backup, const std::string& file,
+                          const std::string& to, std::uint64_t max_bytes = UINT64_MAX) const;
 
   [[nodiscard]] done create() const;
   struct added {
@@ -102,6 +110,9 @@ class store {
   [[nodiscard]] done check(std::uint32_t part, std::uint32_t parts) const;
   /// Adds the tag `good`, which changes the backup's id.
   [[nodiscard]] done mark_good(const std::string& id) const;
+  /// Adds or removes the tag `protected`, which changes the backup's id. Returns the backup.
+  [[nodiscard]] tl::expected<pb::StoredBackup, failure> protect(const pb::StoredBackup& backup,
+                                                                bool on) const;
   [[nodiscard]] done forget(const std::vector<std::string>& ids) const;
   /// Frees data that no backup uses. If `may_repack` is false, nothing is repacked.
   [[nodiscard]] done prune(bool may_repack = true) const;

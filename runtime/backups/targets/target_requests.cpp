@@ -36,6 +36,11 @@ class request_runner {
       if (failed->code == errc::unavailable) failed->code = errc::invalid_state;
       report_.add_notes(failed->message);
     }
+    if (request_.has_protect() || request_.list().newest()) {
+      if (failed && candidates_.empty()) return tl::unexpected(*failed);
+      if (auto done = handle_one_backup(); !done) return tl::unexpected(done.error());
+      failed.reset();
+    }
     const bool has_nothing = report_.stores().empty() && report_.backups().empty();
     if (failed && (has_nothing || !request_.has_list())) return tl::unexpected(*failed);
     if (request_.has_remove() && has_nothing) return tl::unexpected(nothing_deleted_error());
@@ -65,6 +70,7 @@ class request_runner {
 
   store::done execute_on(const backup_target& target) {
     if (request_.has_remove()) return remove(target, request_.remove());
+    if (request_.has_protect() || request_.list().newest()) return collect(target);
     if (request_.has_list()) return list(target, request_.list());
     return contact(target, request_.contact().may_create(), options_).map([this](bool created) {
       report_.set_created(created);
@@ -73,7 +79,6 @@ class request_runner {
 
   void add(pb::StoredBackup backup) {
     backup.mutable_store()->set_is_ours(backup.store().cluster() == info_.cluster);
-    backup.clear_disks();
     *report_.add_backups() = std::move(backup);
   }
 
@@ -107,10 +112,51 @@ class request_runner {
     return {};
   }
 
+  /// Collects the candidates for a request that is about one backup.
+  store::done collect(const backup_target& target) {
+    const auto of = [&](const auto& wanted) {
+      return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_);
+    };
+    targets_.push_back(target);
+    return (request_.has_protect() ? of(request_.protect()) : of(request_.list()))
+        .map([this](const auto& all) {
+          candidates_.insert(candidates_.end(), all.begin(), all.end());
+        });
+  }
+
+  /// Protects a backup, or reads its manifest. Another cluster's backup is changed only if the
+  /// request names the target.
+  tl::expected<void, error> handle_one_backup() {
+    const auto chosen =
+        choose_backup(candidates_, request_.protect().taken(), info_.cluster, info_.vm_id);
+    if (!chosen) return tl::unexpected(chosen.error());
+    const auto& where = chosen->store();
+    const store in{*std::ranges::find(targets_, where.url(), &backup_target::url), where.path(),
+                   options_};
+    const auto as_error = [](const error& why) {
+      return make_error(why.code == errc::unavailable ? errc::invalid_state : why.code, why.message,
+                        why.hint);
+    };
+    if (!request_.has_protect()) {
+      add(*chosen);
+      return in.read(*chosen, manifest_file(*chosen))
+          .map_error(as_error)
+          .map([this](std::string text) { report_.set_manifest(std::move(text)); });
+    }
+    if (where.cluster() != info_.cluster && !request_.has_target())
+      return tl::unexpected(make_error(errc::invalid_state, "the backup belongs to another cluster",
+                                       "to change it, specify --from " + where.url()));
+    return in.protect(*chosen, request_.protect().on())
+        .map_error(as_error)
+        .map([&](pb::StoredBackup now) {
+          *now.mutable_store() = where;
+          add(std::move(now));
+        });
+  }
+
   /// Returns true if the repository belongs to the existing VM, so that runs may write to it.
   [[nodiscard]] bool is_in_use(const pb::BackupStore& s) const {
-    return info_.vm_id != 0 &&
-           s.path().starts_with(path_of_vm(info_.cluster, s.tenant(), s.vm(), info_.vm_id));
+    return is_store_of(s, info_.cluster, info_.vm_id);
   }
 
   [[nodiscard]] bool is_of_earlier_vm(const pb::BackupStore& s) const {
@@ -137,6 +183,8 @@ class request_runner {
         add_note(
             "some backups belong to an earlier VM with this name: to delete them, specify --from " +
             target.url);
+      else if (one.is_protected())
+        add_note("protected backups are kept: see `help backup unprotect`");
       else if (is_newest)
         add_note("the newest good backup is kept as long as the VM exists");
       else
@@ -194,6 +242,8 @@ class request_runner {
   const target_request_info& info_;
   const restic_options options_;
   pb::StoreReport report_;
+  std::vector<backup_target> targets_;  // those that collect() has searched
+  std::vector<pb::StoredBackup> candidates_;
 };
 
 }  // namespace
@@ -202,7 +252,7 @@ tl::expected<pb::StoreReport, error> execute_target_request(
     const pb::StoreErrand& request, const target_request_info& info,
     const std::function<bool()>& should_continue) {
   const bool is_valid = request.has_list() || (request.has_contact() && request.has_target()) ||
-                        is_dns_label(request.remove().vm());
+                        is_dns_label(request.remove().vm()) || is_dns_label(request.protect().vm());
   if (!is_valid)
     return tl::unexpected(
         make_error(errc::invalid_argument, "the request does not specify a valid operation"));
@@ -229,7 +279,8 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
   fresh.thread = std::thread{[this, &fresh, request, known = std::move(info)] {
     drop_capabilities();
     fresh.end = execute_target_request(request, known, [&] {
-      return !stopping_ && (request.has_remove() || clock::now() - fresh.asked.load() < timeout);
+      return !stopping_ && (request.has_remove() || request.has_protect() ||
+                            clock::now() - fresh.asked.load() < timeout);
     });
     fresh.has_ended = true;
   }};

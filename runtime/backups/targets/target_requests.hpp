@@ -1,6 +1,6 @@
-// Client requests that a node executes on a target: the first contact, `backup list` and `backup
-// delete`. Each takes seconds, so it runs in its own thread, and the client repeats the same
-// request until the result is ready.
+// Client requests that a node executes on a target: the first contact, `backup list`, `backup
+// protect` and `backup delete`. Each takes seconds, so it runs in its own thread, and the client
+// repeats the same request until the result is ready.
 #pragma once
 
 #include <atomic>

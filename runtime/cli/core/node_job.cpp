@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "messages/domain/freeze_limit.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -73,6 +74,17 @@ std::unique_ptr<procedure> within_time_limit(const procedure_plan& plan,
                                              std::unique_ptr<procedure> work) {
   if (!plan.inv.has(has_time_limit)) return work;
   return std::make_unique<time_limited_procedure>(plan, std::move(work));
+}
+
+tl::expected<std::uint32_t, error> freeze_seconds_of(const invocation& i) {
+  const auto text = i.value(freeze_flag.name);
+  if (!text) return 0;
+  const auto seconds = parse_duration_ms(*text).value_or(0) / 1000;
+  if (seconds != 0 && seconds <= freeze_limit::max_seconds)
+    return static_cast<std::uint32_t>(seconds);
+  return build::refuse(
+      "--freeze-timeout: " + build::quoted(*text) + " is not a duration from 1s to 1h",
+      "such as 30s or 5m");
 }
 
 bool is_transient_failure(const command_result& r) {

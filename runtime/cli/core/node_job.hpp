@@ -18,6 +18,15 @@ namespace blixard::cli {
 inline constexpr flag_spec time_limit{
     .name = "--timeout", .value = "S", .help = "cancel after S seconds [no limit]"};
 
+inline constexpr flag_spec freeze_flag{
+    .name = "--freeze-timeout",
+    .value = "TIME",
+    .help =
+        "how long the guest may take to freeze its file systems; after that, the result is only "
+        "crash-consistent [60s]"};
+/// Parses that flag into seconds. Returns 0 if it is not given.
+[[nodiscard]] tl::expected<std::uint32_t, error> freeze_seconds_of(const invocation& i);
+
 /// A pseudo-flag that the parser sets if a command declares its own --timeout and the user passes
 /// it after the command name. Without this marker, --timeout came from `ctl --timeout` or a JSON
 /// line and limits only the wait for each answer.

@@ -16,7 +16,13 @@ namespace {
 constexpr std::uint32_t skipped_max = 1000;  // limit for counting skipped dates
 
 calendar::schedule schedule_of(const pb::Policy& policy) {
-  return {policy.minute(), policy.weekdays(), policy.zone()};
+  return {policy.minute(), policy.weekdays(), policy.zone(), policy.every_minutes()};
+}
+
+/// Another leader or newer tzdata may have mapped a date to a different instant, so a daily
+/// schedule compares dates.
+bool is_later(const pb::Policy& policy, calendar::occurrence a, calendar::occurrence b) {
+  return policy.every_minutes() == 0 ? a.date > b.date : a.at_ms > b.at_ms;
 }
 
 /// Returns true if the policy's next time was computed while the clock was ahead, so that it skips
@@ -24,7 +30,7 @@ calendar::schedule schedule_of(const pb::Policy& policy) {
 bool skips_a_date(const pb::Policy& policy, std::int64_t unix_ms) {
   if (unix_ms >= policy.turn_ms()) return false;
   const auto next = calendar::next_after(schedule_of(policy), unix_ms);
-  return next.at_ms < policy.next_ms() && next.date > policy.date();
+  return next.at_ms < policy.next_ms() && is_later(policy, next, {policy.date(), policy.due_ms()});
 }
 
 /// Returns the update that the current time requires for a policy, or nothing if the state is up to
@@ -42,13 +48,14 @@ std::optional<pb::PolicyDue> schedule_update(const pb::Policy& policy, std::int6
   due.set_next_ms(calendar::next_after(when, unix_ms).at_ms);
   due.set_zone_unknown(!calendar::is_known_zone(policy.zone()));
   due.set_rewinds(rewinds);
-  // Another leader or newer tzdata may have mapped the same date to a different instant.
   const auto last = calendar::last_at_or_before(when, unix_ms);
-  if (!is_due || rewinds || last.date <= policy.date() || last.at_ms < policy.turn_ms()) return due;
+  if (!is_due || rewinds || !is_later(policy, last, {policy.date(), policy.due_ms()}) ||
+      last.at_ms < policy.turn_ms())
+    return due;
   due.set_date(last.date);
   due.set_due_ms(last.at_ms);
   for (auto one = calendar::next_after(when, policy.next_ms() - 1);
-       one.date < last.date && due.skipped() < skipped_max;
+       is_later(policy, last, one) && due.skipped() < skipped_max;
        one = calendar::next_after(when, one.at_ms))
     due.set_skipped(due.skipped() + 1);
   return due;

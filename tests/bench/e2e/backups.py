@@ -1,28 +1,28 @@
 #!/usr/bin/env python3
-"""Measures the host's cost of backing up an unchanged disk, and the effect of a backup on a guest that is writing.
+"""Compares backups and restores with restic and qemu-img on their own, and measures their effect on a guest.
 
     backups.py --bin BLIXARD --guest GUEST_DISK [--mebibytes N] [--rounds N] [--smoke] [--json FILE]
 
-Uses one node and a directory as the backup target. The VM has a 2 GiB disk with N MiB of data that compresses to
-half. After an initial backup, it measures backups of the unchanged disk: the CPU time of the node, its restic and
-qemu-img processes and the VM's QEMU, and the peak memory of any restic or qemu-img. Before the next backup the guest
-changes one block, so that the whole disk is packed and read. During the remaining backups the guest writes
-continuously (guest_disk.cpp) and times its writes.
+Uses two nodes and a directory as the backup target. The VM has a 4 GiB disk with N MiB of data that compresses to half.
+Before each backup but the first, the guest changes 1 % of the data. The baselines are `restic backup` and `qemu-img
+convert` of the raw file, and `restic restore` of the same backup. Finally the guest writes continuously
+(guest_disk.cpp), and times its writes during snapshots and backups.
 
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
 import argparse
+import collections
 import concurrent.futures
-import contextlib
 import os
 import pathlib
-import re
+import shutil
 import statistics
+import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from compare import Report, eprint
@@ -32,97 +32,116 @@ from on_cluster import parser_of, run
 if TYPE_CHECKING:
     from harness import Cluster  # imported later at run time, once compare.py has set sys.path
 
-PROCESSOR_SECONDS, LONGEST_WRITE_MS, MEMORY_MB = 3.0, 50.0, 200.0
+RESTORE_RATIO = 0.8
 WRITTEN_MIB = 64  # the region of the disk that the guest writes
-
-
-def processor_seconds(node: int, qemu: int) -> dict[str, float]:
-    def of(pid: int, first: int) -> float:
-        fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        return sum(map(int, fields[first:first + 2])) / os.sysconf("SC_CLK_TCK")
-
-    return {"node": of(node, 11), "restic and qemu-img": of(node, 13), "QEMU": of(qemu, 11)}
-
-
-def children_megabytes(pid: int) -> Iterator[float]:
-    """Yields the peak memory of each running restic or qemu-img child."""
-    for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
-        with contextlib.suppress(OSError):  # the process has exited
-            for child in children.read_text().split():
-                status = pathlib.Path(f"/proc/{child}/status").read_text()
-                if found := re.search(r"^Name:\t(?:restic|qemu-img)$.*^VmHWM:\s*(\d+)", status, re.M | re.S):
-                    yield int(found[1]) * 1024 / 1e6
+PASSPHRASE = "of a benchmark"
+COMMAND_SECONDS = 1800
 
 
 def create(cluster: Cluster, options: argparse.Namespace) -> Guest:
-    import writing_guest  # available once compare.py has set sys.path
+    import writing_guest  # these are available once compare.py has set sys.path
+    from harness import eventually
+    eventually("the cluster has its feature level", lambda: cluster.ok("cluster", "status")["level"] >= 3)
     image, secrets, target = (cluster.directory / name for name in ("image", "secrets", "target"))
     with open(image, "wb") as file:
         file.seek(WRITTEN_MIB * MIB)
         for _ in range(options.mebibytes):
             file.write(os.urandom(MIB // 2).hex().encode())
         file.truncate(options.disk_mebibytes * MIB)
-    cluster.ok("image", "add", "data", "--on-node", str(image), timeout=300)
+    cluster.ok("image", "add", "data", "--on-node", str(image), timeout=COMMAND_SECONDS)
+    image.unlink()
     files = {"writer": START.encode(), "measure": pathlib.Path(options.guest).read_bytes()}
-    vm = cluster.ok("vm", "create", "web", "--image", "data", *writing_guest.flags(cluster.directory, files))
-    secrets.write_text("RESTIC_PASSWORD=of a benchmark\n")
+    vm = cluster.ok("vm", "create", "web", "--image", "data", "--node", "1",
+                    *writing_guest.flags(cluster.directory, files))
+    secrets.write_text(f"RESTIC_PASSWORD={PASSPHRASE}\n")
     target.mkdir()
     at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
     cluster.ok("policy", "create", "nightly", "--vm", "web", "--at", at, "--zone", "UTC", "--test", "off",
-               "--to", str(target), "--secrets", str(secrets))
+               "--cluster-state", "off", "--to", str(target), "--secrets", str(secrets))
     there = cluster[0].data / "vms" / str(vm["id"])
     guest = Guest("the VM", there / "console.log", lambda text: (there / "console.in").open("w").write(text) and None)
     guest.wait_for_output("^measures")
+    eventually("the replicas are in sync", lambda: [
+        copy["state"] for copy in cluster.ok("disk", "show", "web")["copies"]] == ["sync"] * 2, COMMAND_SECONDS)
     return guest
+
+
+def restic(repository: pathlib.Path, *words: str | pathlib.Path) -> None:
+    subprocess.run(["restic", "--no-cache", "--quiet", "-r", repository, *words], check=True, stdout=subprocess.DEVNULL,
+                   env={**os.environ, "RESTIC_PASSWORD": PASSPHRASE})
+
+
+def longest_write_ms(guest: Guest, work: Callable[[], object]) -> float:
+    with concurrent.futures.ThreadPoolExecutor() as beside:
+        running = beside.submit(work)
+        longest = guest.ask("longest", 200)
+        while not running.done():
+            longest = max(longest, guest.ask("longest", 200))
+        running.result()
+    return longest / 1000
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     guest = create(cluster, options)
-    node, qemu = cluster[0].pid, cluster.ok("vm", "show", "web")["pid"]
-    report: Report = {"mebibytes": options.mebibytes, "processor_s": [], "longest_ms": [], "idle_longest_ms": [],
-                      "memory_mb": 0.0}
+    raw = cluster[0].data / "disks" / cluster.ok("disk", "show", "web")["id"] / "data"
+    repository, scratch = cluster.directory / "raw-repository", cluster.directory / "scratch"
+    results: dict[str, list[float]] = collections.defaultdict(list)
 
-    def back_up(writes: bool) -> float:
-        """Runs one backup. Returns the guest's longest write in ms if `writes`, otherwise the CPU seconds used."""
-        before, longest = processor_seconds(node, qemu), 0.0
-        with concurrent.futures.ThreadPoolExecutor() as beside:
-            backup = beside.submit(cluster.ok, "backup", "run", "web")
-            while not backup.done():
-                report["memory_mb"] = max([report["memory_mb"], *children_megabytes(node)])
-                if writes:
-                    longest = max(longest, guest.ask("longest", 200) / 1000)
-                else:
-                    time.sleep(0.02)
-            backup.result()
-        used = {who: round(now - before[who], 2) for who, now in processor_seconds(node, qemu).items()}
-        eprint(f"longest write: {longest:.0f} ms" if writes else f"CPU seconds: {used}")
-        return longest if writes else sum(used.values())
+    def command(*words: str) -> Callable[[], object]:
+        return lambda: cluster.ok(*words, timeout=COMMAND_SECONDS)
 
-    report["first_s"] = back_up(writes=False)
-    report["processor_s"] = [back_up(writes=False) for _ in range(options.rounds)]
-    guest.ask("synced", 1)
-    report["changed_s"] = back_up(writes=False)
+    def time_of(name: str, work: Callable[[], object]) -> None:
+        """Includes the time to make the result durable, as Blixard does."""
+        scratch.mkdir()
+        os.sync()
+        started = time.monotonic()
+        work()
+        os.sync()
+        results[name].append(time.monotonic() - started)
+        eprint(f"{name}: {results[name][-1]:.2f}")
+        shutil.rmtree(scratch)
+
+    back_up = command("backup", "run", "web")
+    time_of("first_s", back_up)
+    restic(repository, "init")
+    time_of("restic_first_s", lambda: restic(repository, "backup", raw))
     for _ in range(options.rounds):
-        report["idle_longest_ms"].append(guest.ask("longest", options.writes) / 1000)
-        report["longest_ms"].append(back_up(writes=True))
-    eprint(str(report))
-    return report
+        guest.ask("fill", max(options.mebibytes // 100, 1))
+        time_of("next_s", back_up)
+        time_of("restic_next_s", lambda: restic(repository, "backup", raw))
+        time_of("convert_s", lambda: subprocess.run(
+            ["qemu-img", "convert", "-U", "-f", "raw", "-O", "qcow2", raw, scratch / "disk"], check=True))
+    backup = cluster.ok("backup", "list", "web")["backups"][-1]
+    for _ in range(options.rounds):
+        time_of("restore_s", command("backup", "restore", "--vm", "web", "--as", "copy", "--stopped"))
+        cluster.ok("vm", "delete", "copy", "--now")
+        time_of("restic_restore_s", lambda: restic(
+            cluster.directory / "target" / backup["store"]["path"], "restore", backup["id"], "--target", scratch))
+    for _ in range(options.rounds):
+        results["idle_write_ms"].append(guest.ask("longest", options.writes) / 1000)
+        results["snapshot_write_ms"].append(longest_write_ms(guest, command("snapshot", "create", "web@now")))
+        cluster.ok("snapshot", "delete", "web@now")
+        results["backup_write_ms"].append(longest_write_ms(guest, back_up))
+    return {"mebibytes": options.mebibytes, **results}
 
 
 def print_report(report: Report) -> None:
-    print(f"unchanged disk with {report['mebibytes']} MiB: {statistics.median(report['processor_s']):.1f} s"
-          f" of CPU (target: <= {PROCESSOR_SECONDS:g}); changed disk: {report['changed_s']:.1f} s;"
-          f" the first backup: {report['first_s']:.1f} s")
-    print(f"longest write of the guest: {statistics.median(report['longest_ms']):.0f} ms (target: <="
-          f" {LONGEST_WRITE_MS:g}); without a backup: {statistics.median(report['idle_longest_ms']):.0f} ms")
-    print(f"memory: {report['memory_mb']:.0f} MB (target: <= {MEMORY_MB:g})")
+    m = {name: statistics.median(values) for name, values in report.items() if isinstance(values, list)}
+    print(f"first backup of {report['mebibytes']} MiB: {m['first_s']:.1f} s;"
+          f" restic backup: {m['restic_first_s']:.1f} s")
+    print(f"backup after 1 % has changed: {m['next_s']:.1f} s; restic backup: {m['restic_next_s']:.1f} s;"
+          f" qemu-img convert: {m['convert_s']:.1f} s")
+    print(f"restore: {m['restore_s']:.1f} s; restic restore: {m['restic_restore_s']:.1f} s;"
+          f" relative speed: {m['restic_restore_s'] / m['restore_s']:.2f} (target: >= {RESTORE_RATIO})")
+    print(f"longest write of the guest: {m['snapshot_write_ms']:.0f} ms during a snapshot,"
+          f" {m['backup_write_ms']:.0f} ms during a backup, {m['idle_write_ms']:.0f} ms otherwise")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "one round with 4 MiB", quick="one round")
     parser.add_argument("--guest", required=True, help="the program guest_disk")
-    parser.add_argument("--mebibytes", type=int, default=540, help="amount of data on the disk")
-    parser.add_argument("--disk-mebibytes", type=int, default=2048)
+    parser.add_argument("--mebibytes", type=int, default=2000, help="amount of data on the disk")
+    parser.add_argument("--disk-mebibytes", type=int, default=4096)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--writes", type=int, default=5000, help="writes to time without a backup, as the baseline")
     options = parser.parse_args(arguments)
@@ -134,4 +153,4 @@ def options_of(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 if __name__ == "__main__":
-    sys.exit(run("backups.py", options_of(sys.argv[1:]), measure, print_report, nodes=1))
+    sys.exit(run("backups.py", options_of(sys.argv[1:]), measure, print_report, nodes=2))

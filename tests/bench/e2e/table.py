@@ -16,7 +16,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 
-from backups import LONGEST_WRITE_MS, MEMORY_MB, PROCESSOR_SECONDS
+from backups import RESTORE_RATIO
 from compare import ETCD, FLOOR, OURS, P50, P99, RATE, RSS_TARGET, SERVER_CPU, Report
 from images import FETCH_RATIO, start_seconds
 from large_snapshot import GAP_P999_MS
@@ -291,12 +291,12 @@ def images_rows(report: Report) -> Iterator[Report]:
 
 
 def backups_rows(report: Report) -> Iterator[Report]:
-    for metric, unit, ours, most in (
-            ("CPU time for an unchanged disk", "s", statistics.median(report["processor_s"]), PROCESSOR_SECONDS),
-            ("longest write of the guest", "ms", statistics.median(report["longest_ms"]), LONGEST_WRITE_MS),
-            ("memory", "MB", report["memory_mb"], MEMORY_MB)):
-        yield {"group": "backups", "metric": metric, "unit": unit, "ours": ours, "target": f"<= {most:g}",
-               "met": ours <= most}
+    for metric, name, least in (("first backup", "first_s", None), ("backup after 1 % has changed", "next_s", None),
+                                ("restore", "restore_s", RESTORE_RATIO)):
+        ours, theirs = statistics.median(report[name]), statistics.median(report[f"restic_{name}"])
+        target = {"target": f">= {least} x", "met": theirs / ours >= least} if least else {}
+        yield {"group": "backups", "metric": metric, "unit": "s", "ours": ours, "ordinary": theirs,
+               "ratio": theirs / ours, **target}
 
 
 def disks_rows(report: Report) -> Iterator[Report]:

@@ -4,6 +4,7 @@ restic spends half a second deriving its key on every run, and two seconds creat
 directory, `init` copies a prepared store whose key is cheap to derive. All other steps run restic unchanged.
 """
 import base64
+import contextlib
 import functools
 import hashlib
 import json
@@ -11,6 +12,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 import tempfile
 
 from harness import eventually
@@ -34,6 +36,21 @@ def run_restic(store, *words):
     """Runs restic directly, without Blixard, and returns its output."""
     return subprocess.run([PROGRAM, "--no-cache", "-r", store, *words], env={"RESTIC_PASSWORD": PASSPHRASE},
                           check=True, stdout=subprocess.PIPE).stdout
+
+
+@contextlib.contextmanager
+def unpacked(store, snapshot="latest"):
+    """Restores a backup with restic and the script in it, and yields the directory with its raw disks."""
+    with tempfile.TemporaryDirectory(prefix="blixard-test.") as directory:
+        run_restic(store, "restore", "--no-lock", snapshot, "--target", directory)
+        subprocess.run([sys.executable, f"{directory}/unpack.py"], check=True, stdout=subprocess.DEVNULL)
+        yield pathlib.Path(directory)
+
+
+def disk_in(store, snapshot="latest"):
+    """Returns the content of a backup's system disk."""
+    with unpacked(store, snapshot) as directory:
+        return (directory / "disk.raw").read_bytes()
 
 
 def _sealed(key, plain):

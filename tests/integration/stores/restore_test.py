@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests restoring backups from their target: in a backup test, into another cluster, and after all hosts are lost."""
 import contextlib
+import json
 import pathlib
 import shutil
 import subprocess
@@ -74,9 +75,7 @@ class Restore(BackedUp):
         first.end()
         shutil.rmtree(first.data)
         (store,) = self.target.glob("default/web.*")
-        (self.directory / "kept.qcow2").write_bytes(restic.run_restic(store, "dump", "latest", "/disk.qcow2"))
-        subprocess.run(["qemu-img", "convert", "-O", "raw", "kept.qcow2", "kept"], cwd=self.directory, check=True)
-        kept = counting_disk.stored_count((self.directory / "kept").read_bytes())
+        kept = counting_disk.stored_count(restic.disk_in(store))
         self.assertGreaterEqual(kept, before)
 
         def assert_restored(node):
@@ -102,7 +101,7 @@ class Restore(BackedUp):
         self.assertNotIn(restic.PASSPHRASE, other.log())
         other.end()
 
-        # Restore the cluster itself, following apps/manual/how-to/backups.md.
+        # Restore the cluster itself, following apps/manual/how-to/restore.md.
         data = str(self.directory / "again" / "node1")
         code, _, err = run("restore", *self.source[:3], str(wrong), "--data-dir", data)
         self.assertEqual((code, "wrong passphrase for" in err), (1, True), err)
@@ -160,8 +159,10 @@ class Restore(BackedUp):
         shutil.copytree(store, self.directory / "whole")
         stage = self.directory / "stage"
         restic.run_restic(store, "restore", "latest", "--target", str(stage))
-        subprocess.run(["qemu-img", "rebase", "-u", "-F", "raw", "-b", self.directory / "web", stage / "disk.qcow2"],
-                       check=True)
+        subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", self.directory / "web",
+                        stage / "disk.qcow2"], check=True)
+        manifest = json.loads((stage / "manifest.json").read_text())
+        (stage / "disk.qcow2.json").write_text(json.dumps({**manifest, "backup": 1}))
         packs = list(store.glob("data/*/*"))
         with contextlib.chdir(stage):
             restic.run_restic(store, "backup", "--tag", "good,taken=1000,bytes=1000000", ".")

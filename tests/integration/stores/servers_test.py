@@ -38,8 +38,7 @@ class Servers(BackedUp):
     def check_backup_restore_and_outage(self, cluster, server, url, secrets, directory):
         cluster.ok(*self.policy(to=url, secrets=secrets))
         run = self.back_up(cluster)
-        self.assertEqual(restic.run_restic(directory / run["path"], "dump", "--no-lock", "latest", "disk.qcow2")[:3],
-                         b"QFI")
+        self.assertEqual(restic.disk_in(directory / run["path"])[510:512], b"\x55\xaa")
         self.assertEqual(cluster.ok("backup", "restore", "--vm", "web", "--as", "back", "--stopped")["name"], "back")
         server.kill()
         server.wait()

@@ -44,14 +44,10 @@ class Stores(BackedUp):
         first = running.result()
         self.assertRegex(first["path"], r"^default/web\.[0-9a-f]{8}$")
 
-        out = self.directory / "by-hand"
-        restic.run_restic(self.target / first["path"], "restore", "--tag", "good", "latest", "--target", out)
-        self.assertEqual(sorted(f.name for f in out.iterdir()), ["disk-data.qcow2", "disk.qcow2", "disk.qcow2.json"])
-        subprocess.run(["qemu-img", "convert", "-O", "raw", out / "disk.qcow2", out / "raw"], check=True)
-        self.assertLessEqual(before, counting_disk.stored_count((out / "raw").read_bytes()))
-        again = cluster.ok("backup", "restore", str(out / "disk.qcow2"), "web2", "--stopped")
-        self.assertEqual([d["bytes"] for d in again["disks"]][1:], [64 << 20])
-        cluster.ok("vm", "delete", "web2", "--force", "--now")
+        with restic.unpacked(self.target / first["path"]) as out:
+            self.assertLessEqual(before, counting_disk.stored_count((out / "disk.raw").read_bytes()))
+            self.assertEqual((out / "disk-data.raw").stat().st_size, 64 << 20)
+            shown.append((out / "manifest.json").read_text())
 
         cluster.ok("policy", "run", "nightly")  # also backs up the cluster state
         self.wait_for_state_backup(cluster)
@@ -61,11 +57,12 @@ class Stores(BackedUp):
         ((second, good),) = self.listed(cluster)
         self.assertTrue(good and second > first["taken_ms"])
         state = restic.run_restic(self.target / stores[0]["path"], "dump", "latest", "cluster.backup")
+        out = self.directory
         (out / "state").write_bytes(state)
         code, _, err = run("restore", str(out / "state"), "--data-dir", str(out / "node"), "--others-are-off")
         self.assertEqual(code, 0, err)
 
-        shown += [cluster[0].log(), state.decode("latin-1"), (out / "disk.qcow2.json").read_text()]
+        shown += [cluster[0].log(), state.decode("latin-1")]
         for words in ("event list", "policy list", "policy show nightly", "vm show web", "backup list web", "metrics"):
             shown.append(json.dumps(cluster.ok(*words.split())))
         self.assertEqual([text for text in shown if restic.PASSPHRASE in text], [])
@@ -153,7 +150,7 @@ class Stores(BackedUp):
         shutil.rmtree(self.target / "clusters")
         (hinted,) = re.findall("`(.*?)`", self.refusal(cluster))
         cluster.ok(*hinted.split())
-        stored = restic.run_restic(self.target / self.back_up(cluster)["path"], "dump", "latest", "disk.qcow2")
+        stored = restic.disk_in(self.target / self.back_up(cluster)["path"])
         self.assertIn(counting_disk.image()[:512], stored)
 
     @full
@@ -176,7 +173,7 @@ class Stores(BackedUp):
         second = self.back_up(cluster)
         self.assertEqual(second["path"], first + "-2")
         self.assertIn("is damaged", second["warning"])
-        self.assertIn(data[-4096:], restic.run_restic(self.target / second["path"], "dump", "latest", "disk.qcow2"))
+        self.assertIn(data[-4096:], restic.disk_in(self.target / second["path"]))
         third = self.back_up(cluster)
         self.assertEqual((third["path"], third["warning"]), (second["path"], ""))
         self.assertLess(third["added_bytes"], 10_000)
@@ -200,7 +197,7 @@ class Stores(BackedUp):
 
         def newest():
             (snapshot,) = json.loads(restic.run_restic(store, "snapshots", "--json", "--tag", "good"))
-            return "parent" in snapshot, restic.run_restic(store, "dump", snapshot["id"], "disk.qcow2")
+            return "parent" in snapshot, restic.disk_in(store, snapshot["id"])
 
         _, first = newest()
         self.assertIn(data[-4096:], first)

@@ -1,16 +1,30 @@
 #include "runtime/cli/commands/data/backup_create.hpp"
 
+#include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "messages/domain/vm_pending.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
 namespace blixard::cli {
 
+/// At a lower rate, the node would take the pauses for a client that has gone.
+tl::expected<std::uint64_t, error> download_rate_of(const invocation& i) {
+  const auto text = i.value("--limit-download").value_or("none");
+  const auto rate = parse_rate(text == "none" ? "0" : text);
+  if (!rate) return build::at_flag("--limit-download", rate.error());
+  if (*rate == 0 || *rate >= 10 * limits::KiB) return rate;
+  return build::refuse("--limit-download: " + build::quoted(text) + " is less than 10K",
+                       "such as 10M");
+}
+
 backup_download::backup_download(const procedure_plan& plan)
     : inv_(plan.inv),
       timeout_ms_(plan.timeout_ms),
-      job_("backup of " + plan.inv.args[0], timeout_ms_) {}
+      job_("backup of " + plan.inv.args[0], timeout_ms_),
+      rate_(download_rate_of(inv_).value_or(0)) {}
 
 task::step backup_download::start(task_clock now) {
   manifest_.taken_ms = now.wall_ms;
@@ -19,9 +33,18 @@ task::step backup_download::start(task_clock now) {
   return send_one(inv_.spec->build(inv_, c));
 }
 
-task::step backup_download::on_reply(const reply& r, task_clock /*now*/, std::size_t which) {
+task::step backup_download::on_reply(const reply& r, task_clock now, std::size_t which) {
   if (stage_ == stage::vm) return on_vm(result_of(r));
-  if (stage_ == stage::copy) return on_chunk(which, result_of(r));
+  if (stage_ == stage::copy) {
+    --chunks_in_flight_;
+    auto got = result_of(r);
+    // Time that has passed unused is credited for at most a second.
+    if (rate_ != 0 && got.ok())
+      paid_until_us_ =
+          std::max(paid_until_us_, (std::max<std::uint64_t>(now.mono_ms, 1000) - 1000) * 1000) +
+          got.answer->piece().data().size() * 1'000'000 / rate_;
+    return paced(on_chunk(which, std::move(got)), now);
+  }
   if (stage_ == stage::snapshot) {
     if (auto next = job_.on_reply(r)) return std::move(*next);
     end_ = job_.end();
@@ -30,7 +53,8 @@ task::step backup_download::on_reply(const reply& r, task_clock /*now*/, std::si
     manifest_.frozen = image_.source().frozen();
     snapshot_node_ = end_.node;
     stage_ = stage::copy;
-    return begin_copy(which + 1);
+    paid_until_us_ = now.mono_ms * 1000;
+    return paced(begin_copy(which + 1), now);
   }
   if (--pending_releases_ > 0) return {.what = task::step::kind::send};
   if (!end_.ok()) return finish_with(std::move(end_));
@@ -38,9 +62,23 @@ task::step backup_download::on_reply(const reply& r, task_clock /*now*/, std::si
   return conclude();
 }
 
-task::step backup_download::on_timer(task_clock /*now*/) {
+task::step backup_download::on_timer(task_clock now) {
   if (stage_ == stage::conclude) return conclude();
-  return stage_ == stage::snapshot ? job_.on_timer() : continue_copy();
+  if (stage_ == stage::snapshot) return job_.on_timer();
+  return paced(held_.empty() ? continue_copy() : task::step{.what = task::step::kind::send}, now);
+}
+
+task::step backup_download::paced(task::step next, task_clock now) {
+  if (stage_ != stage::copy || next.what != task::step::kind::send) return next;
+  std::ranges::move(std::exchange(next.send, {}), std::back_inserter(held_));
+  if (const auto due_ms = paid_until_us_ / 1000; due_ms <= now.mono_ms) {
+    next.send = std::exchange(held_, {});
+    chunks_in_flight_ += next.send.size();
+  } else if (chunks_in_flight_ == 0) {
+    next.what = task::step::kind::wait;
+    next.wait_ms = static_cast<std::uint32_t>(due_ms - now.mono_ms);
+  }
+  return next;
 }
 
 std::vector<request> backup_download::cleanup_requests() {
@@ -62,6 +100,7 @@ task::step backup_download::on_vm(command_result got) {
       *what.mutable_snapshot();  // An unnamed snapshot is private to this backup.
   snapshot_request.set_tenant(build::tenant_of(inv_));
   snapshot_request.set_vm(inv_.args[0]);
+  snapshot_request.set_freeze_seconds(freeze_seconds_of(inv_).value_or(0));
   return job_.start(std::move(what), {});
 }
 

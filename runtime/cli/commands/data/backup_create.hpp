@@ -19,6 +19,9 @@
 
 namespace blixard::cli {
 
+/// Parses --limit-download into bytes per second; 0 means no limit.
+[[nodiscard]] tl::expected<std::uint64_t, error> download_rate_of(const invocation& i);
+
 class backup_download : public procedure {
  public:
   explicit backup_download(const procedure_plan& plan);
@@ -62,12 +65,18 @@ class backup_download : public procedure {
 
   [[nodiscard]] task::step on_vm(command_result got);
   [[nodiscard]] std::vector<request> release_requests() const;
+  /// Holds back the step's requests while the download is ahead of its limit.
+  [[nodiscard]] task::step paced(task::step next, task_clock now);
 
   const std::uint32_t timeout_ms_;
   stage stage_ = stage::vm;
   node_job job_;
   node_id snapshot_node_;  // the node that has the snapshot
   std::size_t pending_releases_ = 0;
+  const std::uint64_t rate_;
+  std::uint64_t paid_until_us_ = 0;  // when the received data has taken its time; monotonic
+  std::vector<request> held_;
+  std::size_t chunks_in_flight_ = 0;
 };
 
 /// Returns the procedure that writes a backup to invocation::stream, in the format of

@@ -1,6 +1,6 @@
-// `backup restore --vm` and `backup test`. A node does all the work
-// (runtime/images/job_restore.cpp), and continues if the client disconnects. The client only starts
-// the job and waits for it.
+// `backup restore --vm`, `backup test`, `backup attach` and `backup detach`. A node does all the
+// work (runtime/images/job_restore.cpp), and continues if the client disconnects. The client only
+// starts the job and waits for it.
 #include <memory>
 #include <string>
 #include <utility>
@@ -11,11 +11,13 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/shapes.hpp"
 
 namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t fetch_level = 2;
+constexpr const char* attached_device = "/dev/disk/by-id/virtio-backup";
 
 tl::expected<pb::TestWishes, error> test_options_of(const invocation& i) {
   pb::TestWishes out;
@@ -38,14 +40,21 @@ tl::expected<pb::BackupFetch, error> fetch_of(const invocation& i) {
   const bool is_test = i.spec->verb == "test";
   pb::BackupFetch out;
   out.set_tenant(build::tenant_of(i));
-  out.set_vm(is_test ? i.args[0] : i.value("--vm").value_or(""));
-  for (const auto& name : {out.vm(), out.tenant()})
+  const bool is_attach = i.spec->verb == "attach";
+  out.set_vm(i.value(is_attach ? "--of" : "--vm").value_or(std::string{i.arg(0)}));
+  if (is_attach) {
+    out.mutable_attach()->set_vm(i.args[0]);
+    out.mutable_attach()->set_disk(i.value("--disk").value_or(""));
+  }
+  for (const auto& name :
+       {out.vm(), out.tenant(), target_vm_of(out), i.value("--disk").value_or(out.vm())})
     if (!is_dns_label(name))
       return build::refuse(build::quoted(name) + " is not a name", label_hint(name));
   out.set_taken(i.value("--taken").value_or(""));
   const auto parsed =
-      is_test ? test_options_of(i).map([&](const auto& as) { *out.mutable_test() = as; })
-              : restore_options_of(i).map([&](const auto& as) { *out.mutable_restore() = as; });
+      is_attach ? build::checked{}
+      : is_test ? test_options_of(i).map([&](const auto& as) { *out.mutable_test() = as; })
+                : restore_options_of(i).map([&](const auto& as) { *out.mutable_restore() = as; });
   if (!parsed) return tl::unexpected(parsed.error());
   if (!i.has("--from") && !i.has("--secrets")) return out;
   return target_of(i, "--from").map([&](const pb::BackupTarget& from) {
@@ -59,8 +68,9 @@ class backup_fetch final : public procedure {
   explicit backup_fetch(const procedure_plan& plan)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
-        job_(inv_.spec->verb == "test" ? "test of the backup of " + inv_.args[0]
-                                       : "restore of " + inv_.value("--vm").value_or(""),
+        job_(inv_.spec->verb == "test"     ? "test of the backup of " + inv_.args[0]
+             : inv_.spec->verb == "attach" ? "attaching a backup to " + inv_.args[0]
+                                           : "restore of " + inv_.value("--vm").value_or(""),
              timeout_ms_) {}
 
   task::step start(task_clock /*now*/) override {
@@ -96,7 +106,9 @@ class backup_fetch final : public procedure {
   /// import without a file.
   task::step on_level(command_result got) {
     if (!got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < fetch_level) return finish_with(feature_level_error());
+    const bool is_new = fetch_.has_attach() || fetch_.restore().replace();
+    if (got.answer->status().level() < (is_new ? layers_level : fetch_level))
+      return finish_with(feature_level_error());
     stage_ = stage::job;
     pb::JobStart what;
     *what.mutable_restore() = fetch_;
@@ -105,7 +117,7 @@ class backup_fetch final : public procedure {
   }
 
   task::step on_job_end() {
-    if (!job_.end().ok() || fetch_.has_test()) return finish_with(job_.end());
+    if (!job_.end().ok() || !fetch_.has_restore()) return finish_with(job_.end());
     stage_ = stage::vm;
     const auto& fetched = job_.end().answer->job().fetched();
     pb::Query q;
@@ -114,8 +126,11 @@ class backup_fetch final : public procedure {
     request_context c;
     c.timeout_ms = timeout_ms_;
     auto next = send_one(build::make_request(frame_kind::query, q, c));
-    next.note = "the backup was taken " + format_utc(fetched.taken_ms()) +
-                (fetched.note().empty() ? "" : "; " + fetched.note());
+    next.note =
+        "the backup was taken " + format_utc(fetched.taken_ms()) +
+        (fetched.note().empty() ? "" : "; " + fetched.note()) +
+        (fetched.snapshot().empty() ? ""
+                                    : "; the replaced disks are in snapshot " + fetched.snapshot());
     return next;
   }
 
@@ -125,6 +140,74 @@ class backup_fetch final : public procedure {
   stage stage_ = stage::level;
   node_job job_;
 };
+
+/// Cancels the task that serves the disk, and waits until it has ended.
+class backup_detach final : public procedure {
+ public:
+  explicit backup_detach(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline{now, timeout_ms_};
+    return on_timer(now);
+  }
+
+  task::step on_timer(task_clock now) override {
+    if (until_.passed(now))
+      return finish_with(
+          make_error(errc::timeout, "the backup is still attached", "see `task list`"));
+    return send_one(build::find_attached_backup(inv_, context(now)));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    if (!got.ok() && (which != 1 || got.failure.code != errc::not_found))
+      return finish_with(std::move(got));
+    if (which == 1) return on_timer(now);
+    const auto& found = got.answer->tasks().items();
+    if (found.empty() && which == 0)
+      return finish_with(make_error(
+          errc::not_found, "VM '" + inv_.args[0] + "' has no backup attached", "see `task list`"));
+    if (found.empty()) {
+      got.answer = nullptr;
+      got.text = "the backup is detached from " + shown_name(build::tenant_of(inv_), inv_.args[0]) +
+                 "; the disk disappears when the guest releases it\n";
+      return finish_with(std::move(got));
+    }
+    if (which != 0) return {.what = task::step::kind::wait, .wait_ms = detach_poll_ms};
+    pb::Command cancel;
+    cancel.set_task_cancel(found[0].id());
+    return send_one(build::propose(frame_kind::command, cancel, context(now)));
+  }
+
+ private:
+  static constexpr std::uint32_t detach_poll_ms = 100;
+
+  [[nodiscard]] request_context context(task_clock now) const {
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.timeout_ms = until_.left_ms(now);
+    return c;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  deadline until_;
+};
+
+std::string attached_text(const pb::BackupFetched& fetched) {
+  return fetched.vm() + " has the backup of " + format_utc(fetched.taken_ms()) +
+         " as the read-only disk " + attached_device +
+         (fetched.note().empty() ? "" : "; " + fetched.note()) + "\n";
+}
+
+json attached_json(const pb::BackupFetched& fetched, std::uint64_t task_id) {
+  return {{"vm", fetched.vm()},
+          {"taken_ms", fetched.taken_ms()},
+          {"device", attached_device},
+          {"task", task_id},
+          {"note", fetched.note()}};
+}
 
 std::string test_job_text(const pb::Job& job) {
   const auto& fetched = job.fetched();
@@ -157,8 +240,34 @@ std::unique_ptr<procedure> make_backup_fetch(const procedure_plan& plan) {
   return within_time_limit(plan, std::make_unique<backup_fetch>(plan));
 }
 
-view test_view() {
-  return plain_view<&pb::Answer::job, test_job_text, test_job_json>(pb::Answer::kJobFieldNumber);
+build::result build::find_attached_backup(const invocation& i, const request_context& c) {
+  return check_vm(i).map([&] {
+    pb::Query q;
+    auto& list = *q.mutable_task_list();
+    list.set_tenant(tenant_of(i));
+    list.set_vm(i.args[0]);
+    list.add_kinds(pb::Task::ATTACH);
+    list.set_only_jobs(true);
+    return make_request(frame_kind::query, q, c);
+  });
+}
+
+std::unique_ptr<procedure> make_backup_detach(const procedure_plan& plan) {
+  return std::make_unique<backup_detach>(plan);
+}
+
+view fetch_view() {
+  return {pb::Answer::kJobFieldNumber,
+          [](const command_result& r, const invocation& inv, std::size_t) {
+            const auto& job = r.answer->job();
+            return inv.spec->verb == "attach" ? attached_text(job.fetched()) : test_job_text(job);
+          },
+          [](const command_result& r, const invocation* inv) {
+            const auto& job = r.answer->job();
+            return inv != nullptr && inv->spec->verb == "attach"
+                       ? attached_json(job.fetched(), job.task())
+                       : test_job_json(job);
+          }};
 }
 
 }  // namespace blixard::cli

@@ -1,8 +1,8 @@
-// `backup list`, `backup run` and `backup delete`: the commands for backups that policies store on
-// a target.
+// `backup list`, `backup run`, `backup protect` and `backup delete`: the commands for backups that
+// policies store on a target.
 //
-//   list, delete:  a node accesses the target for the client (target_request.hpp)
-//   run:           send PolicyRun ─► poll `vm show` until each policy has finished its run
+//   list, protect, delete:  a node accesses the target for the client (target_request.hpp)
+//   run:                    send PolicyRun ─► poll `vm show` until each policy has finished its run
 #include <algorithm>
 #include <array>
 #include <memory>
@@ -11,7 +11,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/data/target_request.hpp"
+#include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
@@ -41,14 +41,17 @@ constexpr std::array run_flags{
               .kind = completes::listed,
               .choices = "policy"},
     tenant, time_limit};
+constexpr std::array protect_flags{taken_flag, from_flag, secrets_flag, tenant};
 constexpr std::array backup_delete_flags{
     flag_spec{.name = "--taken",
               .value = "DATE",
               .help = "delete the backups taken on this date or at this time (UTC), as shown by "
                       "`backup list`"},
-    flag_spec{.name = "--all",
-              .help = "delete all of the VM's backups; if the VM still exists, its newest good "
-                      "backup and those of earlier VMs with its name are kept"},
+    flag_spec{
+        .name = "--all",
+        .help =
+            "delete all of the VM's backups; if the VM still exists, its newest good "
+            "backup and those of earlier VMs with its name are kept; protected backups always are"},
     from_flag,
     secrets_flag,
     tenant,
@@ -56,7 +59,7 @@ constexpr std::array backup_delete_flags{
 
 // ---------------------------------------------------------------- list, delete
 
-/// Builds the request for `backup list` or `backup delete`. The target is added later, because its
+/// Builds the request for a target. The target is added later, because its
 /// secrets may come from a pipe and can be read only once.
 tl::expected<pb::StoreErrand, error> store_request_of(const invocation& i) {
   if (!i.args.empty())
@@ -68,6 +71,14 @@ tl::expected<pb::StoreErrand, error> store_request_of(const invocation& i) {
     return out;
   }
   const auto taken = i.value("--taken");
+  if (i.spec->verb != "delete") {
+    auto& protection = *out.mutable_protect();
+    protection.set_tenant(tenant_of(i));
+    protection.set_vm(i.args[0]);
+    protection.set_taken(taken.value_or(""));
+    protection.set_on(i.spec->verb == "protect");
+    return out;
+  }
   if (taken.has_value() == i.has("--all"))
     return refuse("specify the backups to delete with either --taken TIME or --all",
                   "see `" + command_about("backup list", tenant_of(i), i.args[0]) + "`");
@@ -133,6 +144,10 @@ class store_command final : public procedure {
 
 std::unique_ptr<procedure> make_store_command(const procedure_plan& plan) {
   return std::make_unique<store_command>(plan);
+}
+
+std::unique_ptr<procedure> make_protection(const procedure_plan& plan) {
+  return make_level_gated(plan, layers_level, make_store_command(plan));
 }
 
 // ---------------------------------------------------------------- run
@@ -253,10 +268,19 @@ std::string stores_text(const pb::StoreReport& report) {
   return table.str();
 }
 
+/// An earlier release did not record that the VM was stopped.
+const char* consistency_of(const pb::StoredBackup& b) {
+  return b.stopped() ? "stopped" : b.frozen() ? "application" : "crash";
+}
+
 std::string backups_text(const pb::StoreReport& report) {
-  text_table table({"TAKEN", "STATE", ">SIZE", "POLICY", "CLUSTER", "STORE"});
+  text_table table({"TAKEN", "STATE", ">SIZE", "CONSISTENCY", "POLICY", "CLUSTER", "STORE"});
   for (const auto& b : report.backups())
-    table.add({format_utc(b.taken_ms()), b.good() ? "good" : "unchecked", format_size(b.bytes()),
+    table.add({format_utc(b.taken_ms()),
+               b.is_protected() ? "protected"
+               : b.good()       ? "good"
+                                : "unchecked",
+               format_size(b.bytes()), consistency_of(b),
                dash_if(b.policy().empty(), printable(b.policy())), store_cluster_text(b.store()),
                printable(store_location(b.store()))});
   return table.str();
@@ -269,6 +293,10 @@ std::string store_report_text(const command_result& r, const invocation& inv,
   if (inv.spec->verb == "delete")
     for (const auto& b : report.backups())
       out += "deleted the backup of " + format_utc(b.taken_ms()) + "\n";
+  else if (inv.spec->verb != "list" && !report.backups().empty())
+    out = "the backup of " + format_utc(report.backups(0).taken_ms()) +
+          (report.backups(0).is_protected() ? " is protected: it is kept until `backup unprotect`\n"
+                                            : " is not protected\n");
   else if (!report.backups().empty())
     out = backups_text(report);
   else
@@ -288,9 +316,16 @@ json store_json(const pb::BackupStore& s) {
 }
 
 json stored_backup_json(const pb::StoredBackup& b) {
-  return {{"taken_ms", b.taken_ms()},      {"good", b.good()},     {"bytes", b.bytes()},
-          {"frozen", b.frozen()},          {"policy", b.policy()}, {"id", b.id()},
-          {"store", store_json(b.store())}};
+  return {{"taken_ms", b.taken_ms()},
+          {"good", b.good()},
+          {"bytes", b.bytes()},
+          {"frozen", b.frozen()},
+          {"policy", b.policy()},
+          {"id", b.id()},
+          {"store", store_json(b.store())},
+          {"consistency", consistency_of(b)},
+          {"protected", b.is_protected()},
+          {"incremental", b.has_layers()}};
 }
 
 json store_report_json(const command_result& r, const invocation* /*inv*/) {
@@ -308,6 +343,10 @@ std::string runs_text(const command_result& r, const invocation& inv, std::size_
     out += "backup of " + format_utc(c.good_ms()) + " is good: " + format_size(c.bytes()) + ", " +
            format_size(c.added_bytes()) + " of it new, stored in " +
            printable(c.url() + "/" + c.store()) + "\n";
+    if (!c.why_full().empty())
+      out += "all data was read, because " + printable(c.why_full()) + "\n";
+    else if (c.read_bytes() != 0)
+      out += format_size(c.read_bytes()) + " had changed and was read\n";
     if (c.has_expired()) out += expired_text(c) + "\n";
     if (!c.warning().empty()) out += printable(c.warning()) + "\n";
   }
@@ -322,6 +361,8 @@ json runs_json(const command_result& r, const invocation* inv) {
                       {"taken_ms", c.good_ms()},
                       {"bytes", c.bytes()},
                       {"added_bytes", c.added_bytes()},
+                      {"read_bytes", c.read_bytes()},
+                      {"why_full", c.why_full()},
                       {"target", c.url()},
                       {"path", c.store()},
                       {"deleted", c.expired().count()},
@@ -341,6 +382,14 @@ const resource& backup_store_resource() {
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return within_time_limit(plan, std::make_unique<backup_run_procedure>(plan));
                     }},
+                   {"backup", "protect", one_vm_arg, protect_flags,
+                    "keep a backup, whatever its policy's --keep rules say",
+                    "backup protect web --taken 2026-12-26", action::request, build_store_request,
+                    make_protection},
+                   {"backup", "unprotect", one_vm_arg, protect_flags,
+                    "let a protected backup expire again",
+                    "backup unprotect web --taken 2026-12-26", action::request, build_store_request,
+                    make_protection},
                    {"backup", "delete", one_vm_arg, backup_delete_flags,
                     "delete a VM's backups from the backup target",
                     "backup delete web --taken 2026-12-26", action::request, build_store_request,

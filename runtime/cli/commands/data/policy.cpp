@@ -17,6 +17,7 @@
 #include "runtime/cli/commands/data/target_request.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
@@ -51,6 +52,11 @@ constexpr std::array shared_flags{
     flag_spec{.name = "--all", .help = "select all VMs of the tenant"},
     flag_spec{
         .name = "--at", .value = "HH:MM", .help = "time of day at which the policy runs [02:00]"},
+    flag_spec{
+        .name = "--every",
+        .value = "TIME",
+        .help =
+            "also run at this interval from --at, such as 15m or 6h; `day` means once a day [day]"},
     flag_spec{.name = "--on",
               .value = "DAYS",
               .help = "days on which the policy runs, such as mon-fri or sat,sun [daily]"},
@@ -62,7 +68,7 @@ constexpr std::array shared_flags{
               .help =
                   "retention rules: 7d,4w,6m,2y keeps one backup or snapshot for each of the "
                   "last 7 days, 4 weeks, 6 months and 2 years; a plain number N keeps the newest N "
-                  "[7d,4w,6m; for snapshots 7d]"},
+                  "[7d,4w,6m; for snapshots 7d; with --every also 24]"},
     flag_spec{.name = "--to",
               .value = "URL",
               .help = "backup target: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIRECTORY "
@@ -79,7 +85,8 @@ constexpr std::array shared_flags{
     flag_spec{.name = "--time-limit",
               .value = "TIME",
               .help = "stop a backup or snapshot that takes longer than this, such as 90m [12h]"},
-    on_or_off("--test", "on each run, restore the backup of one VM and check that it boots [on]"),
+    freeze_flag,
+    on_or_off("--test", "once a day, restore the backup of one VM and check that it boots [on]"),
     flag_spec{.name = "--expect",
               .value = "TEXT",
               .help = "console text that shows that the tested VM has booted [login:]"},
@@ -127,6 +134,19 @@ checked read_time(std::string_view text, P& to) {
     return refuse("--at: " + build::quoted(text) + " is not a time of day",
                   "such as 02:00, 18:30 or 6:30pm");
   to.set_minute(*minute);
+  return {};
+}
+
+/// A unit is required, because a plain number would mean seconds.
+checked read_interval(std::string_view text, P& to) {
+  constexpr std::uint64_t minute_ms = 60'000;
+  constexpr std::uint64_t day_ms = minute_ms * 60 * 24;
+  const auto ms = text == "day" ? day_ms : parse_duration_ms(text).value_or(0);
+  if (ms == 0 || ms % minute_ms != 0 || day_ms % ms != 0 || parse_fraction(text, {0, 1e9}))
+    return refuse("--every: " + build::quoted(text) +
+                      " is not a number of minutes or hours that divides a day",
+                  "such as 15m, 90m, 2h or 6h; --on selects days");
+  to.set_every_minutes(static_cast<std::uint32_t>(ms % day_ms / minute_ms));
   return {};
 }
 
@@ -265,6 +285,11 @@ checked read_flags(const invocation& i, pb::PolicySet& to) {
     to.add_fields(static_cast<std::uint32_t>(field));
   };
   read("--at", P::kMinuteFieldNumber, read_time);
+  read("--every", P::kEveryMinutesFieldNumber, read_interval);
+  read(freeze_flag.name, P::kFreezeSecondsFieldNumber, [&i](const std::string&, P& into) {
+    return freeze_seconds_of(i).map(
+        [&](std::uint32_t seconds) { into.set_freeze_seconds(seconds); });
+  });
   read("--on", P::kWeekdaysFieldNumber, read_days);
   read("--zone", P::kZoneFieldNumber, read_zone);
   read("--keep", P::kKeepFieldNumber, read_keep);
@@ -333,6 +358,10 @@ tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
   if (ok && is_new) ok = init_policy(i, policy);
   if (ok) ok = read_flags(i, change);
   if (!ok) return tl::unexpected(ok.error());
+  constexpr std::uint32_t recent_runs_kept =
+      24;  // the rules for days keep only one run of each day
+  if (is_new && policy.every_minutes() != 0 && policy.has_keep() && !i.has("--keep"))
+    policy.mutable_keep()->set_last(recent_runs_kept);
   policy.set_name(i.args[0]);
   if (i.has("--pause") && i.has("--resume"))
     return refuse("--pause and --resume cannot be combined");
@@ -517,8 +546,9 @@ class forget_confirmation final : public preparing_procedure {
 };
 
 std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
-  if (!names_target(plan.inv)) return nullptr;
-  return std::make_unique<target_check>(plan);
+  auto work = names_target(plan.inv) ? std::make_unique<target_check>(plan) : nullptr;
+  if (!plan.inv.has("--every") && !plan.inv.has(freeze_flag.name)) return work;
+  return make_level_gated(plan, layers_level, std::move(work));
 }
 
 std::unique_ptr<procedure> make_forget_confirmation(const procedure_plan& plan) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/calendar.hpp"
 #include "runtime/base/text/names.hpp"
@@ -102,7 +103,12 @@ std::string selection_text(const P& p) {
 }
 
 std::string when_text(const P& p) {
-  return (p.weekdays() == 0 ? "" : days_text(p) + " ") + time_of_day(p) + " " + printable(p.zone());
+  const auto every =
+      p.every_minutes() == 0
+          ? ""
+          : "every " + run_limit::text_of(p.every_minutes() * std::uint64_t{60}) + " from ";
+  return (p.weekdays() == 0 ? "" : days_text(p) + " ") + every + time_of_day(p) + " " +
+         printable(p.zone());
 }
 
 std::string next_text(const P& p) {
@@ -219,6 +225,9 @@ std::string idle_rules_warning(const P& p) {
 /// Returns one line for each setting that has no effect.
 std::string idle_settings_warning(const P& p) {
   std::string out = unmatched_warning(p) + idle_rules_warning(p);
+  if (p.every_minutes() != 0 && p.keep().last() == 0)
+    out += p.name() + " keeps only the last run of each day: add a number to --keep, such as 24," +
+           keep_text(p.keep()) + "\n";
   if (!p.expect().empty() && !p.tests())
     out += p.name() + ": --expect has no effect with --test off\n";
   if (!p.clashes_with().empty())
@@ -276,10 +285,12 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
             : "at most " + format_size(std::uint64_t{p.upload_kib()} * 1024) + " per second");
   if (has_retention(p.action()))
     f.add("time limit", run_limit::text_of(run_limit::seconds_of(p)) + " for each VM");
+  if (p.freeze_seconds() != 0) f.add("freeze timeout", run_limit::text_of(p.freeze_seconds()));
   if (p.action() == P::BACKUP) {
+    const std::string tested = p.every_minutes() == 0 ? "one VM per run" : "one VM per day";
     f.add("test", !p.tests()           ? "off"
-                  : p.expect().empty() ? "one VM per run"
-                                       : "one VM per run, expecting " + printable(p.expect()));
+                  : p.expect().empty() ? tested
+                                       : tested + ", expecting " + printable(p.expect()));
     f.add("cluster state", p.has_state() ? vm_status_text(p.state(), names) : "off");
   }
   f.add("VMs", counts_text(p));
@@ -300,7 +311,8 @@ std::string changed_text(const P& p, const invocation& inv) {
            (has_retention(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
            " shows the progress\n" + unmatched_warning(p);
   std::string out = p.name() + ": " + policy_action_name(p.action()) + " of " + selection_text(p) +
-                    ", " + (p.weekdays() == 0 ? "daily " : "") + when_text(p);
+                    ", " + (p.weekdays() == 0 && p.every_minutes() == 0 ? "daily " : "") +
+                    when_text(p);
   if (has_retention(p.action())) out += ", keeps " + keep_text(p.keep());
   out += p.paused() ? "; paused\n" : "\n";
   out += idle_settings_warning(p);
@@ -360,12 +372,15 @@ json policy_json(const P& p) {
           {"labels", json(selector_texts(p))},
           {"vms", json(std::vector(p.vms().begin(), p.vms().end()))},
           {"at", time_of_day(p)},
+          {"every_minutes", p.every_minutes()},
           {"on", days_text(p)},
           {"zone", p.zone()},
           {"keep", keep_text(p.keep())},
           {"to", p.url()},
           {"limit_upload_bytes", std::uint64_t{p.upload_kib()} * 1024},
           {"time_limit_seconds", has_retention(p.action()) ? run_limit::seconds_of(p) : 0U},
+          {"freeze_timeout_seconds",
+           has_retention(p.action()) ? freeze_limit::seconds_of(p.freeze_seconds()) : 0U},
           {"tests", p.tests()},
           {"expect", p.expect()},
           {"paused", p.paused()},

@@ -1,6 +1,6 @@
 // `backup create` into local files: a standard qcow2 file for each disk, and a manifest with the
-// VM's settings (manifest.hpp). This file also defines the commands `backup restore` and `backup
-// test`.
+// VM's settings (manifest.hpp). This file also defines the commands `backup restore`, `backup
+// test`, `backup attach` and `backup detach`.
 //
 //   snapshot (backup_create.hpp) ─► write chunks to temporary files ─► hash ─► rename all files
 #include <algorithm>
@@ -38,10 +38,17 @@ constexpr std::array restore_args{
     arg_spec{.name = "FILE", .kind = completes::file, .optional = true},
     arg_spec{.name = "VM", .kind = completes::name, .optional = true}};
 constexpr std::array test_args{arg_spec{.name = "VM", .kind = completes::vm}};
-constexpr std::array backup_flags{tenant, time_limit};
+constexpr std::array backup_flags{
+    flag_spec{.name = "--limit-download",
+              .value = "SIZE",
+              .help = "maximum download per second, such as 10M [none]"},
+    freeze_flag, tenant, time_limit};
+constexpr std::array detach_flags{tenant};
 
 result create_backup(const invocation& i, const request_context& c) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  if (const auto seconds = freeze_seconds_of(i); !seconds) return tl::unexpected(seconds.error());
+  if (const auto rate = download_rate_of(i); !rate) return tl::unexpected(rate.error());
   pb::Query query;
   query.mutable_vm_show()->set_tenant(tenant_of(i));
   query.mutable_vm_show()->set_name(i.args[0]);
@@ -272,26 +279,32 @@ class backup_create final : public backup_download {
 };
 
 std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
-  if (plan.inv.stream != nullptr) return within_time_limit(plan, make_backup_stream(plan));
-  return within_time_limit(plan, std::make_unique<backup_create>(plan));
+  auto work =
+      plan.inv.stream != nullptr ? make_backup_stream(plan) : std::make_unique<backup_create>(plan);
+  if (plan.inv.has(freeze_flag.name)) work = make_level_gated(plan, layers_level, std::move(work));
+  return within_time_limit(plan, std::move(work));
 }
 
 }  // namespace
 
 const resource& backup_resource() {
   static const resource all{
-      .commands = {{"backup", "create", create_args, backup_flags,
-                    "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
-                    "backup create web web.qcow2", action::request, create_backup,
-                    make_backup_create},
-                   {"backup", "restore", restore_args, restore_flags,
-                    "restore a VM from a local file or a backup target",
-                    "backup restore web.qcow2 web2", action::request, backup_restore,
-                    make_backup_restore},
-                   {"backup", "test", test_args, test_flags,
-                    "test a VM's backup by booting it without a network", "backup test web",
-                    action::request, fetch_backup, make_backup_fetch}},
-      .views = {test_view(),
+      .commands =
+          {{"backup", "create", create_args, backup_flags,
+            "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
+            "backup create web web.qcow2", action::request, create_backup, make_backup_create},
+           {"backup", "restore", restore_args, restore_flags,
+            "restore a VM from a local file, or VMs from a backup target",
+            "backup restore web.qcow2 web2", action::request, backup_restore, make_backup_restore},
+           {"backup", "test", test_args, test_flags,
+            "test a VM's backup by booting it without a network", "backup test web",
+            action::request, fetch_backup, make_backup_fetch},
+           {"backup", "attach", test_args, attach_flags,
+            "give a running VM a backup as a read-only disk, to get single files back",
+            "backup attach web", action::request, fetch_backup, make_backup_fetch},
+           {"backup", "detach", test_args, detach_flags, "remove the attached backup from a VM",
+            "backup detach web", action::request, find_attached_backup, make_backup_detach}},
+      .views = {fetch_view(),
                 {pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) { return r.text; },
                  [](const command_result& r, const invocation*) {

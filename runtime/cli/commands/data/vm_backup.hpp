@@ -1,5 +1,5 @@
-// Declarations that `backup create`, `backup restore` and `backup test` share (internal to the
-// CLI).
+// Declarations that `backup create`, `backup restore`, `backup test` and `backup attach` share
+// (internal to the CLI).
 #pragma once
 
 #include <array>
@@ -24,9 +24,26 @@ inline constexpr std::array restore_flags{
               .value = "VM",
               .help = "restore this VM's backup from a backup target instead of from FILE",
               .kind = completes::vm},
+    flag_spec{.name = "--all",
+              .help = "restore every VM that has a backup on the target and does not exist, with "
+                      "its networks and rules"},
+    flag_spec{.name = "--label",
+              .value = "K=V",
+              .help = "like --all, for the VMs with this label; also K, !K and K!=V",
+              .repeated = true},
+    flag_spec{
+        .name = "--others-are-off",
+        .help =
+            "with --all: also start the VMs of another cluster, whose hosts you know to be off"},
     taken_flag,
     from_flag,
     secrets_flag,
+    flag_spec{.name = "--replace",
+              .help = "give the existing, stopped VM the backup's disks, and keep its current ones "
+                      "as a snapshot"},
+    flag_spec{.name = "--accept-loss",
+              .help = "with --replace: take no snapshot, because all nodes with the VM's disks are "
+                      "down; with --all, replace the disks of all such VMs"},
     flag_spec{.name = "--as",
               .value = "NAME",
               .help = "name of the restored VM [the original name]",
@@ -42,6 +59,23 @@ inline constexpr std::array restore_flags{
         .value = "HOST:GUEST",
         .help = "forward this host port to a guest port, instead of the original forwarded ports",
         .repeated = true},
+    flag_spec{
+        .name = "--tenant",
+        .value = "T",
+        .help = "tenant of the VM [default]; without FILE and --vm, like --all for this tenant",
+        .kind = completes::name},
+    time_limit};
+
+inline constexpr std::array attach_flags{
+    flag_spec{.name = "--of",
+              .value = "VM",
+              .help = "the VM whose backup to attach [the same VM]",
+              .kind = completes::vm},
+    taken_flag,
+    flag_spec{
+        .name = "--disk", .value = "NAME", .help = "the disk in the backup [the VM's own disk]"},
+    from_flag,
+    secrets_flag,
     tenant,
     time_limit};
 
@@ -62,15 +96,24 @@ inline constexpr std::array test_flags{
 [[nodiscard]] tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i);
 
 namespace build {
-/// Builds the request that starts a node's job for `backup restore --vm` or `backup test`.
+/// Builds the request that starts a node's job for `backup restore --vm`, `backup test` or `backup
+/// attach`.
 result fetch_backup(const invocation& i, const request_context& c);
 /// Validates the command line of `backup restore`. A procedure does the actual work.
 result backup_restore(const invocation& i, const request_context& c);
+/// Builds the first request of `backup detach`.
+result find_attached_backup(const invocation& i, const request_context& c);
+/// Validates the command line of `backup restore --all`, and builds its first request.
+result restore_all(const invocation& i, const request_context& c);
 }  // namespace build
 
+/// Returns true for `backup restore` with --all, --label, or only --tenant.
+[[nodiscard]] bool restores_all(const invocation& i);
+[[nodiscard]] std::unique_ptr<procedure> make_restore_all(const procedure_plan& plan);
+[[nodiscard]] std::unique_ptr<procedure> make_backup_detach(const procedure_plan& plan);
 [[nodiscard]] std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan);
 [[nodiscard]] std::unique_ptr<procedure> make_backup_fetch(const procedure_plan& plan);
-/// Formats the result of a successful `backup test`.
-[[nodiscard]] view test_view();
+/// Formats the result of a successful `backup test` or `backup attach`.
+[[nodiscard]] view fetch_view();
 
 }  // namespace blixard::cli

@@ -146,6 +146,14 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   out.set_name(i.value("--as").value_or(std::string{i.arg(1)}));
   if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
+  if (i.has("--accept-loss") && !i.has("--replace")) return refuse("--accept-loss needs --replace");
+  for (const std::string_view flag : {"--no-publish", "--ip", "--port"})
+    if (i.has(flag) && i.has("--replace"))
+      return refuse(
+          std::string{flag} + " cannot be combined with --replace, which keeps the VM's settings",
+          "see `help vm set`");
+  out.set_replace(i.has("--replace"));
+  out.set_accept_loss(i.has("--accept-loss"));
   out.set_stopped(i.has("--stopped"));
   out.set_no_publish(i.has("--no-publish"));
   for (auto address : i.values("--ip")) {
@@ -166,13 +174,17 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
 }
 
 result build::backup_restore(const invocation& i, const request_context& c) {
+  if (restores_all(i)) return restore_all(i, c);
+  if (i.has("--others-are-off"))
+    return refuse("--others-are-off is only for --all",
+                  "a single VM starts unless --stopped is given");
   if (i.has("--vm") && !i.args.empty())
     return refuse("FILE and --vm cannot be combined", "to rename the restored VM, use --as NAME");
   if (i.has("--vm")) return fetch_backup(i, c);
   if (i.args.empty())
     return refuse("no backup is specified",
-                  "specify a backup FILE, or --vm VM for a backup on a target");
-  for (const std::string_view flag : {"--taken", "--from", "--secrets"})
+                  "specify a backup FILE, or --vm VM or --all for backups on a target");
+  for (const std::string_view flag : {"--taken", "--from", "--secrets", "--replace"})
     if (i.has(flag))
       return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
                     "use --vm VM instead of FILE");
@@ -186,6 +198,7 @@ result build::backup_restore(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan) {
+  if (restores_all(plan.inv)) return within_time_limit(plan, make_restore_all(plan));
   if (plan.inv.has("--vm") && plan.inv.args.empty()) return make_backup_fetch(plan);
   return within_time_limit(plan, std::make_unique<restore_from_file>(plan));
 }

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/text.hpp"
@@ -33,11 +34,11 @@ constexpr std::uint32_t each_weekday = 0x7f;
 
 /// The fields that `policy set` can change. `policy create` also sets the name, tenant and action.
 constexpr std::array settable{
-    P::kLabelsFieldNumber,      P::kVmsFieldNumber,       P::kMinuteFieldNumber,
-    P::kWeekdaysFieldNumber,    P::kZoneFieldNumber,      P::kKeepFieldNumber,
-    P::kUrlFieldNumber,         P::kUploadKibFieldNumber, P::kWithStateFieldNumber,
-    P::kTestsFieldNumber,       P::kExpectFieldNumber,    P::kPausedFieldNumber,
-    P::kLimitSecondsFieldNumber};
+    P::kLabelsFieldNumber,       P::kVmsFieldNumber,          P::kMinuteFieldNumber,
+    P::kWeekdaysFieldNumber,     P::kZoneFieldNumber,         P::kKeepFieldNumber,
+    P::kUrlFieldNumber,          P::kUploadKibFieldNumber,    P::kWithStateFieldNumber,
+    P::kTestsFieldNumber,        P::kExpectFieldNumber,       P::kPausedFieldNumber,
+    P::kLimitSecondsFieldNumber, P::kEveryMinutesFieldNumber, P::kFreezeSecondsFieldNumber};
 
 policy_table& policy_rows(const command_context& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const command_context& w) { return std::get<target_table>(w.tables.all); }
@@ -145,6 +146,12 @@ std::string policy_action_error(const P& policy) {
   if (policy.limit_seconds() > (is_power_policy(policy) ? 0 : run_limit::most_seconds))
     return "--time-limit is only for backups and snapshots, and can be at most " +
            run_limit::text_of(run_limit::most_seconds);
+  if (is_power_policy(policy) && (policy.every_minutes() != 0 || policy.freeze_seconds() != 0))
+    return "--every and --freeze-timeout are only for backups and snapshots";
+  if (policy.every_minutes() != 0 && minutes_of_a_day % policy.every_minutes() != 0)
+    return "--every must divide a day evenly, such as 15m, 2h or 6h";
+  if (policy.freeze_seconds() > freeze_limit::max_seconds)
+    return "--freeze-timeout can be at most " + run_limit::text_of(freeze_limit::max_seconds);
   if (backs_up && policy.url().empty()) return "a backup policy needs a target: add --to";
   if (!backs_up && (!policy.url().empty() || policy.upload_kib() != 0 || policy.tests() ||
                     !policy.expect().empty() || policy.with_state()))
@@ -215,7 +222,11 @@ void store_policy(const command_context& w, P policy, const pb::PolicySet& reque
 
 /// Copies the settable fields that are listed in `fields` from `given` to `policy`.
 template <class Fields>
-void copy_policy_fields(P& policy, P given, const Fields& fields) {
+void copy_policy_fields(const command_context& w, P& policy, P given, const Fields& fields) {
+  if (w.level() < policy_intervals_level) {
+    given.clear_every_minutes();
+    given.clear_freeze_seconds();
+  }
   std::vector<const google::protobuf::FieldDescriptor*> taken;
   for (const int field : settable)
     if (std::ranges::any_of(fields, [field](auto f) { return static_cast<int>(f) == field; }))
@@ -252,7 +263,7 @@ void create_policy(const command_context& w, const pb::PolicySet& request, pb::A
                   "choose another name, or see `help policy set`");
   if (!check_policy_limits(w, tenant_or_default(wanted.tenant()), answer)) return;
   P policy;
-  copy_policy_fields(policy, wanted, settable);
+  copy_policy_fields(w, policy, wanted, settable);
   policy.set_name(wanted.name());
   policy.set_tenant(std::string{tenant_or_default(wanted.tenant())});
   policy.set_action(wanted.action());
@@ -267,10 +278,11 @@ void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answe
       find_visible_policy(w.tables, change.policy().name(), w.tables.caller_permissions);
   if (old == nullptr) return refuse_no_policy(answer, change.policy().name());
   P policy = *old;
-  copy_policy_fields(policy, change.policy(), change.fields());
+  copy_policy_fields(w, policy, change.policy(), change.fields());
   if (policy.url() != old->url()) policy.set_url_index(w.applied.value());
   const bool schedule_changed = policy.minute() != old->minute() || policy.zone() != old->zone() ||
-                                policy.weekdays() != old->weekdays();
+                                policy.weekdays() != old->weekdays() ||
+                                policy.every_minutes() != old->every_minutes();
   // A new schedule applies from now on, including today. Dates missed during a pause are skipped.
   if (schedule_changed) policy.clear_date();
   if (schedule_changed || policy.paused() != old->paused()) {

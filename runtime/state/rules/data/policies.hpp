@@ -42,6 +42,8 @@ inline constexpr std::uint32_t retention_records_level = 3;
 /// From this feature level on, the commands for policies report settings that have no effect, and
 /// accept a target that has lost its backups.
 inline constexpr std::uint32_t policy_checks_level = 3;
+/// From this feature level on, a policy can run at an interval, and has a freeze timeout.
+inline constexpr std::uint32_t policy_intervals_level = 3;
 
 inline constexpr std::size_t policies_max = 100;
 /// Limits for callers who are not admins of all tenants: the policies per tenant, and the number of

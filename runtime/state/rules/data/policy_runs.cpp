@@ -20,6 +20,7 @@
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/policy_view.hpp"
+#include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 
 namespace blixard::state {
@@ -92,6 +93,16 @@ std::string name_for_snapshot(const command_context& w, const pb::Run& run) {
   if (std::get<image_table>(w.tables.all).find(name.text()) != nullptr)
     name.name += "-" + std::to_string(run.id());
   return name.text();
+}
+
+/// A policy with an interval reads a part of the repository only once a day.
+std::uint32_t subset_to_check(const pb::Policy& policy, const pb::Cover& row, std::int64_t now_ms) {
+  const auto day_number = [](std::int64_t ms) {
+    return static_cast<std::uint64_t>(ms / (minute_ms * 60 * 24));
+  };
+  if (policy.every_minutes() == 0) return static_cast<std::uint32_t>(row.good_runs() % subsets) + 1;
+  if (day_number(row.good_ms()) == day_number(now_ms)) return 0;
+  return static_cast<std::uint32_t>(day_number(now_ms) % subsets) + 1;
 }
 
 /// Creates the task for a backup. Snapshots and tests are node jobs, which create their own tasks.
@@ -209,6 +220,11 @@ class run_ending : command_context {
                     {report.bytes(), report.added_bytes(), static_cast<std::uint64_t>(took_ms)},
                     {run_.policy()});
     why.set_said(row_.warning());
+    if (run_.writes_layers()) {
+      row_.set_read_bytes(report.read_bytes());
+      row_.set_why_full(bounded(report.why_full(), run_text_max_bytes));
+      if (!row_.why_full().empty()) why.add_names(row_.why_full());
+    }
     emit_coverage_event(*this, row_, run_.node(), std::move(why));
   }
 
@@ -387,12 +403,14 @@ void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer
   *run.mutable_keep() = policy.keep();
   run.set_upload_kib(policy.upload_kib());
   run.set_expect(policy.expect());
+  run.set_freeze_seconds(policy.freeze_seconds());
   run.set_limit_seconds(run_limit::seconds_of(policy));
   if (next.kind == pb::Run::SNAPSHOT) run.set_snapshot(name_for_snapshot(w, run));
   if (next.kind == pb::Run::BACKUP) {
     const auto since_ms = row->pruned_ms() != 0 ? row->pruned_ms() : row->since_ms();
     run.set_prunes(std::llabs(w.time_ms - since_ms) >= prune_every_ms);
-    run.set_subset(static_cast<std::uint32_t>(row->good_runs() % subsets) + 1);
+    run.set_subset(subset_to_check(policy, *row, w.time_ms));
+    run.set_writes_layers(w.level() >= layers_level);
     begin_backup_task(w, run, *row);
   }
   run_rows(w).put(std::move(run));

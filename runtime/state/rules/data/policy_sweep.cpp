@@ -87,14 +87,15 @@ class sweeper : command_context {
     if (!is_selected) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
     auto row = coverage_row_for(*this, policy_, vm);
     forget_former_target(policy_, row);
-    if (performs_actions_ || !policy_.tests()) row.clear_test_owed();
+    const bool chooses_test = performs_actions_ && (!sweep_.is_repeat() || sweep_.asked() != 0);
+    if (chooses_test || !policy_.tests()) row.clear_test_owed();
     if (performs_actions_ && (vm == nullptr || !has_no_disk_data(*vm, level()))) {
       if (sweep_.is_due() && row.due_index() != policy_.due_index()) mark_run_owed(row);
       if (sweep_.asked() > std::max(row.ended_id(), row.asked())) {
         row.set_asked(sweep_.asked());
         row.set_asked_by(sweep_.asked_by());
       }
-      if (vm != nullptr && policy_.tests()) offer_for_test(row);
+      if (vm != nullptr && policy_.tests() && chooses_test) offer_for_test(row);
     }
     covers_.put(std::move(row));
   }
@@ -249,12 +250,15 @@ void apply_policy_due(const command_context& w, const pb::PolicyDue& due, pb::An
     policy.clear_due_ms();
   }
   if (due.date() != 0) {
-    emit_policy_event(w, policy, make_reason(reason::POLICY_DUE, {due.date(), due.skipped()}));
+    const bool is_repeat = policy.every_minutes() != 0 && due.date() == policy.date();
+    if (!is_repeat || due.skipped() != 0)
+      emit_policy_event(w, policy, make_reason(reason::POLICY_DUE, {due.date(), due.skipped()}));
     policy.set_date(due.date());
     policy.set_due_ms(due.due_ms());
     policy.set_due_index(w.applied.value());
     auto& sweep = begin_sweep(policy);
     sweep.set_is_due(true);
+    sweep.set_is_repeat(is_repeat);
     sweep.set_skipped(due.skipped() != 0);
   }
   all.put(std::move(policy));

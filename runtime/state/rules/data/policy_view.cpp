@@ -1,10 +1,23 @@
 // See policy_view.hpp.
 #include "runtime/state/rules/data/policy_view.hpp"
 
+#include <algorithm>
+
+#include "messages/domain/labels.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
+namespace {
+
+/// Includes a change that is pending until the VM's next start.
+bool is_on_network(const pb::Vm& vm, const std::string& network) {
+  return std::ranges::count(vm.nics(), network, &pb::Nic::network) != 0 ||
+         std::ranges::count(vm.next().nics(), network, &pb::Nic::network) != 0;
+}
+
+}  // namespace
 
 policy_view machine::policies() const noexcept { return policy_view{*t_}; }
 
@@ -29,5 +42,38 @@ std::vector<pb::BackupTarget> policy_view::targets() const {
 }
 
 hash128 policy_view::targets_stamp() const noexcept { return std::get<target_table>(t_.all).sum(); }
+
+std::vector<pb::Network> policy_view::networks_of(const pb::Vm& vm) const {
+  std::vector<pb::Network> out;
+  const auto services = services_of(vm);
+  std::get<network_table>(t_.all).items().for_each([&](const network_table::item& i) {
+    const auto& name = i.message->name();
+    if (is_on_network(vm, name) || std::ranges::count(services, name, &pb::Service::network) != 0)
+      out.push_back(*i.message);
+  });
+  return out;
+}
+
+std::vector<pb::Rule> policy_view::rules_of(const pb::Vm& vm) const {
+  std::vector<pb::Rule> out;
+  std::get<rule_table>(t_.all).items().for_each([&](const rule_table::item& i) {
+    const pb::Rule& rule = *i.message;
+    if (rule.to_tenant() == vm.spec().tenant() && satisfies(vm.spec().labels(), rule.to()) &&
+        (rule.network().empty() || is_on_network(vm, rule.network())))
+      out.push_back(rule);
+  });
+  return out;
+}
+
+std::vector<pb::Service> policy_view::services_of(const pb::Vm& vm) const {
+  std::vector<pb::Service> out;
+  std::get<service_table>(t_.all).items().for_each([&](const service_table::item& i) {
+    if (!is_selected(*i.message, vm)) return;
+    out.push_back(*i.message);
+    out.back().clear_node();
+    out.back().clear_release_index();
+  });
+  return out;
+}
 
 }  // namespace blixard::state

@@ -29,6 +29,12 @@ class policy_view {
   /// Returns a hash that changes whenever targets() changes.
   [[nodiscard]] hash128 targets_stamp() const noexcept;
 
+  /// These return what a backup records, so that a VM can be restored in an empty cluster.
+  [[nodiscard]] std::vector<pb::Network> networks_of(const pb::Vm& vm) const;
+  [[nodiscard]] std::vector<pb::Rule> rules_of(const pb::Vm& vm) const;
+  /// Returns the services that select the VM, without the node that holds their address.
+  [[nodiscard]] std::vector<pb::Service> services_of(const pb::Vm& vm) const;
+
   /// Returns the tables, for calling the functions in policies.hpp.
   [[nodiscard]] const machine::tables& tables() const noexcept { return t_; }
 

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "messages/domain/health_defaults.hpp"
 #include "messages/domain/restores.hpp"
@@ -12,10 +13,16 @@
 #include "runtime/describe/restores.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/access/quotas.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/rules/vm/vm_create.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
@@ -135,9 +142,9 @@ bool make_test(const command_context& w, const pb::Task& task, const pb::Image& 
 
 // ---------------------------------------------------------------- commands
 
-/// Stores the image and then the VM. Removes the image again if the VM cannot be created.
-bool store_image_and_vm(const command_context& w, const pb::Task& task, const pb::Image& image,
-                        const pb::VmCreate& create, pb::Answer& answer) {
+/// Stores the image and then applies `use`. Removes the image again if that fails.
+bool store_image_and_apply(const command_context& w, const pb::Task& task, const pb::Image& image,
+                           const pb::Command& use, pb::Answer& answer) {
   auto& images = std::get<image_table>(w.tables.all);
   if (images.find(image.name()) != nullptr) {
     refuse(answer, errc::conflict, "image " + quote(image.name()) + " already exists",
@@ -148,10 +155,99 @@ bool store_image_and_vm(const command_context& w, const pb::Task& task, const pb
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(task.node());
   if (!nested_succeeded(apply_nested_command(w, c), answer)) return false;
-  *c.mutable_vm_create() = create;
-  if (nested_succeeded(apply_nested_command(w, c), answer)) return true;
+  if (nested_succeeded(apply_nested_command(w, use), answer)) return true;
   images.erase(image.name());
   return false;
+}
+
+void record_restore(const command_context& w, const pb::BackupReturn& request, pb::Vm vm,
+                    pb::Answer& answer) {
+  emit_event(vm, w.now(),
+             make_reason(reason::CAME_FROM_BACKUP, {static_cast<std::uint64_t>(request.taken_ms())},
+                         {request.of()}));
+  *answer.mutable_vm() = vm;
+  w.vms_and_nodes.put_vm(std::move(vm));
+}
+
+// ---------------------------------------------------------------- replacing a VM's disks
+
+bool has_replacement(const command_context& w, const pb::BackupReturn& request) {
+  return request.has_replace() && w.level() >= layers_level;
+}
+
+/// Stops a VM that no node can run, and gives up all replicas of its disks. Returns false and sets
+/// the error in `answer` unless they are lost.
+bool give_up_lost_disks(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
+  if (locations_of(vm, w.level()).empty() || has_reachable_replica(w, vm) || vm.move_to() != 0 ||
+      w.vms_and_nodes.is_present(node_id{vm.node()}) || vm.desired() == pb::DESIRED_DELETED) {
+    refuse(answer, errc::invalid_state, "the disks of " + vm_label(vm) + " are not lost",
+           "omit --accept-loss");
+    return false;
+  }
+  lose_memory(vm, w.now());
+  if (vm.node() != 0) leave_files(vm, false);
+  std::vector<std::uint64_t> nodes;
+  for (const auto& replica : vm.disks(0).copies()) nodes.push_back(replica.node());
+  (void)give_up_replicas(vm, nodes, w.applied);
+  vm.set_node(0);
+  vm.set_pid(0);
+  vm.set_desired(pb::DESIRED_STOPPED);
+  enter_phase(vm, w.now(), pb::PHASE_STOPPED);
+  clear_verdict(vm);
+  clear_why(vm);
+  return true;
+}
+
+bool check_replacement(const command_context& w, const pb::BackupReturn::Replacement& wanted,
+                       pb::Vm& vm, const pb::Image& image, pb::Answer& answer) {
+  if (vm.id() != wanted.vm() || (vm.generation() != wanted.generation() && !wanted.accept_loss())) {
+    refuse(answer, errc::conflict, vm_label(vm) + " was started or changed during the restore",
+           "run the command again");
+    return false;
+  }
+  if (wanted.accept_loss())
+    return give_up_lost_disks(w, vm, answer) && check_can_restore(w, vm, image, answer);
+  if (!locations_of(vm, w.level()).empty() && !has_reachable_replica(w, vm)) {
+    refuse(answer, errc::invalid_state,
+           "no node that has the disks of " + vm_label(vm) +
+               " is up, so they cannot be kept as a snapshot",
+           "--accept-loss gives them up");
+    return false;
+  }
+  return check_can_restore(w, vm, image, answer);
+}
+
+/// The VM keeps its settings. A VM that cannot be started afterwards stays stopped.
+void replace_disks_from_backup(const command_context& w, const pb::BackupReturn& request,
+                               const pb::Task& task, pb::Image image, pb::Answer& answer) {
+  const auto& name = request.create().spec().name();
+  const auto before = w.vms_and_nodes.vm(task.tenant(), name);
+  if (!before) return no_such_vm(w.tables, answer, task.tenant(), name);
+  for (auto& file : *image.mutable_files()) file.add_nodes(task.node());
+  pb::Vm vm = *before;
+  if (!check_replacement(w, request.replace(), vm, image, answer)) return;
+  if (request.only_check()) {
+    if (check_image_quota(w, image, answer)) *answer.mutable_vm() = *before;
+    return;
+  }
+  pb::Command c;
+  auto& restore = *c.mutable_snapshot_restore();
+  restore.set_tenant(task.tenant());
+  restore.set_vm(name);
+  restore.set_image(image.name());
+  restore.set_force(true);
+  w.vms_and_nodes.put_vm(vm);
+  if (!store_image_and_apply(w, task, image, c, answer)) return w.vms_and_nodes.put_vm(*before);
+  if (request.replace().accept_loss()) list_abandoned_disks(w.vms_and_nodes, *before, vm);
+  delete_temporary_image(w, image.name());
+  record_restore(w, request, *w.vms_and_nodes.vm(task.tenant(), name), answer);
+  finish_task(w, task.id());
+  if (request.create().spec().desired() != pb::DESIRED_RUNNING) return;
+  auto& start = *c.mutable_vm_action();
+  start.set_tenant(task.tenant());
+  start.set_name(name);
+  start.set_action(pb::VM_START);
+  (void)apply_nested_command(w, c);
 }
 
 }  // namespace
@@ -160,6 +256,9 @@ void authorize_backup_restore(const machine::tables& t, const pb::Command& c, pe
   const auto& create = c.backup_return().create();
   if (create.restored().has_test())
     return j.require(pb::ROLE_OPERATOR, tenant_or_default(create.spec().tenant()), "`backup test`");
+  if (c.backup_return().has_replace() && t.level() >= layers_level)
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(create.spec().tenant()),
+                     "`backup restore`");
   pb::Command as_vm_create;
   *as_vm_create.mutable_vm_create() = create;
   needs::vm_create(t, as_vm_create, j);
@@ -176,8 +275,13 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
   image.set_tenant(tenant);
   image.set_passing(true);
   create.mutable_spec()->set_image(image.name());
+  const auto has_the_disks = [&](const pb::Vm& vm) {
+    if (!has_replacement(w, request)) return vm.spec().image() == image.name();
+    return task_row(w, request.task()) == nullptr && !vm.disks().empty() &&
+           !image.files().empty() && vm.disks(0).base() == image.files(0).hash();
+  };
   if (const auto made = w.vms_and_nodes.vm(tenant, name);
-      made && made->spec().image() == image.name()) {  // a repeated command
+      made && has_the_disks(*made)) {  // a repeated command
     *answer.mutable_vm() = *made;
     return;
   }
@@ -187,6 +291,8 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
       row->kind() != (is_test ? pb::Task::BACKUP_TEST : pb::Task::RESTORE))
     return refuse(answer, errc::invalid_argument, "no task is restoring this backup");
   const pb::Task task = *row;
+  if (has_replacement(w, request) && !is_test)
+    return replace_disks_from_backup(w, request, task, std::move(image), answer);
   if (is_test && !make_test(w, task, image, create, answer)) return;
   const auto checked = check_vm_with_image(w, create, image);
   if (!nested_succeeded(checked, answer)) return;
@@ -194,13 +300,10 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
     *answer.mutable_vm() = checked.vm();
     return;
   }
-  if (!store_image_and_vm(w, task, image, create, answer)) return;
-  pb::Vm vm = *w.vms_and_nodes.vm(tenant, name);
-  emit_event(vm, w.now(),
-             make_reason(reason::CAME_FROM_BACKUP, {static_cast<std::uint64_t>(request.taken_ms())},
-                         {request.of()}));
-  *answer.mutable_vm() = vm;
-  w.vms_and_nodes.put_vm(std::move(vm));
+  pb::Command c;
+  *c.mutable_vm_create() = std::move(create);
+  if (!store_image_and_apply(w, task, image, c, answer)) return;
+  record_restore(w, request, *w.vms_and_nodes.vm(tenant, name), answer);
   if (!is_test) finish_task(w, task.id());
 }
 

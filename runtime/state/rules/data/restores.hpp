@@ -1,5 +1,6 @@
 // Creates a VM from a backup that a node has fetched from its target, either as a restore or for a
-// restore test.
+// restore test. With `backup restore --replace`, an existing VM is rolled back to the backup
+// instead.
 //
 //   task ─► BackupReturn: stores the image and the VM, or neither ─► the task is done
 //              └─ for a test, the task continues ─► BackupTested ─► task ends, VM is deleted
@@ -21,6 +22,9 @@
 namespace blixard::state {
 
 inline constexpr std::uint32_t restores_level = 2;
+/// From this feature level on, backups consist of layers, can be attached, and can replace a VM's
+/// disks.
+inline constexpr std::uint32_t layers_level = 3;
 
 void authorize_backup_restore(const machine::tables& t, const pb::Command& c, permission_check& j);
 void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& request,

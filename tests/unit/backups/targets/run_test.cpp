@@ -8,18 +8,18 @@
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
-#include <set>
 #include <string>
 #include <thread>
 
 #include "messages/domain/retention.hpp"
+#include "messages/limits.hpp"
 #include "runtime/backups/targets/catalog.hpp"
-#include "runtime/backups/targets/packing.hpp"
 #include "runtime/backups/targets/service.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/base/text/hex.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "tests/unit/base/temporary_directory.hpp"
 
 namespace blixard::backups {
@@ -55,7 +55,7 @@ class runs : public testing::Test {
     work.save_state = [](const std::string& path, const auto&) {
       return write_file(path, "state", false);
     };
-    here.directory = directory / "work";
+    here.data_dir = directory.path();
     restic("");
   }
   ~runs() override { ::setenv("PATH", path_.c_str(), 1); }  // NOLINT(concurrency-mt-unsafe)
@@ -131,7 +131,7 @@ TEST_F(runs, forget_expired_and_unchecked_backups_of_their_policy_by_id) {
   EXPECT_EQ(end.expired().ShortDebugString(), "count: 1 taken_ms: 1");
   EXPECT_TRUE(end.pruned());
   EXPECT_EQ(end.added_bytes(), 3U);
-  EXPECT_FALSE(std::filesystem::exists(here.directory));
+  EXPECT_FALSE(std::filesystem::exists(directory / "backup"));
 }
 
 TEST_F(runs, a_manual_run_does_not_expire_scheduled_backups) {
@@ -301,11 +301,13 @@ TEST_F(runs, restic_is_killed_at_lease_expiry_even_if_the_node_is_frozen) {
 TEST_F(runs, discard_a_partial_or_oversized_download) {
   const store from{target(), "s"};
   restic("*) echo half; fail 'ciphertext verification failed' ;;");
-  EXPECT_EQ(from.dump("a1", "disk.qcow2", directory / "disk").error().cause, problem::damaged);
+  pb::StoredBackup backup;
+  backup.set_id("a1");
+  EXPECT_EQ(from.dump(backup, "disk.qcow2", directory / "disk").error().cause, problem::damaged);
   EXPECT_FALSE(std::filesystem::exists(directory / "disk"));
   restic("*) echo four ;;");
-  EXPECT_TRUE(from.dump("a1", "disk.qcow2", directory / "disk", 5));
-  EXPECT_FALSE(from.dump("a1", "disk.qcow2", directory / "disk", 4));
+  EXPECT_TRUE(from.dump(backup, "disk.qcow2", directory / "disk", 5));
+  EXPECT_FALSE(from.dump(backup, "disk.qcow2", directory / "disk", 4));
 }
 
 TEST_F(runs, deleting_the_only_backup_prunes_the_repository_only_if_the_vm_is_deleted) {
@@ -372,59 +374,61 @@ TEST_F(runs, finished_target_requests_are_evicted_oldest_first) {
   EXPECT_FALSE(all.ask(request, "alice", {}));
 }
 
-// ---------------------------------------------------------------- unchanged disks
-
-constexpr std::size_t block = 65'536;
-
-TEST(fingerprint, depends_on_data_and_offsets_but_not_on_sparseness) {
-  const test::temporary_directory directory;
-  const auto print = [&](const std::string& bytes, std::size_t size) {
-    EXPECT_TRUE(write_file(directory / "raw", bytes, false));
-    std::filesystem::resize_file(directory / "raw", size);
-    return fingerprint_of(directory / "raw", {}).value();
+TEST_F(runs, a_protected_backup_neither_expires_nor_counts_for_the_rules) {
+  work.run.mutable_keep()->Clear();
+  work.run.mutable_keep()->set_last(2);
+  const auto one = [](const std::string& n, const std::string& more) {
+    return R"({"id":"a)" + n + R"(","tags":["good","policy=nightly","date=20261226","taken=)" + n +
+           '"' + more + "]}";
   };
-  const std::string zeroes(block, '\0');
-  const auto size = 4 * block + 512;
-  EXPECT_EQ(print("a", size), print("a" + zeroes + zeroes, size));
-  const std::set all{print("", size),           print("a", size),
-                     print("b", size),          print("a", size + 512),
-                     print(zeroes + "a", size), print(std::string(size - 1, '\0') + "a", size)};
-  EXPECT_EQ(all.size(), 6U);
-  EXPECT_EQ(fingerprint_of(directory / "raw", [] { return false; }).error().code, errc::cancelled);
+  const std::string is_protected = R"(,"protected")";
+  ASSERT_TRUE(write_file(directory / "listed",
+                         "[" + one("1", is_protected) + "," + one("2", "") + "," + one("3", "") +
+                             "," + one("4", is_protected) + "]",
+                         false));
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(calls(), testing::EndsWith(" forget a2\n"));
 }
 
-/// Fixture for backup runs of a VM. Its last good backup, a2, has a disk with the content "same".
-/// Each `restic backup` records the first bytes of the disk file.
+// ---------------------------------------------------------------- the disks of a VM
+
+/// Fixture for the backups of a stopped VM, which has the good backup a2 with one layer. Each
+/// `restic backup` records the first letter of each layer, which is 0 for a placeholder.
 class vm_runs : public runs {
  protected:
   void SetUp() override {
-    if (find_program("qemu-img").empty()) GTEST_SKIP() << "qemu-img is not installed";
     work.run.set_vm_id(7);
-    here.path_of = [this](const pb::ImageFile&) { return directory / "snapshot"; };
-    here.check_space_for_copy = [](const std::string&) { return checked{}; };
-    here.do_job = [this](const auto&...) {
-      EXPECT_TRUE(write_file(directory / "snapshot", disk, false));
-      pb::Image image;
-      image.mutable_source()->set_vm_id(7);
-      image.add_files();
-      return image;
+    work.run.set_writes_layers(true);
+    write_to_disk(0);
+    here.free_bytes = [this](const std::string&) { return free_bytes; };
+    here.open_view = [this](const auto&, const disks::mark_request& mark, const auto&...) {
+      const auto replica = disks::directory_of(directory.path(), "d");
+      disks::vm_view view{
+          .vm = 7, .is_stopped = true, .lease = std::make_shared<disks::view_lease>()};
+      view.disks.push_back({.id = "d", .bytes = disk_bytes, .file = replica + "/data"});
+      disks::mark_idle_replica(replica, mark, view.disks[0]);
+      return view;
     };
-    ASSERT_TRUE(write_file(directory / "snapshot", disk, false));
-    disk_tag =
-        "disk=:" + hex_encode(fingerprint_of(directory / "snapshot", {}).value()) + ":4096:2";
-    lists(R"("good","taken=3")");
+    restic_with("");
+    ASSERT_EQ(run().why_full(), "it is the first backup in its repository");
+    lists(R"("good","layers","taken=3")");
+  }
+  void write_to_disk(std::uint64_t offset) const {
+    const auto file = disks::replica_file::open(directory.path(), "d", disk_bytes, "{}").value();
+    ASSERT_TRUE(file.write(offset, std::as_bytes(std::span{"data"})));
+    file.changes().close();
   }
   void lists(const std::string& tags) const {
-    ASSERT_TRUE(write_file(directory / "listed",
-                           R"([{"id":"a2","tags":[")" + disk_tag + "\"," + tags + "]}]", false));
+    ASSERT_TRUE(write_file(directory / "listed", R"([{"id":"a2","tags":[)" + tags + "]}]", false));
   }
   /// Installs the fake restic. `with_parent` is the shell code for `restic backup --parent`; `more`
   /// adds other `case` branches.
   void restic_with(const std::string& with_parent, const std::string& more = "") const {
     const std::string note =
-        R"(echo $store $(head -c3 work/files/disk.qcow2 | tr '\0' 0) >>stored;)";
+        R"(echo $store $(head -qc1 backup/disk/*/*/* backup/*.qcow2 2>&- | tr '\0' 0) >>stored; cp backup/index . 2>&-;)";
     restic(R"(*"-2 snapshots"*) fail "config: no such file or directory" ;; "catalog "*) ;;
-              *" --parent a2 "*) )" +
+              *" dump --no-lock a2 index") cat index ;;
+              *" --parent "*) )" +
            note + with_parent + R"( ;;
               *" --force "*) )" +
            note + summary("ee", 0) + ";;" + more);
@@ -436,46 +440,70 @@ class vm_runs : public runs {
   }
   [[nodiscard]] std::string stored() const { return read_file(directory / "stored").value_or(""); }
 
-  std::string disk = "same";
-  std::string disk_tag;  // the restic tag that describes the disk
+  static constexpr std::uint64_t disk_bytes = limits::GiB;
+  std::uint64_t free_bytes = limits::GiB;
 };
 
-TEST_F(vm_runs, skip_a_disk_that_is_unchanged_since_the_last_good_backup) {
+TEST_F(vm_runs, read_only_what_has_changed_since_the_last_good_backup) {
+  write_to_disk(300 * limits::MiB);
   restic_with(summary("ee", 1));
-  EXPECT_EQ(run().said(), "");
-  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n"));
-  EXPECT_THAT(calls(), HasSubstr(disk_tag + " .\n")) << "the disk tag is needed by the next run";
+  const auto end = run();
+  EXPECT_EQ(end.said() + end.why_full(), "");
+  EXPECT_EQ(end.read_bytes(), 64 * limits::KiB);
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 0\\.\n"));
 }
 
-TEST_F(vm_runs, read_a_disk_that_changed_or_whose_backup_is_unchecked_or_future_dated) {
-  for (const std::string tags : {R"("taken=3")", R"("good","taken=99999999999999")", ""}) {
-    lists(tags.empty() ? R"("good","taken=3")" : tags);
-    if (tags.empty()) disk = "samf";
+TEST_F(vm_runs, say_why_they_have_read_everything) {
+  const auto why_full = [this] {
     restic_with(summary("ee", 1));
-    EXPECT_EQ(run().said(), "");
-    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* QFI\n")) << tags;
-    EXPECT_THAT(calls(), Not(HasSubstr("--parent"))) << tags;
-  }
+    const auto end = run();
+    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* D\n"));
+    EXPECT_THAT(calls(), Not(HasSubstr("--parent")));
+    return end.why_full();
+  };
+  std::filesystem::remove(directory / "disks/d/changes");
+  EXPECT_THAT(why_full(), HasSubstr("were not all tracked"));
+  ASSERT_TRUE(write_file(directory / "index", "junk", false));
+  EXPECT_THAT(why_full(), HasSubstr("is damaged"));
+  lists(R"("good","taken=3")");
+  EXPECT_THAT(why_full(), HasSubstr("an earlier format"));
+  lists(R"("layers","taken=3")");
+  EXPECT_THAT(why_full(), HasSubstr("the first backup"));
 }
 
-TEST_F(vm_runs, need_space_for_a_temporary_copy_only_if_the_disk_changed) {
-  here.check_space_for_copy = [](const std::string&) -> checked {
-    return tl::unexpected(make_error(errc::disk_full, "no space"));
-  };
-  restic_with(summary("ee", 1));
+TEST_F(vm_runs, write_qcow2_files_while_some_nodes_cannot_read_layers) {
+  work.run.set_writes_layers(false);
+  restic_with("");
   EXPECT_EQ(run().said(), "");
-  disk = "other";
-  EXPECT_EQ(run().said(), "no space");
-  EXPECT_FALSE(std::filesystem::exists(here.directory));
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* Q\n"));
+  EXPECT_THAT(calls(), Not(HasSubstr("layers")));
+  free_bytes = 0;
+  EXPECT_THAT(run().said(), HasSubstr("not enough free space"));
+}
+
+TEST_F(vm_runs, check_the_free_space_first_and_store_one_batch_at_a_time) {
+  if (disks::has_reflinks(directory.path())) GTEST_SKIP() << "with reflinks, layers take no space";
+  write_to_disk(256 * limits::MiB);
+  write_to_disk(512 * limits::MiB);
+  restic_with("case $* in *a2*) " + summary("b1", 1) + ";; *) " + summary("ee", 2) + "; esac");
+  free_bytes = 100 * limits::KiB;
+  EXPECT_THAT(run().said(), HasSubstr("not enough free space"));
+  EXPECT_EQ(stored(), "");
+  EXPECT_FALSE(std::filesystem::exists(directory / "backup"));
+  free_bytes = 200 * limits::KiB;
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 0D\n[^ ]* 00D\n"));
+  EXPECT_THAT(calls(),
+              testing::AllOf(HasSubstr(" --parent b1 "), testing::EndsWith(" forget b1\n")));
 }
 
 TEST_F(vm_runs, store_everything_again_if_restic_may_have_read_a_placeholder) {
   const auto vm_store = path_of_vm(0, "", "", 7).substr(1);
   for (const auto& does : {std::string{"fail 'a file could not be read' 3"}, summary("dd", 0)}) {
-    lists(R"("good","taken=3")");
+    lists(R"("good","layers","taken=3")");
     restic_with(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
-    EXPECT_EQ(run().said(), "");
-    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]* QFI\n"));
+    EXPECT_EQ(run().why_full(), "the repository lacks a part of the previous backup");
+    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 0\n[^ ]* D\n"));
     EXPECT_THAT(calls(),
                 testing::EndsWith(" tag --add good ee\n" + vm_store +
                                   " snapshots --json --no-lock\n" + vm_store + " forget dd\n"));
@@ -486,7 +514,7 @@ TEST_F(vm_runs, write_the_full_disk_to_a_new_repository) {
   restic_with(summary("dd", 1),
               R"(*"-2 check"*) ;; *" check"*) fail "repository contains errors" ;;)");
   EXPECT_EQ(run().said(), "");
-  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]*-2 QFI\n"));
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 0\n[^ ]*-2 D\n"));
 }
 
 /// Fixture with a backup service whose restic hangs in the middle of a run.

@@ -218,5 +218,47 @@ TEST_F(policy_changes, a_test_with_a_future_date_does_not_exempt_its_vm_from_tes
   EXPECT_THAT(finish_runs(), ::testing::Contains("test a"));
 }
 
+struct intervals : policies {
+  intervals() { level = 3; }
+};
+
+TEST_F(intervals, a_policy_runs_at_each_interval_but_tests_and_reads_the_repository_once_a_day) {
+  vm("web", 1);
+  nightly("every_minutes: 360 tests: true freeze_seconds: 300");
+  EXPECT_EQ(listed().items(0).next_ms(), new_year + 14 * hour);
+  at(14 * hour);
+  EXPECT_NE(run_on(1).subset(), 0U);
+  EXPECT_EQ(run_on(1).freeze_seconds(), 300U);
+  EXPECT_TRUE(run_on(1).writes_layers());
+  EXPECT_EQ(finish_runs(), (names{"web", "test web"}));
+  at(20 * hour - 1);
+  EXPECT_EQ(finish_runs(), names{});
+  at(20 * hour);
+  EXPECT_EQ(run_on(1).subset(), 0U);
+  end(run_on(1), "read_bytes: 5 why_full: 'its disk has grown'");
+  EXPECT_EQ(finish_runs(), names{});
+  EXPECT_EQ(cover("web").read_bytes(), 5U);
+  EXPECT_TRUE(
+      events("backup.done").back().ends_with("all data was read, because its disk has grown"));
+  at(day + 9 * hour);  // the run at 02:00 was missed
+  EXPECT_EQ(finish_runs(), (names{"web", "test web"}));
+  EXPECT_EQ(events("policy.due").size(), 2U);
+}
+
+TEST_F(intervals, must_divide_a_day_and_are_only_for_backups_and_snapshots) {
+  for (const auto* bad :
+       {"action: SNAPSHOT keep { last: 1 } every_minutes: 7", "action: STOP every_minutes: 60",
+        "action: SNAPSHOT keep { last: 1 } freeze_seconds: 3601"})
+    EXPECT_EQ(state::testing::code_of(create("bad", bad)), errc::invalid_argument) << bad;
+}
+
+TEST_F(policies, an_interval_is_ignored_while_some_nodes_do_not_know_it) {
+  vm("web", 1);
+  nightly("every_minutes: 360");
+  EXPECT_EQ(listed().items(0).every_minutes(), 0U);
+  at(day + 2 * hour);
+  EXPECT_FALSE(run_on(1).writes_layers());
+}
+
 }  // namespace
 }  // namespace blixard::consensus::policy_tests

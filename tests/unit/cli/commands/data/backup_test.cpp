@@ -173,26 +173,43 @@ struct disk_owner {
   static char letter(std::size_t n) { return static_cast<char>('A' + n); }
 };
 
-/// Runs `backup create`, answering the most recent request first.
+/// Runs `backup create`, answering the most recent request first. Only waiting advances `now`.
 command_result back_up(const std::string& file,
-                       const std::function<pb::Answer(const request&)>& node) {
-  task t(*parse_command(std::vector<std::string>{"backup", "create", "web", file}), {}, 10'000);
+                       const std::function<pb::Answer(const request&)>& node,
+                       const std::string& limit, task_clock& now) {
+  const std::vector<std::string> words{"backup", "create", "web", file, "--limit-download", limit};
+  task t(*parse_command(words), {}, 10'000);
   std::vector<std::pair<std::size_t, request>> waiting;
   std::size_t sent = 0;
-  auto s = t.start({1, 0});
+  auto s = t.start(now);
   while (s.what != kind::finish) {
     for (auto& q : s.send) waiting.emplace_back(sent++, std::move(q));
     if (waiting.empty()) {
       EXPECT_EQ(s.what, kind::wait);
-      s = t.on_timer({1, 0});
+      now.mono_ms += s.wait_ms;
+      s = t.on_timer(now);
       continue;
     }
     const auto [which, q] = std::move(waiting.back());
     waiting.pop_back();
     const auto bytes = node(q).SerializeAsString();
-    s = t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
+    s = t.on_reply(std::as_bytes(std::span(bytes)), now, which);
   }
   return std::move(*s.result);
+}
+
+command_result back_up(const std::string& file,
+                       const std::function<pb::Answer(const request&)>& node) {
+  task_clock now{1, 0};
+  return back_up(file, node, "none", now);
+}
+
+TEST_F(backup_test, a_vm_backup_keeps_to_its_download_limit) {
+  task_clock now{1, 0};
+  ASSERT_TRUE(back_up(directory + "/b.qcow2", disk_owner{400}, "1M", now).ok());
+  EXPECT_NEAR(static_cast<double>(now.mono_ms), 100'000, 10'000);  // the last window is free
+  EXPECT_THAT(back_up(directory + "/c.qcow2", disk_owner{1}, "1K", now).failure.message,
+              HasSubstr("less than 10K"));
 }
 
 TEST_F(backup_test, a_vm_backup_is_complete_after_an_overloaded_node_rejects_reads) {

@@ -53,6 +53,8 @@ TEST(policy, accepts_values_in_common_notations) {
            {"--keep '1Y, 14d,2'", "keep { last: 2 days: 14 years: 1 }"},
            {"--limit-upload 10M", "upload_kib: 10240"},
            {"--time-limit 1.5h", "limit_seconds: 5400 } fields: 16"},
+           {"--every 1.5h", "every_minutes: 90"},
+           {"--freeze-timeout 2m", "freeze_seconds: 120"},
            {"--resume", R"({ name: "n" } fields: 15)"},
            {"--all", R"({ name: "n" } fields: 4 fields: 5)"}})
     EXPECT_THAT(sent("policy set n " + flags), HasSubstr(part)) << flags;
@@ -73,6 +75,10 @@ TEST(policy, rejects_ambiguous_input) {
            {"set n --time-limit 6", "not a duration from 1s to 720h"},
            {"set n --time-limit 0s", "not a duration from"},
            {"set n --time-limit 31d", "not a duration from"},
+           {"set n --every 7h", "divides a day"},
+           {"set n --every 15", "divides a day"},
+           {"set n --every 90s", "divides a day"},
+           {"set n --freeze-timeout 2h", "--freeze-timeout"},
            {"set n --all --vm a", "cannot be combined with"},
            {"set n --pause --resume", "cannot be combined"},
            {"set n", "needs at least one setting to change"},
@@ -81,6 +87,25 @@ TEST(policy, rejects_ambiguous_input) {
            {"create n --do snapshot --all --to /t", "only for --do backup"},
            {"create n --all", "need a target"}})
     EXPECT_THAT(sent("policy " + line), HasSubstr(why)) << line;
+}
+
+TEST(policy, an_interval_keeps_the_recent_runs_unless_rules_are_given) {
+  const std::string create = "policy create n --all --zone UTC --to /t --every 1h";
+  EXPECT_THAT(sent(create), HasSubstr("keep { last: 24 days: 7"));
+  EXPECT_THAT(sent(create + " --keep 2d"), HasSubstr("keep { days: 2 }"));
+}
+
+TEST(backup_restore, rejects_flags_that_contradict_each_other) {
+  for (const auto& [flags, why] : std::vector<std::pair<std::string, std::string>>{
+           {"--all --vm a", "--vm is for a single VM"},
+           {"--label a=b --taken 2026", "--taken is for a single VM"},
+           {"--all a.qcow2", "FILE cannot be combined"},
+           {"--all --replace", "go together"},
+           {"--vm a --accept-loss", "needs --replace"},
+           {"--vm a --replace --ip 10.0.0.2", "keeps the VM's settings"},
+           {"--vm a --others-are-off", "only for --all"},
+           {"a.qcow2 --replace", "--replace"}})
+    EXPECT_THAT(sent("backup restore " + flags), HasSubstr(why)) << flags;
 }
 
 TEST(policy, list_reports_problems_and_escapes_control_characters) {

@@ -1,0 +1,115 @@
+"""The operations of the walk that take and use backups. See steps.py."""
+import contextlib
+import time
+
+import checks
+from expected import Copy, Disk, Vm
+from marker_guest import markers_in
+from rig import Mismatch
+from step import Refused
+from steps import check_copy, operation, power_off, restart, revive_all, roll_back
+
+
+def backup_file(s):
+    return s.rig.directory / f"{s.slot.key}.qcow2"
+
+
+@operation
+def backup_create(s):
+    if s.vm:
+        for old in s.rig.directory.glob(f"{s.slot.key}.*"):
+            old.unlink()
+    s.act("backup create", str(backup_file(s)))
+    s.world.files[s.slot] = Copy.made_of(s.vm)
+    if (found := markers_in(backup_file(s))) != s.vm.system.markers:
+        raise Mismatch("wrong markers", f"the backup has {sorted(found)} instead of {sorted(s.vm.system.markers)}")
+
+
+@operation
+def backup_restore(s):
+    revive_all(s)
+    check_copy(s, s.world.files.get(s.slot), "backup", "restore", str(backup_file(s)), "clone")
+
+
+@operation
+def import_disk(s):
+    """Imports the system disk of a backup as if it came from another hypervisor."""
+    revive_all(s)
+    backup = s.world.files.get(s.slot)
+    if not backup:
+        raise Refused
+    copy = Copy(Vm("new", Disk()), {"": backup.disks[""]})
+    check_copy(s, copy, "vm", "import", str(backup_file(s)), "clone", "--memory", "32M")
+
+
+@operation
+def backup_run(s):
+    s.act("backup run", may=[s.vm and not s.vm.system.markers and "has not used its disk"])
+    s.world.backups[s.slot] = Copy.made_of(s.vm)
+
+
+@operation
+def backup_restore_from_target(s):
+    revive_all(s)
+    check_copy(s, s.world.backups.get(s.slot), "backup", "restore", "--vm", s.slot.name, "--as", "clone")
+
+
+def own_backup(s):
+    """Returns the newest backup, if it is of the present VM."""
+    revive_all(s)
+    backup = s.world.backups.get(s.slot)
+    if not backup or backup.of is not s.vm:
+        raise Refused
+    return backup
+
+
+@operation
+def backup_replace(s):
+    backup = own_backup(s)
+    s.attempt("backup", "restore", "--vm", *s.slot.words, "--replace", "--stopped", row="snapshot restore",
+              must=[s.vm.disks.keys() - backup.disks.keys() and "does not contain disk"],
+              may=[any(saved.megabytes > s.vm.disks.get(name, saved).megabytes
+                       for name, (_, saved) in backup.disks.items()) and "needs a disk of"])
+    (old,) = [image for image in s.rig.read("snapshot", "list")["snapshots"] if "@before-restore-" in image["name"]]
+    for file in old["files"]:
+        path = s.rig.cluster.node(file["nodes"][0]).data / "images" / file["sha256"]
+        for difference in checks.of_markers("the snapshot of the old disks", path, s.vm.disks[file["disk"]].markers):
+            raise Mismatch(*difference)
+    s.rig.ok("snapshot", "delete", old["name"])
+    roll_back(s, backup)
+
+
+@operation
+def backup_attach(s):
+    """The guest cannot release a disk, so even a detached backup stays plugged in until the guest is gone."""
+    own_backup(s)
+    s.attempt("backup", "attach", *s.slot.words, must=[s.vm.state != "running" and "is not a running"])
+    backup_run(s)
+    if s.random.random() < 0.5:
+        s.rig.ok("backup", "detach", *s.slot.words)
+    s.random.choice((restart, power_off))(s)
+
+
+@operation
+def backup_protect(s):
+    """Protects the newest backup, which must then survive a newer one and `backup delete --all`."""
+    own_backup(s)
+    (protected,) = s.rig.ok("backup", "protect", *s.slot.words)["backups"]
+    backup_run(s)
+    with contextlib.suppress(Refused):
+        backup_delete_all(s)
+    if protected["id"] not in [backup["id"] for backup in s.rig.read("backup", "list", *s.slot.words)["backups"]]:
+        raise Mismatch("a protected backup was deleted", protected)
+    taken = time.strftime("%FT%T", time.gmtime(protected["taken_ms"] / 1000))
+    s.rig.ok("backup", "unprotect", *s.slot.words, "--taken", taken)
+
+
+@operation
+def backup_delete_all(s):
+    """The newest backup of an existing VM is kept."""
+    revive_all(s)
+    s.attempt("backup", "delete", *s.slot.words, "--all", "--yes",
+              may=[s.slot not in s.world.backups and "no backup", s.vm and "protected",
+                   s.vm and "is kept", s.vm and "earlier VM"])
+    if not s.vm:
+        s.world.backups.pop(s.slot, None)
