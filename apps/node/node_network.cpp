@@ -203,8 +203,14 @@ network_space enter_network_space(const node_config& config) {
   return std::make_shared<network::private_namespace>(std::move(*space));
 }
 
-node_network open_network(const node_config& config, const std::string& advertise,
-                          const std::vector<std::uint16_t>& ports, const network_space& space) {
+namespace {
+
+void log_network_line(const char* level, const std::string& line) {
+  spdlog::log(spdlog::level::from_str(level), "{}", line);
+}
+
+node_network open_vm_network(const node_config& config, const std::string& advertise,
+                             const std::vector<std::uint16_t>& ports, const network_space& space) {
   // Remove an earlier run's namespace. Its slirp4netns would keep host ports open, including the
   // tunnel's.
   if (space && !*space && needs_no_namespace(config))
@@ -252,13 +258,23 @@ node_network open_network(const node_config& config, const std::string& advertis
     // The host's routes are not visible inside the namespace.
     here.cloud_router = network::cloud_router(network::routes_of_host());
   }
-  out.host = std::make_unique<network::host_network>(
-      std::move(*reconciler), std::move(here),
-      [](const char* level, const std::string& line) {
-        spdlog::log(spdlog::level::from_str(level), "{}", line);
-      },
-      *space);
+  out.host = std::make_unique<network::host_network>(std::move(*reconciler), std::move(here),
+                                                     log_network_line, *space);
   active_network = out.host.get();
+  return out;
+}
+
+}  // namespace
+
+node_network open_network(const node_config& config, const std::string& advertise,
+                          const std::vector<std::uint16_t>& ports, const network_space& space) {
+  auto out = open_vm_network(config, advertise, ports, space);
+  const auto page = std::make_shared<const tl::expected<vm::lease_page, error>>(
+      vm::lease_page::open_readonly(config.data_dir + "/lease"));
+  out.floating = std::make_shared<network::floating_addresses>(
+      config.id, [page] { return *page ? (*page)->current() : vm::lease_value{}; },
+      log_network_line);
+  if (out.host) out.host->cover(out.floating);
   return out;
 }
 

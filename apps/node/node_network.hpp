@@ -19,6 +19,7 @@ namespace blixard::apps {
 struct node_network {
   /// Null if VMs have at most QEMU's user-mode network.
   std::unique_ptr<network::host_network> host;
+  std::shared_ptr<network::floating_addresses> floating;
   std::uint32_t link_mtu = 0;
   bool has_ipv6 = false;
   bool has_nat = false;     // --network nat

@@ -47,6 +47,7 @@ struct described_card {
   std::string model;    // "vmxnet3"
   std::string network;  // "vmbr0, VLAN 20"
   bool is_connected = true;
+  std::vector<std::string> addresses = {};  // the guest's static addresses, such as "192.0.2.5/24"
 };
 
 struct remark {

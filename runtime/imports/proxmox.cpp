@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/imports/description.hpp"
@@ -131,7 +132,9 @@ class proxmox_reader {
     if (is_one_of(kind, "scsi virtio sata ide"))
       read_drive(key, value);
     else if (kind == "net")
-      read_nic(value);
+      read_nic(value, static_addresses(key.substr(kind.size())));
+    else if (kind == "ipconfig" && !static_addresses(key.substr(kind.size())).empty())
+      return;                 // read with its NIC
     else if (kind == "vlan")  // Proxmox 1 lists the NICs of each bridge
       for (const auto card : split(value, ','))
         read_nic(std::string{card} + ",bridge=vmbr" + key.substr(kind.size()));
@@ -179,8 +182,20 @@ class proxmox_reader {
     return 0;
   }
 
+  /// Parses "ip=192.0.2.5/24,gw=192.0.2.1,ip6=auto" for the NIC with this number.
+  [[nodiscard]] std::vector<std::string> static_addresses(const std::string& number) const {
+    std::vector<std::string> out;
+    const auto config = keys_.find("ipconfig" + number);
+    if (config == keys_.end() || !keys_.contains("net" + number)) return out;
+    for (const auto* key : {"ip", "ip6"})
+      if (const auto text = option_of(config->second, key);
+          parse_ip(text.substr(0, text.find('/'))))
+        out.push_back(as_utf8(text));
+    return out;
+  }
+
   /// Parses "virtio=MAC,bridge=vmbr0,tag=20" or "model=virtio,macaddr=MAC,...".
-  void read_nic(std::string_view value) {
+  void read_nic(std::string_view value, std::vector<std::string> addresses = {}) {
     auto model = option_of(value, "model", true);
     auto mac = option_of(value, "macaddr");
     for (const auto part : split(value, ','))
@@ -191,7 +206,9 @@ class proxmox_reader {
     std::string network{option_of(value, "bridge")};
     if (const auto tag = option_of(value, "tag"); !tag.empty())
       network += ", VLAN " + std::string{tag};
+    const auto cards = out_.cards.size();
     out_.add_nic(mac, model, network, !is_one_of(option_of(value, "link_down"), "1 on yes true"));
+    if (out_.cards.size() > cards) out_.cards.back().addresses = std::move(addresses);
     if (const auto rate = option_of(value, "rate"); !rate.empty())
       out_.report_dropped("NIC limit", std::string{rate} + " MB/s");
     if (option_of(value, "firewall") == "1")

@@ -9,11 +9,12 @@
 #include <optional>
 #include <sstream>
 
+#include "messages/domain/networks.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_incoming.hpp"
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/network/host/kernel_settings.hpp"
 #include "runtime/network/host/links.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
 
 namespace blixard::network {
 namespace {
@@ -44,7 +45,7 @@ void find_listeners(const char* table, bool udp, const std::set<host_port>& want
 }  // namespace
 
 std::set<host_port> wanted_ports(const desired_state& all, node_id self) {
-  std::set<host_port> out;
+  auto out = all.service_ports();
   all.each_vm([&](const pb::Vm& vm) {
     for (const auto& p : vm.spec().publish())
       out.insert({static_cast<std::uint16_t>(p.host()), p.udp()});
@@ -159,15 +160,16 @@ std::map<std::string, std::string> conflicting_networks(
   std::map<std::string, std::string> out;
   for (const auto& route : routes) {
     for (const auto& n : networks)
-      if (const auto subnet = parse_subnet(n->subnet()); subnet && conflicts_with(route, *subnet))
+      if (const auto subnet = parse_subnet(n->subnet());
+          subnet && !is_lan(*n) && conflicts_with(route, *subnet))
         out.try_emplace(n->name(),
                         "the network '" + n->name() + "' (" + n->subnet() +
                             ") is not available on this host, which has a conflicting route: " +
                             route_text(route) + "; choose another subnet, or remove that route");
   }
-  if (out.contains(std::string{state::default_network}))
+  if (out.contains(std::string{default_network}))
     for (const auto& n : networks)
-      if (!n->subnet().empty())
+      if (!is_lan(*n))
         out.try_emplace(n->name(),
                         "the network '" + n->name() +
                             "' is not available on this host: it needs the default network");
@@ -175,15 +177,10 @@ std::map<std::string, std::string> conflicting_networks(
 }
 
 std::set<std::string> wanted_bridges(const desired_state& all, node_id self) {
-  std::map<std::string, std::string, std::less<>> known;
-  for (const auto& n : all.networks) known[n->name()] = n->bridge();
   std::set<std::string> out;
   all.each_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != self && !is_migrating_to(vm, self)) return;
-    for (const auto& nic : vm.nics()) {
-      const auto direct = state::parse_bridge_network(nic.network());
-      out.insert(direct ? direct->bridge() : known[nic.network()]);
-    }
+    for (const auto& nic : vm.nics()) out.insert(all.network_of(nic)->bridge());
   });
   out.erase("");
   return out;

@@ -9,12 +9,17 @@
 #include <charconv>
 #include <chrono>
 
+#include "messages/domain/identity.hpp"
 #include "messages/domain/vm_health.hpp"
+#include "messages/domain/vm_incoming.hpp"
+#include "runtime/guard/shared/tap.hpp"
 #include "runtime/network/host/conflicts.hpp"
 #include "runtime/network/host/firewalls.hpp"
 #include "runtime/network/host/kernel_settings.hpp"
+#include "runtime/network/host/lan_report.hpp"
 #include "runtime/network/host/port_probe.hpp"
 #include "runtime/network/host/sysctl_files.hpp"
+#include "runtime/network/plan/bridge_filter.hpp"
 #include "runtime/network/plan/cloud_metadata.hpp"
 #include "runtime/network/plan/flows.hpp"
 #include "runtime/network/plan/plan.hpp"
@@ -26,6 +31,8 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr auto batch_delay = 20ms;  // changes usually arrive in bursts
+/// For this long after a live migration, a VM's TCP connections may continue in either direction.
+constexpr auto arrival_time = 5min;
 /// Each VM may use 1/N of the host's conntrack table.
 constexpr std::uint32_t conntrack_shares = 4;
 /// The nftables features that the per-VM limits need, which some kernels lack. This table is only
@@ -113,6 +120,16 @@ std::vector<std::string> host_network::problems() {
   return out;
 }
 
+std::optional<pb::NodeLans> host_network::lans() {
+  const std::scoped_lock hold{mutex_};
+  return lans_;
+}
+
+void host_network::cover(std::shared_ptr<floating_addresses> addresses) {
+  const std::scoped_lock hold{mutex_};
+  floating_ = std::move(addresses);
+}
+
 std::string host_network::probe_port(ipv4 address, std::uint16_t port) const {
   auto answer = port_answer::silent;
   const auto run_probe = [&] { answer = network::probe_port(address, port); };
@@ -196,8 +213,10 @@ void host_network::handle_wakeup(wakeup&& o) {
   const bool is_first_state = !desired_.nodes;
   bool changed = store_state(std::move(o.view)) || o.uplink_restarted;
   const bool check_routes = o.is_poll_due || o.changes.routing_changed || is_first_state;
+  if (check_routes || !lan_links_) read_lans();
   if (changed || check_routes)
     changed = inspect_host(changed || o.is_poll_due, check_routes) || changed;
+  if (changed || o.is_poll_due) changed = update_arrivals() || changed;
   if (o.changes.routing_changed)
     next_routing_check_ =
         begin + std::clamp<steady::duration>(10 * (steady::now() - begin), check_interval_min,
@@ -206,6 +225,8 @@ void host_network::handle_wakeup(wakeup&& o) {
     replan();
   else if (!missing.empty() && !has_no_firewall)
     apply();
+  if (changed) read_lans();  // applying the plan changes the links
+  if (desired_.nodes && (changed || check_routes)) report_lans();
   if (o.changes.is_table_change_assumed)
     missing.erase(component::table);  // there is no evidence of interference
   report_missing(missing, o.changes);
@@ -262,6 +283,13 @@ bool host_network::inspect_host(bool check_ports, bool check_routes) {
   }
   if (plan_.forwards)
     for (auto& line : conflicting_settings(routes_)) found.push_back(std::move(line));
+  for (auto& line : service_conflicts(desired_)) found.push_back(std::move(line));
+  std::set<std::string> not_floating;
+  for (const auto& [address, why] :
+       floating_conflicts(desired_, lan_links_.value_or(kernel_state{}))) {
+    not_floating.insert(address);
+    found.push_back(why);
+  }
   const auto bridges = wanted_bridges(desired_, here_.self);
   auto current = bridge_mtus(bridges);
   for (const auto& name : bridges)
@@ -272,17 +300,47 @@ bool host_network::inspect_host(bool check_ports, bool check_routes) {
   report_problems(conflicts_, std::move(found));
   const auto before = here_;
   here_.taken = std::move(taken);
+  here_.not_floating = std::move(not_floating);
   here_.unavailable_networks = std::move(unavailable_networks);
   here_.bridges = std::move(current);
   if (check_routes) inspect_kernel();
   return before != here_;
 }
 
+/// Returns true if `here_.arrivals` has changed.
+bool host_network::update_arrivals() {
+  const auto now = steady::now();
+  for (const auto& tap : plan_.incoming_taps) arrivals_[tap] = now;
+  desired_.each_vm([&](const pb::Vm& vm) {
+    if (!is_migrating_to(vm, here_.self)) return;
+    for (const auto& nic : vm.nics()) arrivals_[vm::tap_name(generated_mac_of(nic))] = now;
+  });
+  std::erase_if(arrivals_, [&](const auto& one) { return now - one.second > arrival_time; });
+  std::set<std::string> taps;
+  for (const auto& [tap, since] : arrivals_) taps.insert(tap);
+  return std::exchange(here_.arrivals, taps) != taps;
+}
+
+void host_network::read_lans() {
+  lan_links_ = uses_lans(desired_, here_) ? read_kernel_state() : std::nullopt;
+}
+
+void host_network::report_lans() {
+  if (!lan_links_ && uses_lans(desired_, here_)) return;  // the read has failed
+  auto report = lan_report(desired_, here_, lan_links_.value_or(kernel_state{}));
+  const std::scoped_lock hold{mutex_};
+  lans_ = std::move(report);
+}
+
 /// Reads the kernel's capabilities and limits, and the host's other networks.
 void host_network::inspect_kernel() {
-  if (!std::exchange(kernel_probed_, true))
-    here_.supports_guest_limits =
-        run_tool({find_tool("nft"), "-c", "-f", "-"}, limit_features).ok();
+  if (!std::exchange(kernel_probed_, true)) {
+    const auto accepts = [](const char* table) {
+      return run_tool({find_tool("nft"), "-c", "-f", "-"}, table).ok();
+    };
+    here_.supports_guest_limits = accepts(limit_features);
+    here_.has_bridge_firewall = accepts(bridge_firewall_probe);
+  }
   const auto conntrack_max = read_sysctl("netfilter/nf_conntrack_max");
   std::uint32_t table_size = 0;
   std::from_chars(conntrack_max.data(), conntrack_max.data() + conntrack_max.size(), table_size);
@@ -344,6 +402,7 @@ std::set<port_forward> host_network::wanted_forwards(bool has_overlay) const {
   std::set<port_forward> out;
   if (here_.has_tunnel && !here_.address.empty()) out.insert({{tunnel_port, true}, false});
   if (has_overlay && !here_.address.empty()) out.insert({{overlay_port, true}, false});
+  for (const auto& port : desired_.service_ports()) out.insert({port, false});
   desired_.each_vm([&](const pb::Vm& vm) {
     if (!receives_traffic(vm)) return;
     for (const auto& p : vm.spec().publish())
@@ -390,6 +449,11 @@ void host_network::apply() {
   last_error_ = std::move(error_text);
   const std::scoped_lock hold{mutex_};
   setup_failures_ = std::move(failures);
+  if (!floating_ || !reconciler_.has_filter_of(plan_)) return;
+  std::set<std::string> covered;
+  for (const auto& side : plan_.policies)
+    covered.insert(side.floating.begin(), side.floating.end());
+  floating_->set_covered(std::move(covered));
 }
 
 }  // namespace blixard::network

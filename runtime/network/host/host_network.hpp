@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -12,7 +13,9 @@
 #include <thread>
 #include <vector>
 
+#include "runtime/network/host/floating_addresses.hpp"
 #include "runtime/network/host/interference.hpp"
+#include "runtime/network/host/kernel_state.hpp"
 #include "runtime/network/host/private_namespace.hpp"
 #include "runtime/network/host/reconciler.hpp"
 #include "runtime/network/host/responder.hpp"
@@ -42,6 +45,10 @@ class host_network {
   void update(state::host_view now, bool is_current);
   /// Returns the current network problems on this host, one message each. Thread-safe.
   [[nodiscard]] std::vector<std::string> problems();
+  /// Returns what this host can do on LANs; nothing until it has seen the state. Thread-safe.
+  [[nodiscard]] std::optional<pb::NodeLans> lans();
+  /// Tells `addresses` which floating addresses the firewall covers. Call it before update().
+  void cover(std::shared_ptr<floating_addresses> addresses);
   /// Tests whether a VM on this host listens on the port, and returns the result as a message.
   /// Blocks for at most one second. Thread-safe.
   [[nodiscard]] std::string probe_port(ipv4 address, std::uint16_t port) const;
@@ -71,6 +78,9 @@ class host_network {
   void apply();
   [[nodiscard]] bool inspect_host(bool check_ports, bool check_routes);
   void inspect_kernel();
+  [[nodiscard]] bool update_arrivals();
+  void read_lans();
+  void report_lans();
   void inspect_firewalls(const wakeup& o, bool is_full_check);
   [[nodiscard]] std::vector<std::string> connection_limit_problems();
   void report_problems(std::vector<std::string>& known, std::vector<std::string> found);
@@ -87,13 +97,15 @@ class host_network {
   steady::time_point next_poll_, next_table_check_, next_routing_check_;
   unsigned polls_ = 0;
   desired_state desired_;
-  plan plan_;  // the plan that was applied last
+  std::optional<kernel_state> lan_links_;  // as last read; empty while no LAN is in use
+  plan plan_;                              // the plan that was applied last
   responder responder_;
   interference_tracker interference_;
   std::string last_error_;
   bool firewalls_checked_ = false, firewalls_changed_ = false;
   host_routes routes_;  // at the last check
   bool kernel_probed_ = false;
+  std::map<std::string, steady::time_point> arrivals_;  // taps, and when they were last incoming
   std::uint64_t refused_flows_ = 0;  // connections rejected by the per-VM limit, at the last check
   // The problems last reported: conflicts, blocking firewalls, interference by other programs, and
   // VMs at their connection limit.
@@ -104,6 +116,8 @@ class host_network {
   std::mutex mutex_;         // protects the members below
   state::host_view latest_;  // the latest replicated state
   std::vector<std::string> problems_, setup_failures_;
+  std::optional<pb::NodeLans> lans_;
+  std::shared_ptr<floating_addresses> floating_;
   std::string uplink_problem_;
   bool uplink_restarted_ = false;
   bool stopping_ = false;

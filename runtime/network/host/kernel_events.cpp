@@ -16,6 +16,7 @@
 #include <array>
 #include <fstream>
 
+#include "runtime/network/host/kernel_state.hpp"
 #include "runtime/network/plan/desired_state.hpp"
 
 namespace blixard::network {
@@ -121,6 +122,7 @@ void kernel_events::read_table_events(network_changes& out) {
 
 void kernel_events::read_routing_events(network_changes& out) {
   const auto on_message = [&](const kernel_message& m) {
+    if (m.type == RTM_NEWADDR && is_floating_address(m)) return;  // renewed every second
     out.routing_changed = true;
     component what{};
     if (!removes_our_object(m, what)) return;

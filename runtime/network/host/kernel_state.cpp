@@ -97,6 +97,7 @@ class reader {
          .kind = info.text(IFLA_INFO_KIND),
          .master = all.number<std::uint32_t>(IFLA_MASTER),
          .is_up = (head.ifi_flags & IFF_UP) != 0,
+         .has_carrier = (head.ifi_flags & IFF_RUNNING) != 0,
          .mtu = all.number<std::uint32_t>(IFLA_MTU),
          .mac = hex_encode(all.find(IFLA_ADDRESS), ":"),
          .alias = all.text(IFLA_IFALIAS),
@@ -106,7 +107,8 @@ class reader {
          .forwards6 = setting(conf6, DEVCONF_FORWARDING) != 0,
          .route_localnet = setting(conf4, IPV4_DEVCONF_ROUTE_LOCALNET - 1) != 0,
          .has_ipv6 = !conf6.empty() && setting(conf6, DEVCONF_DISABLE_IPV6) == 0,
-         .accept_ra = setting(conf6, DEVCONF_ACCEPT_RA) != 0};
+         .accept_ra = setting(conf6, DEVCONF_ACCEPT_RA) != 0,
+         .addresses = {}};
     const attributes details{info.find(IFLA_INFO_DATA)};
     l.filters_vlans =
         l.kind == "bridge" && details.number<std::uint8_t>(IFLA_BR_VLAN_FILTERING) != 0;
@@ -117,9 +119,12 @@ class reader {
   void add_address(const kernel_message& m) {
     const auto head = read_as<ifaddrmsg>(m.body);
     const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
-    const auto own = all.find(IFA_LOCAL);
-    out_.lines.insert("address replace " + address_text(own.empty() ? all.find(IFA_ADDRESS) : own) +
-                      "/" + std::to_string(head.ifa_prefixlen) + " dev " + names_[head.ifa_index] +
+    const auto own = all.find(all.find(IFA_LOCAL).empty() ? IFA_ADDRESS : IFA_LOCAL);
+    if (const auto link = out_.links.find(names_[head.ifa_index]);
+        link != out_.links.end() && !is_floating_address(m))
+      link->second.addresses.push_back(ip_from_bytes(own));
+    out_.lines.insert("address replace " + address_text(own) + "/" +
+                      std::to_string(head.ifa_prefixlen) + " dev " + names_[head.ifa_index] +
                       (head.ifa_family == AF_INET6 ? " nodad" : ""));
   }
 
@@ -238,6 +243,12 @@ std::optional<kernel_state> read_kernel_state() {
   std::optional<kernel_state> out;
   for (int i = 0; i < dump_attempts && !out; ++i) out = reader{}.read();
   return out;
+}
+
+bool is_floating_address(const kernel_message& m) {
+  const auto head = read_as<ifaddrmsg>(m.body);
+  return (head.ifa_flags & (IFA_F_PERMANENT | IFA_F_DEPRECATED)) == IFA_F_DEPRECATED &&
+         head.ifa_prefixlen == (head.ifa_family == AF_INET ? 32 : 128);
 }
 
 }  // namespace blixard::network

@@ -8,7 +8,10 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
+#include "runtime/base/text/ip_address.hpp"
+#include "runtime/network/plan/netlink.hpp"
 #include "runtime/network/plan/plan.hpp"
 
 namespace blixard::network {
@@ -18,6 +21,7 @@ struct link_state {
   std::string kind;     // "tun", "bridge", ...; empty for a physical device
   unsigned master = 0;  // index of the bridge or other master; 0 if there is none
   bool is_up = false;   // administrative state, regardless of carrier
+  bool has_carrier = false;
   std::uint32_t mtu = 0;
   std::string mac;  // hexadecimal, with colons
   std::string alias;
@@ -29,6 +33,7 @@ struct link_state {
   bool accept_ra = false;      // accepts IPv6 router advertisements
   bool filters_vlans = false;  // bridges only
   bool has_owner = true;       // taps only: only the owner and root can open the tap
+  std::vector<ip_address> addresses;
 };
 
 struct kernel_state {
@@ -51,5 +56,8 @@ struct kernel_state {
 /// Reads the state of the calling thread's network namespace. Returns nullopt if the kernel did not
 /// return a consistent dump.
 [[nodiscard]] std::optional<kernel_state> read_kernel_state();
+
+/// Returns true if the message is about a single, deprecated address, as floating addresses are.
+[[nodiscard]] bool is_floating_address(const kernel_message& m);
 
 }  // namespace blixard::network

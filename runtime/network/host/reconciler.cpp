@@ -420,8 +420,10 @@ void reconciler::run_steps(const plan& wanted, const kernel_state& current) {
     if (!wanted.steps.contains(it->first)) removals.add(it->second, it->second.remove);
   (void)run(removals);  // errors mean that the object was deleted with its interface
   batch next;
+  const bool is_unguarded = bridge_filter_ != wanted.bridge_filter;
   for (const auto& [name, s] : wanted.steps)
-    if (!current.has(s)) next.add(s, s.make);
+    if (!current.has(s) && !(is_unguarded && wanted.guarded_taps.contains(s.link)))
+      next.add(s, s.make);
   if (const auto errors = run(next); !errors.empty()) add_error(errors);
   applied_steps_ = wanted.steps;
 }
@@ -469,9 +471,13 @@ void reconciler::set_bridge_filter(const std::string& text) {
   if (text == bridge_filter_) return;
   if (text.empty()) {
     (void)change_tables("delete table bridge blixard\n");
-  } else if (const auto done = change_tables(text); !done.ok()) {
-    return add_error("VMs on bridges are not prevented from spoofing MAC addresses: " +
-                     describe_tool_failure("nft", done));
+  } else {
+    const auto change = filter_change(bridge_filter_, text);
+    auto done = change_tables(change);
+    if (!done.ok() && change != text) done = change_tables(text);
+    if (!done.ok())
+      return add_error("the filter for VMs on bridges is not up to date: " +
+                       describe_tool_failure("nft", done));
   }
   bridge_filter_ = text;
 }

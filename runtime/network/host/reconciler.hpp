@@ -56,6 +56,8 @@ class reconciler {
   [[nodiscard]] bool is_router(bool ipv6);
   /// Returns and clears the log message about side effects on the host. Empty if there were none.
   [[nodiscard]] std::string take_notices() { return std::exchange(notices_, {}); }
+  /// Returns true if the kernel has the plan's IPv4 and IPv6 tables.
+  [[nodiscard]] bool has_filter_of(const plan& wanted) const { return filter_ == wanted.filter; }
   /// Removes all objects that the node has created.
   void remove_all();
 

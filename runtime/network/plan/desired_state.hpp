@@ -21,6 +21,21 @@
 
 namespace blixard::network {
 
+struct host_port {
+  std::uint16_t number = 0;
+  bool udp = false;
+  friend auto operator<=>(const host_port&, const host_port&) = default;
+};
+[[nodiscard]] inline host_port host_port_of(const pb::PublishedPort& port) {
+  return {static_cast<std::uint16_t>(port.host()), port.udp()};
+}
+
+/// The pointers are valid as long as the desired_state is.
+struct service_vms {
+  const pb::Service* service = nullptr;
+  std::vector<const pb::Vm*> selected;
+};
+
 /// A view of the replicated state. Its objects are immutable and shared with the state machine.
 struct desired_state : state::host_view {
   desired_state() = default;
@@ -42,12 +57,14 @@ struct desired_state : state::host_view {
     });
   }
   [[nodiscard]] bool has_vms() const;
-};
-
-struct host_port {
-  std::uint16_t number = 0;
-  bool udp = false;
-  friend auto operator<=>(const host_port&, const host_port&) = default;
+  /// Returns the NIC's network, or an empty message if it does not exist.
+  [[nodiscard]] std::shared_ptr<const pb::Network> network_of(const pb::Nic& nic) const;
+  /// Returns the cluster's IPv6 range, or an empty string if it has none yet.
+  [[nodiscard]] std::string range6() const;
+  /// Returns the services, with the VMs that they select.
+  [[nodiscard]] std::vector<service_vms> services() const;
+  /// Returns the ports that services publish on every host.
+  [[nodiscard]] std::set<host_port> service_ports() const;
 };
 
 struct host {
@@ -64,6 +81,8 @@ struct host {
   std::vector<std::uint16_t> own_ports;
   /// Ports that host programs use, with the program's name. These ports are not forwarded to VMs.
   std::map<host_port, std::string> taken;
+  /// The host's own addresses that lie in a floating range. No service may take them over.
+  std::set<std::string> not_floating;
   /// Networks that are unavailable on this host because of conflicting addresses or routes.
   std::set<std::string> unavailable_networks;
   std::map<std::string, std::uint32_t> bridges;  // MTU of each bridge that VMs use
@@ -77,6 +96,10 @@ struct host {
   /// VM.
   bool supports_guest_limits = true;
   std::uint32_t connections_max = 65'536;
+  bool has_bridge_firewall = true;  // the kernel can track connections on bridges
+  /// The taps of VMs that are arriving by live migration, or have just arrived. This host has not
+  /// seen the start of their connections.
+  std::set<std::string> arrivals;
   /// A router that serves cloud metadata (cloud_metadata.hpp); empty if there is none.
   std::string cloud_router;
 

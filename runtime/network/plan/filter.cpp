@@ -1,4 +1,4 @@
-// Generates the node's nftables table, which implements the firewall and NAT for VMs. Its chains:
+// Generates the nftables table with the firewall and NAT of routed VMs and services. Its chains:
 //
 // guests     Anti-spoofing. A VM must send from its own address, and cannot reach the VXLAN tunnel
 //            or cloud metadata services. Packets from another host must have a source address
@@ -6,8 +6,11 @@
 // here       Input. VMs cannot reach the node's own ports, and only nodes may send VXLAN packets.
 // through    Forwarding. A host that was not a router forwards only for its VMs. Each VM has a
 //            limited share of the conntrack table.
+// denied     The inbound deny rules. They also apply on the host that a client enters by, because
+//            the VM's own host sees only that host's address.
 // to_guest   A VM accepts replies, traffic from nodes and published ports, traffic that a rule
-//            allows, and traffic from VMs of the same tenant on the same network.
+//            allows, and what its network's policy allows.
+// from_guest The outbound rules and policies, if there are any.
 // ports_in, ports_out, leaving
 //            NAT. Host ports are forwarded to VMs, and outbound traffic uses the host's address.
 //
@@ -15,56 +18,16 @@
 // is generated every time, but only the difference from the previous text is passed to nft
 // (filter_change.hpp). An `accept` ends evaluation only in this table; other tables still apply.
 #include <algorithm>
-#include <array>
 #include <cstdint>
 #include <map>
 #include <set>
 #include <string>
-#include <string_view>
 
-#include "runtime/network/plan/cloud_metadata.hpp"
+#include "runtime/network/plan/nft_text.hpp"
 #include "runtime/network/plan/plan.hpp"
 
 namespace blixard::network {
 namespace {
-
-/// Formats a set or map on a single line, as filter_change.hpp requires. `elements` is omitted if
-/// empty, because nft rejects an empty list.
-template <class Elements, class Text>
-std::string format_collection(const std::string& kind, const std::string& name,
-                              const std::string& type, const Elements& elements, Text text) {
-  std::string all;
-  for (const auto& one : elements) all += (all.empty() ? "" : ", ") + text(one);
-  return "  " + kind + " " + name + " { type " + type + "; " +
-         (all.empty() ? "" : "elements = { " + all + " } ") + "}\n";
-}
-std::string format_set(const std::string& name, const std::string& type,
-                       const std::set<std::string>& elements) {
-  return format_collection("set", name, type, elements, [](const auto& one) { return one; });
-}
-
-std::string format_link_set(const std::string& name, const std::set<std::string>& links) {
-  return format_collection("set", name, "ifname", links,
-                           [](const auto& one) { return "\"" + one + "\""; });
-}
-
-template <std::size_t N>
-std::string joined(const std::array<std::string_view, N>& all) {
-  std::string out;
-  for (const auto one : all) (out += out.empty() ? "" : ", ") += one;
-  return out;
-}
-
-/// Returns the rules that block cloud metadata services. `only` is a match that starts each rule.
-std::string block_metadata4(const host& here, const std::string& only = {}) {
-  const auto begin = "    " + only + "ip daddr ";
-  const auto& router = here.cloud_router;
-  return begin + "{ " + joined(cloud_services4) + " } drop\n" +
-         (router.empty() ? "" : begin + router + " tcp dport { 80, 8080 } drop\n");
-}
-std::string block_metadata6(const std::string& only = {}) {
-  return "    " + only + "ip6 daddr { " + joined(cloud_services6) + " } drop\n";
-}
 
 /// The nft keywords for an address family, IPv4 or IPv6.
 struct family {
@@ -81,35 +44,31 @@ struct family {
   }
 };
 const family family4;
-const family family6{"ip6", "ipv6_addr", "icmpv6", "ipv6-icmp"};
+const family family6{"ip6", "ipv6_addr", "icmpv6", icmp6_protocol};
 
 class table {
  public:
   table(const firewall_policy& w, const host& here)
       : policy_(w), here_(here), family_(w.is_6 ? family6 : family4) {}
 
-  std::string str() {
-    for (const auto& one : policy_.rules)
-      (one.is_deny ? deny_rules_ : allow_rules_) += format_rule(one);
+  [[nodiscard]] std::string str() const {
     return family_.expand("table IP blixard {}\ndelete table IP blixard\ntable IP blixard {\n") +
-           sets() + chains() + "}\n";
+           sets() + service_objects() + chains() + "}\n";
   }
 
  private:
-  [[nodiscard]] std::string format_rule(const policy_rule& w) const {
-    std::string line = "    IP saddr " + (w.is_range ? "" : std::string{"@"}) + w.from +
-                       " IP daddr @" + w.to + " ";
-    std::string ports;
-    for (const auto& [first, last] : w.ports) {
-      ports += (ports.empty() ? "" : ", ") + std::to_string(first);
-      // Some nft releases reject a range such as "80-80", and with it the whole table.
-      if (last != first) ports += "-" + std::to_string(last);
+  [[nodiscard]] std::string rules(bool outbound, bool is_deny) const {
+    const auto verdict = is_deny ? reject_verdict() : outbound ? "return" : "accept";
+    std::string out;
+    for (const auto& w : policy_.rules) {
+      if (w.rule->outbound() != outbound || w.rule->deny() != is_deny) continue;
+      const auto peer = w.peer_range ? prefix_text(*w.peer_range) : "@" + w.peers;
+      const auto own = "@" + w.own;
+      out += family_.expand("    IP saddr " + (outbound ? own : peer) + " IP daddr " +
+                            (outbound ? peer : own) + " ") +
+             port_match(*w.rule, family_.icmp_protocol) + verdict + "\n";
     }
-    if (!ports.empty())
-      line += w.protocol + " dport { " + ports + " } ";
-    else if (w.protocol != "any")
-      line += "meta l4proto " + (w.protocol == "icmp" ? family_.icmp_protocol : w.protocol) + " ";
-    return family_.expand(line) + (w.is_deny ? reject_verdict() : "accept") + "\n";
+    return out;
   }
 
   [[nodiscard]] std::string reject_verdict() const {
@@ -143,14 +102,64 @@ class table {
         [&](const auto& p) { return port_text(p.first.number) + " : " + endpoint_text(p.second); });
     for (const auto& [name, members] : policy_.sets)
       out += format_set(name, family_.address, members);
-    std::set<std::string> groups;
-    for (const auto& [address, group] : policy_.groups) groups.insert(group);
-    for (const auto& group : groups)
-      out += "  chain from_" + group + " {\n" +
-             family_.expand("    IP saddr @" + group + " accept\n") + "  }\n";
-    return out + format_collection(
-                     "map", "arriving", family_.address + " : verdict", policy_.groups,
-                     [](const auto& slot) { return slot.first + " : jump from_" + slot.second; });
+    auto remote = policy_.entered;
+    std::erase_if(remote, [&](const auto& address) { return policy_.slots.contains(address); });
+    return out + format_set("entered", family_.address, policy_.entered) +
+           format_set("remote", family_.address, remote) +
+           format_link_set("arrivals", here_.arrivals) + default_policies(false) +
+           (policy_.filters_outbound ? default_policies(true) : "");
+  }
+
+  /// Returns the map from each local VM to its network's policy, and the chains that it jumps to.
+  [[nodiscard]] std::string default_policies(bool outbound) const {
+    std::map<std::string, std::string> verdicts, bodies;
+    for (const auto& [address, usual] : policy_.defaults) {
+      const auto policy = outbound ? usual.outbound : usual.inbound;
+      if (!outbound && policy == pb::TRAFFIC_ALLOW) verdicts[address] = "accept";
+      if (policy == (outbound ? pb::TRAFFIC_ALLOW : pb::TRAFFIC_DENY) || verdicts.contains(address))
+        continue;
+      const bool is_tenant = policy == pb::TRAFFIC_TENANT;
+      const auto chain = !outbound   ? "from_" + usual.neighbours
+                         : is_tenant ? "to_" + usual.neighbours
+                                     : std::string{"to_nobody"};
+      verdicts[address] = "jump " + chain;
+      bodies[chain] = !outbound   ? "IP saddr @" + usual.neighbours + " accept"
+                      : is_tenant ? "IP daddr != @" + usual.neighbours + " " + reject_verdict()
+                                  : reject_verdict();
+    }
+    std::string out;
+    for (const auto& [chain, body] : bodies)
+      out += format_chain(chain, family_.expand("    " + body + "\n"));
+    return out + format_collection("map", outbound ? "departing" : "arriving",
+                                   family_.address + " : verdict", verdicts,
+                                   [](const auto& one) { return one.first + " : " + one.second; });
+  }
+
+  /// Returns the chains that spread the connections of services. A floating address leads nowhere
+  /// else, so its chain ends the evaluation.
+  [[nodiscard]] std::string service_objects() const {
+    if (!policy_.has_services) return {};
+    std::string floating, on_hosts;
+    for (const auto& [at, to] : policy_.services) {
+      if (to.backends.empty()) continue;
+      const auto& [address, port] = at;
+      std::string turns;
+      for (std::size_t i = 0; i < to.backends.size(); ++i)
+        turns += (i == 0 ? "" : ", ") + std::to_string(i) + " : " + to.backends[i];
+      (address.empty() ? on_hosts : floating) +=
+          "    " + (address.empty() ? "" : family_.expand("IP daddr " + address + " ")) +
+          (port.udp ? "udp" : "tcp") + " dport " + std::to_string(port.number) +
+          " dnat to numgen inc mod " + std::to_string(to.backends.size()) + " map { " + turns +
+          " } : " + std::to_string(to.guest_port) + "\n";
+    }
+    return format_set("floating", family_.address, policy_.floating) +
+           format_set("lan_backends", family_.address, policy_.lan_backends) +
+           format_chain("floating_ports", floating + "    accept\n") +
+           format_chain("service_ports", on_hosts + "    return\n");
+  }
+  /// Returns the rules if the cluster has services.
+  [[nodiscard]] std::string for_services(const std::string& rules) const {
+    return policy_.has_services ? family_.expand(rules) : std::string{};
   }
 
   /// Returns the sets that block forwarding between the host's own interfaces. With br_netfilter, a
@@ -258,25 +267,72 @@ class table {
             ? ""
             : "    iifname \"bxt*\"" + reject_node_ports +
                   family_.expand("    iifname @between IP saddr != @nodes") + reject_node_ports;
+    // Without this, a floating address would expose the host's own programs.
+    const auto close_floating = for_services(
+        "    IP daddr @floating meta l4proto tcp reject with tcp reset\n"
+        "    IP daddr @floating meta l4proto != " +
+        family_.icmp_protocol + " reject\n");
     return family_.expand(R"(  chain here { type filter hook input priority filter; policy accept;
     udp dport 4789 @th,96,24 7700 IP saddr != @hosts drop
-)") + block_node_ports +
-           connection_limit("iifname", "saddr") + family_.expand(R"(  }
+)") + close_floating +
+           block_node_ports + connection_limit("iifname", "saddr") + outbound_to_host() +
+           family_.expand(R"(  }
   chain through { type filter hook forward priority filter; policy accept;
-    iifname @apart oifname @apart iifname . oifname != @crossed drop
+    ct status dnat IP daddr @entered jump denied
+    iifname "bxt*" IP daddr @entered jump denied
+)") + (policy_.filters_outbound ? "    iifname \"bxt*\" jump from_guest\n" : "") +
+           for_services(R"(    ct status dnat iifname != "bxt*" IP daddr @lan_backends accept
+    ct status dnat oifname != "bxt*" IP saddr @lan_backends accept
+)") + family_.expand(R"(    iifname @apart oifname @apart iifname . oifname != @crossed drop
     iifname . oifname . ether daddr @routed drop
     iifname "bxt*" IP daddr . tcp dport @members reject with tcp reset
 )") + by_uplink +
            connection_limit("iifname", "saddr") + connection_limit("oifname", "daddr") +
-           family_.expand(R"(    oifname "bxt*" jump to_guest
+           "    oifname \"bxt*\" jump to_guest\n  }\n" +
+           family_.expand(
+               R"(  chain from_host { type filter hook output priority filter; policy accept;
+    IP daddr @remote IP daddr @inside jump denied
   }
-  chain to_guest {
-    ct state established,related accept
-)") + deny_rules_ +
-           family_.expand(R"(    ct status dnat accept
+)") + guest_chains();
+  }
+
+  /// Applies the outbound rules to traffic for the host, except for what configures the guest.
+  [[nodiscard]] std::string outbound_to_host() const {
+    if (!policy_.filters_outbound) return {};
+    return "    iifname != \"bxt*\" return\n" +
+           (family_.is_6() ? "    icmpv6 type { nd-router-solicit, nd-neighbor-solicit, "
+                             "nd-neighbor-advert } return\n    udp dport 547 return\n"
+                           : "    udp dport 67 return\n    ip daddr { " + gateway_list() +
+                                 " } meta l4proto { tcp, udp } th dport 53 return\n") +
+           "    jump from_guest\n";
+  }
+
+  [[nodiscard]] std::string guest_chains() const {
+    const auto known = [](const std::string& link, const std::string& verdict) {
+      return "    ct state established,related " + verdict + "\n    " + link + " @arrivals " +
+             tcp_continuation + " " + verdict + "\n";
+    };
+    const auto checked =
+        policy_.trusts_nodes
+            ? family_.expand("    iifname @between IP saddr @nodes IP daddr @entered return\n")
+            : "";
+    auto out =
+        format_chain("denied", known("oifname", "return") + checked + rules(false, true)) +
+        format_chain("to_guest", known("oifname", "accept") + family_.expand(R"(    jump denied
+    ct status dnat accept
     IP saddr @nodes accept
-)") + allow_rules_ +
-           family_.expand("    IP daddr vmap @arriving\n") + "    " + reject_verdict() + "\n  }\n";
+)") + rules(false, false) + family_.expand("    IP daddr vmap @arriving\n    ") +
+                                     reject_verdict() + "\n");
+    if (!policy_.filters_outbound) return out;
+    return out + format_chain("from_guest", known("iifname", "return") + rules(true, true) +
+                                                rules(true, false) +
+                                                family_.expand("    IP saddr vmap @departing\n"));
+  }
+
+  [[nodiscard]] std::string gateway_list() const {
+    std::string out;
+    for (const auto& one : policy_.gateways) out += (out.empty() ? "" : ", ") + one;
+    return out;
   }
 
   [[nodiscard]] std::string nat(const std::string& node_ports_match) const {
@@ -290,8 +346,7 @@ class table {
                                       ? "    iifname \"tap0\" dnat ip to tcp dport map @forwarded\n"
                                       : "";
     // DHCP and DNS requests to the gateway stay with the node, even if a VM publishes that port.
-    std::string gateways;
-    for (const auto& one : policy_.gateways) gateways += (gateways.empty() ? "" : ", ") + one;
+    const auto gateways = gateway_list();
     const std::string skip_gateway_ports =
         gateways.empty() ? ""
                          : "    iifname \"bxt*\" ip daddr { " + gateways +
@@ -300,14 +355,22 @@ class table {
     // which happens when the VM migrates to this host.
     const std::string source_nat =
         policy_.self.empty() ? "masquerade\n" : "snat to " + policy_.self + "\n";
+    // Every host serves a floating address to its own VMs, so that rules see their addresses.
+    const auto floating =
+        for_services("    IP daddr @floating fib daddr type local goto floating_ports\n");
+    // Linux does not route packets for ::1 to another interface.
+    const std::string not_loopback6 = family_.is_6() ? "    ip6 daddr != ::1 " : "    ";
+    const auto services = for_services(not_loopback6 + "fib daddr type local jump service_ports\n");
     return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" +
-           skip_node_ports + skip_gateway_ports + "    " + published + from_host +
+           for_services("    iifname \"bxt*\" IP daddr @floating goto floating_ports\n") +
+           floating + skip_node_ports + skip_gateway_ports + services + "    " + published +
+           from_host +
            "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" +
-           skip_node_ports +
+           floating + skip_node_ports + services +
            (family_.is_6() ? "" : "    ip daddr 127.0.0.1 dnat ip to tcp dport map @forwarded\n") +
-           // Linux does not route packets for ::1 to another interface.
-           (family_.is_6() ? "    ip6 daddr != ::1 " : "    ") + published +
+           not_loopback6 + published +
            "  }\n  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n" +
+           for_services("    ct status dnat IP daddr @lan_backends masquerade\n") +
            (family_.is_6() ? ""
                            : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
                              "    ip saddr 127.0.0.0/8 oifname @between " +
@@ -330,32 +393,9 @@ class table {
   const firewall_policy& policy_;
   const host& here_;
   const family& family_;
-  std::string deny_rules_, allow_rules_;  // the deny rules and the allow rules
 };
 
 }  // namespace
-
-/// Keeps VLAN traffic away from the host, because Linux would respond there on all of its
-/// addresses.
-std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
-                              const std::set<std::string>& on_vlans, const host& here) {
-  const auto links =
-      format_collection("set", "links", "ifname . ether_addr", macs_of_taps,
-                        [](const auto& l) { return "\"" + l.first + "\" . " + l.second; });
-  return "table bridge blixard {}\ndelete table bridge blixard\ntable bridge blixard {\n" + links +
-         format_link_set("on_vlans", on_vlans) +
-         R"(  chain guests { type filter hook prerouting priority -200; policy accept;
-    iifname != "bxt*" return
-    iifname . ether saddr != @links drop
-    iifname . arp saddr ether != @links drop
-)" + block_metadata4(here, "meta protocol ip ") +
-         block_metadata6("meta protocol ip6 ") + R"(  }
-  chain here { type filter hook input priority -200; policy accept;
-    iifname @on_vlans drop
-  }
-}
-)";
-}
 
 std::string filter_for(const firewall_policy& w, const host& here) { return table{w, here}.str(); }
 

@@ -5,34 +5,39 @@
 #include <algorithm>
 
 #include "messages/domain/identity.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/base/text/endpoint.hpp"
-#include "runtime/base/text/hash_text.hpp"
-#include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/ipv6.hpp"
 #include "runtime/guard/shared/tap.hpp"
-#include "runtime/state/rules/cluster/firewall_rules.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/network/plan/vm_selectors.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
+#include "runtime/state/rules/network/networks.hpp"
+#include "runtime/state/rules/network/services.hpp"
 
 namespace blixard::network {
 namespace {
 
-using labels = google::protobuf::RepeatedPtrField<pb::LabelMatch>;
-
 class policy_builder {
  public:
-  policy_builder(const desired_state& all, const host& here, bool ipv6) : all_(all), here_(here) {
+  policy_builder(const desired_state& all, const host& here, bool ipv6)
+      : all_(all), here_(here), range6_(all.range6()) {
     out_.is_6 = ipv6;
+    out_.trusts_nodes = all.nodes->level >= state::lans_level;
     out_.own_ports.insert(here.own_ports.begin(), here.own_ports.end());
-    for (const auto& n : all.networks)
-      if (n->name() == state::default_network) range6_ = n->subnet6();
+    all.of<state::rule_table>().for_each(
+        [&](const auto& i) { unused_rules_.push_back(i.message); });
   }
 
   firewall_policy run() {
     for (const auto& n : all_.networks) add_network(*n);
     all_.nodes->nodes.for_each([&](const state::node_usage& n) { add_host(*n.info); });
-    collect_local_vms();
-    for (const auto* rule : rules_) add_rule(*rule);
+    for (const auto& service : all_.services()) add_service(service);
+    all_.each_vm([this](const pb::Vm& vm) { add_protected_nics(vm); });
+    std::ranges::sort(
+        out_.rules, {}, [](const auto& w) -> const auto& { return w.rule->name(); });
+    for (const auto& name : selectors_.names()) out_.sets[name];
     all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
     // Below network_checks_level, one VM can forward the port that another publishes.
     std::erase_if(out_.forwarded, [this](const auto& forwarded) {
@@ -43,20 +48,14 @@ class policy_builder {
   }
 
  private:
-  /// The VMs that match one combination of tenant, network and labels.
-  struct selector {
-    pb::Rule target;  // only the target fields are set
-    std::set<std::string>* members = nullptr;
-  };
-
   void add_network(const pb::Network& n) {
-    if (n.subnet().empty() || here_.unavailable_networks.contains(n.name())) return;
+    if (is_lan(n) || here_.unavailable_networks.contains(n.name())) return;
     const auto subnet = out_.is_6 ? ipv6_for(range6_, *parse_subnet(n.subnet())) : n.subnet();
     out_.inside.insert(subnet);
-    if (!n.has_nat() || n.nat()) out_.natted.insert(subnet);
+    if (has_nat(n)) out_.natted.insert(subnet);
     const auto plan = state::address_plan::of(n);
     if (!out_.is_6) out_.gateways.insert(to_text(plan->gateway()));
-    if (n.name() != state::default_network) return;
+    if (n.name() != default_network) return;
     for (const auto& [id, address] : node_addresses(*all_.nodes, *plan)) {
       const auto text = out_.is_6 ? ipv6_for(range6_, address) : to_text(address);
       out_.nodes.insert(text);
@@ -75,89 +74,81 @@ class policy_builder {
 
   /// Returns an empty string if the NIC has no address in this family, or its network is
   /// unavailable on this host.
-  [[nodiscard]] std::string address_of(const pb::Vm& vm, const pb::Nic& nic) const {
-    if (here_.unavailable_networks.contains(nic.network()) || (out_.is_6 && !has_ipv6(all_, vm)))
+  [[nodiscard]] std::string usable_address(const pb::Vm& vm, const pb::Nic& nic) const {
+    if (here_.unavailable_networks.contains(nic.network()) ||
+        (out_.is_6 && !is_on_lan(nic) && !has_ipv6(all_, vm)))
       return {};
-    return out_.is_6 ? nic.address6() : nic.address();
+    return address_of(nic, out_.is_6);
   }
 
-  /// Collects the addresses of the local VMs, and the rules that target them.
-  void collect_local_vms() {
-    std::vector<const pb::Rule*> others;
-    all_.of<state::rule_table>().for_each(
-        [&](const auto& i) { others.push_back(i.message.get()); });
-    std::set<std::string> local_rules;
-    all_.each_vm([&](const pb::Vm& vm) {
-      if (node_id{vm.node()} != here_.self) return;
-      for (const auto& nic : vm.nics()) {
-        const auto address = address_of(vm, nic);
-        if (address.empty()) continue;
-        out_.slots[address] = vm::tap_name(generated_mac_of(nic));
-        if (vm.nics_size() > 1)
-          out_.sharing[vm.nics_size()].insert(vm::tap_name(generated_mac_of(nic)));
-        out_.groups[address] = set_name_for(vm.spec().tenant(), nic.network(), {});
-        std::erase_if(others, [&](const pb::Rule* rule) {
-          return state::is_target(*rule, vm, nic) && local_rules.insert(rule->name()).second;
-        });
-      }
-    });
-    all_.of<state::rule_table>().for_each([&](const auto& i) {
-      if (local_rules.contains(i.message->name())) rules_.push_back(i.message.get());
-    });
+  void add_service(const service_vms& all) {
+    const auto& service = *all.service;
+    if (!state::has_ip_version(service, out_.is_6) ||
+        here_.not_floating.contains(service.address()))
+      return;
+    out_.has_services = true;
+    if (!service.address().empty()) out_.floating.insert(service.address());
+    for (const auto* vm : all.selected) {
+      service_vms_.insert(vm->id());
+      if (const auto at = usable_address(*vm, vm->nics(0)); !at.empty() && is_on_lan(vm->nics(0)))
+        out_.lan_backends.insert(at);
+    }
+    std::vector<std::string> backends;
+    for (const auto* vm : state::serving_vms(*all_.nodes, all.selected, out_.is_6))
+      if (auto at = usable_address(*vm, vm->nics(0)); !at.empty())
+        backends.push_back(std::move(at));
+    for (const auto& port : service.ports())
+      if (!service.address().empty() || !here_.taken.contains(host_port_of(port)))
+        out_.services[{service.address(), host_port_of(port)}] = {
+            static_cast<std::uint16_t>(port.guest()), backends};
   }
 
-  /// Returns the name of the set for this selector. The name depends only on the selector, so
-  /// adding a VM or a rule never renames other sets.
-  std::string set_name_for(const std::string& tenant, const std::string& network,
-                           const labels& wanted) {
-    std::set<std::string> in_order;
-    for (const auto& l : wanted) in_order.insert(l.key() + "=" + l.value());
-    auto selector_text = tenant + "/" + network;
-    for (const auto& one : in_order) selector_text += "/" + one;
-    const auto [known, is_new] = names_.try_emplace(selector_text);
-    if (!is_new) return known->second;
-    const auto hash = hash_text(selector_text);
-    auto name = "s" + hex_encode({reinterpret_cast<const char*>(&hash), sizeof hash});
-    while (out_.sets.contains(name)) name += 'x';
-    known->second = name;
-    selector s{.target = {}, .members = &out_.sets[name]};
-    s.target.set_to_tenant(tenant);
-    s.target.set_network(network);
-    *s.target.mutable_to() = wanted;
-    selectors_[{tenant, in_order.empty() ? "" : *in_order.begin()}].push_back(std::move(s));
-    return name;
+  /// Collects the NICs whose traffic this table filters, and their rules.
+  void add_protected_nics(const pb::Vm& vm) {
+    for (const auto& nic : vm.nics()) {
+      const auto address = usable_address(vm, nic);
+      if (address.empty()) continue;
+      const bool is_local = node_id{vm.node()} == here_.self && !is_on_lan(nic);
+      const bool has_ports =
+          &nic == &vm.nics(0) && (!vm.spec().publish().empty() || service_vms_.contains(vm.id()));
+      const bool is_entered = is_on_lan(nic) ? has_firewall(*all_.network_of(nic)) : has_ports;
+      if (is_entered) out_.entered.insert(address);
+      if (is_local) add_local_nic(vm, nic, address);
+      if (!is_local && !is_entered) continue;
+      std::erase_if(unused_rules_, [&](const auto& rule) {
+        const bool applies = (is_local || (rule->deny() && !rule->outbound())) &&
+                             state::is_protected(*rule, vm, nic);
+        if (applies) add_rule(rule);
+        return applies;
+      });
+    }
   }
 
-  /// Returns the rule's source range, which is always given as IPv4. For IPv6, a deny rule blocks
-  /// the corresponding IPv6 addresses, and an allow rule has no effect.
-  [[nodiscard]] std::string source_range(const pb::Rule& rule) const {
-    const auto& range = rule.from_addresses();
-    if (!out_.is_6 || range.empty()) return range;
-    const auto subnet = rule.deny() ? parse_subnet(range) : std::nullopt;
-    if (!subnet) return {};
-    return prefix_of(*subnet) == 0 ? "::/0" : ipv6_for(range6_, *subnet);
+  void add_local_nic(const pb::Vm& vm, const pb::Nic& nic, const std::string& address) {
+    const auto tap = vm::tap_name(generated_mac_of(nic));
+    const auto network = all_.network_of(nic);
+    out_.slots[address] = tap;
+    if (vm.nics_size() > 1) out_.sharing[vm.nics_size()].insert(tap);
+    const auto outbound = policy_of(*network, true);
+    out_.defaults[address] = {policy_of(*network, false), outbound,
+                              selectors_.neighbours_of(vm, nic)};
+    out_.filters_outbound = out_.filters_outbound || outbound != pb::TRAFFIC_ALLOW;
   }
 
-  void add_rule(const pb::Rule& rule) {
-    const auto range = source_range(rule);
-    if (range.empty() && !rule.from_addresses().empty()) return;
-    policy_rule w{.from = range.empty()
-                              ? set_name_for(rule.from_tenant(), rule.network(), rule.from())
-                              : range,
-                  .is_range = !range.empty(),
-                  .to = set_name_for(rule.to_tenant(), rule.network(), rule.to()),
-                  .protocol = rule.protocol(),
-                  .ports = {},
-                  .is_deny = rule.deny()};
-    for (const auto& p : rule.ports()) w.ports.emplace_back(p.first(), p.last());
-    out_.rules.push_back(std::move(w));
+  void add_rule(const std::shared_ptr<const pb::Rule>& rule) {
+    const auto range = state::peer_prefix(*rule, range6_, out_.is_6);
+    if (!range && !rule->from_addresses().empty()) return;
+    out_.rules.push_back(
+        {rule, selectors_.protected_by(*rule), range ? "" : selectors_.peers_of(*rule), range});
+    out_.filters_outbound = out_.filters_outbound || rule->outbound();
   }
 
   void add_vm(const pb::Vm& vm) {
     for (const auto& nic : vm.nics())
-      if (const auto address = address_of(vm, nic); !address.empty()) add_to_sets(vm, nic, address);
-    const auto address = vm.nics().empty() ? std::string{} : address_of(vm, vm.nics(0));
-    if (address.empty()) return;
+      if (const auto address = usable_address(vm, nic); !address.empty())
+        selectors_.each_set_of(vm, nic, [&](const auto& name) { out_.sets[name].insert(address); });
+    const auto address = usable_address(vm, vm.nics(0));
+    if (address.empty() || is_on_lan(vm.nics(0))) return;
     const auto add = [&](auto& to, std::uint32_t port, bool udp, std::uint32_t guest) {
       const host_port p{static_cast<std::uint16_t>(port), udp};
       if (!here_.taken.contains(p)) to.emplace(p, address_port{address, guest});
@@ -170,53 +161,28 @@ class policy_builder {
       add(out_.forwarded, p.host(), false, p.guest());
   }
 
-  void add_to_sets(const pb::Vm& vm, const pb::Nic& nic, const std::string& address) {
-    const auto add_to_matching = [&](const std::string& label) {
-      const auto found = selectors_.find({vm.spec().tenant(), label});
-      if (found == selectors_.end()) return;
-      for (const auto& s : found->second)
-        if (state::is_target(s.target, vm, nic)) s.members->insert(address);
-    };
-    add_to_matching("");
-    for (const auto& l : vm.spec().labels()) add_to_matching(l.key() + "=" + l.value());
-  }
-
   const desired_state& all_;
   const host& here_;
-  std::string range6_;  // the cluster's IPv6 range
-  std::vector<const pb::Rule*> rules_;
-  std::map<std::string, std::string> names_;  // selector text -> set name
-  /// Keyed by tenant and the selector's first label.
-  std::map<std::pair<std::string, std::string>, std::vector<selector>> selectors_;
+  const std::string range6_;
+  std::vector<std::shared_ptr<const pb::Rule>> unused_rules_;
+  std::set<std::uint64_t> service_vms_;
+  vm_selectors selectors_;
   firewall_policy out_;
 };
 
+/// `address` holds raw bytes, as in a flow.
 std::string policy_address_text(const std::string& address) {
-  if (address.size() == sizeof(ipv4)) {
-    ipv4 out = 0;
-    for (const char c : address) out = out << 8U | static_cast<std::uint8_t>(c);
-    return to_text(out);
-  }
-  ipv6 out{};
-  std::copy_n(address.begin(), std::min(address.size(), out.size()), out.begin());
-  return to_text(out);
+  return to_text(ip_from_bytes(address));
 }
 
-std::string address_bytes(std::string_view text) {
-  std::string out;
-  if (const auto four = parse_ipv4(text))
-    for (unsigned shift = 32; shift != 0; shift -= 8)
-      out.push_back(static_cast<char>(*four >> (shift - 8)));
-  else if (const auto six = parse_ipv6(text))
-    out.assign(six->begin(), six->end());
-  return out;
+bool is_in(const std::vector<ip_range>& all, const std::string& address) {
+  return std::ranges::any_of(all, [&](const auto& r) { return r.has(ip_from_bytes(address)); });
 }
 
-bool is_protocol(const policy_rule& w, const flow& f) {
-  if (w.protocol == "tcp") return f.protocol == IPPROTO_TCP;
-  if (w.protocol == "udp") return f.protocol == IPPROTO_UDP;
-  if (w.protocol == "icmp") return f.protocol == IPPROTO_ICMP || f.protocol == IPPROTO_ICMPV6;
-  return true;
+const char* protocol_name(const flow& f) {
+  if (f.protocol == IPPROTO_TCP) return "tcp";
+  if (f.protocol == IPPROTO_UDP) return "udp";
+  return f.protocol == IPPROTO_ICMP || f.protocol == IPPROTO_ICMPV6 ? "icmp" : "other";
 }
 
 }  // namespace
@@ -229,30 +195,8 @@ firewall_policy firewall_policy_of(const desired_state& all, const host& here, b
 
 flow_checker::flow_checker(const firewall_policy& by, std::set<std::string> own)
     : policy_(by), host_addresses_(std::move(own)) {
-  for (const auto& one : by.inside) inside_.push_back(parse(one));
-  for (const auto& one : by.natted) natted_.push_back(parse(one));
-  for (const auto& w : by.rules) sources_.push_back(w.is_range ? parse(w.from) : range{});
-}
-
-flow_checker::range flow_checker::parse(const std::string& text) {
-  const auto slash = text.find('/');
-  range out{.first = address_bytes(text.substr(0, slash)), .bits = 0};
-  out.bits = slash == std::string::npos ? static_cast<unsigned>(out.first.size()) * 8
-                                        : static_cast<unsigned>(std::stoul(text.substr(slash + 1)));
-  return out;
-}
-
-bool flow_checker::range::has(const std::string& address) const noexcept {
-  if (address.size() != first.size()) return false;
-  const auto full_bytes = bits / 8;
-  const auto rest = 8 - bits % 8;
-  return address.compare(0, full_bytes, first, 0, full_bytes) == 0 &&
-         (rest == 8 || static_cast<std::uint8_t>(address[full_bytes]) >> rest ==
-                           static_cast<std::uint8_t>(first[full_bytes]) >> rest);
-}
-
-bool flow_checker::is_in(const std::vector<range>& all, const std::string& address) noexcept {
-  return std::ranges::any_of(all, [&](const range& r) { return r.has(address); });
+  for (const auto& one : by.inside) inside_.push_back(parse_prefix(one).value_or(ip_range{}));
+  for (const auto& one : by.natted) natted_.push_back(parse_prefix(one).value_or(ip_range{}));
 }
 
 bool flow_checker::is_host_address(const std::string& address) const {
@@ -260,44 +204,54 @@ bool flow_checker::is_host_address(const std::string& address) const {
          (address.size() == sizeof(ipv4) && address[0] == '\x7f');
 }
 
-/// Returns the VM endpoint to which the flow's destination port is mapped, or null if there is
-/// none.
-const address_port* flow_checker::mapping_of(const flow& f) const {
+/// Returns the VM endpoints to which the flow's destination port is mapped.
+std::vector<address_port> flow_checker::mappings_of(const flow& f) const {
   const bool udp = f.protocol == IPPROTO_UDP;
-  const bool is_for_gateway = policy_.gateways.contains(policy_address_text(f.to)) &&
-                              is_in(inside_, f.from) && (f.to_port == 53 || f.to_port == 67);
-  if (!is_host_address(f.to) || !(udp || f.protocol == IPPROTO_TCP) || is_for_gateway ||
-      (!udp && policy_.own_ports.contains(f.to_port)))
-    return nullptr;
+  const auto to = policy_address_text(f.to);
+  const bool is_floating = policy_.floating.contains(to);
+  const bool is_for_node = (policy_.gateways.contains(to) && is_in(inside_, f.from) &&
+                            (f.to_port == 53 || f.to_port == 67)) ||
+                           (!udp && policy_.own_ports.contains(f.to_port));
+  const bool is_served = is_floating ? is_host_address(f.to) || is_in(inside_, f.from)
+                                     : is_host_address(f.to) && !is_for_node;
+  if (!is_served || !(udp || f.protocol == IPPROTO_TCP)) return {};
   const host_port port{f.to_port, udp};
-  if (f.to == address_bytes("127.0.0.1"))
-    if (const auto it = policy_.forwarded.find(port); it != policy_.forwarded.end())
-      return &it->second;
-  const auto it = policy_.published.find(port);
-  return it == policy_.published.end() ? nullptr : &it->second;
+  std::vector<address_port> out;
+  if (const auto it = policy_.services.find({is_floating ? to : "", port});
+      it != policy_.services.end())
+    for (const auto& backend : it->second.backends)
+      out.emplace_back(backend, it->second.guest_port);
+  if (is_floating || !out.empty()) return out;
+  if (const auto it = policy_.forwarded.find(port);
+      to == "127.0.0.1" && it != policy_.forwarded.end())
+    return {it->second};
+  if (const auto it = policy_.published.find(port); it != policy_.published.end())
+    return {it->second};
+  return {};
 }
 
 bool flow_checker::is_valid(const flow& f) const {
   const bool is_6 = f.from.size() != sizeof(ipv4);
   if (is_6 != policy_.is_6) return true;
+  const auto to = policy_address_text(f.reply_from);
   const bool ends_inside = is_in(inside_, f.reply_from);
-  const auto* const where = mapping_of(f);
+  const auto mappings = mappings_of(f);
   // An established TCP connection stays with the VM on which it started.
   const bool may_stay = f.is_dnat() && f.protocol == IPPROTO_TCP;
-  if (where != nullptr && !may_stay &&
-      address_port{policy_address_text(f.reply_from), f.reply_from_port} != *where)
+  const bool is_ours =
+      f.is_dnat() && (ends_inside || policy_.lan_backends.contains(to)) &&
+      (is_host_address(f.to) || policy_.floating.contains(policy_address_text(f.to)));
+  if ((is_ours || !mappings.empty()) && !may_stay &&
+      std::ranges::count(mappings, address_port{to, f.reply_from_port}) == 0)
     return false;
-  if (where == nullptr && f.is_dnat() && is_host_address(f.to) && ends_inside && !may_stay)
-    return false;
+  if (!may_leave(f)) return false;
   if (is_host_address(f.from) || is_host_address(f.reply_from)) return true;
-  const auto to = policy_address_text(f.reply_from);
-  const auto slot = policy_.groups.find(to);
+  const bool is_local = policy_.slots.contains(to);
   // Without source NAT to the host's address, replies would take another path or be lost.
   const bool needs_address =
-      ends_inside ? f.is_dnat() && (slot == policy_.groups.end() || is_in(inside_, f.from))
-                  : is_in(natted_, f.from);
+      ends_inside ? f.is_dnat() && (!is_local || is_in(inside_, f.from)) : is_in(natted_, f.from);
   if (needs_address && f.reply_to == f.from) return false;
-  return slot == policy_.groups.end() || is_allowed(f, to);
+  return !is_local || may_arrive(f);
 }
 
 bool flow_checker::has_left(const flow& f, const std::set<std::string>& addresses) const {
@@ -309,29 +263,41 @@ bool flow_checker::has_left(const flow& f, const std::set<std::string>& addresse
   return has_no_local_end(f.from, f.to) || has_no_local_end(f.to, f.from);
 }
 
-/// Mirrors the `to_guest` chain.
-bool flow_checker::is_allowed(const flow& f, const std::string& to) const {
-  bool is_open = false;
-  const auto from = policy_address_text(f.from);
-  for (std::size_t i = 0; i < policy_.rules.size(); ++i) {
-    const auto& w = policy_.rules[i];
-    const auto is_from =
-        w.is_range ? sources_[i].has(f.from) : policy_.sets.at(w.from).contains(from);
-    if (!is_from || !matches_target(w, f, to)) continue;
-    if (w.is_deny) return false;
-    is_open = true;
-  }
-  return is_open || f.is_dnat() || policy_.nodes.contains(from) ||
-         policy_.sets.at(policy_.groups.at(to)).contains(from);
+bool flow_checker::has_rule(const flow& f, bool outbound, bool is_deny) const {
+  const auto own = policy_address_text(outbound ? f.from : f.reply_from);
+  const auto peer = ip_from_bytes(outbound ? f.reply_from : f.from);
+  const auto peer_text = to_text(peer);
+  return std::ranges::any_of(policy_.rules, [&](const policy_rule& w) {
+    return w.rule->outbound() == outbound && w.rule->deny() == is_deny &&
+           policy_.sets.at(w.own).contains(own) &&
+           (w.peer_range ? w.peer_range->has(peer)
+                         : policy_.sets.at(w.peers).contains(peer_text)) &&
+           state::matches_port(*w.rule, protocol_name(f), f.reply_from_port);
+  });
 }
 
-bool flow_checker::matches_target(const policy_rule& w, const flow& f,
-                                  const std::string& to) const {
-  const auto has = [&](const auto& ports) {
-    return ports.first <= f.reply_from_port && f.reply_from_port <= ports.second;
-  };
-  return policy_.sets.at(w.to).contains(to) && is_protocol(w, f) &&
-         (w.ports.empty() || std::ranges::any_of(w.ports, has));
+/// Mirrors the `from_guest` chain.
+bool flow_checker::may_leave(const flow& f) const {
+  const auto usual = policy_.defaults.find(policy_address_text(f.from));
+  if (!policy_.filters_outbound || usual == policy_.defaults.end()) return true;
+  if (has_rule(f, true, true)) return false;
+  const auto& [inbound, outbound, neighbours] = usual->second;
+  return outbound == pb::TRAFFIC_ALLOW || has_rule(f, true, false) ||
+         (outbound == pb::TRAFFIC_TENANT &&
+          policy_.sets.at(neighbours).contains(policy_address_text(f.reply_from)));
+}
+
+/// Mirrors the `to_guest` chain.
+bool flow_checker::may_arrive(const flow& f) const {
+  const auto from = policy_address_text(f.from);
+  const auto to = policy_address_text(f.reply_from);
+  if (policy_.trusts_nodes && policy_.nodes.contains(from) && policy_.entered.contains(to))
+    return true;
+  if (has_rule(f, false, true)) return false;
+  const auto& [inbound, outbound, neighbours] = policy_.defaults.at(to);
+  return f.is_dnat() || policy_.nodes.contains(from) || inbound == pb::TRAFFIC_ALLOW ||
+         has_rule(f, false, false) ||
+         (inbound == pb::TRAFFIC_TENANT && policy_.sets.at(neighbours).contains(from));
 }
 
 }  // namespace blixard::network

@@ -1,19 +1,18 @@
 // The firewall policy of this host for one address family. It is the source of the nftables table
 // (filter.cpp), and is also used to validate connections that started while the table was missing.
 // Pure.
-//
-// VMs are grouped into sets, one per selector that the rules use, such as "tenant shop, tier=web".
-// Rules share these sets, so each rule adds one line to the table, and each VM adds one element to
-// the sets that select it.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/network/plan/desired_state.hpp"
 #include "runtime/network/plan/flows.hpp"
 
@@ -22,14 +21,25 @@ namespace blixard::network {
 /// An IP address and a port.
 using address_port = std::pair<std::string, std::uint16_t>;
 
-/// An allow or deny rule, resolved to nftables sets.
+/// A rule, resolved to nftables sets (vm_selectors.hpp).
 struct policy_rule {
-  std::string from;  // a set name, or an address range if `is_range`
-  bool is_range = false;
-  std::string to;        // a set name
-  std::string protocol;  // as in pb::Rule
-  std::vector<std::pair<std::uint32_t, std::uint32_t>> ports;
-  bool is_deny = false;
+  std::shared_ptr<const pb::Rule> rule;
+  std::string own;    // the set of the VMs that it protects
+  std::string peers;  // a set, unless there is a `peer_range`
+  std::optional<ip_range> peer_range;
+};
+
+/// What applies to a VM where no rule matches.
+struct default_policy {
+  pb::TrafficPolicy inbound = pb::TRAFFIC_TENANT;
+  pb::TrafficPolicy outbound = pb::TRAFFIC_ALLOW;
+  std::string neighbours;  // the set of the tenant's VMs on the network
+};
+
+/// The VMs behind one port of a service.
+struct service_target {
+  std::uint16_t guest_port = 0;
+  std::vector<std::string> backends;
 };
 
 /// Addresses are stored as text in nft syntax.
@@ -45,10 +55,21 @@ struct firewall_policy {
   std::map<std::string, std::string> slots;  // address -> tap, for the VMs on this host
   std::map<int, std::set<std::string>>
       sharing;  // The taps of local VMs that have several NICs, keyed by the number of NICs.
-  /// For each local VM address, the set of VMs that can reach it without a rule.
-  std::map<std::string, std::string> groups;
+  std::map<std::string, default_policy> defaults;     // for each local VM address
   std::map<std::string, std::set<std::string>> sets;  // VM addresses on all hosts, by set name
-  std::vector<policy_rule> rules;                     // the rules that target local VMs
+  std::vector<policy_rule> rules;  // those of local VMs, and the deny rules of `entered`
+  bool filters_outbound = false;
+  /// The VMs on any host that traffic reaches with this host's address: by a published port, by a
+  /// service, or on a LAN.
+  std::set<std::string> entered;
+  /// The other nodes apply those deny rules to the client's own address, so they do not apply to a
+  /// node's address again. Earlier releases do not.
+  bool trusts_nodes = false;
+  bool has_services = false;
+  /// Keyed by the floating address, which is empty for a port on all host addresses.
+  std::map<std::pair<std::string, host_port>, service_target> services;
+  std::set<std::string> floating;
+  std::set<std::string> lan_backends;  // the VMs of services that are on a LAN
   /// Port mappings: `published` on all host addresses, `forwarded` on 127.0.0.1 only.
   std::map<host_port, address_port> published, forwarded;
   std::set<std::uint16_t> own_ports;  // the node's TCP ports, which are never mapped to a VM
@@ -69,25 +90,15 @@ class flow_checker {
   [[nodiscard]] bool has_left(const flow& f, const std::set<std::string>& addresses) const;
 
  private:
-  /// An address range, given as a prefix.
-  struct range {
-    std::string first;
-    unsigned bits = 0;
-    [[nodiscard]] bool has(const std::string& address) const noexcept;
-  };
-  static range parse(const std::string& text);
-  static bool is_in(const std::vector<range>& all, const std::string& address) noexcept;
-
   [[nodiscard]] bool is_host_address(const std::string& address) const;
-  [[nodiscard]] const address_port* mapping_of(const flow& f) const;
-  [[nodiscard]] bool is_allowed(const flow& f, const std::string& to) const;
-  [[nodiscard]] bool matches_target(const policy_rule& w, const flow& f,
-                                    const std::string& to) const;
+  [[nodiscard]] std::vector<address_port> mappings_of(const flow& f) const;
+  [[nodiscard]] bool has_rule(const flow& f, bool outbound, bool is_deny) const;
+  [[nodiscard]] bool may_leave(const flow& f) const;
+  [[nodiscard]] bool may_arrive(const flow& f) const;
 
   const firewall_policy& policy_;
   const std::set<std::string> host_addresses_;
-  std::vector<range> inside_, natted_;
-  std::vector<range> sources_;  // source range of each rule, in the same order
+  std::vector<ip_range> inside_, natted_;
 };
 
 }  // namespace blixard::network

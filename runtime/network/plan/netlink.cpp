@@ -119,8 +119,8 @@ bool netlink::list(std::uint16_t type, std::string_view request, const listener&
   }
 }
 
-int netlink::command(std::uint16_t type, std::string_view request) {
-  if (!send(type, NLM_F_ACK, request)) return errno;
+int netlink::command(std::uint16_t type, std::string_view request, std::uint16_t flags) {
+  if (!send(type, static_cast<std::uint16_t>(NLM_F_ACK | flags), request)) return errno;
   for (;;) {
     auto part = receive(0);
     if (part.empty()) return errno;

@@ -1,5 +1,6 @@
 // A minimal netlink client that dumps kernel objects and receives change notifications. Changes are
-// made with the command-line tools (tools.hpp), except for deleting conntrack entries (flows.hpp).
+// made with the command-line tools (tools.hpp), except for deleting conntrack entries (flows.hpp)
+// and renewing floating addresses (floating_addresses.hpp).
 #pragma once
 
 #include <cstdint>
@@ -67,7 +68,7 @@ class netlink {
   /// change, or if it failed.
   [[nodiscard]] bool list(std::uint16_t type, std::string_view request, const listener& each);
   /// Returns 0 on success, or an errno value.
-  int command(std::uint16_t type, std::string_view request);
+  int command(std::uint16_t type, std::string_view request, std::uint16_t flags = 0);
   /// Reads the pending notifications without blocking. Returns false if some were lost.
   bool read_notifications(const listener& each);
   /// For poll().

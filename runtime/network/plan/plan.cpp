@@ -3,13 +3,16 @@
 #include <optional>
 
 #include "messages/domain/identity.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_incoming.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/ipv6.hpp"
 #include "runtime/guard/shared/tap.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/network/plan/bridge_filter.hpp"
+#include "runtime/state/rules/network/networks.hpp"
+#include "runtime/state/rules/network/services.hpp"
 
 namespace blixard::network {
 namespace {
@@ -20,8 +23,8 @@ constexpr const char* last_metric = " metric 4294967295";
 std::string mac_text(ipv4 address) { return hex_encode(state::mac_of(address), ":"); }
 
 /// Serialises the fields of a VM that affect networking. Returns an empty string if the VM has no
-/// NICs or does not exist.
-std::string network_fields(const state::vm_item* item) {
+/// NICs or does not exist. Whether a VM runs matters only to services.
+std::string network_fields(const state::vm_item* item, bool has_services) {
   if (item == nullptr || item->vm->nics().empty()) return {};
   const pb::Vm& vm = *item->vm;
   pb::Vm out;
@@ -34,7 +37,11 @@ std::string network_fields(const state::vm_item* item) {
   *spec.mutable_labels() = vm.spec().labels();
   *spec.mutable_ports() = vm.outgrown() ? vm.runs_as().ports() : vm.spec().ports();
   *spec.mutable_publish() = vm.spec().publish();
+  spec.set_allows_dhcp_server(vm.spec().allows_dhcp_server());
+  spec.set_allows_router(vm.spec().allows_router());
   if (!receives_traffic(vm)) out.set_health(pb::HEALTH_UNWELL);
+  if (has_services && !spec.labels().empty() && state::is_ready_to_serve(vm))
+    out.set_phase(state::is_migrating(vm) ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
   return out.SerializeAsString();
 }
 
@@ -49,8 +56,7 @@ class planner {
  public:
   planner(const desired_state& all, const host& here) : all_(all), here_(here) {
     for (const auto& n : all.networks) {
-      networks_[n->name()] = n.get();
-      if (n->name() != state::default_network) continue;
+      if (n->name() != default_network) continue;
       nodes_ = node_addresses(*all.nodes, *state::address_plan::of(*n));
       range6_ = n->subnet6();
     }
@@ -67,7 +73,7 @@ class planner {
     if (here_.has_ipv6) own_address6_ = ipv6_for(range6_, self->second);
     out_.has_ipv6 = !own_address6_.empty();
     out_.has_overlay = !here_.has_tunnel;
-    if (is_available(state::default_network)) {
+    if (is_available(default_network)) {
       const std::string link = main_link(here_);
       add("2 " + own_address_, {.make = "address replace " + own_address_ + "/32 dev " + link,
                                 .remove = "address del " + own_address_ + "/32 dev " + link,
@@ -89,10 +95,11 @@ class planner {
                                                 " address " + mac_text(self->second) + mtu,
                                         .link = overlay});
     for (const auto& n : all_.networks)
-      if (!n->subnet().empty() && is_available(n->name())) add_unreachable(n->subnet());
+      if (!is_lan(*n) && is_available(n->name())) add_unreachable(n->subnet());
     all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
+    for (const auto& service : all_.services()) add_service(service);
     out_.forwards = out_.forwards || !out_.taps.empty();
-    if (!on_bridges_.empty()) out_.bridge_filter = bridge_filter_for(on_bridges_, on_vlans_, here_);
+    out_.bridge_filter = bridge_filter_for(all_, here_, on_vlans_);
     return std::move(out_);
   }
 
@@ -177,12 +184,23 @@ class planner {
   void add_vm(const pb::Vm& vm) {
     for (const auto& nic : vm.nics()) add_nic(vm, nic);
     out_.forwards = out_.forwards || !vm.spec().publish().empty();
-    if (!vm.spec().publish().empty() && !vm.nics(0).address().empty()) add_localhost_link(vm);
+    if (!vm.spec().publish().empty() && !is_on_lan(vm.nics(0))) add_localhost_link(vm);
     if (!receives_traffic(vm)) return;
     for (const auto& p : vm.spec().publish())
       if (!here_.taken.contains({static_cast<std::uint16_t>(p.host()), p.udp()}))
         out_.published[(p.udp() ? "udp " : "tcp ") + std::to_string(p.host())] =
             vm.nics(0).address() + " on " + std::to_string(vm.node());
+  }
+
+  void add_service(const service_vms& all) {
+    out_.forwards = true;
+    auto& text = out_.published[all.service->key()];
+    for (const auto& port : all.service->ports()) text += port.SerializeAsString();
+    for (const auto* vm : all.selected) {
+      if (all.service->address().empty() && !is_on_lan(vm->nics(0))) add_localhost_link(*vm);
+      if (state::is_ready_to_serve(*vm))
+        text += " " + std::to_string(vm->id()) + " on " + std::to_string(vm->node());
+    }
   }
 
   /// Records the interface through which 127.0.0.1 reaches the VM. A published port is open on all
@@ -200,20 +218,17 @@ class planner {
     // handover.
     const bool has_link = runs_here || is_migrating_to(vm, here_.self);
     if (has_link && !runs_here) out_.incoming_taps.insert(vm::tap_name(generated_mac_of(nic)));
-    const auto direct = state::parse_bridge_network(nic.network());
-    const auto network = networks_.find(nic.network());
-    if (!direct && network == networks_.end()) return;
-    const auto& bridge = direct ? direct->bridge() : network->second->bridge();
-    if (!bridge.empty()) {
-      const auto number = direct ? 0 : network->second->vlan();
-      if (has_link) add_bridged(vm, nic, {bridge, number});
+    const auto network = all_.network_of(nic);
+    if (network->name().empty()) return;
+    if (is_lan(*network)) {
+      if (has_link) add_bridged(vm, nic, *network);
       return;
     }
     if (!is_available(nic.network())) {
       if (has_link) add_disconnected(nic);
       return;
     }
-    if (has_link) add_tap(vm, nic, *network->second, runs_here);
+    if (has_link) add_tap(vm, nic, *network, runs_here);
     if (runs_here) return;
     const auto peer = peers_.find(node_id{vm.node()});
     if (nic.address().empty() || peer == peers_.end()) return;
@@ -242,11 +257,14 @@ class planner {
 
   /// Attaches the tap to a bridge. A bridge adopts the lowest MTU and MAC address of its ports, so
   /// the tap's values are chosen to change neither. A missing bridge may appear later.
-  void add_bridged(const pb::Vm& vm, const pb::Nic& nic, const vlan& lan) {
+  void add_bridged(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network) {
+    const vlan lan{network.bridge(), network.vlan()};
     const auto tap = vm::tap_name(generated_mac_of(nic));
-    on_bridges_[tap] = hex_encode(nic.mac(), ":");
+    if (is_guarded(nic, network)) out_.guarded_taps.insert(tap);
     const auto set = set_tap(tap, vm) + " address " +
                      hex_encode("\xfe\xbb" + generated_mac_of(nic).substr(2), ":");
+    if (network.firewall() && !here_.has_bridge_firewall)
+      return add("1 " + tap, {.make = set + " down", .link = tap, .master = {}});
     const auto known = here_.bridges.find(lan.parent);
     if (known == here_.bridges.end())
       return add("1 " + tap, {.make = set + " up", .link = tap, .master = {}});
@@ -288,11 +306,9 @@ class planner {
 
   const desired_state& all_;
   const host& here_;
-  std::map<std::string, const pb::Network*, std::less<>> networks_;
   std::map<node_id, ipv4> nodes_;
-  std::map<node_id, peer> peers_;                  // nodes whose VMs are reachable
-  std::map<std::string, std::string> on_bridges_;  // tap -> MAC address of the bridged VM
-  std::set<std::string> on_vlans_;                 // ports of the node's VLAN bridges
+  std::map<node_id, peer> peers_;   // nodes whose VMs are reachable
+  std::set<std::string> on_vlans_;  // ports of the node's VLAN bridges
   std::string own_address_,
       own_address6_;    // this node's addresses; own_address6_ is empty without IPv6
   std::string range6_;  // the cluster's IPv6 range
@@ -332,9 +348,10 @@ bool is_same_for_networks(const desired_state& a, const desired_state& b) {
     return same = was != nullptr && is != nullptr && was->info == is->info;
   });
   if (!same) return false;
+  const bool has_services = !a.of<state::service_table>().empty();
   state::vm_tree::compare(a.vms, b.vms, [&](const auto* was, const auto* is) {
     return same = (was != nullptr && is != nullptr && was->vm == is->vm) ||
-                  network_fields(was) == network_fields(is);
+                  network_fields(was, has_services) == network_fields(is, has_services);
   });
   return same;
 }

@@ -43,6 +43,7 @@ inline constexpr std::uint32_t rule_priority = 77;
 struct plan {
   std::set<std::string> taps;
   std::set<std::string> incoming_taps;   // the subset of `taps` for incoming live migrations
+  std::set<std::string> guarded_taps;    // those that must not be connected without `bridge_filter`
   std::set<vlan> vlans;                  // VLANs that local VMs use
   std::set<std::string> from_localhost;  // interfaces to which ports on 127.0.0.1 are forwarded
   bool forwards = false;                 // the host must forward packets
@@ -53,7 +54,7 @@ struct plan {
   std::map<std::string, tunnel_peer> tunnel_peers;  // WireGuard peers by public key
   /// The keys sort the steps into this order: interfaces, addresses, neighbours, routes, rules.
   std::map<std::string, step> steps;
-  std::map<std::string, std::string> published;  // published port -> VM address and node
+  std::map<std::string, std::string> published;  // published port -> VM addresses and nodes
   std::vector<firewall_policy> policies;         // one for IPv4, and one for IPv6 if available
   /// The tables for these policies, as input for `nft -f`. Empty if the cluster state is not known
   /// yet.
@@ -67,12 +68,8 @@ struct plan {
 /// affect it. The cost is proportional to the difference between the states.
 [[nodiscard]] bool is_same_for_networks(const desired_state& a, const desired_state& b);
 
-/// These generate the nftables tables (filter.cpp). On a bridge, the cluster assigns only MAC
-/// addresses, not IP addresses. `on_vlans` lists the ports of the node's VLAN bridges.
+/// Generates the nftables table of one address family (filter.cpp).
 [[nodiscard]] std::string filter_for(const firewall_policy& w, const host& here);
-[[nodiscard]] std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
-                                            const std::set<std::string>& on_vlans,
-                                            const host& here);
 
 /// Returns true if a live migration was handed over between the two states. The guest's connections
 /// stall until the routes are updated.

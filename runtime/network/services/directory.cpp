@@ -3,7 +3,7 @@
 #include "messages/domain/identity.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/guard/shared/tap.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 
 namespace blixard::network {
 namespace {
@@ -30,10 +30,11 @@ directory::directory(const desired_state& all, const host& here) {
           here.unavailable_networks.contains(nic.network()))
         continue;
       names_[{spec.tenant(), spec.name()}].emplace_back(nic.network(), *address);
-      const auto address6 = has_ipv6(all, vm) ? parse_ipv6(nic.address6()) : std::nullopt;
+      const auto address6 =
+          nic.has_lan() || has_ipv6(all, vm) ? parse_ipv6(nic.address6()) : std::nullopt;
       if (address6) ipv6_by_ipv4_[*address] = *address6;
       const auto plan = state::address_plan::of(*network->second);
-      if (node_id{vm.node()} != here.self || !plan) continue;
+      if (node_id{vm.node()} != here.self || !plan) continue;  // no DHCP on a LAN
       const auto& dns = network->second->dns();
       const bool is_first = &nic == &vm.nics(0);
       slots_[vm::tap_name(generated_mac_of(nic))] = {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <set>
 
+#include "messages/domain/networks.hpp"
+
 namespace blixard::state {
 namespace {
 
@@ -36,8 +38,13 @@ void each_nic(const pb::Vm& vm, F&& f) {
 }
 
 /// A MAC address derived from an IP address is unique already and needs no index entry.
-bool needs_mac_entry(const pb::Nic& nic) {
-  return nic.address().empty() || !nic.made_mac().empty();
+bool needs_mac_entry(const pb::Nic& nic) { return is_on_lan(nic) || !nic.made_mac().empty(); }
+
+template <class F>
+void each_lan_address(const pb::Nic& nic, F&& f) {
+  for (const bool is_6 : {false, true})
+    if (const auto address = nic.has_lan() ? parse_ip(address_of(nic, is_6)) : std::nullopt)
+      f(*address);
 }
 
 vm_id owner_in(const std::map<std::string, vm_id>& all, const std::string& key) {
@@ -64,7 +71,8 @@ void address_book::add(const pb::Vm& vm) {
   const vm_id id{vm.id()};
   for (const auto& network : networks_of(vm)) ++vms_[network];
   each_nic(vm, [&](const pb::Nic& nic) {
-    if (const auto address = parse_ipv4(nic.address()))
+    each_lan_address(nic, [&](const ip_address& address) { lan_.emplace(address, id); });
+    if (const auto address = parse_ipv4(nic.address()); address && !nic.has_lan())
       addresses_[nic.network()].emplace(*address, id);
     if (needs_mac_entry(nic)) macs_.emplace(nic.mac(), id);
   });
@@ -81,8 +89,11 @@ void address_book::remove(const pb::Vm& vm) {
     if (--vms_[network] == 0) vms_.erase(network);
   each_nic(vm, [&](const pb::Nic& nic) {
     if (with_mac(nic.mac()) == id) macs_.erase(nic.mac());
+    each_lan_address(nic, [&](const ip_address& address) {
+      if (const auto it = lan_.find(address); it != lan_.end() && it->second == id) lan_.erase(it);
+    });
     const auto address = parse_ipv4(nic.address());
-    if (!address) return;
+    if (!address || nic.has_lan()) return;
     auto& all = addresses_[nic.network()];
     if (const auto it = all.find(*address); it != all.end() && it->second == id) all.erase(it);
     if (all.empty()) addresses_.erase(nic.network());

@@ -11,6 +11,7 @@
 
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/ipv4.hpp"
 
 namespace blixard::state {
@@ -22,8 +23,10 @@ class address_book {
   /// Updates the index for one VM. `old` is null for a new VM; `now` is null for a deleted one.
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// Returns the addresses that are in use on the network.
+  /// Returns the addresses that are in use on a routed network.
   [[nodiscard]] const taken& addresses(std::string_view network) const;
+  /// Returns the addresses that VMs have on LANs. The subnets of networks never overlap.
+  [[nodiscard]] const std::map<ip_address, vm_id>& lan_addresses() const noexcept { return lan_; }
   /// Counts the VMs on the network, even if their addresses are assigned externally.
   [[nodiscard]] std::uint64_t vms_on(std::string_view network) const;
   /// Returns true if a VM has this MAC address. MAC addresses derived from an IP address are not
@@ -43,6 +46,7 @@ class address_book {
   void remove(const pb::Vm& vm);
 
   std::map<std::string, taken, std::less<>> addresses_;
+  std::map<ip_address, vm_id> lan_;
   std::map<std::string, std::uint64_t, std::less<>> vms_;
   std::map<std::uint32_t, vm_id> ports_;
   std::map<std::uint32_t, std::set<vm_id>> forwards_;

@@ -6,6 +6,8 @@
 #include <set>
 #include <string>
 
+#include "runtime/base/text/ip_address.hpp"
+
 namespace blixard::vm {
 namespace {
 
@@ -73,6 +75,32 @@ std::vector<pb::GuestFileSystem> file_systems_in(std::string_view info) {
   }
   std::ranges::stable_sort(out, std::ranges::greater{}, share_used);
   out.resize(std::min(out.size(), file_systems_max));
+  return out;
+}
+
+std::vector<std::string> addresses_in(std::string_view interfaces,
+                                      const std::vector<std::string>& macs) {
+  if (interfaces.size() > info_max_bytes) return {};
+  const auto all = nlohmann::json::parse(interfaces, nullptr, false);
+  if (!all.is_array()) return {};
+  const auto is_local = [](const ip_address& address) {
+    return std::ranges::any_of(
+        std::array{"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "::/8", "fe80::/10"},
+        [&](const char* prefix) { return parse_prefix(prefix)->has(address); });
+  };
+  std::set<ip_address> on_nics, others;
+  for (const auto& link : all) {
+    const auto list = link.find("ip-addresses");
+    if (list == link.end() || !list->is_array()) continue;
+    const bool is_nic = std::ranges::count(macs, plain_text_in(link, "hardware-address")) != 0;
+    for (const auto& one : *list)
+      if (const auto address = parse_ip(plain_text_in(one, "ip-address"));
+          address && !is_local(*address))
+        (is_nic ? on_nics : others).insert(*address);
+  }
+  std::vector<std::string> out;
+  for (const auto& address : on_nics.empty() ? others : on_nics)
+    if (out.size() < reported_addresses_max) out.push_back(to_text(address));
   return out;
 }
 

@@ -56,9 +56,13 @@ tl::expected<port_route, pb::Why> route_for_check(const pb::Vm& vm, const launch
   for (const auto& nic : vm.nics()) {
     const auto address = parse_ipv4(nic.address());
     const auto link = tap_name(generated_mac_of(nic));
-    if (address && std::ranges::find(plan.taps, link) != plan.taps.end())
+    if (address && !nic.has_lan() && std::ranges::find(plan.taps, link) != plan.taps.end())
       return port_route{*address, port, link};
   }
+  for (const auto& nic : vm.nics())  // the host is not on any VLAN
+    if (const auto address = parse_ipv4(nic.address());
+        address && nic.has_lan() && nic.lan().vlan() == 0 && !plan.taps.empty())
+      return port_route{*address, port, nic.lan().bridge()};
   // QEMU accepts every connection to a forwarded port, so only an HTTP check is meaningful there.
   const bool can_use_forward = plan.taps.empty() && check.kind() == pb::HealthCheck::HTTP;
   for (const auto& text : plan.forwards)

@@ -1,14 +1,21 @@
 #include "runtime/vm/hooks/stats_hook.hpp"
 
+#include <algorithm>
 #include <utility>
 
+#include "messages/domain/networks.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/hex.hpp"
 #include "runtime/stats/recorder.hpp"
 #include "runtime/vm/guest/guest_stats.hpp"
 #include "runtime/vm/qemu/qemu.hpp"
 
 namespace blixard::vm {
 namespace {
+
+// A change of address costs a log entry, so a guest cannot cause more than one per poll.
+constexpr std::uint64_t first_address_every_ms = 5000;
+constexpr std::uint64_t addresses_every_ms = 30'000;
 
 std::uint64_t next_multiple(std::uint64_t every_ms, std::uint64_t now_ms) {
   return (now_ms / every_ms + 1) * every_ms;
@@ -29,9 +36,11 @@ void stats_hook::reconcile() {
   if (recorder_ == nullptr || !vm_.wanted || !vm_.lifecycle_state.has_desired_state()) return;
   track();
   if (!agent_.guest_runs())
-    memory_ms_ = files_ms_ = std::nullopt;
+    memory_ms_ = files_ms_ = addresses_ms_ = std::nullopt;
   else if (!memory_ms_)
     memory_ms_ = files_ms_ = vm_.now_ms;
+  if (memory_ms_ && !addresses_ms_ && std::ranges::any_of(vm_.wanted->nics(), is_on_lan))
+    addresses_ms_ = vm_.now_ms;
 }
 
 void stats_hook::track() {
@@ -56,7 +65,7 @@ void stats_hook::track() {
 }
 
 std::optional<std::uint64_t> stats_hook::deadline() const {
-  return soonest({memory_ms_, files_ms_});
+  return soonest({memory_ms_, files_ms_, addresses_ms_});
 }
 
 void stats_hook::on_time() {
@@ -68,6 +77,15 @@ void stats_hook::on_time() {
     files_ms_ = next_multiple(stats::guest_files_every_ms, vm_.now_ms);
     poll_file_systems();
   }
+  if (addresses_ms_ && *addresses_ms_ <= vm_.now_ms) {
+    addresses_ms_ =
+        next_multiple(addresses_.empty() ? first_address_every_ms : addresses_every_ms, vm_.now_ms);
+    poll_addresses();
+  }
+}
+
+void stats_hook::add_to_report(pb::VmReport_One& report) const {
+  report.mutable_reported_addresses()->Assign(addresses_.begin(), addresses_.end());
 }
 
 /// Reads the balloon statistics. QEMU polls the guest itself and caches the last result. A QEMU
@@ -94,6 +112,16 @@ void stats_hook::poll_file_systems() {
   agent_.submit({.command = "guest-get-fsinfo"}, [this](const agent_response& a) {
     if (a)
       recorder_->set_guest_file_systems(vm_id{vm_.id}, file_systems_in(*a), stats::this_moment());
+  });
+}
+
+void stats_hook::poll_addresses() {
+  agent_.submit({.command = "guest-network-get-interfaces"}, [this](const agent_response& a) {
+    if (!a && a.error().code == errc::unsupported) addresses_.clear();
+    if (!a) return;
+    std::vector<std::string> macs;
+    for (const auto& nic : vm_.wanted->nics()) macs.push_back(hex_encode(nic.mac(), ":"));
+    addresses_ = addresses_in(*a, macs);
   });
 }
 

@@ -1,5 +1,6 @@
 // Feeds the node's statistics recorder (runtime/stats). It registers where a running VM's counters
-// are, and passes on the memory and file system use that the guest reports.
+// are, and passes on the memory and file system use that the guest reports. It also reports the
+// guest's IP addresses, if it has a NIC on a LAN.
 //
 // All guests of a node are polled at the same instants, so that the supervisor wakes up only once.
 #pragma once
@@ -24,14 +25,17 @@ class stats_hook final : public vm_hook {
   stats_hook& operator=(const stats_hook&) = delete;
 
   void on_qmp_connected() override { has_balloon_.reset(); }
+  void on_exit() override { addresses_.clear(); }
   void reconcile() override;
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
+  void add_to_report(pb::VmReport_One& report) const override;
 
  private:
   void track();
   void poll_balloon();
   void poll_file_systems();
+  void poll_addresses();
 
   qemu_hook& qemu_;
   agent_hook& agent_;
@@ -45,6 +49,8 @@ class stats_hook final : public vm_hook {
   // The times of the next polls; nullopt while the guest is not running.
   std::optional<std::uint64_t> memory_ms_;
   std::optional<std::uint64_t> files_ms_;
+  std::optional<std::uint64_t> addresses_ms_;
+  std::vector<std::string> addresses_;
   std::optional<bool> has_balloon_;  // nullopt until this QEMU has been queried
   std::uint64_t memory_reported_at_ = 0;
 };

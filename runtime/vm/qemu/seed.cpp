@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <cstdint>
 #include <nlohmann/json.hpp>
+#include <sstream>
 
 #include "messages/check.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
@@ -105,59 +107,112 @@ std::string user_data(const pb::FirstBoot& wanted) {
   return "#cloud-config\n" + json_text(config);
 }
 
-json link_of(const pb::Nic& nic, bool is_first) {
+/// Adds the NIC's addresses on a LAN. The first NIC's default route takes precedence.
+void add_static_addresses(const pb::Nic& nic, std::size_t place, json& link) {
+  const auto& lan = nic.lan();
+  for (const bool is_6 : {false, true}) {
+    const auto& address = address_of(nic, is_6);
+    const auto& subnet = is_6 ? lan.subnet6() : lan.subnet();
+    const auto& gateway = is_6 ? lan.gateway6() : lan.gateway();
+    if (address.empty()) continue;
+    link["addresses"].push_back(address + subnet.substr(std::min(subnet.find('/'), subnet.size())));
+    if (!is_6) link["dhcp4"] = false;
+    // The host drops packets from any address that the guest would derive from an advertisement.
+    if (is_6 && !gateway.empty()) link["accept-ra"] = false;
+    if (gateway.empty()) continue;
+    // Not a route, because Debian 12's cloud-init turns "::/0" into "::/64" unless netplan is
+    // there.
+    if (place == 0)
+      link[is_6 ? "gateway6" : "gateway4"] = gateway;
+    else
+      link["routes"].push_back(
+          {{"to", is_6 ? "::/0" : "0.0.0.0/0"}, {"via", gateway}, {"metric", 2000 + place}});
+  }
+  if (!lan.dns().empty())
+    link["nameservers"] = {{"addresses", std::vector(lan.dns().begin(), lan.dns().end())}};
+}
+
+json link_of(const pb::Nic& nic, std::size_t place, seed_links links) {
   json link{{"match", {{"macaddress", hex_encode(nic.mac(), ":")}}}, {"dhcp4", true}};
   // Many images ignore the search domain from DHCP.
-  if (!nic.address().empty())
-    link["nameservers"] = {{"search", json::array({std::string{vm_domain}})}};
+  if (!is_on_lan(nic)) link["nameservers"] = {{"search", json::array({std::string{vm_domain}})}};
+  if (has_lan_address(nic) && links == seed_links::taps) add_static_addresses(nic, place, link);
   // Keep the first NIC required: if all are optional, systemd waits two minutes for a required one.
-  if (!is_first) link["optional"] = true;
+  if (place != 0) link["optional"] = true;
   return link;
 }
 
-/// Sets interface names, because some of cloud-init's network back ends cannot match by MAC
-/// address.
-json named_links(const pb::Vm& vm) {
-  json links = json::object();
+/// Sets interface names where it can, because some of cloud-init's network back ends cannot match
+/// by MAC address. A guest that an earlier release set up uses other names, and its NICs would lose
+/// their addresses if cloud-init renamed them at boot.
+std::string generated_network_config(const pb::Vm& vm, seed_links links) {
+  const bool is_named = has_managed_guest_network(vm);
+  json all = json::object();
   for (const auto& nic : vm.nics()) {
-    const auto name = "eth" + std::to_string(links.size());
-    auto link = link_of(nic, links.empty());
-    link["set-name"] = name;
-    links[name] = std::move(link);
+    const auto name = (is_named ? "eth" : "net") + std::to_string(all.size());
+    auto link = link_of(nic, all.size(), links);
+    if (is_named) link["set-name"] = name;
+    all[name] = std::move(link);
   }
-  return links;
+  return json_text({{"version", 2}, {"ethernets", std::move(all)}});
 }
 
-/// Sets no interface names. A guest that an earlier release set up uses other names, and its NICs
-/// would lose their addresses if cloud-init renamed them at boot.
-json unnamed_links(const pb::Vm& vm) {
-  json links = json::object();
-  for (const auto& nic : vm.nics()) {
-    auto link = link_of(nic, links.empty());
-    links["net" + std::to_string(links.size())] = std::move(link);
+/// Returns the base64 part of an SSH key, which identifies it whatever its options and comment are.
+std::string key_material(const std::string& key) {
+  constexpr const char* base64 =
+      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
+  std::istringstream words{key};
+  for (std::string word; words >> word;)
+    if (word.starts_with("AAAA") && word.find_first_not_of(base64) == std::string::npos)
+      return word;
+  return {};
+}
+
+/// Returns a script that runs early in every boot. Once per change, it removes the former keys from
+/// all accounts and makes cloud-init run its SSH module again, which adds the current keys.
+std::string key_change_script(const pb::KeyChange& change) {
+  std::string script =
+      "#!/bin/sh\ndone=/var/lib/cloud/instance/blixard-keys\n"
+      "[ \"$(cat $done 2>/dev/null)\" = " +
+      std::to_string(change.index()) + " ] && exit 0\n";
+  std::string removals;
+  for (const auto& key : change.removed())
+    if (const auto material = key_material(key); !material.empty())
+      removals += " -e '\\#" + material + "#d'";
+  if (!removals.empty())
+    script +=
+        "cut -d: -f6 /etc/passwd | while read -r home; do\n"
+        "  keys=$home/.ssh/authorized_keys\n"
+        "  [ ! -f \"$keys\" ] || sed -i" +
+        removals + " \"$keys\"\ndone\n";
+  return script + "rm -f /var/lib/cloud/instance/sem/config_ssh\necho " +
+         std::to_string(change.index()) + " > $done\n";
+}
+
+/// cloud-init's systemd-networkd back end keeps the file of a NIC's former name, which would still
+/// match the NIC and take precedence.
+constexpr const char* remove_former_links =
+    "#!/bin/sh\nrm -f /etc/systemd/network/10-cloud-init-en*.network\n";
+
+/// Returns an empty string if cloud-init's defaults will do. By default it configures the network
+/// only at the first boot, and replaces the host keys whenever its SSH module runs.
+std::string vendor_data(const pb::Vm& vm, bool updates_network) {
+  json config = json::object();
+  std::vector<std::string> scripts;
+  if (updates_network) config["updates"]["network"]["when"] = {"boot-new-instance", "boot"};
+  if (updates_network && vm.spec().first_boot().network_config().empty() &&
+      std::ranges::any_of(vm.nics(), has_lan_address))
+    scripts.emplace_back(remove_former_links);
+  if (vm.has_key_change()) {
+    config["ssh_deletekeys"] = false;
+    scripts.push_back(key_change_script(vm.key_change()));
   }
-  return links;
-}
-
-/// Returns true for VMs that boot their own disk and were created by a release that names NICs.
-bool has_named_links(const pb::Vm& vm) {
-  const bool is_on_lan = vm.nics_size() == 1 && vm.nics(0).address().empty();  // LAN DHCP is enough
-  return vm.spec().boots_own_disk() && !vm.nics().empty() && !is_on_lan;
-}
-
-/// Makes cloud-init configure the network at every boot instead of only the first. This is needed
-/// because a NIC with a new MAC address is a different NIC to cloud-init.
-constexpr std::string_view update_network_each_boot =
-    "#cloud-config\n"
-    "{\"updates\": {\"network\": {\"when\": [\"boot-new-instance\", \"boot\"]}}}\n";
-
-void add_network_config(const pb::Vm& vm, std::vector<iso_file>& files) {
-  const bool is_named = has_named_links(vm);
-  if (!is_named && vm.nics_size() < 2) return;  // by default, cloud-init uses DHCP on one NIC
-  files.push_back(
-      {"network-config",
-       json_text({{"version", 2}, {"ethernets", is_named ? named_links(vm) : unnamed_links(vm)}})});
-  if (is_named) files.push_back({"vendor-data", std::string{update_network_each_boot}});
+  const auto text = "#cloud-config\n" + json_text(config);
+  if (scripts.empty()) return config.empty() ? std::string{} : text;
+  auto parts = json::array({{{"type", "text/cloud-config"}, {"content", text}}});
+  for (const auto& script : scripts)
+    parts.push_back({{"type", "text/cloud-boothook"}, {"content", script}});
+  return "#cloud-config-archive\n" + json_text(parts);
 }
 
 }  // namespace
@@ -187,14 +242,20 @@ std::string make_iso(std::string_view volume, std::vector<iso_file> files) {
          content;
 }
 
-std::string make_seed(const pb::Vm& vm, const std::string& instance_id, bool has_links) {
+std::string make_seed(const pb::Vm& vm, const std::string& instance_id, seed_links links) {
   const auto& wanted = vm.spec().first_boot();
   json about{{"instance-id", instance_id},
              {"local-hostname", wanted.hostname().empty() ? vm.spec().name() : wanted.hostname()}};
   if (!wanted.ssh_keys().empty())
     about["public-keys"] = std::vector(wanted.ssh_keys().begin(), wanted.ssh_keys().end());
   std::vector<iso_file> files{{"meta-data", json_text(about)}, {"user-data", user_data(wanted)}};
-  if (has_links) add_network_config(vm, files);
+  const bool is_managed = links != seed_links::none && has_managed_guest_network(vm);
+  if (links != seed_links::none && !wanted.network_config().empty())
+    files.push_back({"network-config", wanted.network_config()});
+  else if (is_managed || (links != seed_links::none && vm.nics_size() > 1))
+    files.push_back({"network-config", generated_network_config(vm, links)});
+  if (auto text = vendor_data(vm, is_managed); !text.empty())
+    files.push_back({"vendor-data", std::move(text)});
   return make_iso("cidata", std::move(files));
 }
 

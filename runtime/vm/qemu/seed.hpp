@@ -4,11 +4,14 @@
 //   meta-data        the host name, SSH keys and instance-id. The id never changes, so the guest
 //                    sets itself up only once, on whichever node it starts
 //   user-data        the user's own data, or the login settings
-//   network-config   DHCP on every NIC, and the search domain for other VMs. Without this file,
-//                    cloud-init uses DHCP on the first NIC that it finds
-//   vendor-data      makes cloud-init apply the network configuration at every boot
+//   network-config   the user's own, or the static addresses on LANs and DHCP elsewhere. Without
+//                    this file, cloud-init uses DHCP on the first NIC that it finds
+//   vendor-data      makes cloud-init apply the network configuration at every boot, and changed
+//   SSH
+//                    keys once. It applies a changed host name by itself
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,10 +24,16 @@ namespace blixard::vm {
 
 inline constexpr const char* seed_name = "seed.iso";  // in the VM's directory
 
-/// Returns the drive's content. `instance_id` is the machine's UUID. `has_links` is true if the
-/// guest has the NICs that the cluster assigned, rather than one with QEMU's default address. Pure.
+/// How the guest is connected.
+enum class seed_links : std::uint8_t {
+  none,       // it has one NIC with QEMU's default address, not those that the cluster assigned
+  user_mode,  // QEMU serves DHCP on every NIC
+  taps,
+};
+
+/// Returns the drive's content. `instance_id` is the machine's UUID. Pure.
 [[nodiscard]] std::string make_seed(const pb::Vm& vm, const std::string& instance_id,
-                                    bool has_links);
+                                    seed_links links);
 
 struct iso_file {
   std::string name;  // lower case, at most 28 characters

@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {

@@ -79,7 +79,10 @@ class udp_endpoint {
     });
     const int is_on = shares ? 1 : 0;
     ::setsockopt(fd_.get(), SOL_SOCKET, SO_REUSEADDR, &is_on, sizeof is_on);
-    EXPECT_EQ(::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&own), sizeof own), 0) << address;
+    // A child that another thread has just forked holds closed sockets open until it calls exec.
+    eventually("port " + std::to_string(port) + " of " + address + " can be bound", [&] {
+      return ::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&own), sizeof own) == 0;
+    });
   }
   void send_to(const std::string& text, const std::string& address, std::uint16_t port) const {
     const auto there = to(address, port);

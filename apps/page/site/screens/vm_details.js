@@ -93,9 +93,10 @@ function settings(vm) {
 
 function addresses(vm) {
   const rows = [
-    ...vm.nics.map(nic => [`Network ${nic.network}`, paragraphs(
-      [nic.has_address ? nic.address : '', nic.has_address6 ? nic.address6 : '', nic.mac]
-        .map(text => text && h('code', text)))]),
+    ...vm.nics.map(nic => [`Network ${nic.network}`, paragraphs([
+      nic.has_address && h('code', nic.address), nic.has_address6 && h('code', nic.address6), h('code', nic.mac),
+      nic.link_down && `Link down: ${nic.link_down}`])]),
+    ['Reported by the guest', paragraphs(vm.reported_addresses.map(address => h('code', address)))],
     ['Published', paragraphs(vm.publish.map(port => `${port.host}/${port.protocol} → ${port.guest}`))],
     ['Forwarded', paragraphs(vm.ports.map(port => `host port ${port.host} → ${port.guest}`))],
   ];

@@ -37,7 +37,8 @@ function rowOf(vm) {
   const exact = [state, node, ...labelTexts(vm.labels), outdatedReplicas(vm).length ? 'degraded' : '']
     .map(one => one.toLowerCase());
   if (state === 'unhealthy') exact.push(vm.health.state);  // bookmarks may search for the API's name of this state
-  const text = [fullName(vm), ...exact, ...vm.nics.map(nic => nic.address)].join(' ');
+  const text = [fullName(vm), ...exact, ...vm.nics.map(nic => nic.address), ...vm.reported_addresses]
+    .join(' ');
   return { vm, state, node, exact, text };
 }
 

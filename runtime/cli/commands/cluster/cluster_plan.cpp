@@ -7,9 +7,11 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/labels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/drains.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
@@ -33,6 +35,8 @@ constexpr std::array what_if_flags{
               .help = "simulate draining this node and powering it off",
               .kind = completes::node,
               .repeated = true},
+    flag_spec{.name = "--keep-replicas",
+              .help = "with --drain: simulate a drain that keeps the replicas"},
     flag_spec{.name = "--add",
               .value = "SIZES",
               .help = "simulate adding a node first: vcpus=N,memory=SIZE, and optionally "
@@ -119,6 +123,10 @@ result cluster_plan(const invocation& i, const request_context& c) {
     if (!node) return at_flag("--back", node.error());
     what.set_back(*node);
   }
+  if (i.has("--keep-replicas") && what.drain().empty())
+    return refuse("--keep-replicas needs --drain",
+                  "such as `cluster plan --drain 2 --keep-replicas`");
+  what.set_keep_replicas(i.has("--keep-replicas"));
   if (what.ByteSizeLong() == 0)
     return refuse(
         "cluster plan needs --fail, --drain, --add or --back",
@@ -129,7 +137,7 @@ result cluster_plan(const invocation& i, const request_context& c) {
 /// Nodes with an earlier release do not support this query.
 std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
   constexpr std::uint32_t plan_level = 2;
-  return make_level_gated(plan, plan_level);
+  return make_level_gated(plan, plan.inv.has("--keep-replicas") ? maintenance_level : plan_level);
 }
 
 // ---------------------------------------------------------------- answers
@@ -237,6 +245,7 @@ std::string forecast_text(const command_result& r, const invocation& inv, std::s
   head.add("majority", majority_text(f));
   head.add("vms", counts.empty() ? "no VM is affected" : counts);
   head.add("disks", lost_disks_text(f, inv.names()));
+  head.add("replicas", degraded_vms_text(f));
   if (f.vms().empty()) return head.str();
   text_table table({"VM", ">PRIORITY", ">NODE", "WHAT WOULD HAPPEN"});
   for (const auto& outcome : f.vms())
@@ -270,6 +279,17 @@ json forecast_json(const pb::Forecast& f) {
 
 }  // namespace
 
+std::string degraded_vms_text(const pb::Forecast& forecast) {
+  name_list with_one;
+  name_list with_none;
+  for (const auto& vm : forecast.degraded())
+    (vm.to() == 0 ? with_none : with_one).add(printable(shown_name(vm.tenant(), vm.name())));
+  std::string out = with_one.empty() ? "" : "only one in-sync replica: " + with_one.text();
+  if (!with_none.empty())
+    out += (out.empty() ? "" : "; ") + ("no in-sync replica: " + with_none.text());
+  return out.empty() ? out : "while the node is off, " + out;
+}
+
 command_spec cluster_plan_command() {
   return {"cluster",
           "plan",
@@ -294,6 +314,12 @@ view forecast_view() {
                           {"tenant", disk.tenant()},
                           {"from", disk.from()},
                           {"note", disk.note()}};
+            }));
+            out["degraded_count"] = f.degraded_count();
+            out.update(list_json("degraded", f.degraded(), [](const pb::Fate& vm) {
+              return json{{"name", vm.name()},
+                          {"tenant", vm.tenant()},
+                          {"replicas_left", vm.to() == 0 ? 0 : 1}};
             }));
             return out;
           }};

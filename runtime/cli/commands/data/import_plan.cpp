@@ -7,6 +7,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/identity.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -187,7 +188,20 @@ class import_planner {
       }
       add_comparison_row("MAC of " + what, hex_encode(card.mac, ":"),
                          nic.mac().empty() ? "generated" : hex_encode(nic.mac(), ":"));
+      for (const auto& text : card.addresses) import_address(text, n - 1, nic);
     }
+  }
+
+  void import_address(const std::string& text, int place, const pb::NicSpec& nic) {
+    const auto address = parse_ip(text.substr(0, text.find('/'))).value_or(ip_address{});
+    const auto what =
+        std::string{address.is_6 ? "IPv6" : "IPv4"} + " of NIC " + std::to_string(place + 1);
+    if (const auto& given = address.is_6 ? nic.address6() : nic.address(); !given.empty())
+      return add_row(report_row::TRANSLATED, what, text, given + ": set it in the guest");
+    if (inv_.has("--new-identity"))
+      return add_row(report_row::LOST, what, text, "still set in the guest: change it there");
+    add_row(report_row::LOST, what, text, "stays in the guest, but its network has no such subnet");
+    if (place < spec_.nics_size()) out_.addresses.push_back({place, address, what});
   }
 
   void add_files(const imports::source_disk& disk, pb::ForeignDisk& to) {
@@ -279,6 +293,22 @@ class import_planner {
 
 tl::expected<import_plan, error> plan_import(const invocation& i, const imports::source& from) {
   return import_planner{i, from}.plan();
+}
+
+void keep_addresses(import_plan& plan, const pb::NetworkItems& networks) {
+  for (const auto& [place, address, what] : plan.addresses) {
+    auto& nic = *plan.spec.mutable_nics(place);
+    const auto lan = std::ranges::find(networks.items(), nic.network(), &pb::Network::name);
+    if (lan == networks.items().end() || !is_lan(*lan)) continue;
+    const auto subnet = parse_prefix(subnet_of(*lan, address.is_6));
+    if (!subnet || !subnet->has(address)) continue;
+    *(address.is_6 ? nic.mutable_address6() : nic.mutable_address()) = to_text(address);
+    for (auto& row : *plan.report.mutable_rows())
+      if (row.what() == what) {
+        row.set_fate(report_row::TAKEN);
+        row.set_becomes(row.was());
+      }
+  }
 }
 
 }  // namespace blixard::cli

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/imports/source.hpp"
 
@@ -19,10 +20,19 @@ struct import_plan {
   std::vector<imports::layer> files;  // indexed by pb::ForeignFile.place
   pb::ImportReport report;            // if it lists problems, the plan may be incomplete
   bool connects_nics = false;         // a NIC that was disconnected in the source gets a network
+  struct source_address {
+    int nic = 0;
+    ip_address address;
+    std::string row;  // its item in the report
+  };
+  std::vector<source_address> addresses;  // for keep_addresses()
 };
 
 /// Flags override the source's settings. Fails with invalid_argument if a flag is invalid.
 [[nodiscard]] tl::expected<import_plan, error> plan_import(const invocation& i,
                                                            const imports::source& from);
+
+/// Assigns the source's static addresses to those NICs whose network is a LAN with that subnet.
+void keep_addresses(import_plan& plan, const pb::NetworkItems& networks);
 
 }  // namespace blixard::cli

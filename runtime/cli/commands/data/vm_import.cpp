@@ -149,7 +149,10 @@ class vm_import final : public vm_from_files {
     if (!plan_.report.problems().empty())
       return end_with_report(result_of(failure_of(plan_.report)));
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
-    return send_one(build::local_status(context().timeout_ms));
+    if (plan_.addresses.empty()) return send_one(build::local_status(context().timeout_ms));
+    pb::Query networks;  // a cluster that is too old then refuses the dry run
+    networks.mutable_network_list();
+    return send_one(build::make_request(frame_kind::query, networks, context()));
   }
 
  private:
@@ -198,7 +201,10 @@ class vm_import final : public vm_from_files {
   /// node can start is pointless.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (!got.ok()) return end_with_report(std::move(got));
-    if (got.answer->status().level() < imports_level) return finish_with(feature_level_error());
+    if (got.answer->has_networks())
+      keep_addresses(plan_, got.answer->networks());
+    else if (got.answer->status().level() < imports_level)
+      return finish_with(feature_level_error());
     pb::VmCheck wanted;
     auto& spec = *wanted.mutable_create()->mutable_spec();
     spec = plan_.spec;

@@ -133,7 +133,7 @@ bool begins_with_any(std::string_view text, std::initializer_list<std::string_vi
 
 /// Validates YAML with libyaml. cloud-init's parser is modelled on libyaml, so the guest would
 /// reject the same input.
-checked check_yaml(std::string_view text) {
+checked check_yaml(std::string_view text, std::string_view where = " in its #cloud-config") {
   yaml_parser_t parser;
   if (yaml_parser_initialize(&parser) == 0) return {};
   const std::unique_ptr<yaml_parser_t, decltype(&yaml_parser_delete)> owner{&parser,
@@ -153,7 +153,7 @@ checked check_yaml(std::string_view text) {
     yaml_event_delete(&event);
     if (std::exchange(expects_root, false) && type != YAML_MAPPING_START_EVENT &&
         type != YAML_DOCUMENT_END_EVENT)
-      return refuse("has no settings in its #cloud-config",
+      return refuse("has no settings" + std::string{where},
                     "write each setting as a line KEY: VALUE");
     expects_root = type == YAML_DOCUMENT_START_EVENT;
     more = type != YAML_STREAM_END_EVENT;
@@ -261,6 +261,22 @@ checked put_user_data(const invocation& i, pb::FirstBoot& to) {
   return {};
 }
 
+checked put_network_config(const invocation& i, pb::FirstBoot& to) {
+  const auto name = *i.value("--network-config");
+  const auto text = text_of_file(i, "--network-config", name);
+  if (!text) return tl::unexpected(text.error());
+  auto ok = check_yaml(*text, {});
+  if (ok && text->find("version") == std::string::npos &&
+      text->find("disabled") == std::string::npos)
+    ok = refuse("has no version, so cloud-init would ignore it", "begin it with `version: 2`");
+  if (!ok) {
+    ok.error().message = name + " " + ok.error().message;
+    return build::at_flag("--network-config", std::move(ok.error()));
+  }
+  to.set_network_config(*text);
+  return {};
+}
+
 std::string first_boot_text(const pb::VmSpec& spec) {
   const auto& f = spec.first_boot();
   std::string out;
@@ -273,6 +289,7 @@ std::string first_boot_text(const pb::VmSpec& spec) {
       std::to_string(f.ssh_keys_size()) + (f.ssh_keys_size() == 1 ? " key" : " keys"));
   add(!f.password_hash().empty(), f.ssh_password() ? "password (also for SSH)" : "password");
   add(!f.user_data().empty(), format_size(f.user_data().size()) + " of user data");
+  add(!f.network_config().empty(), "own network configuration");
   return out;
 }
 
@@ -284,7 +301,8 @@ json first_boot_json(const pb::VmSpec& spec) {
           {"ssh_keys", json(std::vector(f.ssh_keys().begin(), f.ssh_keys().end()))},
           {"has_password", !f.password_hash().empty()},
           {"ssh_password", f.ssh_password()},
-          {"user_data_bytes", f.user_data().size()}};
+          {"user_data_bytes", f.user_data().size()},
+          {"network_config_bytes", f.network_config().size()}};
 }
 
 }  // namespace blixard::cli

@@ -16,6 +16,7 @@ namespace blixard::cli {
 /// These parse --ssh-key and --user-data, and read the files that the flag names.
 [[nodiscard]] build::checked put_ssh_keys(const invocation& i, pb::FirstBoot& to);
 [[nodiscard]] build::checked put_user_data(const invocation& i, pb::FirstBoot& to);
+[[nodiscard]] build::checked put_network_config(const invocation& i, pb::FirstBoot& to);
 
 /// Reads a local file and normalises it with plain_text(). Errors mention `flag`. If the invocation
 /// already contains the file's contents (invocation::texts), the file is not opened.

@@ -18,6 +18,8 @@ namespace {
 
 using node_ids = google::protobuf::RepeatedField<std::uint64_t>;
 
+constexpr int degraded_named_max = 1000;
+
 void sort_unique_ids(node_ids& ids) {
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
@@ -139,6 +141,11 @@ class forecast_listing final : public listing {
       else
         out.set_truncated(true);
     }
+    out.set_degraded_count(forecast_->degraded().size());
+    for (const auto& one : forecast_->degraded())
+      if (options_.caller_permissions.sees(one.tenant()) &&
+          out.degraded_size() < degraded_named_max)
+        *out.add_degraded() = one;
     out.mutable_added()->Add(forecast_->added().begin(), forecast_->added().end());
     *out.mutable_off() = query_.drain();
     out.mutable_off()->MergeFrom(query_.fail());

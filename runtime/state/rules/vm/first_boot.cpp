@@ -7,6 +7,7 @@
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 
@@ -73,6 +74,10 @@ tl::expected<void, error> check_first_boot(const pb::VmSpec& s, std::uint32_t le
   if (!hash.empty() && !is_hash)
     return invalid_first_boot(
         spec_wording(level, "the password hash is not valid", "the password's hash is none"));
+  if (level >= lans_level && f.network_config().size() > spec_limits::user_data_bytes)
+    return tl::unexpected(
+        make_error(errc::too_large, "the network configuration has more than " +
+                                        std::to_string(spec_limits::user_data_bytes) + " bytes"));
   if (f.user_data().size() > spec_limits::user_data_bytes)
     return tl::unexpected(
         make_error(errc::too_large,

@@ -62,5 +62,29 @@ TEST(guest_stats, guest_input_is_limited_in_size_and_stripped_of_control_charact
   EXPECT_TRUE(mounts_in(many + std::string(1 << 20, ' ')).empty());
 }
 
+TEST(guest_addresses, are_those_of_the_vms_nics_in_canonical_form) {
+  const std::string interfaces = R"([
+    {"hardware-address": "00:00:00:00:00:00", "ip-addresses": [{"ip-address": "127.0.0.1"}]},
+    {"hardware-address": "02:42:00:00:00:01", "ip-addresses": [{"ip-address": "172.17.0.1"}]},
+    {"hardware-address": "02:bc:00:00:00:01", "ip-addresses": [
+      {"ip-address": "2001:DB8:0::5"}, {"ip-address": "fe80::1"}, {"ip-address": "192.0.2.5"}]}])";
+  using texts = std::vector<std::string>;
+  EXPECT_EQ(addresses_in(interfaces, {"02:bc:00:00:00:01"}), (texts{"192.0.2.5", "2001:db8::5"}));
+  EXPECT_EQ(addresses_in(interfaces, {}), (texts{"172.17.0.1", "192.0.2.5", "2001:db8::5"}));
+}
+
+TEST(guest_addresses, are_limited_and_never_arbitrary_text) {
+  for (
+      const auto* text :
+      {"", "{}", "[1, null]", R"([{"ip-addresses": 5}])",
+       R"([{"ip-addresses": [5, {"ip-address": 5}]}])",
+       R"([{"ip-addresses": [{"ip-address": "<b>"}, {"ip-address": "2001:db8::5\u0000\u001b[2J"}]}])"})
+    EXPECT_TRUE(addresses_in(text, {}).empty()) << text;
+  std::string many = R"([{"ip-addresses": [{})";
+  for (int i = 1; i <= 200; ++i)
+    many += R"(, {"ip-address": "192.0.2.)" + std::to_string(i) + "\"}";
+  EXPECT_EQ(addresses_in(many + "]}]", {}).size(), reported_addresses_max);
+}
+
 }  // namespace
 }  // namespace blixard::vm

@@ -23,6 +23,10 @@ namespace blixard::state {
 [[nodiscard]] std::optional<std::string> port_conflict(const command_context& w, vm_id user,
                                                        const pb::PortForward& port);
 
+using published_ports = google::protobuf::RepeatedPtrField<pb::PublishedPort>;
+/// Returns false and sets the error in `answer` if a port is invalid or is listed twice.
+[[nodiscard]] bool check_port_numbers(const published_ports& ports, pb::Answer& answer);
+
 /// These return false and set the error in `answer` if the VM cannot have one of its ports.
 [[nodiscard]] bool check_published_ports(const command_context& w, const pb::Vm& vm,
                                          pb::Answer& answer);

@@ -1,4 +1,4 @@
-// VM networks and the allocation of their addresses.
+// VM networks, and the addresses of those that the hosts route. For LANs, see lans.hpp.
 //
 //   10.77.0.0/16:   .0.1 gateway (the same on every node) │ VMs │ from .240.0: nodes
 //
@@ -15,16 +15,16 @@
 #include <string_view>
 #include <vector>
 
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/state/core/address_book.hpp"
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/tables/table.hpp"
 
 namespace blixard::state {
-
-inline constexpr std::string_view default_network = "default";
 
 /// Returns the default network with its initial settings.
 [[nodiscard]] pb::Network initial_default_network();
@@ -37,10 +37,22 @@ inline constexpr std::string_view default_network = "default";
 /// needs no stored network. Returns nothing for any other name.
 [[nodiscard]] std::optional<pb::Network> parse_bridge_network(std::string_view name);
 
+/// Like network_of(), but also accepts a name such as "bridge:br0".
+[[nodiscard]] std::optional<pb::Network> network_or_bridge(const machine::tables& t,
+                                                           std::string_view name);
+/// Returns the network whose subnet contains the address. The default network's IPv6 subnet
+/// contains the IPv6 addresses of all routed networks.
+[[nodiscard]] std::optional<pb::Network> network_with(const machine::tables& t,
+                                                      const ip_address& address);
+
+/// Returns "network 'shop'".
+[[nodiscard]] std::string network_label(std::string_view name);
+void refuse_unknown_network(std::string_view name, pb::Answer& answer);
+
 /// Divides a subnet into addresses for the gateway, VMs, nodes and reserved ranges.
 class address_plan {
  public:
-  /// Returns nothing for a network whose addresses are not assigned by the cluster.
+  /// Returns nothing for a LAN.
   [[nodiscard]] static std::optional<address_plan> of(const pb::Network& network);
 
   [[nodiscard]] const ipv4_range& subnet() const noexcept { return subnet_; }
@@ -72,17 +84,5 @@ void assign_ipv6_range(const command_context& w, cluster_id cluster);
 
 /// Returns the six-byte MAC address for an IPv4 address: 02:bb followed by the address.
 [[nodiscard]] std::string mac_of(ipv4 address);
-
-/// Assigns the addresses that the VM's spec requests and validates its published ports. The VM
-/// keeps its addresses on networks that it is already on. On failure, writes the error to `answer`
-/// and returns false.
-[[nodiscard]] bool assign_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer);
-/// Matches each address that `vm set` gives without a network to the NIC whose subnet contains it.
-/// If there is no such NIC, writes the error to `answer` and returns false.
-[[nodiscard]] bool match_addresses_to_nics(const command_context& w, const pb::VmSet& request,
-                                           pb::VmSpec& spec, pb::Answer& answer);
-/// Like assign_addresses, for a VM created by the first release. If no address is available, the VM
-/// still starts, without one.
-void adopt_addresses(const command_context& w, pb::Vm& vm);
 
 }  // namespace blixard::state

@@ -1,17 +1,18 @@
-// Firewall rules: their commands and list, and the explanation of why one VM can or cannot reach
-// another. See firewall_rules.hpp.
-#include "runtime/state/rules/cluster/firewall_rules.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
 
 #include <algorithm>
 #include <array>
 
-#include "runtime/base/text/ipv4.hpp"
+#include "messages/domain/labels.hpp"
+#include "messages/domain/networks.hpp"
+#include "runtime/base/text/ipv6.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/network_status.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/network/networks.hpp"
+#include "runtime/state/rules/network/reach.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -23,21 +24,15 @@ constexpr std::size_t rules_max = 1000;
 constexpr int rule_list_items_max = 16;  // limit for each list of labels or port ranges
 // Values of pb::Rule.protocol.
 constexpr std::string_view any = "any";
-constexpr std::string_view tcp = "tcp";
-constexpr std::string_view udp = "udp";
 constexpr std::array protocols{any, tcp, udp, std::string_view{"icmp"}};
+
+constexpr std::string_view user_mode_network = "nat";  // as pb::Node.network
 
 const rule_table& rules_in(const machine::tables& t) { return std::get<rule_table>(t.all); }
 
-std::string rule_label(std::string_view name) { return "rule " + quote(name); }
-
-bool has_labels(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& wanted,
-                const pb::Vm& vm) {
-  return std::ranges::all_of(wanted, [&](const pb::LabelMatch& w) {
-    return std::ranges::any_of(vm.spec().labels(), [&](const pb::Label& l) {
-      return l.key() == w.key() && l.value() == w.value();
-    });
-  });
+bool is_valid_peer_range(const command_context& w, const std::string& text) {
+  return parse_subnet(text) ||
+         (w.level() >= lans_level && (text == any_address || parse_prefix(text)));
 }
 
 bool is_valid_rule(const command_context& w, const pb::Rule& r, pb::Answer& answer) {
@@ -47,11 +42,16 @@ bool is_valid_rule(const command_context& w, const pb::Rule& r, pb::Answer& answ
   };
   for (const auto* name : {&r.name(), &r.to_tenant(), &r.from_tenant()})
     if (!is_dns_label(*name)) return reject(quote(*name) + name_rule);
-  auto network = parse_bridge_network(r.network());
-  if (!network) network = network_of(w.tables, r.network());
+  const auto network = network_or_bridge(w.tables, r.network());
   if (!network || !visible_network(w.tables.caller_permissions, *network))
     return reject("there is no network " + quote(r.network()), "see `network list`");
-  if (!network->bridge().empty())
+  if (w.level() >= lans_level && !has_firewall(*network))
+    return reject(
+        "network " + quote(r.network()) + " is a bridge to your LAN whose firewall is off",
+        parse_bridge_network(r.network())
+            ? "use a network with --bridge and --firewall on: see `help network create`"
+            : "an admin can turn it on: `network set " + r.network() + " --firewall on`");
+  if (w.level() < lans_level && is_lan(*network))
     return reject("network " + quote(r.network()) +
                       w.worded(" is a bridge to your LAN, where rules do not apply",
                                " is a LAN of yours, on which no rules hold"),
@@ -61,7 +61,7 @@ bool is_valid_rule(const command_context& w, const pb::Rule& r, pb::Answer& answ
       r.ports_size() > rule_list_items_max)
     return reject("a rule has at most " + std::to_string(rule_list_items_max) +
                   " labels, and as many ports");
-  if (!r.from_addresses().empty() && !parse_subnet(r.from_addresses()))
+  if (!r.from_addresses().empty() && !is_valid_peer_range(w, r.from_addresses()))
     return reject(quote(r.from_addresses()) +
                       w.worded(" is not an address range", " is no range of addresses"),
                   "such as 192.168.0.0/16");
@@ -111,28 +111,34 @@ bool covers(const pb::Rule& outer, const pb::Rule& inner) {
       return o.first() <= p.first() && p.last() <= o.last();
     });
   };
-  if (outer.to_tenant() != inner.to_tenant() || !has_all(inner.to(), outer.to()) ||
+  if (outer.outbound() != inner.outbound() || outer.to_tenant() != inner.to_tenant() ||
+      !has_all(inner.to(), outer.to()) ||
       (!outer.network().empty() && outer.network() != inner.network()) ||
       (outer.protocol() != any && outer.protocol() != inner.protocol()) ||
       (!outer.ports().empty() &&
        (inner.ports().empty() || !std::ranges::all_of(inner.ports(), has_ports))))
     return false;
-  const auto outer_range = parse_subnet(outer.from_addresses());
-  const auto inner_range = parse_subnet(inner.from_addresses());
-  if (!outer_range)
-    return !inner_range && outer.from_tenant() == inner.from_tenant() &&
+  if (outer.from_addresses().empty())
+    return inner.from_addresses().empty() && outer.from_tenant() == inner.from_tenant() &&
            has_all(inner.from(), outer.from());
-  return prefix_of(*outer_range) == 0 || (inner_range && outer_range->has(inner_range->first) &&
-                                          outer_range->has(inner_range->last));
+  return std::ranges::all_of(std::array{false, true}, [&](bool is_6) {
+    const auto outer_range = peer_prefix(outer, {}, is_6);
+    const auto inner_range = peer_prefix(inner, {}, is_6);
+    if (inner.from_addresses().empty()) return outer_range && prefix_length(*outer_range) == 0;
+    return !inner_range || (outer_range && outer_range->has(*inner_range));
+  });
 }
 
 /// Returns why the rule has no effect, whichever VMs exist, or an empty string.
 std::string warning_for(const pb::Rule& r, const rule_table& rules, const network_table& networks) {
-  if (!r.network().empty() && r.network() != default_network &&
-      networks.find(r.network()) == nullptr)
+  const auto* stored = networks.find(r.network());
+  if (!r.network().empty() && r.network() != default_network && stored == nullptr)
     return "network " + quote(r.network()) + " was deleted";
+  const auto& network = stored != nullptr ? *stored : pb::Network::default_instance();
+  if (!has_firewall(network)) return "the firewall of " + network_label(r.network()) + " is off";
   if (r.deny()) return {};
-  if (!r.network().empty() && r.from_addresses().empty() && r.from_tenant() == r.to_tenant())
+  if (!r.network().empty() && r.from_addresses().empty() && r.from_tenant() == r.to_tenant() &&
+      policy_of(network, r.outbound()) != pb::TRAFFIC_DENY)
     return "VMs of one tenant on one network reach each other without a rule";
   std::string out;
   rules.items().for_each([&](const rule_table::item& i) {
@@ -178,6 +184,8 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
   if (rule.protocol().empty()) rule.set_protocol(std::string{rule.ports().empty() ? any : tcp});
   if (!is_valid_rule(w, rule, answer)) return;
   if (w.level() >= network_checks_level && !can_take_effect(rule, answer)) return;
+  // Earlier releases accepted inbound rules on any cluster.
+  if (w.level() >= lans_level && rule.outbound() && !check_enforceable(w, false, answer)) return;
   auto& table = std::get<rule_table>(w.tables.all);
   if (table.find(rule.name()) != nullptr)
     return refuse(answer, errc::already_exists, rule_label(rule.name()) + " exists",
@@ -200,139 +208,82 @@ void remove_rule(const command_context& w, const std::string& name, pb::Answer& 
   answer.mutable_done();
 }
 
-// ---------------------------------------------------------------- vm explain --reach
-
-class reach_explainer {
- public:
-  reach_explainer(const machine::tables& t, const pb::VmReach& q, pb::Answer& out)
-      : t_(t), q_(q), lines_(*out.mutable_lines()) {}
-
-  void explain(const pb::Vm& from, const pb::Vm& to) {
-    const auto protocol = q_.protocol().empty() ? std::string{tcp} : q_.protocol();
-    const auto& name = to.spec().name();
-    for (const auto* vm : {&from, &to})
-      if (!is_up(*vm)) return;
-    if (!are_connected(from, to)) return;
-    const auto ends = pick_nics(from, to);
-    const auto* source_nic = ends.first;
-    const auto* target_nic = ends.second;
-    if (target_nic == nullptr)
-      return add_line(
-          "they share no network of the cluster: a VM on a bridge is part of that LAN, where rules "
-          "do not apply, so the LAN decides whether they reach each other");
-    const auto destination =
-        name + " (" + target_nic->address() + ")" +
-        (q_.port() == 0 ? "" : ", " + protocol + " port " + std::to_string(q_.port()));
-    const pb::Rule* allowing = nullptr;
-    const pb::Rule* denying = nullptr;
-    rules_in(t_).items().for_each([&](const rule_table::item& i) {
-      const auto& rule = *i.message;
-      if (!is_target(rule, to, *target_nic) || !matches_service(rule, protocol, q_.port())) return;
-      const auto range = parse_subnet(rule.from_addresses());
-      const auto address = parse_ipv4(source_nic->address());
-      if (range && address ? !range->has(*address) : !is_source(rule, from, *source_nic)) return;
-      auto& which = rule.deny() ? denying : allowing;
-      if (which == nullptr) which = &rule;
+/// Returns why the rule misses some of the VMs that exist, or an empty string.
+std::string warning_about_lans(const machine::tables& t, const permissions& caller,
+                               const pb::Rule& rule) {
+  std::string unfiltered;
+  const auto& all = t.vms_and_nodes;
+  bool protects_lan_vms = false;
+  (void)has_matching_vm(all, rule.to_tenant(), [&](const pb::Vm& vm, const pb::Nic& nic) {
+    if (!is_on_lan(nic) || !is_protected(rule, vm, nic)) return false;
+    const auto network = network_or_bridge(t, nic.network());
+    if (network && !has_firewall(*network)) unfiltered = nic.network();
+    protects_lan_vms = true;
+    return !unfiltered.empty();
+  });
+  if (!unfiltered.empty()) return "on " + network_label(unfiltered) + ", whose firewall is off";
+  std::string translated;
+  if (protects_lan_vms && !rule.deny() && !rule.outbound() && caller.sees(rule.from_tenant()))
+    (void)has_matching_vm(all, rule.from_tenant(), [&](const pb::Vm& vm, const pb::Nic& nic) {
+      const auto network = is_peer(rule, vm, nic) ? network_of(t, nic.network()) : std::nullopt;
+      if (network && has_nat(*network)) translated = nic.network();
+      return !translated.empty();
     });
-    if (denying != nullptr)
-      return add_line(rule_label(denying->name()) + " denies traffic to " + destination);
-    const bool same_tenant = from.spec().tenant() == to.spec().tenant();
-    if (allowing != nullptr)
-      add_line(rule_label(allowing->name()) + " allows traffic to " + destination);
-    else if (same_tenant && source_nic->network() == target_nic->network())
-      add_line("traffic to " + destination +
-               " is allowed: VMs of one tenant on one network reach each other");
-    else
-      return add_line(
-          "no rule allows traffic to " + destination +
-          (same_tenant ? ": it is on another network" : ": it belongs to another tenant") +
-          "; see `help rule create`");
-    add_node_problems(from.node());
-    if (from.node() != to.node()) add_node_problems(to.node());
-    if (protocol == tcp && q_.port() != 0)
-      lines_.set_listener(target_nic->address());
-    else
-      add_line(
-          "if the guest does not answer, it is not listening on that address, or its own firewall "
-          "blocks the traffic");
-  }
-
- private:
-  void add_line(const std::string& line) { lines_.add_lines(line); }
-
-  bool is_up(const pb::Vm& vm) {
-    const auto node = t_.vms_and_nodes.node(node_id{vm.node()});
-    const auto name = "VM " + quote(vm.spec().name());
-    if (vm.phase() != pb::PHASE_RUNNING)
-      add_line(name + " is " + std::string{phase_name(vm.phase())});
-    else if (!node || reach_of(*node).who == pb::Node::REACH_NONE)
-      add_line(name + " is on node " + std::to_string(vm.node()) +
-               ", whose VMs do not reach each other: see `node show " + std::to_string(vm.node()) +
-               "`");
-    else
-      return true;
-    return false;
-  }
-
-  void add_node_problems(std::uint64_t node) {
-    const auto problems = problems_of(*t_.vms_and_nodes.node(node_id{node}));
-    if (!problems.empty()) add_line("on node " + std::to_string(node) + ": " + joined(problems));
-  }
-
-  bool are_connected(const pb::Vm& from, const pb::Vm& to) {
-    if (from.node() == to.node()) return true;
-    for (const auto* vm : {&from, &to}) {
-      const auto node = t_.vms_and_nodes.node(node_id{vm->node()});
-      if (reach_of(*node).who != pb::Node::REACH_HERE) continue;
-      add_line("VM " + quote(vm->spec().name()) + " is on node " + std::to_string(vm->node()) +
-               ", whose VMs have no connection to VMs on other nodes: see `node show " +
-               std::to_string(vm->node()) + "`");
-      return false;
-    }
-    return true;
-  }
-
-  /// Picks one NIC of each VM: a pair on the same network if there is one, otherwise the first NIC
-  /// of each that has an address.
-  static std::pair<const pb::Nic*, const pb::Nic*> pick_nics(const pb::Vm& from, const pb::Vm& to) {
-    std::pair<const pb::Nic*, const pb::Nic*> out{nullptr, nullptr};
-    for (const auto& source_nic : from.nics())
-      for (const auto& target_nic : to.nics()) {
-        if (source_nic.address().empty() || target_nic.address().empty()) continue;
-        if (source_nic.network() == target_nic.network()) return {&source_nic, &target_nic};
-        if (out.first == nullptr) out = {&source_nic, &target_nic};
-      }
-    return out;
-  }
-
-  const machine::tables& t_;
-  const pb::VmReach& q_;
-  pb::TextLines& lines_;
-};
-
-void explain_reach(const machine::tables& t, const pb::VmReach& q, pb::Answer& out) {
-  const auto tenant = tenant_or_default(q.tenant());
-  const auto from = t.vms_and_nodes.vm(tenant, q.name());
-  if (!from) return no_such_vm(out, tenant, q.name());
-  const auto other = q.to_tenant().empty() ? tenant : std::string_view{q.to_tenant()};
-  const auto to = t.vms_and_nodes.vm(other, q.to());
-  if (!to) return no_such_vm(out, other, q.to());
-  reach_explainer{t, q, out}.explain(*from, *to);
+  if (translated.empty()) return {};
+  return "on traffic from " + network_label(translated) +
+         " to a LAN, where it has a host's address: allow the hosts with --from-address";
 }
 
 }  // namespace
 
-bool is_target(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
+std::string rule_label(std::string_view name) { return "rule " + quote(name); }
+
+bool is_protected(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
   return vm.spec().tenant() == rule.to_tenant() &&
-         (rule.network().empty() || rule.network() == nic.network()) && has_labels(rule.to(), vm);
+         (rule.network().empty() || rule.network() == nic.network()) &&
+         satisfies(vm.spec().labels(), rule.to());
 }
 
-bool is_source(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
+bool is_peer(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
   return rule.from_addresses().empty() && vm.spec().tenant() == rule.from_tenant() &&
-         (rule.network().empty() || rule.network() == nic.network()) && has_labels(rule.from(), vm);
+         (rule.network().empty() || rule.network() == nic.network()) &&
+         satisfies(vm.spec().labels(), rule.from());
 }
 
-bool matches_service(const pb::Rule& rule, std::string_view protocol, std::uint32_t port) {
+std::optional<ip_range> peer_prefix(const pb::Rule& rule, std::string_view range6, bool is_6) {
+  const auto& text = rule.from_addresses();
+  const auto everything = prefix_around({is_6, 0}, 0);
+  if (text == any_address) return everything;
+  const auto prefix = parse_prefix(text);
+  if (!prefix || prefix->is_6() == is_6) return prefix;
+  const auto four = is_6 && rule.deny() ? parse_subnet(text) : std::nullopt;
+  if (!four) return std::nullopt;
+  return prefix_of(*four) == 0 ? everything : parse_prefix(ipv6_for(range6, *four));
+}
+
+bool check_enforceable(const command_context& w, bool on_bridges, pb::Answer& answer) {
+  bool can_enforce = true;
+  const auto reject = [&](std::string why, std::string hint) {
+    can_enforce = false;
+    refuse(answer, errc::unsupported, std::move(why), std::move(hint));
+  };
+  w.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
+    const auto& node = *n.info;
+    if (!can_enforce || !is_healthy(node)) return;
+    if (node.network() == user_mode_network)
+      reject(
+          "node " + to_string(n.id) + " runs with --network nat, which has no firewall or services",
+          "start the node without that setting, as root or from the Debian package");
+    else if (on_bridges && node.has_lans() && !node.lans().has_bridge_firewall() &&
+             reach_of(node).who != pb::Node::REACH_NONE)
+      reject("the kernel of node " + to_string(n.id) +
+                 " cannot track connections on bridges: it lacks the module nf_conntrack_bridge",
+             "boot a kernel that has the module, such as Debian's");
+  });
+  return can_enforce;
+}
+
+bool matches_port(const pb::Rule& rule, std::string_view protocol, std::uint32_t port) {
   if (rule.protocol() != any && rule.protocol() != protocol) return false;
   return rule.ports().empty() || std::ranges::any_of(rule.ports(), [&](const pb::PortRange& p) {
            return p.first() <= port && port <= p.last();
@@ -350,14 +301,19 @@ std::vector<std::string> rules_of_network(const machine::tables& t, std::string_
 void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule) {
   rule.set_warning(warning_for(rule, rules_in(t), std::get<network_table>(t.all)));
   if (!rule.warning().empty()) return;
-  if (!has_matching_vm(t.vms_and_nodes, rule.to_tenant(),
-                       [&](const auto& vm, const auto& nic) { return is_target(rule, vm, nic); }))
-    rule.set_warning("no VM matches its destination yet");
+  const std::string own = rule.outbound() ? "source" : "destination";
+  const std::string peer = rule.outbound() ? "destination" : "source";
+  const auto protects = [&](const auto& vm, const auto& nic) {
+    return is_protected(rule, vm, nic);
+  };
+  const auto has_as_peer = [&](const auto& vm, const auto& nic) { return is_peer(rule, vm, nic); };
+  if (!has_matching_vm(t.vms_and_nodes, rule.to_tenant(), protects))
+    rule.set_warning("no VM matches its " + own + " yet");
   else if (rule.from_addresses().empty() && caller.sees(rule.from_tenant()) &&
-           !has_matching_vm(
-               t.vms_and_nodes, rule.from_tenant(),
-               [&](const auto& vm, const auto& nic) { return is_source(rule, vm, nic); }))
-    rule.set_warning("no VM matches its source yet");
+           !has_matching_vm(t.vms_and_nodes, rule.from_tenant(), has_as_peer))
+    rule.set_warning("no VM matches its " + peer + " yet");
+  else
+    rule.set_warning(warning_about_lans(t, caller, rule));
 }
 
 const rule_set& firewall_rules() {
@@ -371,7 +327,7 @@ const rule_set& firewall_rules() {
       .queries = {
           {.field = q::kVmReachFieldNumber,
            .needs = needs::vm_viewer,
-           .answer = reply<&q::vm_reach, explain_reach>},
+           .answer = reply_filtered<&q::vm_reach, explain_reach>},
           {.field = q::kRuleListFieldNumber, .needs = needs::any_role, .list = list_rules}}};
   return all;
 }

@@ -1,10 +1,11 @@
 // The `network` commands, which manage the networks of VMs.
 #include <algorithm>
 
+#include "messages/domain/networks.hpp"
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
@@ -21,7 +22,7 @@ constexpr flag_spec subnet{
     .name = "--subnet", .value = "RANGE", .help = "address range, such as 10.88.0.0/24"};
 constexpr flag_spec dns{.name = "--dns",
                         .value = "ADDRESS",
-                        .help = "upstream DNS server, or none to reset [the host's servers]",
+                        .help = "DNS server, or none to reset [the host's servers]",
                         .repeated = true};
 constexpr flag_spec nat{.name = "--nat",
                         .value = "on|off",
@@ -39,6 +40,40 @@ constexpr flag_spec network_tenant_flag{
     .help = "tenant that may use the network, '*' for all, or none; replaces the current list",
     .kind = completes::name,
     .repeated = true};
+constexpr flag_spec subnet6{
+    .name = "--subnet6", .value = "RANGE", .help = "IPv6 subnet of a LAN, such as 2001:db8:1::/64"};
+constexpr flag_spec gateway{
+    .name = "--gateway", .value = "ADDRESS", .help = "default gateway of a LAN, or none"};
+constexpr flag_spec gateway6{
+    .name = "--gateway6", .value = "ADDRESS", .help = "IPv6 default gateway of a LAN, or none"};
+constexpr flag_spec vm_range{
+    .name = "--range",
+    .value = "RANGE",
+    .help = "addresses (A-B or A/BITS) of a LAN that the cluster assigns to VMs, or none",
+    .repeated = true};
+constexpr flag_spec floating_range{
+    .name = "--floating",
+    .value = "RANGE",
+    .help = "addresses (A-B or A/BITS) of a LAN that the cluster assigns to services, or none",
+    .repeated = true};
+constexpr flag_spec firewall{.name = "--firewall",
+                             .value = "on|off",
+                             .help = "apply rules and policies to the VMs on a LAN [off]",
+                             .kind = completes::choice,
+                             .choices = "on|off"};
+constexpr flag_spec inbound_policy{
+    .name = "--inbound",
+    .value = "POLICY",
+    .help =
+        "connections to VMs that no rule matches; tenant allows those from the tenant's VMs on "
+        "this network [tenant]",
+    .kind = completes::choice,
+    .choices = "allow|tenant|deny"};
+constexpr flag_spec outbound_policy{.name = "--outbound",
+                                    .value = "POLICY",
+                                    .help = "connections from VMs that no rule matches [allow]",
+                                    .kind = completes::choice,
+                                    .choices = "allow|tenant|deny"};
 constexpr std::array new_network_flags{
     subnet,
     dns,
@@ -48,9 +83,49 @@ constexpr std::array new_network_flags{
     flag_spec{.name = "--bridge",
               .value = "LINK",
               .help = "connect VMs to your LAN through this bridge on every host"},
-    flag_spec{.name = "--vlan", .value = "N", .help = "VLAN ID on the bridge: 1 to 4094"}};
-constexpr std::array network_set_flags{subnet, without_default(dns), without_default(nat), reserved,
-                                       network_tenant_flag};
+    flag_spec{.name = "--vlan", .value = "N", .help = "VLAN ID on the bridge: 1 to 4094"},
+    subnet6,
+    gateway,
+    gateway6,
+    vm_range,
+    floating_range,
+    firewall,
+    inbound_policy,
+    outbound_policy};
+constexpr std::array network_set_flags{subnet,
+                                       without_default(dns),
+                                       without_default(nat),
+                                       reserved,
+                                       network_tenant_flag,
+                                       subnet6,
+                                       gateway,
+                                       gateway6,
+                                       vm_range,
+                                       floating_range,
+                                       without_default(firewall),
+                                       without_default(inbound_policy),
+                                       without_default(outbound_policy)};
+
+struct network_field {
+  const char* flag;
+  int number;
+  std::uint32_t level = 0;
+};
+constexpr auto network_fields = std::to_array<network_field>({
+    {"--subnet", pb::Network::kSubnetFieldNumber},
+    {"--dns", pb::Network::kDnsFieldNumber},
+    {"--nat", pb::Network::kNatFieldNumber},
+    {"--reserve", pb::Network::kReservedFieldNumber},
+    {"--tenant", pb::Network::kTenantsFieldNumber, permissions_level},
+    {"--subnet6", pb::Network::kSubnet6FieldNumber, lans_level},
+    {"--gateway", pb::Network::kGatewayFieldNumber, lans_level},
+    {"--gateway6", pb::Network::kGateway6FieldNumber, lans_level},
+    {"--range", pb::Network::kRangesFieldNumber, lans_level},
+    {"--floating", pb::Network::kFloatingFieldNumber, lans_level},
+    {"--firewall", pb::Network::kFirewallFieldNumber, lans_level},
+    {"--inbound", pb::Network::kInboundFieldNumber, lans_level},
+    {"--outbound", pb::Network::kOutboundFieldNumber, lans_level},
+});
 constexpr std::array network_list_flags{limit, after, stale};
 
 checked check_network_name(const invocation& i) {
@@ -68,9 +143,26 @@ void fill(const invocation& i, std::string_view flag, List& to) {
     if (value != "none") *to.Add() = value;
 }
 
+pb::TrafficPolicy policy_flag(const invocation& i, std::string_view flag) {
+  for (const auto policy : {pb::TRAFFIC_ALLOW, pb::TRAFFIC_TENANT, pb::TRAFFIC_DENY})
+    if (i.value(flag) == policy_name(policy)) return policy;
+  return pb::TRAFFIC_DEFAULT;
+}
+
 void fill(const invocation& i, pb::Network& n) {
+  const auto text_or_none = [&](std::string_view flag) {
+    return i.value(flag) == "none" ? "" : i.value(flag).value_or("");
+  };
   n.set_name(i.args[0]);
-  n.set_subnet(i.value("--subnet").value_or(""));
+  n.set_subnet(text_or_none("--subnet"));
+  n.set_subnet6(text_or_none("--subnet6"));
+  n.set_gateway(text_or_none("--gateway"));
+  n.set_gateway6(text_or_none("--gateway6"));
+  fill(i, "--range", *n.mutable_ranges());
+  fill(i, "--floating", *n.mutable_floating());
+  n.set_firewall(i.value("--firewall") == "on");
+  n.set_inbound(policy_flag(i, "--inbound"));
+  n.set_outbound(policy_flag(i, "--outbound"));
   n.set_bridge(i.value("--bridge").value_or(""));
   fill(i, "--dns", *n.mutable_dns());
   fill(i, "--reserve", *n.mutable_reserved());
@@ -83,35 +175,34 @@ void fill(const invocation& i, pb::Network& n) {
 
 result create_network(const invocation& i, const request_context& c) {
   if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
-  if (i.has("--subnet") == i.has("--bridge"))
+  if (!i.has("--subnet") && !i.has("--bridge"))
     return refuse("a network needs either --subnet or --bridge", "such as --subnet 10.88.0.0/24");
   if (i.has("--vlan") && !i.has("--bridge"))
     return refuse("--vlan works only on a bridge", "give --bridge as well");
   pb::Command command;
   fill(i, *command.mutable_network_create());
-  // The state machine splits "BRIDGE/VLAN" again (runtime/state/rules/cluster/networks.cpp).
+  // The state machine splits "BRIDGE/VLAN" again (runtime/state/rules/network/networks.cpp).
   if (const auto vlan = i.value("--vlan"))
     *command.mutable_network_create()->mutable_bridge() += "/" + std::string{*vlan};
   return propose(frame_kind::command, command, c);
 }
 
 result set_network(const invocation& i, const request_context& c) {
-  using n = pb::Network;
   if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   auto& change = *command.mutable_network_set();
   fill(i, *change.mutable_network());
-  for (const auto& [flag, field] :
-       {std::pair{"--subnet", n::kSubnetFieldNumber}, std::pair{"--dns", n::kDnsFieldNumber},
-        std::pair{"--nat", n::kNatFieldNumber}, std::pair{"--reserve", n::kReservedFieldNumber},
-        std::pair{"--tenant", n::kTenantsFieldNumber}})
-    if (i.has(flag)) change.add_fields(static_cast<std::uint32_t>(field));
+  for (const auto& field : network_fields)
+    if (i.has(field.flag)) change.add_fields(static_cast<std::uint32_t>(field.number));
   if (change.fields().empty()) return refuse("no setting given", "such as --dns 9.9.9.9");
   return propose(frame_kind::command, command, c);
 }
 
 std::unique_ptr<procedure> make_network_change(const procedure_plan& plan) {
-  return plan.inv.has("--tenant") ? make_level_gated(plan, permissions_level) : nullptr;
+  std::uint32_t level = plan.inv.has("--bridge") && plan.inv.has("--subnet") ? lans_level : 0;
+  for (const auto& field : network_fields)
+    if (plan.inv.has(field.flag)) level = std::max(level, field.level);
+  return level != 0 ? make_level_gated(plan, level) : nullptr;
 }
 
 result delete_network(const invocation& i, const request_context& c) {
@@ -146,10 +237,33 @@ std::string joined(const List& all) {
   return out;
 }
 
-bool has_nat(const pb::Network& n) { return n.bridge().empty() && (!n.has_nat() || n.nat()); }
-
 std::string bridge_text(const pb::Network& n) {
   return "bridge " + n.bridge() + (n.vlan() == 0 ? "" : ", VLAN " + std::to_string(n.vlan()));
+}
+
+/// Returns the settings that the table has no columns for, or an empty string if they are the usual
+/// ones.
+std::string settings_line(const pb::Network& n) {
+  std::string out;
+  const auto add = [&](const char* name, const std::string& value) {
+    if (!value.empty()) out += (out.empty() ? "" : "; ") + (name + (" " + value));
+  };
+  const auto both = [](const std::string& a, const std::string& b) {
+    return a + (a.empty() || b.empty() ? "" : ", ") + b;
+  };
+  if (is_lan(n)) {
+    add("subnet", both(n.subnet(), n.subnet6()));
+    add("gateway", both(n.gateway(), n.gateway6()));
+    add("range", joined(n.ranges()));
+    add("floating", joined(n.floating()));
+    add("firewall", n.firewall() ? "on" : "off, so rules do not apply");
+  }
+  if (n.firewall() ||
+      (!is_lan(n) && (n.inbound() != pb::TRAFFIC_DEFAULT || n.outbound() != pb::TRAFFIC_DEFAULT))) {
+    add("inbound", policy_name(policy_of(n, false)));
+    add("outbound", policy_name(policy_of(n, true)));
+  }
+  return out.empty() ? out : n.name() + ": " + printable(out) + "\n";
 }
 
 std::string networks_text(const pb::NetworkItems& networks) {
@@ -158,39 +272,46 @@ std::string networks_text(const pb::NetworkItems& networks) {
   std::vector<std::string> titles{"NETWORK", "SUBNET", ">IN USE", ">FREE", "OUTSIDE", "DNS"};
   if (has_tenants) titles.emplace_back("TENANTS");
   text_table table(std::move(titles));
+  std::string settings;
   for (const auto& n : networks.items()) {
-    std::vector<std::string> cells{n.name(),
-                                   n.bridge().empty() ? n.subnet() : bridge_text(n),
-                                   std::to_string(n.addresses_used()),
-                                   dash_if(!n.bridge().empty(), std::to_string(n.addresses_free())),
-                                   n.bridge().empty() ? has_nat(n) ? "by NAT" : "no" : "directly",
-                                   dash_if(n.dns().empty(), joined(n.dns()))};
+    std::vector<std::string> cells{
+        n.name(),
+        is_lan(n) ? bridge_text(n) : n.subnet(),
+        std::to_string(n.addresses_used()),
+        dash_if(is_lan(n) && n.ranges().empty(), std::to_string(n.addresses_free())),
+        is_lan(n)    ? "directly"
+        : has_nat(n) ? "by NAT"
+                     : "no",
+        dash_if(n.dns().empty(), joined(n.dns()))};
     const auto* unnamed = n.name() == "default" ? "*" : "-";
     if (has_tenants) cells.push_back(n.tenants().empty() ? unnamed : joined(n.tenants()));
     table.add(std::move(cells));
+    settings += settings_line(n);
   }
-  const auto has_bridge = [](const pb::Network& n) { return !n.bridge().empty(); };
-  const char* note =
-      std::ranges::any_of(networks.items(), has_bridge)
-          ? "bridged networks use LAN addresses; no rules, DNS names or published ports\n"
-          : "";
-  return table.str() + note + truncation_note(networks.truncated(), networks.next());
+  return table.str() + settings + truncation_note(networks.truncated(), networks.next());
 }
 
 json network_json(const pb::Network& n) {
-  const auto& dns_servers = n.dns();
-  const auto& reserved_ranges = n.reserved();
+  const auto list = [](const auto& texts) { return json(std::vector(texts.begin(), texts.end())); };
   return {{"name", n.name()},
           {"subnet", n.subnet()},
           {"bridge", n.bridge()},
           {"vlan", n.vlan()},
           {"nat", has_nat(n)},
-          {"dns", json(std::vector(dns_servers.begin(), dns_servers.end()))},
-          {"reserved", json(std::vector(reserved_ranges.begin(), reserved_ranges.end()))},
+          {"dns", list(n.dns())},
+          {"reserved", list(n.reserved())},
           {"used", n.addresses_used()},
           {"free", n.addresses_free()},
           {"created_ms", n.created_ms()},
-          {"tenants", json(std::vector(n.tenants().begin(), n.tenants().end()))}};
+          {"tenants", list(n.tenants())},
+          {"subnet6", n.subnet6()},
+          {"gateway", n.gateway()},
+          {"gateway6", n.gateway6()},
+          {"ranges", list(n.ranges())},
+          {"floating", list(n.floating())},
+          {"firewall", has_firewall(n)},
+          {"inbound", policy_name(policy_of(n, false))},
+          {"outbound", policy_name(policy_of(n, true))}};
 }
 
 }  // namespace

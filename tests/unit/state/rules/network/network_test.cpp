@@ -1,6 +1,6 @@
 // Tests networks and address allocation. Each VM keeps the same unique address from its creation to
 // its deletion.
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 
 #include <gmock/gmock.h>
 
@@ -295,8 +295,10 @@ TEST_F(networks, rules_are_rejected_on_a_bridged_network) {
     pb::Command c;
     c.mutable_rule_create()->set_name("in");
     c.mutable_rule_create()->set_network(network);
-    EXPECT_THAT(f.run(c).message(),
-                HasSubstr(testing::worded("where rules do not apply", "on which no rules hold")));
+    EXPECT_THAT(f.run(c).message(), HasSubstr(testing::tested_level() >= lans_level
+                                                  ? "whose firewall is off"
+                                                  : testing::worded("where rules do not apply",
+                                                                    "on which no rules hold")));
   }
 }
 

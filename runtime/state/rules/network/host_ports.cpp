@@ -1,4 +1,4 @@
-#include "runtime/state/rules/cluster/host_ports.hpp"
+#include "runtime/state/rules/network/host_ports.hpp"
 
 #include <algorithm>
 #include <set>
@@ -6,6 +6,7 @@
 
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -26,11 +27,16 @@ bool is_port_of_a_node(const inventory& in, std::uint32_t port) {
   return found;
 }
 
-/// Returns who has the port on every node: another VM that publishes it, or the nodes themselves.
+/// Returns who has the port on every node: another VM, a service, or the nodes themselves.
 std::optional<std::string> holder_on_all_nodes(const command_context& w, vm_id user,
                                                const pb::PublishedPort& port) {
   if (const auto who = w.vms_and_nodes.by<address_book>().publisher_of(port); who && who != user)
     return owner_text(w, who) + " publishes " + host_port_text(port);
+  if (const auto* service = service_with_host_port(w.tables, port)) {
+    const bool is_visible = w.tables.caller_permissions.sees(service->tenant());
+    return (is_visible ? "service " + quote(service->name()) : "a service of another tenant") +
+           " publishes " + host_port_text(port);
+  }
   if (!port.udp() && is_port_of_a_node(w.vms_and_nodes.inventory(), port.host()))
     return "nodes listen on " + host_port_text(port);
   return std::nullopt;
@@ -42,6 +48,23 @@ bool is_port_free(const command_context& w, const pb::Vm& vm, const Port& port,
   auto why = port_conflict(w, vm_id{vm.id()}, port);
   if (why) refuse(answer, errc::already_exists, std::move(*why), "choose another port");
   return !why;
+}
+
+template <class IsFree>
+bool check_each_port(const published_ports& ports, pb::Answer& answer, IsFree is_free) {
+  const auto reject = [&](std::string why) {
+    refuse(answer, errc::invalid_argument, std::move(why));
+    return false;
+  };
+  std::set<std::pair<std::uint32_t, bool>> seen;
+  for (const auto& port : ports) {
+    if (port.host() == 0 || port.host() > 65535 || port.guest() == 0 || port.guest() > 65535)
+      return reject("ports are 1 to 65535");
+    if (!seen.insert({port.host(), port.udp()}).second)
+      return reject(host_port_text(port) + " is published twice");
+    if (!is_free(port)) return false;
+  }
+  return true;
 }
 
 }  // namespace
@@ -75,20 +98,14 @@ std::optional<std::string> port_conflict(const command_context& w, vm_id user,
   return holder_on_all_nodes(w, user, same);
 }
 
+bool check_port_numbers(const published_ports& ports, pb::Answer& answer) {
+  return check_each_port(ports, answer, [](const pb::PublishedPort&) { return true; });
+}
+
 bool check_published_ports(const command_context& w, const pb::Vm& vm, pb::Answer& answer) {
-  const auto reject = [&](std::string why) {
-    refuse(answer, errc::invalid_argument, std::move(why));
-    return false;
-  };
-  std::set<std::pair<std::uint32_t, bool>> seen;
-  for (const auto& port : vm.spec().publish()) {
-    if (port.host() == 0 || port.host() > 65535 || port.guest() == 0 || port.guest() > 65535)
-      return reject("ports are 1 to 65535");
-    if (!seen.insert({port.host(), port.udp()}).second)
-      return reject(host_port_text(port) + " is published twice");
-    if (!is_port_free(w, vm, port, answer)) return false;
-  }
-  return true;
+  return check_each_port(vm.spec().publish(), answer, [&](const pb::PublishedPort& port) {
+    return is_port_free(w, vm, port, answer);
+  });
 }
 
 bool check_requested_ports(const command_context& w, const pb::Vm& vm, pb::Answer& answer) {

@@ -1,11 +1,14 @@
 // The `rule` commands, which manage the firewall rules for VMs.
-#include "runtime/base/text/ipv4.hpp"
+#include "messages/domain/networks.hpp"
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/network/selectors.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -27,9 +30,20 @@ constexpr std::array rule_flags{
     flag_spec{.name = "--from-tenant",
               .value = "T",
               .help = "tenant of the source VMs [same as --tenant]"},
-    flag_spec{.name = "--from-address",
+    flag_spec{
+        .name = "--from-address",
+        .value = "RANGE",
+        .help =
+            "source: an address or range instead of VMs, such as 192.168.0.0/16, fd00::/8 or any"},
+    flag_spec{.name = "--outbound",
+              .help = "filter what the tenant's VMs send, by default to any address; without this "
+                      "flag, the rule filters what they receive"},
+    flag_spec{.name = "--to-tenant",
+              .value = "T",
+              .help = "with --outbound: tenant of the destination VMs [same as --tenant]"},
+    flag_spec{.name = "--to-address",
               .value = "RANGE",
-              .help = "source: an IPv4 address or range instead of VMs, such as 192.168.0.0/16"},
+              .help = "with --outbound: destination address or range instead of VMs"},
     flag_spec{.name = "--port",
               .value = "N",
               .help = "destination ports, such as 443, 8000-8100, 80,443 or 53/udp [all]",
@@ -53,20 +67,6 @@ constexpr std::array rule_list_flags{limit, after, stale};
 checked check_rule_name(const invocation& i) {
   if (is_dns_label(i.arg(0))) return {};
   return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
-}
-
-checked add_labels(const invocation& i, std::string_view flag,
-                   google::protobuf::RepeatedPtrField<pb::LabelMatch>& to) {
-  for (const auto& text : i.values(flag)) {
-    const auto equals = text.find('=');
-    if (equals == std::string::npos || equals == 0)
-      return refuse(std::string(flag) + ": " + build::quoted(text) + " is not KEY=VALUE",
-                    "such as tier=web");
-    auto& label = *to.Add();
-    label.set_key(text.substr(0, equals));
-    label.set_value(text.substr(equals + 1));
-  }
-  return {};
 }
 
 /// Parses N or N-M, optionally followed by /tcp or /udp.
@@ -106,37 +106,68 @@ checked add_port_ranges(const invocation& i, pb::Rule& rule) {
 }
 
 /// A single address becomes a range of one. The cluster rejects anything that is not a range.
-checked set_source_range(const invocation& i, pb::Rule& rule) {
-  const auto text = i.value("--from-address").value_or("");
-  rule.set_from_addresses(parse_ipv4(text) ? text + "/32" : text);
-  if (text.find(':') != std::string::npos)
-    return refuse("--from-address: " + build::quoted(text) + " is not an IPv4 address or range",
-                  "such as 192.168.1.5 or 192.168.0.0/16; IPv6 sources are not supported");
+checked set_peer_range(const invocation& i, const std::string& flag, pb::Rule& rule) {
+  const auto text = i.value(flag).value_or("");
+  rule.set_from_addresses(text);
   const auto slash = std::min(text.find('/'), text.size());
-  const auto address = parse_ipv4(text.substr(0, slash));
-  const auto hosts = parse_subnet("0.0.0.0" + text.substr(slash));
-  if (!address || !hosts || (*address & hosts->last) == 0) return {};
-  return refuse("--from-address: " + build::quoted(text) + " does not start its range",
-                "write " + to_text(*address) + " for that address, or " +
-                    to_text(*address & ~hosts->last) + text.substr(slash) + " for the range");
+  const auto address = parse_ip(text.substr(0, slash));
+  if (!address) return {};
+  const auto bits = slash == text.size()
+                        ? (address->is_6 ? 128U : 32U)
+                        : parse_unsigned(text.substr(slash + 1), 128).value_or(129);
+  const auto prefix = prefix_around(*address, static_cast<unsigned>(bits));
+  if (prefix) rule.set_from_addresses(prefix_text(*prefix));
+  if (!prefix || prefix->first == *address) return {};
+  return refuse(flag + ": " + build::quoted(text) + " does not start its range",
+                "write " + to_text(*address) + " for that address, or " + prefix_text(*prefix) +
+                    " for the range");
 }
 
+checked check_direction(const invocation& i) {
+  const bool outbound = i.has("--outbound");
+  for (const std::string kind : {"-tenant", "-address"}) {
+    if (outbound && i.has("--from" + kind))
+      return refuse("--from" + kind + " cannot be combined with --outbound",
+                    "an outbound rule applies to the VMs of --tenant that --from selects");
+    if (!outbound && i.has("--to" + kind))
+      return refuse("--to" + kind + " needs --outbound",
+                    "an inbound rule applies to the VMs of --tenant that --to selects");
+  }
+  if (i.has("--to-address") && (i.has("--to") || i.has("--to-tenant")))
+    return refuse("the destination of a rule is either VMs or an address range, not both");
+  return {};
+}
+
+/// pb::Rule's `to` fields hold the tenant's own VMs, which are the source of an outbound rule.
 result create_rule(const invocation& i, const request_context& c) {
   if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   auto& rule = *command.mutable_rule_create();
+  rule.set_outbound(i.has("--outbound"));
+  const std::string own = rule.outbound() ? "--from" : "--to";
+  const std::string peer = rule.outbound() ? "--to" : "--from";
   rule.set_name(i.args[0]);
   rule.set_to_tenant(tenant_of(i));
-  rule.set_from_tenant(i.value("--from-tenant").value_or(""));
+  rule.set_from_tenant(i.value(peer + "-tenant").value_or(""));
   rule.set_protocol(i.value("--protocol").value_or(""));
   rule.set_network(i.value("--network").value_or(""));
   rule.set_deny(i.has("--deny"));
-  const auto ok = add_labels(i, "--to", *rule.mutable_to())
-                      .and_then([&] { return add_labels(i, "--from", *rule.mutable_from()); })
+  const auto ok = check_direction(i)
+                      .and_then([&] { return parse_selector(i, own, *rule.mutable_to()); })
+                      .and_then([&] { return parse_selector(i, peer, *rule.mutable_from()); })
                       .and_then([&] { return add_port_ranges(i, rule); })
-                      .and_then([&] { return set_source_range(i, rule); });
+                      .and_then([&] { return set_peer_range(i, peer + "-address", rule); });
   if (!ok) return tl::unexpected(ok.error());
+  if (rule.outbound() && !i.has("--to") && !i.has("--to-tenant") && !i.has("--to-address"))
+    rule.set_from_addresses(std::string{any_address});
   return propose(frame_kind::command, command, c);
+}
+
+std::unique_ptr<procedure> make_rule_creation(const procedure_plan& plan) {
+  const auto source = plan.inv.value("--from-address").value_or("");
+  const bool is_new =
+      plan.inv.has("--outbound") || source == any_address || source.find(':') != std::string::npos;
+  return is_new ? make_level_gated(plan, lans_level) : nullptr;
 }
 
 result delete_rule(const invocation& i, const request_context& c) {
@@ -158,12 +189,9 @@ result list_rules(const invocation& i, const request_context& c) {
 // ---------------------------------------------------------------- answers
 
 /// Returns "team=shop tier=web", prefixed with the tenant unless that is the default tenant.
-std::string selector_text(const std::string& tenant_name,
-                          const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
-  std::string out = tenant_name == default_tenant ? "" : tenant_name + ": ";
-  for (const auto& l : labels)
-    out += (out.empty() || out.back() == ' ' ? "" : " ") + l.key() + "=" + l.value();
-  return labels.empty() ? out + "all" : out;
+std::string selected_vms_text(const std::string& tenant_name, const selector& labels) {
+  return (tenant_name == default_tenant ? "" : tenant_name + ": ") +
+         (labels.empty() ? "all" : selector_text(labels));
 }
 
 std::string port_text(const pb::PortRange& p) {
@@ -172,26 +200,23 @@ std::string port_text(const pb::PortRange& p) {
 
 std::string rules_text(const pb::RuleItems& rules) {
   if (rules.items().empty())
-    return "no rules: only VMs of the same tenant and network can reach each other\n";
+    return "no rules: each network's inbound and outbound policy decides; see `help network set`\n";
   text_table table({"RULE", "ACTION", "FROM", "TO", "TRAFFIC", "NETWORK"});
   std::string warnings;
   for (const auto& r : rules.items()) {
     if (!r.warning().empty())
-      warnings += "warning: rule " + r.name() + " has no effect: " + printable(r.warning()) + "\n";
+      warnings += "warning: rule " + r.name() + " has no effect" +
+                  (r.warning().starts_with("on ") ? " " : ": ") + printable(r.warning()) + "\n";
     std::string what = r.protocol();
     for (const auto& p : r.ports()) what += " " + port_text(p);
-    table.add(
-        {r.name(), r.deny() ? "deny" : "allow",
-         r.from_addresses().empty() ? selector_text(r.from_tenant(), r.from()) : r.from_addresses(),
-         selector_text(r.to_tenant(), r.to()), what, dash_if(r.network().empty(), r.network())});
+    const auto own = selected_vms_text(r.to_tenant(), r.to());
+    const auto peer = r.from_addresses().empty() ? selected_vms_text(r.from_tenant(), r.from())
+                                                 : r.from_addresses();
+    table.add({r.name(), std::string{r.deny() ? "deny" : "allow"} + (r.outbound() ? " out" : ""),
+               r.outbound() ? own : peer, r.outbound() ? peer : own, what,
+               dash_if(r.network().empty(), r.network())});
   }
   return table.str() + warnings + truncation_note(rules.truncated(), rules.next());
-}
-
-json labels_of(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
-  json out = json::object();
-  for (const auto& l : labels) out[l.key()] = l.value();
-  return out;
 }
 
 json rule_json(const pb::Rule& r) {
@@ -200,15 +225,18 @@ json rule_json(const pb::Rule& r) {
   return {{"name", r.name()},
           {"network", r.network()},
           {"tenant", r.to_tenant()},
-          {"to", labels_of(r.to())},
-          {"from_tenant", r.from_tenant()},
-          {"from", labels_of(r.from())},
-          {"from_addresses", r.from_addresses()},
+          {"to", selector_json(r.outbound() ? r.from() : r.to())},
+          {"from_tenant", r.outbound() ? r.to_tenant() : r.from_tenant()},
+          {"from", selector_json(r.outbound() ? r.to() : r.from())},
+          {"from_addresses", r.outbound() ? "" : r.from_addresses()},
           {"protocol", r.protocol()},
           {"ports", std::move(ports)},
           {"deny", r.deny()},
           {"created_ms", r.created_ms()},
-          {"warning", r.warning()}};
+          {"warning", r.warning()},
+          {"outbound", r.outbound()},
+          {"to_tenant", r.outbound() ? r.from_tenant() : r.to_tenant()},
+          {"to_addresses", r.outbound() ? r.from_addresses() : ""}};
 }
 
 }  // namespace
@@ -217,7 +245,8 @@ const resource& rule_resource() {
   static const resource all{
       .commands = {{"rule", "create", new_rule_arg, rule_flags,
                     "create a firewall rule that allows or denies traffic",
-                    "rule create web-in --to team=shop --port 443", action::request, create_rule},
+                    "rule create web-in --to team=shop --port 443", action::request, create_rule,
+                    make_rule_creation},
                    {"rule", "list", no_args, rule_list_flags, "list firewall rules", "rule list",
                     action::request, list_rules},
                    {"rule", "delete", rule_arg, no_flags, "delete a firewall rule",

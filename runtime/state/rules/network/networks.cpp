@@ -1,21 +1,22 @@
 // See networks.hpp.
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 
 #include <algorithm>
 #include <charconv>
 #include <set>
 #include <utility>
 
-#include "messages/domain/identity.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/generation.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/ipv6.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/model/spec_fields.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
-#include "runtime/state/rules/cluster/firewall_rules.hpp"
-#include "runtime/state/rules/cluster/host_ports.hpp"
-#include "runtime/state/rules/vm/identity.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
+#include "runtime/state/rules/network/lans.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -24,7 +25,6 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t networks_max = 1000;
-constexpr int nics_max = 8;
 constexpr int servers_max = 8;
 constexpr int reserved_max = 100;
 constexpr int tenants_max = 1000;
@@ -32,11 +32,8 @@ constexpr std::size_t interface_name_max_bytes = 15;
 constexpr unsigned smallest_prefix = 8;
 constexpr unsigned largest_prefix = 29;
 constexpr unsigned largest_default_prefix = 20;  // leaves space for the node addresses
-constexpr std::uint32_t spec_field_of_nics = pb::VmSpec::kNicsFieldNumber;
 
 const network_table& networks(const machine::tables& t) { return std::get<network_table>(t.all); }
-
-std::string network_label(std::string_view name) { return "network " + quote(name); }
 
 /// Returns all networks, including the default network even if it is not stored.
 network_table all_networks(const machine::tables& t) {
@@ -45,19 +42,10 @@ network_table all_networks(const machine::tables& t) {
   return out;
 }
 
-std::optional<pb::Network> find(const machine::tables& t, std::string_view name) {
-  if (name.empty()) name = default_network;
-  if (const auto* known = networks(t).find(name)) return *known;
-  return name == default_network ? std::optional(initial_default_network()) : std::nullopt;
-}
-
-void refuse_unknown_network(std::string_view name, pb::Answer& answer) {
-  refuse(answer, errc::not_found, "there is no " + network_label(name), "see `network list`");
-}
-
+/// On a LAN, counts the VMs, because some may get their addresses from the LAN.
 std::uint64_t addresses_in_use(const fleet& all, const pb::Network& network) {
-  return network.subnet().empty() ? all.by<address_book>().vms_on(network.name())
-                                  : all.by<address_book>().addresses(network.name()).size();
+  return is_lan(network) ? all.by<address_book>().vms_on(network.name())
+                         : all.by<address_book>().addresses(network.name()).size();
 }
 
 pb::Network network_with_usage(const fleet& all, const pb::Network& network) {
@@ -65,6 +53,8 @@ pb::Network network_with_usage(const fleet& all, const pb::Network& network) {
   out.set_addresses_used(addresses_in_use(all, network));
   if (const auto plan = address_plan::of(network))
     out.set_addresses_free(plan->free(all.by<address_book>().addresses(network.name())));
+  else
+    out.set_addresses_free(free_lan_addresses(all, network));
   return out;
 }
 
@@ -111,6 +101,9 @@ bool is_valid_network(const command_context& w, const pb::Network& n, pb::Answer
   for (const auto& tenant : n.tenants())
     if (w.level() >= permissions_level && tenant != everywhere && !is_dns_label(tenant))
       return reject("tenant " + quote(tenant) + name_rule);
+  if (w.level() >= lans_level && is_lan(n))
+    return is_interface_name(n.bridge()) ||
+           reject(quote(n.bridge()) + " cannot be the name of a bridge");
   if (!n.subnet6().empty() && n.name() != default_network)
     return reject(
         w.worded("the IPv6 subnet cannot be set: IPv6 addresses come from the cluster's range",
@@ -146,7 +139,8 @@ bool is_valid_network(const command_context& w, const pb::Network& n, pb::Answer
 std::string node_in_subnet_text(const machine::tables& t, const pb::Network& n,
                                 const ipv4_range& subnet) {
   std::string out;
-  if (const auto old = find(t, n.name()); old && old->subnet() == n.subnet()) return out;
+  if (const auto old = network_of(t, n.name()); is_lan(n) || (old && old->subnet() == n.subnet()))
+    return out;
   t.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& node) {
     const auto where = parse_endpoint(node.info->address());
     const auto address = where ? parse_ipv4(where->host) : std::nullopt;
@@ -156,35 +150,56 @@ std::string node_in_subnet_text(const machine::tables& t, const pb::Network& n,
   return out;
 }
 
-/// Checks that the subnet overlaps no other network and contains no node's address. A host has only
-/// one route to each address.
-bool check_no_overlap(const machine::tables& t, const pb::Network& n, pb::Answer& answer) {
-  const auto subnet = parse_subnet(n.subnet());
+/// Checks that the subnet overlaps no other network and, unless it is a LAN's, contains no node's
+/// address. A host has only one route to each address.
+bool check_no_overlap(const machine::tables& t, const pb::Network& n, bool is_6,
+                      pb::Answer& answer) {
+  const auto subnet = parse_prefix(subnet_of(n, is_6));
   if (!subnet) return true;
   std::string other;
   all_networks(t).items().for_each([&](const network_table::item& i) {
-    const auto theirs = parse_subnet(i.message->subnet());
+    const auto theirs = parse_prefix(subnet_of(*i.message, is_6));
     if (other.empty() && i.message->name() != n.name() && theirs && theirs->meets(*subnet))
-      other = network_label(i.message->name()) + " has " + i.message->subnet();
+      other = network_label(i.message->name()) + " has " + subnet_of(*i.message, is_6);
   });
-  if (other.empty()) other = node_in_subnet_text(t, n, *subnet);
+  if (other.empty() && !is_6) other = node_in_subnet_text(t, n, *parse_subnet(n.subnet()));
   if (other.empty()) return true;
-  refuse(answer, errc::conflict, n.subnet() + " is taken: " + other, "choose another subnet");
+  refuse(answer, errc::conflict, subnet_of(n, is_6) + " is taken: " + other,
+         "choose another subnet");
   return false;
 }
 
-/// Checks that the command gives a bridged network no setting that only the LAN decides.
-bool check_bridge_settings(const command_context& w, const pb::Network& network,
-                           const pb::Network& given, pb::Answer& answer) {
-  const std::string flag = !given.dns().empty()        ? "--dns"
-                           : given.has_nat()           ? "--nat"
-                           : !given.reserved().empty() ? "--reserve"
-                                                       : "";
-  if (w.level() < network_checks_level || network.bridge().empty() || flag.empty()) return true;
-  refuse(answer, errc::invalid_argument,
-         flag + " has no effect on a bridge, where the LAN provides addresses, DNS and routing",
-         "omit " + flag);
-  return false;
+bool check_no_overlap(const machine::tables& t, const pb::Network& n, pb::Answer& answer) {
+  return check_no_overlap(t, n, false, answer) && check_no_overlap(t, n, true, answer);
+}
+
+/// Checks that the nodes can enforce the firewall settings that the command names.
+bool check_policies(const command_context& w, const pb::Network& network, const pb::Network& given,
+                    pb::Answer& answer) {
+  if (!pb::TrafficPolicy_IsValid(network.inbound()) ||
+      !pb::TrafficPolicy_IsValid(network.outbound())) {
+    refuse(answer, errc::invalid_argument, "a policy is allow, tenant or deny");
+    return false;
+  }
+  const bool restricts =
+      given.inbound() == pb::TRAFFIC_DENY || given.outbound() > pb::TRAFFIC_ALLOW;
+  if (!has_firewall(network) && (restricts || given.inbound() == pb::TRAFFIC_TENANT)) {
+    refuse(answer, errc::invalid_argument,
+           "the policy has no effect, because the firewall of " + network_label(network.name()) +
+               " is off",
+           "add --firewall on");
+    return false;
+  }
+  const bool needs_bridges = is_lan(network) && given.firewall();
+  return !(restricts || needs_bridges) || check_enforceable(w, needs_bridges, answer);
+}
+
+/// Checks the settings that came with lans_level, and converts their addresses to canonical form.
+/// `given` holds the settings that the command names.
+bool check_new_settings(const command_context& w, pb::Network& network, const pb::Network& given,
+                        pb::Answer& answer) {
+  return w.level() < lans_level || (check_lan_settings(w, network, given, answer) &&
+                                    check_policies(w, network, given, answer));
 }
 
 /// Checks that no firewall rule names the network: it would apply to the next network of that name.
@@ -233,9 +248,8 @@ bool extract_vlan(pb::Network& n, pb::Answer& answer) {
 void create_network(const command_context& w, const pb::Network& asked, pb::Answer& answer) {
   pb::Network wanted = asked;
   if (w.level() >= vlan_level && !extract_vlan(wanted, answer)) return;
-  if (!is_valid_network(w, wanted, answer) || !check_bridge_settings(w, wanted, wanted, answer))
-    return;
-  if (find(w.tables, wanted.name()))
+  if (!is_valid_network(w, wanted, answer) || !check_new_settings(w, wanted, asked, answer)) return;
+  if (network_of(w.tables, wanted.name()))
     return refuse(answer, errc::already_exists, network_label(wanted.name()) + " exists",
                   "`network set " + wanted.name() + "` changes it");
   if (networks(w.tables).items().size() >= networks_max)
@@ -250,50 +264,52 @@ void create_network(const command_context& w, const pb::Network& asked, pb::Answ
   store_network(w, std::move(network), answer);
 }
 
+/// Returns false if the field cannot be changed at this feature level.
+bool copy_setting(const command_context& w, std::uint32_t field, const pb::Network& from,
+                  pb::Network& to) {
+  using n = pb::Network;
+  const bool is_new = (field >= n::kGatewayFieldNumber && field <= n::kOutboundFieldNumber) ||
+                      (field == n::kSubnet6FieldNumber && is_lan(to));
+  if (field == n::kFirewallFieldNumber && !is_lan(to) && !from.firewall()) return false;
+  const bool is_settable = field == n::kSubnetFieldNumber || field == n::kDnsFieldNumber ||
+                           field == n::kNatFieldNumber || field == n::kReservedFieldNumber ||
+                           (field == n::kTenantsFieldNumber && w.level() >= permissions_level) ||
+                           (is_new && w.level() >= lans_level);
+  if (!is_settable) return false;
+  model::copy_field(to, from, n::descriptor()->FindFieldByNumber(static_cast<int>(field)));
+  if (field == n::kNatFieldNumber) to.set_nat(from.nat());
+  return true;
+}
+
 void set_network(const command_context& w, const pb::NetworkSet& change, pb::Answer& answer) {
   const auto& wanted = change.network();
-  const auto old = find(w.tables, wanted.name());
+  const auto old = network_of(w.tables, wanted.name());
   if (!old) return refuse_unknown_network(wanted.name(), answer);
   pb::Network now = *old;
-  for (const auto field : change.fields()) switch (field) {
-      case pb::Network::kSubnetFieldNumber:
-        now.set_subnet(wanted.subnet());
-        break;
-      case pb::Network::kDnsFieldNumber:
-        *now.mutable_dns() = wanted.dns();
-        break;
-      case pb::Network::kNatFieldNumber:
-        now.set_nat(wanted.nat());
-        break;
-      case pb::Network::kReservedFieldNumber:
-        *now.mutable_reserved() = wanted.reserved();
-        break;
-      case pb::Network::kTenantsFieldNumber:
-        *now.mutable_tenants() = wanted.tenants();
-        if (w.level() >= permissions_level) break;
-        [[fallthrough]];
-      default:
-        return refuse(answer, errc::invalid_argument,
-                      w.worded("this setting of a network cannot be changed",
-                               "that cannot be changed of a network"),
-                      "create another one");
-    }
-  if (!is_valid_network(w, now, answer) || !check_bridge_settings(w, now, wanted, answer)) return;
+  for (const auto field : change.fields())
+    if (!copy_setting(w, field, wanted, now))
+      return refuse(answer, errc::invalid_argument,
+                    w.worded("this setting of a network cannot be changed",
+                             "that cannot be changed of a network"),
+                    "create another one");
+  if (!is_valid_network(w, now, answer) || !check_new_settings(w, now, wanted, answer)) return;
   if (const auto used = addresses_in_use(w.vms_and_nodes, *old);
-      used != 0 && now.subnet() != old->subnet())
+      used != 0 && now.subnet() != old->subnet() && !is_lan(now))
     return refuse(answer, errc::invalid_state,
                   network_label(now.name()) + " has " + std::to_string(used) +
                       w.worded(" addresses in use, so its subnet cannot be changed",
                                " addresses in use: its subnet stays"),
                   "VMs keep their addresses until they are deleted; create another network");
   if (!check_no_overlap(w.tables, now, answer) ||
+      (is_lan(now) && !check_addresses_stay_valid(w, *old, now, answer)) ||
       !w.tables.has_capacity(now.ByteSizeLong(), answer))
     return;
+  if (is_lan(now)) update_lan_settings_of_vms(w, *old, now);
   store_network(w, std::move(now), answer);
 }
 
 void delete_network(const command_context& w, const std::string& name, pb::Answer& answer) {
-  const auto old = find(w.tables, name);
+  const auto old = network_of(w.tables, name);
   if (!old) return refuse_unknown_network(name, answer);
   if (name == default_network)
     return refuse(
@@ -306,13 +322,17 @@ void delete_network(const command_context& w, const std::string& name, pb::Answe
         network_label(name) + " is in use by " + std::to_string(vms) + (vms == 1 ? " VM" : " VMs"),
         "delete the VMs first");
   if (!check_no_rules(w, name, " is in use by ", answer)) return;
+  if (const auto services = services_on(w.tables, name); !services.empty())
+    return refuse(answer, errc::invalid_state,
+                  network_label(name) + " is in use by service " + quote(services.front()->name()),
+                  "delete the service first; see `service list`");
   std::get<network_table>(w.tables.all).erase(name);
   answer.mutable_done();
 }
 
 void show_network(const machine::tables& t, const std::string& name, const permissions& caller,
                   pb::Answer& out) {
-  auto network = find(t, name);
+  auto network = network_of(t, name);
   if (network) network = visible_network(caller, *network);
   if (!network) return refuse_unknown_network(name, out);
   *out.mutable_networks()->add_items() = network_with_usage(t.vms_and_nodes, *network);
@@ -330,154 +350,12 @@ std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
       query.network_list().after(), [](const auto& i) { return i.message->SerializeAsString(); });
 }
 
-// ---------------------------------------------------------------- address assignment
-
-class nic_builder : command_context {
- public:
-  nic_builder(const command_context& w, pb::Vm& vm, pb::Answer& answer)
-      : command_context(w), vm_(vm), answer_(answer) {
-    previous_.Swap(vm.mutable_nics());
-  }
-
-  bool add(const pb::NicSpec& wanted);
-  bool validate_published_ports();
-
- private:
-  bool reject(errc code, std::string message, std::string hint = {}) {
-    refuse(answer_, code, std::move(message), std::move(hint));
-    return false;
-  }
-  /// Returns the VM's existing NIC on the network, unless the VM requests a different address.
-  [[nodiscard]] const pb::Nic* kept(const std::string& network, std::string_view address) const {
-    const auto it = std::ranges::find(previous_, network, &pb::Nic::network);
-    return it != previous_.end() && (address.empty() || address == it->address()) ? &*it : nullptr;
-  }
-  [[nodiscard]] bool is_own(vm_id owner) const {
-    return vm_.id() != 0 && owner.value() == vm_.id();
-  }
-  bool validate_address(const address_plan& plan, const std::string& network,
-                        std::string_view text);
-  /// Returns the VM's id. Ids increase with each new VM, so addresses do too.
-  [[nodiscard]] std::uint64_t number() const {
-    return vm_.id() != 0 ? vm_.id() : tables.next_vm_id;
-  }
-
-  pb::Vm& vm_;
-  pb::Answer& answer_;
-  google::protobuf::RepeatedPtrField<pb::Nic> previous_;
-};
-
-bool nic_builder::validate_address(const address_plan& plan, const std::string& network,
-                                   std::string_view text) {
-  const auto address = parse_ipv4(text);
-  if (!address)
-    return reject(errc::invalid_argument,
-                  quote(text) + worded(" is not an IPv4 address", " is no IPv4 address"));
-  if (!plan.is_for_vms(*address))
-    return reject(errc::invalid_argument,
-                  std::string{text} +
-                      worded(" is not available to VMs on ", " is no address for VMs of ") +
-                      network_label(network),
-                  "see `network show " + network + "`");
-  const auto& taken = vms_and_nodes.by<address_book>().addresses(network);
-  if (const auto it = taken.find(*address); it != taken.end() && !is_own(it->second))
-    return reject(errc::already_exists, owner_text(*this, it->second) + " has " + std::string{text},
-                  "choose another address, or none");
-  return true;
-}
-
-bool nic_builder::add(const pb::NicSpec& wanted) {
-  auto network = parse_bridge_network(wanted.network());
-  if (!network) network = find(tables, wanted.network());
-  if (!network) {
-    refuse_unknown_network(wanted.network(), answer_);
-    return false;
-  }
-  const auto& name = network->name();
-  if (std::ranges::any_of(vm_.nics(), [&](const pb::Nic& n) { return n.network() == name; }))
-    return reject(errc::invalid_argument,
-                  worded("a VM can have only one interface on ", "the VM would be twice on ") +
-                      network_label(name));
-  if (const auto* nic = kept(name, wanted.address())) {
-    auto& same = *vm_.add_nics() = *nic;
-    same.set_mac(generated_mac_of(*nic));  // assign_identity applies a user-chosen MAC later
-    same.clear_made_mac();
-    return true;
-  }
-  auto& nic = *vm_.add_nics();
-  nic.set_network(name);
-  const auto plan = address_plan::of(*network);
-  if (!plan) {
-    if (!wanted.address().empty())
-      return reject(
-          errc::invalid_argument,
-          network_label(name) + worded(" is a bridge: its addresses are assigned by the LAN",
-                                       " gives no addresses: the LAN does"));
-    const auto drawn = hash_of(object_kind::named, number(), name);
-    nic.set_mac(mac_of(static_cast<ipv4>(drawn.low)));
-    nic.mutable_mac()->at(1) = '\xbc';  // distinct from MACs derived from IP addresses
-    return true;
-  }
-  if (!wanted.address().empty()) {
-    if (!validate_address(*plan, name, wanted.address())) return false;
-    nic.set_address(wanted.address());
-  } else {
-    const auto& taken = vms_and_nodes.by<address_book>().addresses(name);
-    const auto turn = static_cast<ipv4>(number() % plan->subnet().size());
-    const auto found = plan->next_free(taken, plan->gateway() + turn);
-    if (!found)
-      return reject(
-          errc::quota_exceeded,
-          network_label(name) + " has no free address: " + std::to_string(taken.size()) +
-              " are in use",
-          "`network create lab --subnet 10.88.0.0/16` makes one, and --network lab puts the "
-          "VM there");
-    nic.set_address(to_text(*found));
-  }
-  const auto address = *parse_ipv4(nic.address());
-  nic.set_address6(ipv6_for(find(tables, default_network)->subnet6(), address));
-  nic.set_mac(mac_of(address));
-  return true;
-}
-
-bool nic_builder::validate_published_ports() {
-  const auto& spec = vm_.spec();
-  if (vm_.nics(0).address().empty() && (!spec.publish().empty() || !spec.ports().empty()))
-    return reject(errc::invalid_argument,
-                  worded("ports cannot be published on " + network_label(vm_.nics(0).network()) +
-                             ": its addresses are assigned by the LAN, not by the cluster",
-                         "ports of the hosts lead to addresses of the cluster, and on " +
-                             network_label(vm_.nics(0).network()) + " the LAN gives them"),
-                  worded("give --network default as the first network, or publish no ports",
-                         "--network default in front of it, or no ports"));
-  return check_published_ports(*this, vm_, answer_);
-}
-
-/// Matches each requested address to the network that contains it, regardless of the order in which
-/// they were given.
-std::vector<pb::NicSpec> match_requested_addresses(
-    const command_context& w, const google::protobuf::RepeatedPtrField<pb::NicSpec>& wanted) {
-  std::vector<pb::NicSpec> out{wanted.begin(), wanted.end()};
-  const auto contains = [&](const pb::NicSpec& nic, const std::string& address) {
-    const auto network = find(w.tables, nic.network());
-    const auto subnet = network ? parse_subnet(network->subnet()) : std::nullopt;
-    const auto known = parse_ipv4(address);
-    return subnet && known && subnet->has(*known);
-  };
-  for (auto& nic : out)
-    for (auto& other : out)
-      if (!nic.address().empty() && !contains(nic, nic.address()) &&
-          contains(other, nic.address()) && !contains(other, other.address()))
-        std::swap(*nic.mutable_address(), *other.mutable_address());
-  return out;
-}
-
 }  // namespace
 
 pb::Network initial_default_network() {
   pb::Network out;
   out.set_name(std::string{default_network});
-  out.set_subnet("10.77.0.0/16");
+  out.set_subnet(default_subnet);
   return out;
 }
 
@@ -492,12 +370,34 @@ std::optional<pb::Network> parse_bridge_network(std::string_view name) {
 }
 
 std::optional<pb::Network> network_of(const machine::tables& t, std::string_view name) {
-  return find(t, name);
+  if (name.empty()) name = default_network;
+  if (const auto* known = networks(t).find(name)) return *known;
+  return name == default_network ? std::optional(initial_default_network()) : std::nullopt;
+}
+
+std::optional<pb::Network> network_or_bridge(const machine::tables& t, std::string_view name) {
+  auto direct = parse_bridge_network(name);
+  return direct ? direct : network_of(t, name);
+}
+
+std::optional<pb::Network> network_with(const machine::tables& t, const ip_address& address) {
+  std::optional<pb::Network> out;
+  all_networks(t).items().for_each([&](const network_table::item& i) {
+    const auto subnet = parse_prefix(subnet_of(*i.message, address.is_6));
+    if (subnet && subnet->has(address)) out = *i.message;
+  });
+  return out;
+}
+
+std::string network_label(std::string_view name) { return "network " + quote(name); }
+
+void refuse_unknown_network(std::string_view name, pb::Answer& answer) {
+  refuse(answer, errc::not_found, "there is no " + network_label(name), "see `network list`");
 }
 
 std::optional<address_plan> address_plan::of(const pb::Network& network) {
   const auto subnet = parse_subnet(network.subnet());
-  if (!subnet) return std::nullopt;
+  if (!subnet || is_lan(network)) return std::nullopt;
   address_plan out;
   out.subnet_ = *subnet;
   std::vector<ipv4_range> kept{{subnet->first, out.gateway()}, {subnet->last, subnet->last}};
@@ -568,7 +468,7 @@ std::map<node_id, ipv4> node_addresses(const inventory& in, const address_plan& 
 }
 
 void assign_ipv6_range(const command_context& w, cluster_id cluster) {
-  auto usual = *find(w.tables, default_network);
+  auto usual = *network_of(w.tables, default_network);
   usual.set_subnet6(unique_local_range(cluster.value() >> generation_bits));
   std::get<network_table>(w.tables.all).put(std::move(usual));
 }
@@ -578,66 +478,6 @@ std::string mac_of(ipv4 address) {
   for (unsigned shift = 32; shift != 0; shift -= 8)
     out.push_back(static_cast<char>(address >> (shift - 8)));
   return out;
-}
-
-bool assign_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
-  const auto& spec = vm.spec();
-  if (spec.backend() == pb::BACKEND_PROCESS) {
-    if (spec.nics().empty() && spec.publish().empty()) return assign_identity(w, vm, answer);
-    refuse(
-        answer, errc::invalid_argument,
-        w.worded("a process uses its host's network, so it cannot have networks or published ports",
-                 "a process has the network of its host, and no address of its own"));
-    return false;
-  }
-  if (spec.nics_size() > nics_max) {
-    refuse(answer, errc::invalid_argument,
-           w.worded("a VM can be on ", "a VM is on ") + std::to_string(nics_max) +
-               " networks at most");
-    return false;
-  }
-  nic_builder make{w, vm, answer};
-  if (spec.nics().empty())
-    return make.add({}) && make.validate_published_ports() && assign_identity(w, vm, answer);
-  const auto wanted = match_requested_addresses(w, spec.nics());
-  return std::ranges::all_of(wanted, [&](const auto& nic) { return make.add(nic); }) &&
-         make.validate_published_ports() && assign_identity(w, vm, answer);
-}
-
-bool match_addresses_to_nics(const command_context& w, const pb::VmSet& request, pb::VmSpec& spec,
-                             pb::Answer& answer) {
-  if (std::ranges::find(request.fields(), spec_field_of_nics) != request.fields().end())
-    return true;
-  for (int place = 0; const auto& given : request.spec().nics()) {
-    if (spec.nics().empty()) spec.add_nics();
-    if (!given.mac().empty() && place >= spec.nics_size()) {
-      refuse(answer, errc::invalid_argument, "--mac is given more often than the VM has networks");
-      return false;
-    }
-    if (!given.mac().empty()) spec.mutable_nics(place)->set_mac(given.mac());
-    ++place;
-    if (!given.mac().empty() && given.address().empty()) continue;
-    const auto address = parse_ipv4(given.address());
-    const auto nic = std::ranges::find_if(*spec.mutable_nics(), [&](const pb::NicSpec& n) {
-      const auto network = find(w.tables, n.network());
-      const auto subnet = network ? parse_subnet(network->subnet()) : std::nullopt;
-      return subnet && address && subnet->has(*address);
-    });
-    if (nic == spec.mutable_nics()->end()) {
-      refuse(answer, errc::invalid_argument,
-             quote(given.address()) + " is not in any of the VM's networks",
-             "see `network list`; use --network to put the VM on another network");
-      return false;
-    }
-    nic->set_address(given.address());
-  }
-  return true;
-}
-
-void adopt_addresses(const command_context& w, pb::Vm& vm) {
-  if (!vm.nics().empty() || vm.has_test() || vm.spec().backend() == pb::BACKEND_PROCESS) return;
-  pb::Answer ignored;
-  if (!assign_addresses(w, vm, ignored)) vm.clear_nics();
 }
 
 const rule_set& network_rules() {

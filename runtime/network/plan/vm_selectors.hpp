@@ -1,0 +1,46 @@
+// Groups VMs into nftables sets, one per selector that the rules use, such as "tenant shop,
+// tier=web". Rules share these sets, so a rule adds a line or a few to a table, and a VM adds one
+// element to the sets that select it. Pure.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::network {
+
+class vm_selectors {
+ public:
+  // These return the name of a set. It depends only on the selector, so adding a VM or a rule never
+  // renames other sets.
+  [[nodiscard]] std::string protected_by(const pb::Rule& rule);
+  [[nodiscard]] std::string peers_of(const pb::Rule& rule);
+  /// The VMs of the same tenant on the same network.
+  [[nodiscard]] std::string neighbours_of(const pb::Vm& vm, const pb::Nic& nic);
+
+  [[nodiscard]] const std::set<std::string>& names() const noexcept { return used_names_; }
+  /// Calls `f` with the name of each set that contains the NIC.
+  void each_set_of(const pb::Vm& vm, const pb::Nic& nic,
+                   const std::function<void(const std::string&)>& f) const;
+
+ private:
+  using labels = google::protobuf::RepeatedPtrField<pb::LabelMatch>;
+  struct selector {
+    pb::Rule target;  // only the fields of the protected VMs are set
+    std::string name;
+  };
+
+  std::string name_for(const std::string& tenant, const std::string& network, const labels& wanted);
+
+  std::map<std::string, std::string> names_;  // selector text -> set name
+  std::set<std::string> used_names_;
+  /// Keyed by tenant and the selector's first label.
+  std::map<std::pair<std::string, std::string>, std::vector<selector>> selectors_;
+};
+
+}  // namespace blixard::network

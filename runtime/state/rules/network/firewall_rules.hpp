@@ -1,0 +1,47 @@
+// Firewall rules. A rule protects some VMs of its tenant, and allows or denies their traffic from
+// peers (inbound) or to peers (outbound). A new connection must pass the outbound side of its
+// source and the inbound side of its destination. On each side, a deny rule overrides every allow
+// rule, and the network's policy decides if no rule matches.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/ip_address.hpp"
+#include "runtime/state/core/permissions.hpp"
+#include "runtime/state/tables/table.hpp"
+
+namespace blixard::state {
+
+/// Returns true if the rule protects this NIC of the VM, provided that its network has a firewall.
+[[nodiscard]] bool is_protected(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic);
+/// Returns true if this NIC of the VM is a peer. Always false if the rule's peers are addresses.
+[[nodiscard]] bool is_peer(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic);
+/// Returns the rule's peer addresses of one IP version, if it has any. A deny rule with an IPv4
+/// prefix also covers the corresponding addresses in `range6`, the cluster's IPv6 range.
+[[nodiscard]] std::optional<ip_range> peer_prefix(const pb::Rule& rule, std::string_view range6,
+                                                  bool is_6);
+// As pb::Rule.protocol.
+inline constexpr std::string_view tcp = "tcp";
+inline constexpr std::string_view udp = "udp";
+
+/// Returns true if the rule covers the protocol ("tcp", "udp", "icmp" or "any") and the port.
+[[nodiscard]] bool matches_port(const pb::Rule& rule, std::string_view protocol,
+                                std::uint32_t port);
+
+/// Returns false and sets the error in `answer` if a node cannot filter or forward VM traffic or,
+/// with `on_bridges`, cannot filter it on bridges.
+[[nodiscard]] bool check_enforceable(const command_context& w, bool on_bridges, pb::Answer& answer);
+
+/// Returns "rule 'db-in'".
+[[nodiscard]] std::string rule_label(std::string_view name);
+/// Returns the names of the rules that apply only on that network.
+[[nodiscard]] std::vector<std::string> rules_of_network(const machine::tables& t,
+                                                        std::string_view network);
+/// Fills in pb::Rule.warning for the response to `rule create`.
+void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);
+
+}  // namespace blixard::state

@@ -1,0 +1,112 @@
+// The cost of 1,000 firewall rules, on a bridge and on a routed network. Needs root.
+//
+// Two sites of two hosts each are built from network namespaces. In one, a server VM has 1,000
+// rules, of which only the last allows the client; the other has no rules, and its bridge no
+// firewall. One thread drives both ends of TCP connections between VMs on different hosts,
+// alternating between the sites. The counters are median ratios of speed per CPU time, with rules /
+// without: `stream` for bytes through one connection, and `connections` for opening and closing
+// connections.
+#include <benchmark/benchmark.h>
+
+#include <algorithm>
+#include <ctime>
+#include <map>
+#include <vector>
+
+#include "tests/unit/combined/networks/lan_hosts.hpp"
+#include "tests/unit/combined/networks/probes.hpp"
+
+namespace blixard::lan_tests {
+namespace {
+
+constexpr int server_port = 80;
+
+class site : lan_hosts {
+ public:
+  /// Returns false if this kernel cannot enforce the rules.
+  bool build(const std::string& network, int rules) {
+    SetUp();
+    if (network == "lan" && !has_bridge_firewall()) return false;
+    if (rules != 0)
+      ok("network set " + network + " --inbound deny" + (network == "lan" ? " --firewall on" : ""));
+    client_ = boot("client", 1, "--network " + network).nics(0).address();
+    server_ = boot("server", 2, "--label role=server --network " + network).nics(0).address();
+    for (int i = 1; i < rules; ++i)
+      ok("rule create r" + std::to_string(i) + " --to role=server --port " +
+         std::to_string(2000 + i) + " --from-address " + client_);
+    if (rules != 0) ok("rule create z --to role=server --port 80 --from-address " + client_);
+    send_state();
+    prober probes;
+    const auto opens = [&](int port) {
+      return probes.succeeds({&guests.at("client"), client_, server_, "tcp", port});
+    };
+    for (const int port : {81, 2001}) probes.serve(guests.at("server"), server_, port);
+    eventually("the rules are in force", [&] { return opens(2001) && opens(81) == (rules == 0); });
+    listener_ = guests.at("server").in([] { return unique_fd{::socket(AF_INET, SOCK_STREAM, 0)}; });
+    const socket_address own{server_, server_port};
+    return ::bind(listener_.get(), own.get(), own.size) == 0 && ::listen(listener_.get(), 8) == 0;
+  }
+
+  void stream() const {
+    std::vector<char> data(64 << 10);
+    guests.at("client").in([&] {
+      const auto [client, server] = connect();
+      for (int i = 0; i < 1000; ++i) {
+        const auto sent = ::send(client.get(), data.data(), data.size(), 0);
+        ASSERT_EQ(::recv(server.get(), data.data(), data.size(), MSG_WAITALL), sent);
+      }
+    });
+  }
+  void open_connections() const {
+    guests.at("client").in([&] {
+      for (int i = 0; i < 200; ++i) (void)connect();
+    });
+  }
+
+ private:
+  void TestBody() override {}
+
+  [[nodiscard]] std::pair<unique_fd, unique_fd> connect() const {
+    unique_fd client{::socket(AF_INET, SOCK_STREAM, 0)};
+    const linger reset{1, 0};  // leaves no connection in TIME_WAIT
+    ::setsockopt(client.get(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    const socket_address to{server_, server_port};
+    EXPECT_EQ(::connect(client.get(), to.get(), to.size), 0);
+    return {std::move(client), unique_fd{::accept(listener_.get(), nullptr, nullptr)}};
+  }
+
+  std::string client_, server_;
+  unique_fd listener_;
+};
+
+/// The kernel handles the packets of both hosts in the thread that sends them.
+double cpu_time_of(const site& where, void (site::*work)() const) {
+  const auto start = std::clock();
+  (where.*work)();
+  return static_cast<double>(std::clock() - start);
+}
+
+void thousand_rules(benchmark::State& run, const std::string& network) {
+  site without;
+  site with;
+  if (::geteuid() != 0 || !without.build(network, 0) || !with.build(network, 1000)) {
+    run.SkipWithError("needs root, and a kernel with this firewall");
+    return;
+  }
+  std::map<std::string, std::vector<double>> ratios;
+  for ([[maybe_unused]] auto _ : run)
+    for (const auto& [name, work] :
+         {std::pair{"stream", &site::stream}, std::pair{"connections", &site::open_connections}}) {
+      const auto baseline = cpu_time_of(without, work);
+      ratios[name].push_back(baseline / cpu_time_of(with, work));
+    }
+  for (auto& [name, all] : ratios) {
+    std::ranges::sort(all);
+    run.counters[name] = all[all.size() / 2];
+  }
+}
+BENCHMARK_CAPTURE(thousand_rules, bridge, "lan")->Iterations(15);
+BENCHMARK_CAPTURE(thousand_rules, routed, "default")->Iterations(15);
+
+}  // namespace
+}  // namespace blixard::lan_tests

@@ -1,0 +1,1 @@
+blixard_test(lan_test LINK blixard_cli blixard_network blixard_state blixard_consensus blixard_vm)
