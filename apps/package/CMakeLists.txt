@@ -9,8 +9,9 @@ endforeach()
 add_custom_target(blixard_texts ALL DEPENDS ${texts})
 
 install(TARGETS blixard)
-install(PROGRAMS ${CMAKE_SOURCE_DIR}/scripts/guest ${CMAKE_SOURCE_DIR}/scripts/certs
+install(PROGRAMS ${CMAKE_SOURCE_DIR}/scripts/guest ${CMAKE_SOURCE_DIR}/scripts/certs maintain
   DESTINATION libexec/blixard)
+install(PROGRAMS maintenance-hook DESTINATION share/blixard)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/blixard.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/blixard-node.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/node.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
@@ -22,10 +23,11 @@ install(FILES tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME blixard.conf)
 # The units contain the program's absolute path, which is known only at install time.
 install(CODE "
   set(BLIXARD \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}/blixard\")
-  foreach(unit blixard blixard-devices blixard-guest)
-    configure_file(\"${CMAKE_CURRENT_SOURCE_DIR}/\${unit}.service.in\"
-      \"${CMAKE_CURRENT_BINARY_DIR}/\${unit}.service\" @ONLY)
-    file(INSTALL \"${CMAKE_CURRENT_BINARY_DIR}/\${unit}.service\"
+  foreach(unit blixard.service blixard-devices.service blixard-guest.service blixard-maintenance.service
+      blixard-maintenance.path)
+    configure_file(\"${CMAKE_CURRENT_SOURCE_DIR}/\${unit}.in\"
+      \"${CMAKE_CURRENT_BINARY_DIR}/\${unit}\" @ONLY)
+    file(INSTALL \"${CMAKE_CURRENT_BINARY_DIR}/\${unit}\"
       DESTINATION \"\${CMAKE_INSTALL_PREFIX}/lib/systemd/system\")
   endforeach()")
 install(FILES ${CMAKE_SOURCE_DIR}/metrics/alerts/rules.yml

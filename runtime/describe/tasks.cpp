@@ -40,6 +40,10 @@ std::string title_of(const text_context& v, const pb::Task& task) {
       return "import of " + subject;
     case pb::Task::BACKUP_TEST:
       return "test of the backup of " + subject;
+    case pb::Task::ATTACH:
+      return "backup of " + task.name() + " attached to " + subject;
+    case pb::Task::MAINTENANCE:
+      return "cluster maintenance";
     case pb::Task::CLUSTER_BACKUP:
       return "cluster backup";
     default:
@@ -92,11 +96,14 @@ std::string task_sentence(const text_context& v, const reason& why, const std::s
   };
   switch (why.code()) {
     case reason::WAITS_FOR_VM:
-      return with_tenant(name_of(why, 0), name_of(why, 1)) + " " +
+      return with_tenant(name_of(why, 0), name_of(why, 1)) +
+             (why.because().code() == reason::LACKS_COPY ? ": " : " ") +
              (why.because().code() == reason::DISK_AWAY ? "cannot start: its disk is on the node"
                                                         : cause);
     case reason::WAITS_FOR_DISK:
       return "disk " + with_tenant(name_of(why, 0), name_of(why, 1)) + " has a replica on the node";
+    case reason::WAITS_FOR_SNAPSHOT:
+      return "snapshot " + name_of(why, 0) + " is being copied to another node";
     case reason::IS_MOVING:
       return "is migrating to " + node();
     case reason::IS_BOUND:

@@ -4,6 +4,7 @@
 #include <functional>
 #include <utility>
 
+#include "messages/domain/drains.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -36,8 +37,15 @@ bool has_arrived(const pb::Vm& vm) {
 /// Returns the VMs to migrate for a node: those on it, or, if it is returning, those that were
 /// drained from it.
 std::vector<shared_vm> vms_to_migrate(const state::machine& m, const pb::Node& node) {
-  if (!node.returning()) return m.vms_on(node_id{node.id()});
   std::vector<shared_vm> out;
+  if (!node.returning()) {
+    out = m.vms_on(node_id{node.id()});
+    if (is_draining_only_vms(node))
+      std::erase_if(out, [](const shared_vm& vm) {
+        return vm->move_to() == 0 && (!needs_its_host(*vm) || vm->desired() == pb::DESIRED_STOPPED);
+      });
+    return out;
+  }
   for (const auto id : node.drained())
     if (auto vm = m.vm(vm_id{id}); vm && vm->node() != node.id() && vm->node() != 0)
       out.push_back(std::move(vm));
@@ -163,7 +171,8 @@ std::vector<slice> drain_controller::due(const state::machine& m, std::int64_t u
   std::vector<std::shared_ptr<const pb::Node>> busy;
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.info->has_drain() || n.info->evacuating()) adopt_running_migrations(t, *n.info);
-    if (needs_migrations(n)) busy.push_back(n.info);
+    // Floating addresses move first, while the services still have all their VMs.
+    if (needs_migrations(n) && !m.is_releasing_address(n.id)) busy.push_back(n.info);
   });
   std::vector<slice> out;
   for (const auto& node : busy) propose_migrations(t, *node, out);

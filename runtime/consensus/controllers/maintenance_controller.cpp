@@ -1,118 +1,30 @@
 #include "runtime/consensus/controllers/maintenance_controller.hpp"
 
-#include <algorithm>
 #include <utility>
 
-#include "messages/domain/trash.hpp"
-#include "messages/domain/verification.hpp"
-#include "messages/schema/cluster.pb.h"
 #include "runtime/consensus/controllers/stamped.hpp"
-#include "runtime/state/rules/data/trash.hpp"
-#include "runtime/state/rules/data/verify.hpp"
-#include "runtime/state/tables/machine.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/rules/cluster/maintenance.hpp"
 
 namespace blixard::consensus {
-namespace {
 
-/// A verification that has not started within this time stops blocking others. The VM's guard may
-/// be from an earlier release.
-constexpr std::int64_t start_timeout_ms = 60'000;
-
-}  // namespace
-
-void maintenance_controller::update_timers(const state::machine& m, std::uint64_t last_old_index,
-                                           expiry_controller::moment at) {
-  if (at.now_ns < next_timers_ns_) return;
-  next_timers_ns_ = at.now_ns + scan_interval_ns;
-  expired_.clear();
-  const auto batch = m.trash_after(last_deleted_, scan_batch_size);
-  std::map<std::string, trash_timer> scanned;
-  for (const auto& deleted : batch) {
-    const auto until_ms = kept_until_ms(*deleted);
-    if (until_ms == 0) continue;
-    const std::int64_t period_ms = until_ms - deleted->deleted_ms();
-    const auto after_ms = [&](std::int64_t ms) {
-      return at.now_ns +
-             static_cast<std::uint64_t>(std::clamp<std::int64_t>(ms, 0, period_ms)) * 1'000'000;
-    };
-    trash_timer timer{after_ms(period_ms), {}};
-    if (const auto known = timers_.find(deleted->key()); known != timers_.end())
-      timer = known->second;
-    else if (deleted->deleted_index() <= last_old_index)
-      timer.read_clock_ns = at.now_ns + expiry_controller::clock_sync_ns;
-    if (timer.read_clock_ns && at.now_ns >= *timer.read_clock_ns)
-      timer = {std::min(timer.due_ns, after_ms(until_ms - at.unix_ms)), {}};
-    // Below that level, the state machine also compares the time of the entry.
-    const bool is_accepted =
-        m.inventory()->level >= state::clock_steps_level || until_ms <= at.unix_ms;
-    if (timer.due_ns <= at.now_ns && is_accepted) expired_.push_back(deleted->key());
-    scanned.emplace(deleted->key(), timer);
-  }
-  // Replace all timers in the scanned range, which drops those of VMs that have left the trash.
-  const bool is_last = batch.size() < scan_batch_size;
-  timers_.erase(timers_.upper_bound(last_deleted_),
-                is_last ? timers_.end() : timers_.upper_bound(batch.back()->key()));
-  timers_.merge(scanned);
-  last_deleted_ = is_last ? std::string{} : batch.back()->key();
-}
-
-void maintenance_controller::empty_trash(const state::machine& m, std::vector<pb::Command>& out) {
-  for (auto& key : std::exchange(expired_, {}))
-    out.emplace_back().mutable_trash_expire()->set_key(std::move(key));
-  if (m.trash_after({}, 1).empty()) return;
-  m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    const auto* oldest = first_to_evict(*n.info);
-    auto taken = n.allocated.disk_bytes;
-    for (const auto& files : n.info->trash()) taken += unpooled_bytes_of(files);
-    if (oldest == nullptr || !state::is_healthy(*n.info) || n.capacity.disk_bytes == 0 ||
-        taken <= n.capacity.disk_bytes)
-      return;
-    auto& expire = *out.emplace_back().mutable_trash_expire();
-    expire.set_key(oldest->key());
-    expire.set_room(n.id.value());
-  });
-}
-
-void maintenance_controller::verify_replicas(const state::machine& m, std::int64_t unix_ms,
-                                             std::vector<pb::Command>& out) {
-  const auto every_seconds = m.verify_every_seconds();
-  const auto level = m.inventory()->level;
-  const auto vms = m.vms_after(last_vm_, scan_batch_size);
-  const auto is_busy = [this](const pb::Disk::Copy& c) {
-    return busy_.contains(node_id{c.node()});
-  };
-  for (const auto& vm : vms) {
-    if (!can_be_verified(*vm)) {
-      if (vm->has_verifying()) out.emplace_back().set_verify_due(vm->id());
-      continue;
-    }
-    const auto& copies = vm->disks(0).copies();
-    const auto& asked = vm->verifying();
-    const auto in_sync_count =
-        std::ranges::count_if(copies, [](const auto& c) { return is_in_sync(c); });
-    const bool reads = vm->has_verifying() && vm->node() != 0 && in_sync_count > 1 &&
-                       (asked.begun() || unix_ms - asked.since_ms() < start_timeout_ms);
-    // The first pass only finds out which nodes are busy.
-    const bool begins = pass_ != 0 && state::is_due_to_verify(*vm, every_seconds, unix_ms, level) &&
-                        std::ranges::none_of(copies, is_busy);
-    if (begins) out.emplace_back().set_verify_due(vm->id());
-    if (reads || begins)
-      for (const auto& c : copies) busy_[node_id{c.node()}] = pass_;
-  }
-  last_vm_ = vms.size() < scan_batch_size ? vm_id{} : vm_id{vms.back()->id()};
-  if (last_vm_) return;
-  std::erase_if(busy_, [this](const auto& node) { return node.second < pass_; });
-  ++pass_;
-}
-
-std::vector<slice> maintenance_controller::due(const state::machine& m, std::int64_t unix_ms,
-                                               std::uint64_t now_ns) {
-  if (now_ns < next_ns_ || m.inventory()->level < state::verify_level) return {};
-  next_ns_ = now_ns + scan_interval_ns;
-  std::vector<pb::Command> commands;
-  empty_trash(m, commands);
-  verify_replicas(m, unix_ms, commands);
-  return stamped(std::move(commands), unix_ms);
+slice maintenance_controller::due(const state::machine& m, const state::node_observer& observer,
+                                  std::int64_t unix_ms, std::uint64_t now_ns) {
+  const auto* running = state::running_maintenance(m.contents());
+  if (running == nullptr || now_ns < next_ns_) return {};
+  next_ns_ = now_ns + check_interval_ns;
+  if (std::exchange(step_index_, running->step_index()) != step_index_) step_began_ns_ = now_ns;
+  pb::Command c;
+  auto& update = *c.mutable_maintenance_update();
+  update = state::check_step(m.contents(), *running, observer);
+  if (update.waits().empty()) return stamped(std::move(c), unix_ms);
+  const std::uint64_t limit_seconds = running->step_timeout_seconds();
+  if ((now_ns - step_began_ns_) / 1'000'000'000 >= limit_seconds)
+    *update.mutable_failure() = state::because(
+        state::make_reason(pb::Why::STEP_TIMED_OUT, {limit_seconds}), update.waits(0));
+  else if (state::is_same(update.waits(), running->waits()))
+    return {};
+  return stamped(std::move(c), unix_ms);
 }
 
 }  // namespace blixard::consensus

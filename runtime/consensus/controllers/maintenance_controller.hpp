@@ -1,32 +1,13 @@
-// The leader's controller for periodic maintenance: it purges VMs from the trash and schedules the
-// verification of disk replicas.
-//
-// A VM is purged when its retention time is over. VMs are also purged, oldest first, when a node
-// has allocated the space of their files to other VMs. A scheduled verification starts only if no
-// other one is running on any node that it reads from, to limit its impact on guests.
-//
-// A wrong wall clock must not empty the trash. Every member therefore times the retention on its
-// monotonic clock, in the same way as a TTL (expiry_controller.hpp).
-//
-// The controller scans round-robin, in batches (see replica_controller.hpp). The state machine
-// validates each proposal when it applies it. The controller repeats a proposal until it takes
-// effect.
+// The leader's controller for `cluster maintain` (runtime/state/rules/cluster/maintenance.hpp). It
+// evaluates the current step twice a second, and proposes the result if that is news. It times a
+// step on its monotonic clock, so a new leader starts counting again.
 #pragma once
 
 #include <cstdint>
-#include <map>
-#include <optional>
-#include <string>
-#include <unordered_map>
-#include <vector>
 
 #include "messages/buffer.hpp"
-#include "messages/ids.hpp"
-#include "runtime/consensus/controllers/expiry_controller.hpp"
+#include "runtime/state/core/condition.hpp"
 
-namespace blixard::pb {
-class Command;
-}
 namespace blixard::state {
 class machine;
 }
@@ -35,34 +16,16 @@ namespace blixard::consensus {
 
 class maintenance_controller {
  public:
-  static constexpr std::size_t scan_batch_size = 256;  // VMs, and trash entries, per scan step
-  static constexpr std::uint64_t scan_interval_ns = 500'000'000;
+  static constexpr std::uint64_t check_interval_ns = 500'000'000;
 
-  /// Updates the timers of the trash. Every member calls this on each tick.
-  void update_timers(const state::machine& m, std::uint64_t last_old_index,
-                     expiry_controller::moment at);
-  /// Returns the encoded commands to propose. Call after update_timers(), and only on the leader.
-  [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
-                                       std::uint64_t now_ns);
+  /// Returns the encoded command to propose, or an empty slice. Call only on the leader.
+  [[nodiscard]] slice due(const state::machine& m, const state::node_observer& observer,
+                          std::int64_t unix_ms, std::uint64_t now_ns);
 
  private:
-  struct trash_timer {
-    std::uint64_t due_ns = 0;
-    // For a deletion that may be old: when to shorten the timer according to the wall clock.
-    std::optional<std::uint64_t> read_clock_ns;
-  };
-  void empty_trash(const state::machine& m, std::vector<pb::Command>& out);
-  void verify_replicas(const state::machine& m, std::int64_t unix_ms,
-                       std::vector<pb::Command>& out);
-
   std::uint64_t next_ns_ = 0;
-  std::uint64_t next_timers_ns_ = 0;
-  std::string last_deleted_;                   // the next scan step continues after this key
-  std::map<std::string, trash_timer> timers_;  // by the key in the trash
-  std::vector<std::string> expired_;           // the keys that the last scan step found to be due
-  vm_id last_vm_;
-  std::uint64_t pass_ = 0;                           // number of completed passes over all VMs
-  std::unordered_map<node_id, std::uint64_t> busy_;  // last pass in which each node was verifying
+  std::uint64_t step_index_ = 0;
+  std::uint64_t step_began_ns_ = 0;
 };
 
 }  // namespace blixard::consensus

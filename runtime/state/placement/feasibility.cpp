@@ -124,10 +124,17 @@ bool check_amount(const amount& a, collector& c) {
   return c.add(o);
 }
 
+/// Snapshots can reduce a pool's capacity below its allocation. That must not prevent a start from
+/// a replica that the node has already.
+std::uint64_t new_disk_bytes(const request& r, const node_usage& n, std::uint64_t bytes) {
+  return r.in.level >= pools_level && std::ranges::count(r.locations, n.id.value()) != 0 ? 0
+                                                                                         : bytes;
+}
+
 bool check_pools(const request& r, const node_usage& n, const resources& used, collector& c) {
   objection lacks_pool = of_kind(objection_kind::pool);
   for (const auto& [pool, bytes] : r.needs.pools) {
-    const amount space{objection_kind::pool_space, bytes, used.in_pool(pool),
+    const amount space{objection_kind::pool_space, new_disk_bytes(r, n, bytes), used.in_pool(pool),
                        n.capacity.in_pool(pool), lacks_pool.constraint};
     lacks_pool.need = pool_on(*n.info, pool) == nullptr ? 1 : 0;
     if (space.total == 0 ? c.add(lacks_pool) : check_amount(space, c)) return true;
@@ -142,7 +149,9 @@ bool check_capacity(const request& r, const node_usage& n, collector& c) {
   using enum objection_kind;
   return check_amount({vcpus, r.needs.vcpus, used.vcpus, cap.vcpus}, c) ||
          check_amount({memory, r.needs.memory_bytes, used.memory_bytes, cap.memory_bytes}, c) ||
-         check_amount({disk, r.needs.disk_bytes, used.disk_bytes, cap.disk_bytes}, c) ||
+         check_amount(
+             {disk, new_disk_bytes(r, n, r.needs.disk_bytes), used.disk_bytes, cap.disk_bytes},
+             c) ||
          check_pools(r, n, used, c);
 }
 

@@ -4,9 +4,11 @@
 #include <cmath>
 #include <string_view>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "messages/check.hpp"
+#include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -168,7 +170,7 @@ class replica_plan {
       : in_(in), vm_(vm), wanted_(configured_replicas(vm) + (vm.move_to() != 0 ? 1 : 0)) {
     for (const auto& c : vm.disks(0).copies()) {
       const auto* n = in.find(node_id{c.node()});
-      const bool is_evicted = is_on_removed_node(in, c) || n->info->draining();
+      const bool is_evicted = is_on_removed_node(in, c) || evicts_replicas(*n->info) || c.leaving();
       const bool is_lost = is_long_down && is_long_down(node_id{c.node()});
       const bool is_pinned = c.node() == vm.spec().placement().node() && !is_evicted;
       all_.push_back({.copy = &c,
@@ -263,6 +265,12 @@ bool can_resync(const inventory& in, const pb::Vm& vm) {
   if (!replicas_can_change(vm, in.level)) return false;
   if (!has_guard(vm, in.level)) return has_source(in, vm);
   return vm.move_to() != 0 ? can_be_replicated(vm) : is_replicated(vm);
+}
+
+pb::Vm with_running_spec(const pb::Vm& vm) {
+  auto out = with_effective_spec(vm);
+  out.clear_outgrown();
+  return out;
 }
 
 /// Moves the best candidate that allows live migration to the front. It is not moved ahead of a
@@ -370,7 +378,9 @@ std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& 
   if (!has_guard(vm, in.level)) return std::nullopt;
   for (const auto& c : vm.disks(0).copies())
     if (c.node() != vm.node() && c.state() == pb::Disk::COPY_OUT &&
-        now_ms - c.since_ms() >= timeout_ms && node_for_replica(in, vm))
+        now_ms - c.since_ms() >= timeout_ms &&
+        (has_left(in, c) || !is_expected_back(*in.find(node_id{c.node()})->info, now_ms)) &&
+        node_for_replica(in, vm))
       return replica_request(vm, {}, node_id{c.node()});
   return std::nullopt;
 }
@@ -386,6 +396,31 @@ std::optional<pb::CopyPlace> replica_relocation(const inventory& in, const pb::V
   const node_id next = node_for_replica(in, vm);
   if (!next || check.of(*in.find(next)) != fitness::fits) return std::nullopt;
   return replica_request(vm, next, {});
+}
+
+bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node) {
+  const auto* n = in.find(node);
+  if (n == nullptr || replica_on(vm, node) != nullptr || keeps_file_of(*n->info, vm)) return false;
+  const auto spec = replica_requirements(vm.spec(), in.level);
+  request wanted = make_request(in, spec, {});
+  wanted.needs_guest = false;
+  return find_objections(wanted, *n, nullptr) && failover_check{in, vm}.of(*n) == fitness::fits;
+}
+
+bool begin_replica_move(pb::Vm& vm, node_id from, node_id to, std::int64_t now_ms) {
+  if (!place_replica(vm, replica_request(vm, to, {}), now_ms)) return false;
+  for (auto& disk : *vm.mutable_disks())
+    for (auto& copy : *disk.mutable_copies())
+      if (copy.node() == from.value()) copy.set_leaving(true);
+  return true;
+}
+
+bool has_settled_replicas(const inventory& in, const pb::Vm& vm) {
+  return is_replicated(vm) && vm.move_to() == 0 && can_resync(in, vm) &&
+         std::cmp_equal(vm.disks(0).copies_size(), configured_replicas(vm)) &&
+         std::ranges::all_of(vm.disks(0).copies(), [&](const auto& c) {
+           return is_in_sync(c) && is_on_healthy_node(in, c) && !c.leaving();
+         });
 }
 
 bool has_extra_replica(const pb::Vm& vm) noexcept {
@@ -437,15 +472,19 @@ pb::Decision choose_migration_target(const inventory& in, const pb::Vm& vm, plan
     if (best.node() != 0 && is_cold(best)) prefer_live(in, vm, options, best);
     return best;
   };
+  if (from != nullptr && is_draining_only_vms(*from->info) && !vm.disks().empty()) {
+    locations.insert(std::ranges::lower_bound(locations, vm.node()), vm.node());  // never empty
+    auto only = among(locations);
+    if (only.node() != 0 || !vm.outgrown()) return only;
+    return choose_migration_target(in, with_running_spec(vm), options);
+  }
   auto with_replica = locations.empty() ? pb::Decision{} : among(locations);
   if (with_replica.node() != 0 && !is_cold(with_replica)) return with_replica;
   auto out = among({});
   // Copying a whole disk is preferable to restarting the guest.
   if (with_replica.node() != 0) return out.node() != 0 && !is_cold(out) ? out : with_replica;
   if (out.node() != 0 || !vm.outgrown()) return out;
-  auto with_running_spec = with_effective_spec(vm);
-  with_running_spec.clear_outgrown();
-  return choose_migration_target(in, with_running_spec, options);
+  return choose_migration_target(in, with_running_spec(vm), options);
 }
 
 }  // namespace blixard::state

@@ -47,6 +47,12 @@ void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 /// replicas is misplaced: on a node where the VM could not.
 [[nodiscard]] std::optional<pb::CopyPlace> replica_relocation(const inventory& in,
                                                               const pb::Vm& vm);
+/// Returns true if the node has room for a new replica, and the VM could fail over to it.
+[[nodiscard]] bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node);
+/// Returns true if the VM has exactly its replicas, all of them in sync and none about to move.
+[[nodiscard]] bool has_settled_replicas(const inventory& in, const pb::Vm& vm);
+/// Adds a replica on `to`, which replaces the one on `from` once it is in sync.
+[[nodiscard]] bool begin_replica_move(pb::Vm& vm, node_id from, node_id to, std::int64_t now_ms);
 /// Returns true if the VM has more replicas than it is configured with.
 [[nodiscard]] bool has_extra_replica(const pb::Vm& vm) noexcept;
 
@@ -63,7 +69,8 @@ void show_removed_replicas(const inventory& in, pb::Vm& vm);
                                       const pb::VmExplain& q);
 
 /// Chooses a migration target. It prefers a node to which the VM can migrate live, then a node that
-/// has an in-sync replica and accepts VMs. `options` limits what the decision lists.
+/// has an in-sync replica and accepts VMs; in a drain that keeps the replicas, it considers no
+/// other. `options` limits what the decision lists.
 [[nodiscard]] pb::Decision choose_migration_target(const inventory& in, const pb::Vm& vm,
                                                    plan_options options);
 

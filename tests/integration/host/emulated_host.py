@@ -41,6 +41,7 @@ CPU = ("EPYC,+svm,+npt,+vme,x-force-features=on,check=off,"
        "-rdseed,-sha-ni,-fxsr-opt,-misalignsse,-3dnowprefetch,-osvw,-topoext,-nrip-save,-xsavec")
 KERNEL_ARGUMENTS = ("root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check tsc=reliable "
                     "cryptomgr.notests kvm.halt_poll_ns=0")
+REBOOT = "systemd-run --quiet --on-active=2 --timer-property=AccuracySec=1 systemctl reboot"
 BOOT_SECONDS = 900
 SLOWDOWN = 40  # at most this many real seconds pass per second of the host's clock
 FILES = {
@@ -149,9 +150,23 @@ class EmulatedHost:
         return self.check("mkdir -p /var/cache/blixard && cp -rn /share/guest /var/cache/blixard/; "
                           "dpkg --install /share/blixard.deb")
 
-    def reboot(self) -> None:
+    def copy_program(self, program: pathlib.Path) -> str:
+        """Copies a program of this machine to the host, with its libraries. Returns the command that runs it there."""
+        target = self.share / program.name
+        target.mkdir(exist_ok=True)
+        listing = subprocess.run(["ldd", program], check=True, capture_output=True, text=True).stdout
+        libraries = [pathlib.Path(word) for word in listing.split() if word.startswith("/")]
+        for file in (program, *libraries):
+            shutil.copy(file, target)
+        loader = next(file.name for file in libraries if file.name.startswith("ld-"))
+        there = f"/opt/{program.name}"
+        self.check(f"cp -r /share/{program.name} /opt/")
+        return f"{there}/{loader} --library-path {there} {there}/{program.name}"
+
+    def reboot(self, script: str = REBOOT) -> None:
+        """Runs a script that leads to a reboot, and waits for the next boot."""
         previous = self._boot_id()
-        self.check("systemd-run --quiet --on-active=2 --timer-property=AccuracySec=1 systemctl reboot")
+        self.check(script)
         self._wait_for_boot(previous)
 
     def cut_power(self) -> None:

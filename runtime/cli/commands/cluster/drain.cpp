@@ -11,14 +11,18 @@
 //                                     └────── no progress for a while ─────┘
 //
 // Unattached disks also leave: a node that has a disk's only in-sync replica is not empty until
-// another node has one too. The cluster performs the drain, so interrupting this command does not
-// stop it; `node undrain` does.
+// another node has one too. So do snapshots. The cluster performs the drain, so interrupting this
+// command does not stop it; `node undrain` does.
+//
+// With --keep-replicas only running VMs leave, and the cluster's forecast tells which of them can.
 #include <algorithm>
 #include <map>
 #include <optional>
 #include <set>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/image_holders.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -141,7 +145,8 @@ class drain final : public procedure {
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
         has_strict_timeout_(plan.who == caller::program),
-        waits_for_replicas_(waits_for_replicas) {}
+        keeps_replicas_(plan.inv.has("--keep-replicas")),
+        waits_for_replicas_(waits_for_replicas && !keeps_replicas_) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
@@ -170,16 +175,18 @@ class drain final : public procedure {
       case stage::stalled:
         return on_capacity(r, now);
       case stage::forecast:
-        return send_drain(cold_migrations_text(result_of(r)), now);
+        return on_forecast(result_of(r), now);
       case stage::why:
         return on_task(result_of(r));
+      case stage::snapshots:
+        return on_snapshots(result_of(r));
       case stage::done:
         return on_final_node(result_of(r));
       case stage::drain_sent:
         drain_result_ = result_of(r);
         if (!drain_result_.ok()) return finish_with(drain_result_);
         stage_ = stage::polling_vms;
-        return poll_vms(now);
+        return with_kept_note(poll_vms(now));
     }
     return finish_with(result_of(r));
   }
@@ -205,6 +212,7 @@ class drain final : public procedure {
     detached,
     stalled,
     why,
+    snapshots,
     done
   };
 
@@ -239,7 +247,8 @@ class drain final : public procedure {
     for (const auto& m : r.answer->status().members()) {
       const bool votes = m.role() == "leader" || m.role() == "follower" || m.role() == "witness";
       if (votes) ++voters;
-      if (votes && is_healthy_state(m.state()) && m.id() != node_) ++left;
+      const bool may_reboot = keeps_replicas_ && m.state() == "draining";
+      if (votes && is_healthy_state(m.state()) && m.id() != node_ && !may_reboot) ++left;
     }
     if (voters > 1 && left <= voters / 2)
       return finish_with(make_error(errc::invalid_state,
@@ -273,6 +282,7 @@ class drain final : public procedure {
     }
     for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
     if (!done) return vms_->ask(now, until_.left_ms(now));
+    if (keeps_replicas_) return stage_ == stage::initial_vms ? ask_forecast() : check_progress(now);
     stage_ = stage_ == stage::initial_vms ? stage::disks : stage::detached;
     return detached_.ask(inv_, now, until_.left_ms(now));
   }
@@ -328,6 +338,20 @@ class drain final : public procedure {
     return out;
   }
 
+  /// Only the cluster knows whether the node's snapshots have been copied.
+  task::step on_snapshots(const command_result& r) {
+    const auto is_snapshot = [](const pb::Why& w) {
+      return w.code() == pb::Why::WAITS_FOR_SNAPSHOT;
+    };
+    const bool is_waiting =
+        r.ok() ? !r.answer->tasks().items().empty() &&
+                     std::ranges::any_of(r.answer->tasks().items(0).waits(), is_snapshot)
+               : is_transient_failure(r);
+    if (!is_waiting) return fetch_final_node();
+    last_status_ = "snapshots are being copied from node " + inv_.args[0];
+    return on_task(r);
+  }
+
   /// Ends the wait because the remaining VMs and disks fit on no other node.
   [[nodiscard]] task::step finish_blocked(const std::string& why) {
     if (!inv_.has("--leave"))
@@ -362,15 +386,16 @@ class drain final : public procedure {
         starting_.add(name);
         if (vm.node() == 0) capacity_.add_vm(vm.spec());
       }
-      if (replica_on(vm, node_id{node_}) == nullptr) return;
+      if (keeps_replicas_ || replica_on(vm, node_id{node_}) == nullptr) return;
       const bool can_leave = can_replica_leave(vm);
       (can_leave ? replicas_ : stuck_replicas_).add(name);
       if (can_leave && !has_spare_replicas(vm)) capacity_.add_replica(vm.spec());
       return;
     }
+    if (keeps_replicas_ && (!needs_its_host(vm) || staying_.contains(name))) return;
     const bool is_being_deleted = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
-    const bool leaves =
-        is_being_deleted || (!other_ready_nodes_.empty() && node_binding_text(vm, level_).empty());
+    const bool leaves = is_being_deleted || keeps_replicas_ ||
+                        (!other_ready_nodes_.empty() && node_binding_text(vm, level_).empty());
     (leaves ? remaining_ : vm.has_suspension() ? suspended_ : stuck_).add(name);
     if (leaves && departures_.size() < items_max)
       departures_.try_emplace(name, vm, !is_failing(vm)).first->second.update_on_source(vm);
@@ -446,10 +471,40 @@ class drain final : public procedure {
           make_error(errc::invalid_state, stays,
                      "`vm explain NAME` shows details; --leave drains everything else"));
     if (!has_forecasts_ || remaining_.empty()) return send_drain({}, now);
+    return ask_forecast();
+  }
+
+  task::step ask_forecast() {
     stage_ = stage::forecast;
     pb::Query q;
     q.mutable_cluster_plan()->add_drain(node_);
+    q.mutable_cluster_plan()->set_keep_replicas(keeps_replicas_);
     return send_poll(q);
+  }
+
+  task::step on_forecast(const command_result& r, task_clock now) {
+    auto plan = cold_migrations_text(r);
+    if (!keeps_replicas_) return send_drain(plan, now);
+    if (!r.ok()) return finish_with(r);
+    const auto& forecast = r.answer->forecast();
+    const auto stays = staying_vms_text(forecast);
+    if (!stays.empty() && !inv_.has("--leave"))
+      return finish_with(
+          make_error(errc::invalid_state, stays,
+                     "stop or migrate these VMs first; --leave lets them shut down with the host"));
+    for (const auto& vm : forecast.vms())
+      if (vm.what() == pb::Fate::STAYS) staying_.insert(shown_name(vm.tenant(), vm.name()));
+    for (const auto& part : {stays, degraded_vms_text(forecast)})
+      if (!part.empty()) plan += (plan.empty() ? "" : "; ") + part;
+    return send_drain(plan, now);
+  }
+
+  [[nodiscard]] task::step with_kept_note(task::step next) const {
+    const auto& nodes = drain_result_.answer->nodes().nodes();
+    if (keeps_replicas_ && !nodes.empty())
+      next.note = "the replicas on node " + inv_.args[0] + " are not rebuilt elsewhere before " +
+                  format_utc(nodes[0].awaited_until_ms());
+    return next;
   }
 
   task::step send_drain(const std::string& cold, task_clock now) {
@@ -478,8 +533,12 @@ class drain final : public procedure {
     if (vm_failure_) return finish_with(*vm_failure_);
     const bool has_remaining =
         !remaining_.empty() || !unreplicated_disks_.empty() || !replicating_disks_.empty();
-    if (!has_remaining && starting_.empty() && (replicas_.empty() || !waits_for_replicas_))
-      return fetch_final_node();
+    if (!has_remaining && starting_.empty() && (replicas_.empty() || !waits_for_replicas_)) {
+      if (!waits_for_replicas_ || level_ < drained_snapshots_level || task_id() == 0)
+        return fetch_final_node();
+      stage_ = stage::snapshots;
+      return poll_task(task_id());
+    }
     task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
     const auto text = remaining_text();
     if (task_has_ended_ && (has_remaining || !replicas_.empty()))
@@ -505,6 +564,7 @@ class drain final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const bool has_strict_timeout_;  // waits only for `timeout_ms_`
+  const bool keeps_replicas_;
   const bool waits_for_replicas_;
   bool has_forecasts_ = false;  // the cluster supports forecasts and tasks
   std::uint32_t level_ = 0;     // the feature level of the cluster
@@ -528,6 +588,7 @@ class drain final : public procedure {
   name_list replicating_disks_;                  // unattached disks that are being replicated
   capacity_check capacity_;                      // for the VMs and replicas that must leave
   int stalled_polls_ = 0;                        // consecutive polls without progress
+  std::set<std::string> staying_;                // with --keep-replicas: the VMs that cannot leave
   std::set<std::uint64_t> other_ready_nodes_;    // the other nodes that are ready
   std::string last_status_;
   std::string last_wait_reason_;  // the last reported reason why the task is waiting
@@ -550,9 +611,22 @@ std::string cold_migrations_text(const command_result& forecast) {
   return out;
 }
 
+std::string staying_vms_text(const pb::Forecast& forecast) {
+  std::map<std::string, name_list> by_reason;
+  for (const auto& outcome : forecast.vms())
+    if (outcome.what() == pb::Fate::STAYS)
+      by_reason[printable(outcome.note())].add(shown_name(outcome.tenant(), outcome.name()));
+  std::string out;
+  for (const auto& [why, names] : by_reason)
+    out += (out.empty() ? "cannot leave: " : "; ") + names.text() + " (" + why + ")";
+  return out;
+}
+
 std::unique_ptr<procedure> make_drain(const procedure_plan& plan) {
-  if (plan.who != caller::person) return nullptr;
-  return std::make_unique<drain>(plan, !plan.inv.has("--leave"));
+  std::unique_ptr<procedure> work;
+  if (plan.who == caller::person) work = std::make_unique<drain>(plan, !plan.inv.has("--leave"));
+  if (!plan.inv.has("--keep-replicas")) return work;
+  return make_level_gated(plan, maintenance_level, std::move(work));
 }
 
 std::unique_ptr<procedure> make_drain_before_removal(const procedure_plan& plan) {

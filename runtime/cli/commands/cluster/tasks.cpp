@@ -17,8 +17,9 @@ namespace {
 
 /// Indexed by pb::Task::Kind and pb::Task::Step. These names are JSON values.
 constexpr std::array<std::string_view, pb::Task::Kind_ARRAYSIZE> task_kinds{
-    "unknown", "drain",   "move",           "copy",        "verify",  "image",  "snapshot",
-    "backup",  "restore", "cluster-backup", "backup-test", "suspend", "resume", "import"};
+    "unknown",  "drain",  "move",    "copy",           "verify",      "image",
+    "snapshot", "backup", "restore", "cluster-backup", "backup-test", "suspend",
+    "resume",   "import", "attach",  "maintenance"};
 constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> task_steps{
     "starting", "uploading", "downloading", "copying", "checking", "sending", "booting"};
 
@@ -40,7 +41,7 @@ constexpr std::array task_list_flags{
         .repeated = true,
         .choices =
             "drain|move|copy|verify|image|snapshot|backup|restore|cluster-backup|backup-test|"
-            "suspend|resume|import"},
+            "suspend|resume|import|attach|maintenance"},
     limit,
     after,
     stale};

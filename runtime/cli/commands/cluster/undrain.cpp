@@ -174,6 +174,12 @@ task::step poll_task(std::uint64_t id) {
   return send_poll(q);
 }
 
+bool is_worth_polling_again(const command_result& r) {
+  const auto code = r.failure.code;
+  return is_transient_failure(r) || code == errc::no_leader || code == errc::not_leader ||
+         code == errc::leadership_lost;
+}
+
 std::string waits_text(const pb::Task& task) {
   std::string out;
   for (const auto& one : task.waiting()) out += (out.empty() ? "" : "; ") + printable(one);

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -16,8 +17,12 @@
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/machine.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -25,6 +30,8 @@ namespace blixard::state {
 namespace {
 
 constexpr plan_options target_only{.listed_max = 1, .rejected_max = 0};
+/// After a drain, the time that its node's replicas have to begin catching up.
+constexpr std::int64_t catch_up_grace_ms = 60'000;
 
 /// Returns the reason that node_binding_text() reports, encoded as the number for IS_BOUND.
 std::uint64_t binding_code(const pb::Vm& vm) {
@@ -77,6 +84,19 @@ void cancel_drain_migration(const command_context& w, const pb::Vm& vm) {
   migrate_vm(w, stay, ignored);
 }
 
+/// A disk that awaits its rollback cannot be copied, and need not be.
+void release_rolled_back_disks(const command_context& w, node_id node) {
+  std::vector<pb::Vm> bound;
+  w.vms_and_nodes.vms().for_each([&](const vm_item& i) {
+    if (awaits_rollback(*i.vm) && replica_on(*i.vm, node) != nullptr) bound.push_back(*i.vm);
+  });
+  for (auto& vm : bound) {
+    request_removals(w.vms_and_nodes, recreate_disks(w, vm));
+    vm.set_generation(vm.generation() + 1);
+    w.vms_and_nodes.put_vm(std::move(vm));
+  }
+}
+
 /// Ends the drain task. Migrations back to the node that are in progress are cancelled.
 void end_drain(const command_context& w, pb::Node& node, reason::Code how,
                const reason& cause = {}) {
@@ -86,6 +106,7 @@ void end_drain(const command_context& w, pb::Node& node, reason::Code how,
       if (const auto vm = w.vms_and_nodes.vm(vm_id{id});
           vm && vm->move_to() != 0 && vm->move().part_of() == node.drain().index())
         cancel_drain_migration(w, *vm);
+  if (node.returning()) node.clear_live_only();
   node.clear_drain();
   node.clear_returning();
 }
@@ -106,12 +127,42 @@ void undrain(const command_context& w, pb::Node& node, bool back) {
   if (node.returning()) begin_drain(w, node, static_cast<std::uint64_t>(ids.size()));
 }
 
+/// Returns true if everything that the drain removes has left the node.
+bool is_vacated(const command_context& w, const node_usage& n) {
+  const auto& all = w.vms_and_nodes;
+  if (n.info->keeps_replicas())
+    return std::ranges::none_of(all.vms_on(n.id),
+                                [&](vm_id id) { return needs_its_host(*all.vm(id)); });
+  return is_empty(n) && snapshots_awaited_by_drain(
+                            all.inventory(), std::get<image_table>(w.tables.all).items(), n.id)
+                            .empty();
+}
+
+void set_keep_replicas(const command_context& w, const pb::NodeDrain& request, pb::Node& node) {
+  const std::int64_t keep_ms = std::int64_t{request.keep_replicas_seconds()} * 1000;
+  node.set_keeps_replicas(request.drain() && keep_ms != 0);
+  node.clear_live_only();
+  if (request.drain())
+    node.set_awaited_until_ms(keep_ms == 0 ? 0 : w.time_ms + keep_ms);
+  else
+    return_to_service(w, node);
+}
+
+std::uint64_t count_leaving_vms(const fleet& all, const pb::Node& node) {
+  const node_id id{node.id()};
+  if (!node.keeps_replicas()) return vm_count_on(*all.inventory().find(id));
+  return static_cast<std::uint64_t>(std::ranges::count_if(
+      all.vms_on(id), [&](vm_id each) { return needs_its_host(*all.vm(each)); }));
+}
+
 void update_drain(const command_context& w, const node_usage& n) {
   const auto is_outstanding = [&](std::uint64_t id) {
     const auto vm = w.vms_and_nodes.vm(vm_id{id});
     return vm && is_awaited(*n.info, *vm) && !injected(bug::drain_ends_early);
   };
-  const bool is_done = is_empty(n) && std::ranges::none_of(n.info->drained(), is_outstanding);
+  const bool is_done = is_vacated(w, n) &&
+                       std::ranges::none_of(n.info->drained(), is_outstanding) &&
+                       !is_releasing_address(w.tables, n.id);
   if (!is_done && n.info->draining()) return;
   pb::Node node = *n.info;
   if (is_done)
@@ -188,7 +239,31 @@ void update_return(const command_context& w, const pb::Node& before) {
   w.vms_and_nodes.put_node(std::move(node));
 }
 
+drain_target any_drain_target_of(const inventory& in, const pb::Vm& vm) {
+  drain_target out;
+  if (!node_binding_text(vm, in.level).empty()) {
+    out.stays = make_reason(reason::IS_BOUND, {binding_code(vm)});
+    return out;
+  }
+  out.plan = choose_migration_target(in, vm, target_only);
+  const node_id to{out.plan.node()};
+  if (!to && is_draining_only_vms(*in.find(node_id{vm.node()})->info) && !vm.disks().empty())
+    out.stays = make_reason(reason::NO_REPLICA_NODE, {vm.disks(0).copies_size() < 2 ? 1U : 0U});
+  else if (!to)
+    out.stays = make_reason(reason::FITS_NOWHERE);
+  else if (lacks_its_disk_on(in, vm, to))
+    out.stays = make_reason(reason::NO_ROOM_BY_COPY);
+  else
+    out.to = to;
+  return out;
+}
+
 }  // namespace
+
+void return_to_service(const command_context& w, pb::Node& node) {
+  node.set_awaited_until_ms(std::min(node.awaited_until_ms(), w.time_ms + catch_up_grace_ms));
+  dismiss_failed_maintenance(w, node_id{node.id()});
+}
 
 std::uint32_t moves_at_once(const pb::ClusterSettings& settings) noexcept {
   if (injected(bug::drain_without_bound)) return max_migrations_limit;
@@ -201,19 +276,18 @@ std::uint32_t shutdown_drain_seconds(const pb::ClusterSettings& settings) noexce
 }
 
 drain_target drain_target_of(const inventory& in, const pb::Vm& vm) {
-  drain_target out;
-  if (!node_binding_text(vm, in.level).empty()) {
-    out.stays = make_reason(reason::IS_BOUND, {binding_code(vm)});
-    return out;
-  }
-  out.plan = choose_migration_target(in, vm, target_only);
-  const node_id to{out.plan.node()};
-  if (!to)
-    out.stays = make_reason(reason::FITS_NOWHERE);
-  else if (lacks_its_disk_on(in, vm, to))
-    out.stays = make_reason(reason::NO_ROOM_BY_COPY);
-  else
-    out.to = to;
+  const bool is_live_only = in.find(node_id{vm.node()})->info->live_only();
+  return is_live_only ? live_drain_target_of(in, vm) : any_drain_target_of(in, vm);
+}
+
+drain_target live_drain_target_of(const inventory& in, const pb::Vm& vm) {
+  auto out = any_drain_target_of(in, vm);
+  if (!out.to) return out;
+  const auto cold = cold_migration_reason(vm, *in.find(node_id{vm.node()})->info,
+                                          *in.find(out.to)->info, in.level);
+  if (cold.code() == reason::NOTHING) return out;
+  out.to = {};
+  out.stays = because(make_reason(reason::NEEDS_RESTART), cold);
   return out;
 }
 
@@ -232,6 +306,11 @@ reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home) {
   if (!node_binding_text(vm, in.level).empty() || !is_healthy(*in.find(node_id{vm.node()})->info))
     return cannot(1);
   if (lacks_its_disk_on(in, vm, home)) return cannot(2);
+  // A guest that is still starting may be able to migrate live in a moment.
+  const bool has_started = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
+  if (in.find(home)->info->live_only() && has_started && !vm.has_arrival() &&
+      !can_migrate_live(in, vm, home))
+    return cannot(3);
   const std::array replica_nodes{home.value()};
   plan_options options;
   if (is_in_sync_on(vm, home)) options.locations = replica_nodes;
@@ -270,11 +349,17 @@ void drain_node(const command_context& w, const pb::NodeDrain& request, pb::Answ
   const auto old = all.node(id);
   if (!old || old->state() == pb::NODE_LEFT)
     return refuse(answer, errc::not_found, "there is no node " + to_string(id), "see `node list`");
-  pb::Node next = *old;
+  const auto keep_seconds = w.level() >= maintenance_level ? request.keep_replicas_seconds() : 0;
+  if (keep_seconds > keep_replicas_max_seconds)
+    return refuse(answer, errc::invalid_argument, "replicas can be kept for at most 7 days");
+  if (w.level() >= rollback_level && request.drain() && keep_seconds == 0)
+    release_rolled_back_disks(w, id);
+  pb::Node next = *all.node(id);
+  if (w.level() >= maintenance_level) set_keep_replicas(w, request, next);
   if (w.level() >= drains_level && request.drain()) {
     remember_vms(all, next);
     if (next.returning()) end_drain(w, next, reason::TASK_CANCELLED);
-    if (!next.has_drain()) begin_drain(w, next, vm_count_on(*all.inventory().find(id)));
+    if (!next.has_drain()) begin_drain(w, next, count_leaving_vms(all, next));
   } else if (w.level() >= drains_level) {
     undrain(w, next, request.back());
   }
@@ -345,6 +430,9 @@ void carry_over_drain(const pb::Node* old, pb::Node& now) {
   *now.mutable_drained() = known.drained();
   *now.mutable_drained_down() = known.drained_down();
   now.set_returning(known.returning());
+  now.set_keeps_replicas(known.keeps_replicas());
+  now.set_awaited_until_ms(known.awaited_until_ms());
+  now.set_live_only(known.live_only());
   now.clear_evacuating();
 }
 

@@ -1,10 +1,11 @@
 // Drains: emptying a node, and optionally returning its VMs afterwards
 // (apps/manual/how-to/maintenance.md).
 //
-//   trigger              node flag     effect
-//   node drain           `draining`    all VMs and disk replicas leave the node
-//   host shutdown        `evacuating`  VMs that can migrate live leave; replicas stay
-//   node undrain --back  `returning`   the VMs of the last drain or evacuation return
+//   trigger              node flag         effect
+//   node drain           `draining`        all VMs and disk replicas leave the node
+//     --keep-replicas    `keeps_replicas`  running VMs leave for a node that has their disks
+//   host shutdown        `evacuating`      VMs that can migrate live leave; replicas stay
+//   node undrain --back  `returning`       the VMs of the last drain or evacuation return
 //
 // The state stores only the intent. The leader proposes the migrations one by one
 // (runtime/consensus/controllers/drain_controller.hpp). The leader, `task show` and `cluster plan`
@@ -44,6 +45,8 @@ struct drain_target {
 };
 /// Chooses the target for a VM on a draining node.
 [[nodiscard]] drain_target drain_target_of(const inventory& in, const pb::Vm& vm);
+/// Like drain_target_of(), but a VM that would restart has no target.
+[[nodiscard]] drain_target live_drain_target_of(const inventory& in, const pb::Vm& vm);
 /// Chooses the target for a VM whose host is shutting down. Returns 0 if the VM stays.
 [[nodiscard]] node_id evacuation_target_of(const inventory& in, const pb::Vm& vm);
 /// Returns why a VM on another node cannot return to `home`, or an empty reason if it can.
@@ -73,5 +76,8 @@ void carry_over_drain(const pb::Node* old, pb::Node& now);
 /// Completes the drains and returns that have finished. Called after each entry that changed VMs or
 /// nodes.
 void update_drains(const command_context& w);
+
+/// Call when a user ends the node's drain: the node is no longer expected to be away.
+void return_to_service(const command_context& w, pb::Node& node);
 
 }  // namespace blixard::state

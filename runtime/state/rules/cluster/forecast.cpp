@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -141,11 +142,11 @@ void forecast::step(stage s, std::size_t n) {
       if (is_pending(vms_[n].now())) start(vms_[n]);
       return;
     case stage::cordon:
-      return simulation_.drain(node_id{query_.drain(static_cast<int>(n))});
+      return simulation_.drain(node_id{query_.drain(static_cast<int>(n))}, query_.keep_replicas());
     case stage::move:
       return move(vms_[n]);
     case stage::copy:
-      return relocate_replicas(vms_[n]);
+      return query_.keep_replicas() ? check_redundancy(vms_[n]) : relocate_replicas(vms_[n]);
     case stage::fail:
       return simulation_.fail(switched_off(query_, static_cast<int>(n)));
     case stage::lose:
@@ -207,6 +208,8 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
 void forecast::move(subject& vm) {
   const auto& now = vm.now();
   if (!contains_node(query_.drain(), now.node())) return;
+  if (query_.keep_replicas() && (!needs_its_host(now) || now.desired() == pb::DESIRED_STOPPED))
+    return;
   const auto& in = simulation_.nodes();
   const auto names = names_of(in);
   vm.outcome = outcome_of(*vm.was, pb::Fate::STAYS);
@@ -260,6 +263,21 @@ void forecast::relocate_replicas(subject& vm) {
   }
 }
 
+void forecast::check_redundancy(const subject& vm) {
+  if (vm.now().disks().empty()) return;
+  std::vector<std::uint64_t> left;
+  bool is_affected = false;
+  for (const auto& copy : vm.now().disks(0).copies()) {
+    const auto* n = simulation_.nodes().find(node_id{copy.node()});
+    if (contains_node(query_.drain(), copy.node()))
+      is_affected = true;
+    else if (is_in_sync(copy) && n != nullptr && is_healthy(*n->info) && !n->info->draining())
+      left.push_back(copy.node());
+  }
+  if (is_affected && left.size() < 2)
+    degraded_.push_back(outcome_of(*vm.was, pb::Fate::COPY_STAYS, left.empty() ? 0 : left.front()));
+}
+
 void forecast::lose(subject& vm) {
   if (!contains_node(query_.fail(), vm.now().node())) return;
   simulation_.lose_node(vm.to_change());
@@ -279,14 +297,15 @@ std::optional<pb::Fate> forecast::outcome_of_disk(const pb::NamedDisk& disk) con
   const auto drained = good_among(query_.drain());
   const auto lost = drained != copies.end() ? drained : good_among(query_.fail());
   if (lost == copies.end() || std::ranges::any_of(copies, is_left)) return std::nullopt;
-  if (lost == drained && can_add_detached_replica(simulation_.nodes(), disk)) return std::nullopt;
+  const bool should_leave = lost == drained && !query_.keep_replicas();
+  if (should_leave && can_add_detached_replica(simulation_.nodes(), disk)) return std::nullopt;
   pb::Fate out;
   out.set_tenant(tenant_of_disk(disk));
   out.set_name(disk.disk().name());
-  out.set_what(lost == drained ? pb::Fate::STAYS : pb::Fate::WAITS_FOR_DISK);
+  out.set_what(should_leave ? pb::Fate::STAYS : pb::Fate::WAITS_FOR_DISK);
   out.set_from(lost->node());
-  out.set_note(lost == drained ? "no other node can hold a replica"
-                               : "no remaining node has an in-sync replica");
+  out.set_note(should_leave ? "no other node can hold a replica"
+                            : "no remaining node has an in-sync replica");
   return out;
 }
 

@@ -66,6 +66,8 @@ class forecast {
   /// has or can get a replica. Call it when the forecast is complete.
   [[nodiscard]] std::optional<pb::Fate> outcome_of_disk(const pb::NamedDisk& disk) const;
   [[nodiscard]] std::span<const std::uint64_t> added() const noexcept { return added_; }
+  /// See pb::Forecast.degraded.
+  [[nodiscard]] const std::vector<pb::Fate>& degraded() const noexcept { return degraded_; }
 
  private:
   enum class stage : std::uint8_t { back, add, wait, cordon, move, copy, fail, lose, start, done };
@@ -87,6 +89,7 @@ class forecast {
   void migrate_back(subject& vm);
   void migrate_to_node(subject& vm, node_id to);
   void relocate_replicas(subject& vm);
+  void check_redundancy(const subject& vm);
   void lose(subject& vm);
   [[nodiscard]] pb::Fate without_node(const subject& vm, const pb::Decision& verdict) const;
 
@@ -94,6 +97,7 @@ class forecast {
   const pb::WhatIf query_;
   std::vector<subject> vms_;                // by priority
   std::vector<prediction> stuck_replicas_;  // replicas that cannot leave their node
+  std::vector<pb::Fate> degraded_;
   std::vector<std::uint64_t> added_;
   stage stage_ = stage::back;
   std::size_t next_ = 0;  // next step within the stage

@@ -63,9 +63,11 @@ void simulated_nodes::add(node_id id, const pb::WhatIf::NewNode& wanted) {
   nodes_.put_node(std::move(node));
 }
 
-void simulated_nodes::drain(node_id node) {
+void simulated_nodes::drain(node_id node, bool keeps_replicas) {
   pb::Node next = *nodes_.node(node);
   next.set_draining(true);
+  next.set_keeps_replicas(keeps_replicas);
+  next.clear_live_only();
   next.set_cordoned(true);
   if (next.state() == pb::NODE_READY) next.set_state(pb::NODE_CORDONED);
   nodes_.put_node(std::move(next));
@@ -76,6 +78,7 @@ void simulated_nodes::undrain(node_id node) {
   next.clear_draining();
   next.clear_cordoned();
   next.clear_evacuating();
+  next.clear_live_only();
   next.set_state(pb::NODE_READY);
   nodes_.put_node(std::move(next));
 }
@@ -129,6 +132,13 @@ void simulated_nodes::move(pb::Vm& vm, node_id node) {
     for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(node.value());
   mark_replica_in_sync(vm, node.value());
   assign_to_node(vm, node);
+  nodes_.count_as(old, vm);
+}
+
+void simulated_nodes::move_replica(pb::Vm& vm, node_id from, node_id to) {
+  const pb::Vm old = vm;
+  if (!begin_replica_move(vm, from, to, 0)) return;
+  mark_replica_in_sync(vm, to.value());
   nodes_.count_as(old, vm);
 }
 

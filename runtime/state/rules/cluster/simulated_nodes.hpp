@@ -30,7 +30,7 @@ class simulated_nodes {
   void add(node_id id, const pb::WhatIf::NewNode& wanted);
   /// Marks the node as draining. For drain(), undrain() and fail(), the node must exist, and the
   /// caller has to handle its VMs.
-  void drain(node_id node);
+  void drain(node_id node, bool keeps_replicas = false);
   /// Marks the node as up and accepting VMs.
   void undrain(node_id node);
   void fail(node_id node);
@@ -43,6 +43,8 @@ class simulated_nodes {
   void start(pb::Vm& vm, node_id node);
   /// Migrates the VM and its disks to the node, as if the disks had already been copied.
   void move(pb::Vm& vm, node_id node);
+  /// Moves a replica, as if it had already been copied. settle_replicas() removes the old one.
+  void move_replica(pb::Vm& vm, node_id from, node_id to);
   /// Adds and drops replicas of the VM's disks as the leader would, until no change is needed.
   void settle_replicas(pb::Vm& vm);
 

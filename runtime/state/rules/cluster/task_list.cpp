@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/describe/tasks.hpp"
@@ -18,7 +19,9 @@
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 
 namespace blixard::state {
@@ -71,13 +74,16 @@ bool can_move_replicas(const inventory& in, const pb::Vm& vm) {
 /// Collects a drain's progress and what it is waiting for. Items that need an operator come first.
 class drain_progress {
  public:
-  explicit drain_progress(const node_usage& node) : task_(drain_task_of(*node.info)) {
-    unfinished_vms_ = task_.back() ? 0 : vm_count_on(node);
+  explicit drain_progress(const node_usage& node)
+      : task_(drain_task_of(*node.info)), keeps_replicas_(node.info->keeps_replicas()) {
+    unfinished_vms_ = task_.back() || keeps_replicas_ ? 0 : vm_count_on(node);
     vms_ = node.info->drain().vms();
   }
 
   /// Adds a VM that is on the node or waiting for it.
   void add_present(const inventory& in, const pb::Vm& vm) {
+    if (keeps_replicas_ && (vm.node() == 0 || !needs_its_host(vm))) return;
+    if (keeps_replicas_) ++unfinished_vms_;
     if (vm.node() == 0 && is_healthy(*in.find(node_id{task_.node()})->info) &&
         can_move_replicas(in, vm))
       add_replica_of(in, vm);
@@ -98,7 +104,8 @@ class drain_progress {
   /// Adds a VM from pb::Node.drained.
   void add_drained_vm(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
     const bool is_here = reserved_node_of(vm) == node_id{node.id()};
-    if (!task_.back() && is_here) return;  // add_present() reports this VM
+    if (!task_.back() && is_here && (!keeps_replicas_ || vm.node() != 0))
+      return;  // add_present() reports this VM
     const bool has_migrated = !task_.back() || is_here || vm.node() == 0;
     if (has_migrated && !is_awaited(node, vm)) return;
     ++unfinished_vms_;
@@ -114,13 +121,18 @@ class drain_progress {
   }
   /// Adds a VM that is on another node but has a replica on this one.
   void add_replica_of(const inventory& in, const pb::Vm& vm) {
+    if (keeps_replicas_) return;
     const bool can_leave = can_move_replicas(in, vm);
     add(can_leave ? urgency::in_progress : urgency::stuck, vm,
         make_reason(reason::COPY_IS_HERE, {can_leave ? 0U : 1U}));
   }
   void add_present(const pb::NamedDisk& disk) {
+    if (keeps_replicas_) return;
     add(urgency::in_progress,
         make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(disk), disk.disk().name()}));
+  }
+  void add_snapshot(const std::string& name) {
+    add(urgency::in_progress, make_reason(reason::WAITS_FOR_SNAPSHOT, {}, {name}));
   }
 
   [[nodiscard]] bool is_return() const noexcept { return task_.back(); }
@@ -156,6 +168,7 @@ class drain_progress {
   }
 
   pb::Task task_;
+  bool keeps_replicas_;
   std::multimap<urgency, reason> waits_;
   std::uint64_t vms_ = 0;             // number of VMs when the drain began
   std::uint64_t unfinished_vms_ = 0;  // VMs that have not migrated or are not running yet
@@ -168,11 +181,15 @@ class task_listing final : public chunked_listing {
   task_listing(const machine::tables& t, pb::TaskList q, std::uint64_t id, list_options options)
       : chunked_listing(pb::Answer::kTasksFieldNumber, page_size_for(q.limit())),
         rows_(std::get<task_table>(t.all).items()),
+        images_(std::get<image_table>(t.all).items()),
         all_(t.vms_and_nodes.frozen()),
         names_(names_of(all_.inventory)),
         q_(std::move(q)),
         id_(id),
-        options_(std::move(options)) {}
+        options_(std::move(options)) {
+    if (const auto* m = running_maintenance(t); m != nullptr && !q_.only_jobs())
+      offer(maintenance_task_of(*m));
+  }
 
   bool proceed() override {
     begin_step();
@@ -216,12 +233,15 @@ class task_listing final : public chunked_listing {
   }
 
   void visit_node(const node_usage& n) {
-    const bool is_task = n.info->has_drain() || (n.info->draining() && !is_empty(n));
+    const bool is_task = n.info->has_drain() || (evicts_replicas(*n.info) && !is_empty(n));
     if (!is_task || !matches_filter(drain_task_of(*n.info))) return;
     auto& drain = drains_.emplace(n.id, drain_progress{n}).first->second;
     for (const auto id : n.info->drained())
       if (const auto* item = all_.vms.find(vm_id{id}))
         drain.add_drained_vm(all_.inventory, *n.info, *item->vm);
+    if (evicts_replicas(*n.info))
+      for (const auto& name : snapshots_awaited_by_drain(all_.inventory, images_, n.id))
+        drain.add_snapshot(name);
   }
 
   void visit_drain(const drain_progress& drain) {
@@ -362,6 +382,7 @@ class task_listing final : public chunked_listing {
   }
 
   const task_table::tree rows_;
+  const image_table::tree images_;
   const fleet_copy all_;
   const describe::namer names_;
   const pb::TaskList q_;

@@ -13,6 +13,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -54,6 +55,8 @@ std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
     if (vm->suspension().begun().index() == id) return suspension_task_of(*vm);
     return vm->move().index() == id ? migration_task_of(*vm) : verify_task_of(*vm);
   }
+  if (const auto* m = running_maintenance(t); m != nullptr && m->begun().index() == id)
+    return maintenance_task_of(*m);
   for (const node_id drained : all.drains())
     if (const auto node = all.node(drained); node->drain().index() == id)
       return drain_task_of(*node);
@@ -99,7 +102,8 @@ void set_progress(pb::Task& row, const pb::Task::Progress& reported) {
 void begin_job_task(const command_context& w, const pb::TaskBegin& request, pb::Answer& answer) {
   const auto& wanted = request.task();
   const bool is_job = wanted.kind() >= pb::Task::IMAGE && wanted.kind() <= pb::Task::BACKUP_TEST;
-  if (!is_job && wanted.kind() != pb::Task::IMPORT)
+  const bool attaches = wanted.kind() == pb::Task::ATTACH && w.level() >= layers_level;
+  if (!is_job && !attaches && wanted.kind() != pb::Task::IMPORT)
     return refuse(answer, errc::invalid_argument, "this kind of task is not a node job");
   if (node_gone_reason(w.vms_and_nodes, wanted.node(), wanted.incarnation()).code() !=
       reason::NOTHING)
@@ -179,12 +183,15 @@ void cancel_task(const command_context& w, const pb::Command& command, applied_r
     const auto why = no_such_task(id);
     return refuse(answer, why.code, why.message, why.hint);
   }
+  const std::string whole = task->kind() == pb::Task::DRAIN ? "maintenance" : "drain";
   if (task->part_of() != 0 && find_task(w.tables, task->part_of()))
     return refuse(answer, errc::invalid_state,
-                  task_label(id) + " is part of a drain, which would start it again",
-                  "`task cancel " + std::to_string(task->part_of()) + "` cancels the drain");
+                  task_label(id) + " is part of a " + whole + ", which would start it again",
+                  "`task cancel " + std::to_string(task->part_of()) + "` cancels the " + whole);
   const auto undo = undo_command_of(*task);
-  if (const auto* rule = rule_of_command(static_cast<std::uint32_t>(undo.op_case()))) {
+  if (task->kind() == pb::Task::MAINTENANCE) {
+    stop_maintenance(w, {});
+  } else if (const auto* rule = rule_of_command(static_cast<std::uint32_t>(undo.op_case()))) {
     rule->run(w, undo, out);
   } else if (!task->cancelled()) {
     task->set_cancelled(true);
@@ -274,6 +281,7 @@ void update_tasks(const command_context& w, bool nodes_changed) {
 }
 
 void end_all_jobs(const command_context& w) {
+  stop_maintenance(w, make_reason(reason::CLUSTER_IS_NEW));
   end_jobs(w, [](const pb::Task&) { return make_reason(reason::CLUSTER_IS_NEW); });
 }
 

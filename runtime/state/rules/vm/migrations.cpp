@@ -25,6 +25,7 @@
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 
@@ -226,6 +227,12 @@ bool is_obvious_cold_reason(const reason& why) noexcept {
          why.code() == reason::COLD_NOT_RUNNING;
 }
 
+/// Returns true if the migration belongs to a drain or a return that must not restart a guest.
+bool must_stay_live(const command_context& w, const pb::VmMove& request, const pb::Vm& vm) {
+  const auto node = w.vms_and_nodes.node(node_id{request.for_node()});
+  return node && node->live_only() && vm.desired() != pb::DESIRED_STOPPED;
+}
+
 void set_migration_mode(const command_context& w, const pb::MovePlan& plan,
                         const pb::VmMove& request, pb::Vm& vm) {
   emit_event(
@@ -237,6 +244,7 @@ void set_migration_mode(const command_context& w, const pb::MovePlan& plan,
   moving.set_live(plan.live());
   moving.set_verify(request.verify());
   moving.set_else_cold(request.else_cold());
+  moving.set_never_cold(must_stay_live(w, request, vm));
   moving.set_max_downtime_ms(plan.max_downtime_ms());
   moving.set_urgent(plan.max_downtime_ms() != 0 &&
                     w.vms_and_nodes.node(node_id{vm.node()})->evacuating());
@@ -256,6 +264,10 @@ bool start_vm_migration(const command_context& w, const pb::VmMove& request, pb:
   const auto plan = planner.plan();
   if (!plan || (w.level() >= live_migration_level && !planner.satisfies_request(*plan)))
     return false;
+  if (!plan->live() && must_stay_live(w, request, vm)) {
+    refuse(answer, errc::invalid_state, "the VM cannot migrate live now");
+    return false;
+  }
   const node_id to{plan->to()};
   if (to.value() != vm.move_to()) {
     vm.set_move_to(to.value());
@@ -294,7 +306,7 @@ void fail_migration_attempt(const command_context& w, pb::Vm vm, const reason& w
   if (!is_last) {
     *moving.mutable_why() = why;
     emit_event(vm, w.now(), because(make_reason(reason::TRY_FAILED, {vm.move_to()}), why));
-  } else if (moving.else_cold() && !is_permanent) {
+  } else if (moving.else_cold() && !moving.never_cold() && !is_permanent) {
     moving.set_live(false);
     *moving.mutable_why() =
         because(make_reason(reason::COLD_AFTER_FAILURES, {moving.failures()}), why);
@@ -324,6 +336,12 @@ bool is_too_busy(const pb::Moving& moving, const reason& why) {
          why.code() == reason::DOWNTIME_TOO_LONG && why.n_size() > 1 && why.n(1) != 0;
 }
 
+/// Returns true after `vm start --accept-data-loss` has given up the replica on the VM's node,
+/// until that node has stopped the VM.
+bool has_only_disks_on_target(const pb::Vm& vm) {
+  return vm.move_to() != 0 && !vm.disks().empty() && replica_on(vm, node_id{vm.node()}) == nullptr;
+}
+
 }  // namespace
 
 inventory without_reservation_for(const inventory& in, const pb::Vm& vm) {
@@ -344,6 +362,10 @@ void migrate_vm(const command_context& w, const pb::VmMove& request, pb::Answer&
     return;
   pb::Vm next = *old;
   if (is_cancel_request(*old, request)) {
+    if (w.level() >= rollback_level && has_only_disks_on_target(*old))
+      return refuse(answer, errc::invalid_state,
+                    vm_label(*old) + " cannot stay on node " + std::to_string(old->node()) +
+                        ", which no longer has its disk");
     if (next.move_to() != 0 && w.level() >= tasks_level)
       emit_event(next, w.now(), make_reason(reason::MOVE_CANCELLED, {next.node()}));
     next.clear_move_to();

@@ -1,0 +1,1 @@
+blixard_library(maintenance LINK blixard_base blixard_describe blixard_messages blixard_proto)
