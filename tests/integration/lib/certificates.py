@@ -35,3 +35,11 @@ class Certificates:
     def env(self, name):
         names = ("BLIXARD_TLS_CA", "BLIXARD_TLS_CERT", "BLIXARD_TLS_KEY")
         return {n: str(f) for n, f in zip(names, self.files(name))}
+
+
+def make_server_certificate(directory):
+    """Creates server.pem and server.key for a server on loopback. The certificate is its own CA, and is returned."""
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                    "-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost",
+                    "-keyout", "server.key", "-out", "server.pem"], cwd=directory, check=True, capture_output=True)
+    return directory / "server.pem"

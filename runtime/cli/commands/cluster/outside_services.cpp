@@ -1,0 +1,47 @@
+#include "runtime/cli/commands/cluster/outside_services.hpp"
+
+#include <algorithm>
+
+#include "runtime/cli/commands/vm/first_boot.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::cli {
+
+tl::expected<url_parts, error> url_flag(const invocation& i, std::string_view flag,
+                                        std::initializer_list<std::string_view> schemes) {
+  const auto parts = split_url(i.values(flag).back());
+  if (parts && std::ranges::count(schemes, parts->scheme) != 0) return *parts;
+  std::string expected;
+  for (const auto scheme : schemes)
+    expected += (expected.empty() ? "" : " or ") + std::string{scheme} + "://HOST";
+  return build::refuse(std::string{flag} + " is not a valid URL",
+                       "it starts with " + expected + ", and has no spaces");
+}
+
+tl::expected<std::string, error> ca_certificates_of(const invocation& i) {
+  const auto file = i.value(ca_file_flag.name);
+  if (!file) return {};
+  auto text = text_of_file(i, ca_file_flag.name, *file);
+  if (!text) return text;
+  if (text->find("PRIVATE KEY") != std::string::npos)
+    return build::refuse("--ca-file contains a private key", "give only the CA's certificate");
+  if (text->find("-----BEGIN CERTIFICATE-----") == std::string::npos)
+    return build::refuse("--ca-file contains no certificate in PEM format");
+  return text;
+}
+
+tl::expected<std::string, error> secret_of(const invocation& i) {
+  const auto file = i.value("--secret-file");
+  if (!file) return {};
+  auto text = text_of_file(i, "--secret-file", *file);
+  // The error would show a secret that was typed in place of the file's name.
+  if (!text)
+    return build::refuse("--secret-file: cannot read that file as text",
+                         "name a file that contains the secret");
+  text->erase(text->find_last_not_of(" \t\n") + 1);
+  if (text->empty() || std::ranges::any_of(*text, [](unsigned char c) { return c < ' '; }))
+    return build::refuse("--secret-file must contain the secret as its only line");
+  return text;
+}
+
+}  // namespace blixard::cli

@@ -1,0 +1,30 @@
+// The flags that describe a service outside the cluster: its URL, its CA and its secret (INTERNAL
+// to the resources).
+#pragma once
+
+#include <initializer_list>
+#include <string>
+#include <string_view>
+#include <tl/expected.hpp>
+
+#include "runtime/base/text/url.hpp"
+#include "runtime/cli/core/commands.hpp"
+
+namespace blixard::cli {
+
+inline constexpr flag_spec ca_file_flag{
+    .name = "--ca-file",
+    .value = "FILE",
+    .help = "local file with the CA certificate to trust for this server [the hosts' CAs]",
+    .kind = completes::file};
+
+/// Parses the URL in `flag`. An error never quotes it, because it may contain a secret. The result
+/// points into the invocation.
+[[nodiscard]] tl::expected<url_parts, error> url_flag(
+    const invocation& i, std::string_view flag, std::initializer_list<std::string_view> schemes);
+/// These return an empty string if their flag is not given.
+[[nodiscard]] tl::expected<std::string, error> ca_certificates_of(const invocation& i);
+/// Reads the one line in the file that --secret-file names.
+[[nodiscard]] tl::expected<std::string, error> secret_of(const invocation& i);
+
+}  // namespace blixard::cli

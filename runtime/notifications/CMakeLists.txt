@@ -1,0 +1,2 @@
+blixard_library(notifications LINK blixard_base blixard_messages blixard_proto blixard_state)
+target_link_libraries(blixard_notifications PRIVATE nlohmann_json::nlohmann_json)

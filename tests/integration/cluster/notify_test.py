@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+"""Tests notifications against a real SMTP server and a webhook receiver, both on loopback."""
+import base64
+import email
+import email.policy
+import hmac
+import http.server
+import json
+import pathlib
+import shlex
+import subprocess
+import sys
+import threading
+
+LIB = pathlib.Path(__file__).resolve().parents[1] / "lib"
+sys.path.insert(0, str(LIB))
+from certificates import make_server_certificate  # noqa: E402
+from harness import Case, eventually, free_port, main, run  # noqa: E402
+
+HOSTILE = "/no/<!channel> ```grüße =?x?=\r\nBcc: eve@example.org"
+
+
+class Receiver(http.server.ThreadingHTTPServer):
+    """Records the requests by path, and answers with `status`."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            body, status = self.rfile.read(int(self.headers["Content-Length"] or 0)), self.server.status
+            self.server.requests.append((self.path, status, self.headers, body))
+            self.send_response(status)
+            self.end_headers()
+
+        do_GET = do_POST
+
+        def log_message(self, *_):
+            pass
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.requests, self.status = [], 200
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def got(self, path, status=200):
+        return [request[2:] for request in self.requests if request[:2] == (path, status)]
+
+    def alerts(self, status=200):
+        """Returns (message id, kind, node, resolved) for each alert that was posted to /json."""
+        messages = [json.loads(body) for _, body in self.got("/json", status)]
+        return [(m["id"], a["kind"], a["node"], a["resolved"]) for m in messages for a in m["alerts"]]
+
+
+class Notify(Case):
+    def start(self, size):
+        self.receiver = Receiver()
+        self.addCleanup(self.receiver.server_close)
+        self.addCleanup(self.receiver.shutdown)
+        self.nodes = self.cluster(size, env={"no_proxy": "*"})
+        eventually("the feature level is 3", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
+        self.nodes.ok("cluster", "set", "--notify-after", "2s")
+
+    def secret(self, text):
+        """Returns the flags for a secret in a file as a Windows editor saves it."""
+        file = self.directory / "secret"
+        file.write_bytes(b"\xef\xbb\xbf" + text.encode() + b"\r\n")
+        return "--secret-file", str(file)
+
+    def start_mail_server(self):
+        ca, port = make_server_certificate(self.directory), free_port()
+        server = subprocess.Popen([LIB / "mail_server.py", self.directory, str(port), "ops", "pass word"],
+                                  stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self.addCleanup(server.communicate)
+        self.addCleanup(server.kill)
+        self.assertEqual(server.stdout.readline(), b"ready\n")
+        return ("--smtp", f"smtp://127.0.0.1:{port}", "--to", "a@example.org", "--to", "b@example.org", "--user",
+                "ops"), ("--ca-file", str(ca))
+
+    def mails(self):
+        return [email.message_from_bytes(file.read_bytes(), policy=email.policy.default)
+                for file in self.directory.glob("mail/new/*")]
+
+    def failure_of_test(self, name):
+        code, answer = self.nodes.ctl("notify", "test", name)
+        self.assertNotEqual(code, 0)
+        return answer["error"]["message"]
+
+    def test_each_kind_of_target_gets_a_failure_as_plain_text(self):
+        self.start(1)
+        smtp, ca = self.start_mail_server()
+        self.nodes.ok("notify", "create", "mail", *smtp, *ca, *self.secret("pass word"))
+        for name, flags in (("json", self.secret("key")), ("slack", ()), ("ntfy", ())):
+            self.nodes.ok("notify", "create", name, "--webhook", f"{self.receiver.url}/{name}", "--format", name,
+                          *flags)
+        self.nodes.ok("vm", "create", "job", "--restart", "never", "--command", shlex.quote(HOSTILE))
+
+        headers, body = eventually("the JSON arrives", lambda: self.receiver.got("/json"))[0]
+        signed = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode() + body
+        self.assertEqual(headers["webhook-signature"],
+                         "v1," + base64.b64encode(hmac.digest(b"key", signed, "sha256")).decode())
+        (alert,) = json.loads(body)["alerts"]
+        self.assertEqual((alert["kind"], alert["name"], alert["severity"]), ("vm.failed", "job", "critical"))
+
+        text = json.loads(eventually("the chat message arrives", lambda: self.receiver.got("/slack"))[0][1])["text"]
+        self.assertIn("&lt;!channel&gt; '''grüße", text)
+        self.assertEqual(text.count("```"), 2)
+
+        headers, body = eventually("the ntfy message arrives", lambda: self.receiver.got("/ntfy"))[0]
+        self.assertEqual((headers["Priority"], headers["Bcc"], body.count(b"\n")), ("urgent", None, 1))
+
+        (mail,) = eventually("the mail arrives", self.mails)
+        self.assertRegex(mail["Subject"], r"^\[Blixard\] critical: VM job has failed: .*grüße =\?x\?=")
+        self.assertEqual((mail["X-RcptTo"], mail["Bcc"]), ("a@example.org, b@example.org", None))
+        self.assertIn("<!channel> ```grüße", mail.get_content())
+
+        self.nodes.ok("vm", "delete", "job", "--yes")
+        eventually("the resolution arrives", lambda: any("resolved" in m["Subject"] for m in self.mails()))
+        for command in (("notify", "list"), ("event", "list")):
+            self.assertNotRegex(str(self.nodes.ok(*command)), "pass word|/slack")
+
+    def test_a_test_names_what_is_wrong_and_a_failing_target_shows_in_the_status(self):
+        self.start(1)
+        smtp, ca = self.start_mail_server()
+        self.nodes.ok("notify", "create", "untrusted", *smtp, *self.secret("pass word"))
+        self.nodes.ok("notify", "create", "denied", *smtp, *ca, *self.secret("wrong"))
+        self.nodes.ok("notify", "create", "hook", "--webhook", self.receiver.url + "/json")
+        self.assertIn("certificate", self.failure_of_test("untrusted"))
+        self.assertIn("Login denied", self.failure_of_test("denied"))
+        self.receiver.status = 404
+        self.assertIn("status 404", self.failure_of_test("hook"))
+        self.assertRegex(run("cluster", "status", "--connect", self.nodes[0].address)[1], "hook.*status 404")
+        self.receiver.status = 200
+        self.nodes.ok("notify", "test", "hook")
+        for name in ("untrusted", "denied"):
+            self.nodes.ok("notify", "delete", name)
+        self.assertEqual(self.nodes.ok("cluster", "status")["failing_notifications"], [])
+        self.assertEqual(self.mails(), [])
+
+    def test_a_message_survives_its_leader_and_a_lost_majority_is_reported(self):
+        self.start(3)
+        self.nodes.ok("notify", "create", "ops", "--webhook", self.receiver.url + "/json", "--kind", "node", "--kind",
+                      "cluster")
+        self.nodes.ok("notify", "create", "pulse", "--heartbeat", self.receiver.url + "/pulse", "--every", "1s")
+        eventually("there are heartbeats", lambda: len(self.receiver.got("/pulse")) >= 2)
+        self.receiver.status = 503
+        self.nodes.make_leader(self.nodes[1])
+        self.nodes[2].kill()
+        refused = eventually("the leader tries to report the node", lambda: [
+            alert for alert in self.receiver.alerts(503) if alert[1:] == ("node.down", 3, False)])[0]
+
+        self.nodes[1].kill()
+        self.receiver.status = 200
+
+        def has_arrived(*alert):
+            return [each for each in self.receiver.alerts() if each[1:] == alert]
+
+        eventually("the last node reports", lambda: has_arrived("cluster.no_majority", 1, False))
+        self.nodes[2].start()
+        eventually("the new leader delivers the message", lambda: refused in self.receiver.alerts())
+        eventually("the node is reported as back", lambda: has_arrived("node.down", 3, True))
+        eventually("the majority is reported as back", lambda: has_arrived("cluster.no_majority", 1, True))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+blixard_test(notifications_test LINK blixard_notifications blixard_consensus blixard_state nlohmann_json::nlohmann_json)
