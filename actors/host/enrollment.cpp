@@ -18,7 +18,7 @@
 #include "runtime/net/tls/tls_credentials.hpp"
 #include "runtime/net/tls/token.hpp"
 #include "runtime/state/core/level.hpp"
-#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 
 namespace blixard::actors {
 namespace {

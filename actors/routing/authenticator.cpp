@@ -3,11 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/identities.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/list_chunks.hpp"
-#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 
 namespace blixard::actors {
@@ -43,6 +44,7 @@ client_identity::kind identify_by_token(const authenticator_state& info, std::in
   // expiry is checked when the token is claimed
   if (token->name().empty()) return client_identity::kind::invited;
   v.ends_ms = token->ends_ms();
+  v.used_ms = token->used_ms();
   return now_ms < v.ends_ms ? client_identity::kind::named : client_identity::kind::expired;
 }
 
@@ -171,6 +173,7 @@ std::optional<error> check_access(const authenticator_state& info, const client_
                       "`blixard init` sets up a cluster with TLS");
   if (about == subject::unreadable && (v.credentials || v.sends_identity))
     return make_error(errc::invalid_argument, "not a command or a query");
+  if (about == subject::sign_in && !info.witness) return std::nullopt;
   switch (v.category) {
     case client_identity::kind::named:
       return check_role(info, v, request.header().kind, about);
@@ -182,6 +185,9 @@ std::optional<error> check_access(const authenticator_state& info, const client_
           errc::permission_denied, "this is a join token, not an access token",
           "use it with `blixard join TOKEN`; `token create NAME` creates an access token");
     case client_identity::kind::expired:
+      if (is_sso_user(v.who.name()))
+        return make_error(errc::unauthenticated, "the session of " + v.who.name() + " has expired",
+                          "run `blixard login --sso`");
       return make_error(errc::unauthenticated,
                         "token " + v.who.token() + " of " + v.who.name() + " has expired",
                         "an admin can run `token create " + v.who.name() + "`");

@@ -63,6 +63,7 @@ struct client_identity {
   bool sends_identity = false;  // `who` is appended to requests, for the state machine
   std::int64_t since_ms = 0;    // when the identity was computed
   std::int64_t ends_ms = 0;     // when the token expires; 0 if there is no token
+  std::int64_t used_ms = 0;     // the token's last recorded use
 
   /// Returns true if the credentials may be valid, but newer than this node's state.
   [[nodiscard]] bool may_be_too_new() const noexcept {

@@ -87,8 +87,10 @@ router::client_session& router::session_of(const inbound& in) {
 }
 
 router::client_session& router::refresh_session(client_session& session) {
-  if (std::exchange(session.version, auth_version_) != auth_version_)
+  if (std::exchange(session.version, auth_version_) != auth_version_) {
     identify(auth_, unix_time_ms(), session);
+    note_token_use(session, session.since_ms);
+  }
   return session;
 }
 
@@ -164,6 +166,10 @@ void router::accept_request(client_session& session, received_frame a, subject a
   const auto least = about == subject::key_read ? pb::ROLE_VIEWER : pb::ROLE_OPERATOR;
   if (!is_about_keys(about) || session.global_role < least || is_lagging_) {
     if (const auto why = authorize(session, *a.frame, about)) return reject_request(a, *why);
+    if (about == subject::sign_in) {
+      session.barrier = 0;  // the token may be about to become valid
+      session.last_valid_ns = now();
+    }
     if (kind == frame_kind::admin)
       a.frame =
           admin_with_identity(session.sends_identity ? &session.who : nullptr, std::move(a.frame));
@@ -324,6 +330,7 @@ void router::tick_auth() {
         now_ms >= session.ends_ms)
       session.version = 0;
     const auto category = refresh_session(session).category;
+    note_token_use(session, now_ms);
     if (category != client_identity::kind::unknown && category != client_identity::kind::expired)
       session.last_valid_ns = t;
     if (t - session.last_valid_ns > unauthenticated_timeout_ns)

@@ -11,9 +11,9 @@
 #include <memory>
 #include <optional>
 
-#include "runtime/api/exchange.hpp"
 #include "runtime/api/http_file.hpp"
 #include "runtime/api/routes.hpp"
+#include "runtime/api/transport/exchange.hpp"
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/client/port.hpp"
 

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "runtime/api/responses.hpp"
-#include "runtime/api/websocket.hpp"
+#include "runtime/api/transport/websocket.hpp"
 #include "runtime/base/os/durations.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/units.hpp"

@@ -19,10 +19,10 @@
 #include <string>
 #include <vector>
 
-#include "runtime/api/exchange.hpp"
-#include "runtime/api/limits.hpp"
-#include "runtime/api/node_port.hpp"
 #include "runtime/api/service.hpp"
+#include "runtime/api/transport/exchange.hpp"
+#include "runtime/api/transport/limits.hpp"
+#include "runtime/api/transport/node_port.hpp"
 #include "runtime/net/io/byte_stream.hpp"
 #include "runtime/net/tls/tls_stream.hpp"
 

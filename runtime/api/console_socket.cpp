@@ -7,7 +7,7 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/api/responses.hpp"
-#include "runtime/api/websocket.hpp"
+#include "runtime/api/transport/websocket.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/shell/console.hpp"
 #include "runtime/cli/shell/console_link.hpp"

@@ -5,7 +5,7 @@
 
 #include <memory>
 
-#include "runtime/api/exchange.hpp"
+#include "runtime/api/transport/exchange.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/client/port.hpp"
 

@@ -10,7 +10,7 @@
 #include <memory>
 #include <optional>
 
-#include "runtime/api/exchange.hpp"
+#include "runtime/api/transport/exchange.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/client/port.hpp"
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "runtime/api/exchange.hpp"
+#include "runtime/api/transport/exchange.hpp"
 #include "runtime/cli/core/file_stream.hpp"
 
 namespace blixard::api {

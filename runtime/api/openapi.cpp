@@ -154,6 +154,12 @@ std::string openapi_text(std::string_view version) {
   paths["/v1/login"]["post"] = cookie_operation(
       "login", "exchange a token for a login cookie", {{.name = "token", .required = true}},
       results.of(*find_route("/v1/whoami").value()->spec));
+  paths["/v1/sign-in"]["post"] =
+      cookie_operation("signIn", "a step of the web UI's single sign-on",
+                       {{.name = "step", .choices = "probe|begin|finish", .required = true},
+                        {.name = "code"},
+                        {.name = "state"}},
+                       any_object());
   paths["/v1/logout"]["post"] =
       cookie_operation("logout", "clear the login cookie", {}, any_object());
 

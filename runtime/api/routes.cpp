@@ -31,11 +31,12 @@ constexpr auto terminal_flags = std::to_array<std::string_view>(
     {"-o", "--yes", "--wide", "--follow", "--once", "--open", "--stdin"});
 /// Flags of `event list` that are not filters.
 constexpr auto paging_flags =
-    std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});
+    std::to_array<std::string_view>({"-n", "--since", "--until", "--wait", "--stale", "--timeout"});
 
 /// Flags that name a source other than the request body.
 constexpr auto file_source_flags =
-    std::to_array<std::string_view>({"--on-node", "--from", "--taken"});
+    std::to_array<std::string_view>({"--on-node", "--from", "--taken", "--all", "--label",
+                                     "--others-are-off", "--replace", "--accept-loss"});
 
 struct file_command {
   std::string_view command;
@@ -144,6 +145,7 @@ void add_api_parameters(route& r) {
              ->choices);
   if (c.name() == "disk verify") wait("respond when the replicas have been compared", "compared");
   if (c.name() == "node drain") wait("respond when the node is empty", "empty");
+  if (c.name() == "cluster maintain") wait("respond when all nodes are maintained", "done");
   if (c.name() == "node undrain")
     wait("with back=true: respond when the VMs have returned to the node", "back");
   if (c.group != "kv")

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "runtime/api/responses.hpp"
-#include "runtime/api/websocket.hpp"
+#include "runtime/api/transport/websocket.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/shell/screen_link.hpp"
 

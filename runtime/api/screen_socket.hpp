@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "messages/schema/screens.pb.h"
-#include "runtime/api/exchange.hpp"
+#include "runtime/api/transport/exchange.hpp"
 #include "runtime/client/port.hpp"
 
 namespace blixard::api {

@@ -12,8 +12,8 @@
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
-#include "runtime/api/certificate.hpp"
-#include "runtime/api/limits.hpp"
+#include "runtime/api/transport/certificate.hpp"
+#include "runtime/api/transport/limits.hpp"
 #include "runtime/api/web_ui.hpp"
 #include "runtime/net/io/address.hpp"
 

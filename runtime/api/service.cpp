@@ -11,8 +11,9 @@
 #include "runtime/api/openapi.hpp"
 #include "runtime/api/responses.hpp"
 #include "runtime/api/screen_socket.hpp"
+#include "runtime/api/sign_in.hpp"
 #include "runtime/api/transfers.hpp"
-#include "runtime/api/websocket.hpp"
+#include "runtime/api/transport/websocket.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/base/text/units.hpp"
@@ -117,6 +118,7 @@ tl::expected<service::admitted, http_answer> service::admit(
   admitted out{.credentials = connection_credentials};
   if (request.path == "/v1/login") out.type = admitted::kind::login;
   if (request.path == "/v1/logout") out.type = admitted::kind::logout;
+  if (request.path == "/v1/sign-in") out.type = admitted::kind::sign_in;
   const bool is_login_or_logout = out.type != admitted::kind::command;
   if (request.path == "/v1/openapi.json") out.type = admitted::kind::description;
   if (connection_credentials && !is_login_or_logout) {
@@ -167,6 +169,11 @@ service::exchange_or_response service::begin(const http_request& request, admitt
     auto out = json_answer(200, cli::render_json({}, nullptr));
     out.headers += expired_cookie();
     return tl::unexpected(std::move(out));
+  }
+  if (a.type == admitted::kind::sign_in) {
+    if (!a.credentials) return refused(make_error(errc::not_found, "single sign-on needs TLS"));
+    return make_sign_in(request, body, *a.credentials, node, client)
+        .map_error([](const error& why) { return failure(why); });
   }
   // The authenticator checks the token. A stale `whoami` query works even without a quorum.
   call_plan plan{.matched_route = a.matched_route,

@@ -16,9 +16,9 @@
 #include <tl/expected.hpp>
 
 #include "messages/http.hpp"
-#include "runtime/api/exchange.hpp"
 #include "runtime/api/idempotency.hpp"
 #include "runtime/api/routes.hpp"
+#include "runtime/api/transport/exchange.hpp"
 #include "runtime/api/web_ui.hpp"
 #include "runtime/client/port.hpp"
 #include "runtime/net/tls/tls_identity.hpp"
@@ -29,7 +29,7 @@ class service {
  public:
   /// A request whose headers passed all checks.
   struct admitted {
-    enum class kind : std::uint8_t { command, login, logout, description };
+    enum class kind : std::uint8_t { command, login, logout, sign_in, description };
     kind type = kind::command;
     const route* matched_route = nullptr;   // `whoami` if the request is not a command
     std::optional<net::proof> credentials;  // nullopt without TLS

@@ -8,7 +8,7 @@
 #include "runtime/api/http_file.hpp"
 #include "runtime/api/responses.hpp"
 #include "runtime/base/os/entropy.hpp"
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/data/upload.hpp"
 #include "runtime/cli/core/build.hpp"

@@ -7,8 +7,8 @@
 #include <cstdint>
 #include <memory>
 
-#include "runtime/api/exchange.hpp"
 #include "runtime/api/routes.hpp"
+#include "runtime/api/transport/exchange.hpp"
 #include "runtime/client/port.hpp"
 
 namespace blixard::api {

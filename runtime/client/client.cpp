@@ -636,7 +636,8 @@ class client::impl {
   std::uint64_t next_leader_search_ns_ = 0;
 };
 
-client::client(options how) : impl_(std::make_unique<impl>(std::move(how))) {}
+client::client(options how)
+    : has_credentials_(how.tls != nullptr), impl_(std::make_unique<impl>(std::move(how))) {}
 client::~client() = default;
 
 call_id client::submit(const request& r, reply_fn done) {

@@ -89,6 +89,7 @@ class client final : public port {
   [[nodiscard]] int wait_fd() const override;
   [[nodiscard]] int wait_ms() const override;
   void process() override;
+  [[nodiscard]] bool has_credentials() const override { return has_credentials_; }
   /// Waits up to `timeout_ms` (-1 for no limit) for events, and processes them.
   void poll(int timeout_ms);
 
@@ -102,6 +103,7 @@ class client final : public port {
 
  private:
   class impl;
+  const bool has_credentials_;
   std::unique_ptr<impl> impl_;
 };
 

@@ -60,6 +60,8 @@ class port {
   [[nodiscard]] virtual int wait_ms() const = 0;
   /// Performs pending I/O without blocking, and runs the callbacks of completed requests.
   virtual void process() = 0;
+  /// Returns false if the caller has all permissions, as in a node or without TLS.
+  [[nodiscard]] virtual bool has_credentials() const { return false; }
 };
 
 }  // namespace blixard::client

@@ -256,9 +256,10 @@ TEST_F(authentication, requests_with_a_new_token_wait_in_order_until_the_node_ha
   EXPECT_FALSE(is_proposed(with_token(a_hash), put))
       << "the put must not overtake the held command";
   tick();
-  ASSERT_EQ(proposed().size(), 2U);
+  ASSERT_EQ(proposed().size(), 3U);
   EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1 token: "686868")");
   EXPECT_TRUE(proposed()[1].has_kv_put());
+  EXPECT_EQ(proposed()[2].token_use().id(), "686868") << "one record for both requests";
 }
 
 TEST_F(authentication, any_number_of_forged_tokens_costs_two_reads_and_no_log_entry) {

@@ -2,7 +2,7 @@
 // JSON, credentials, and WebSocket frames.
 #include "runtime/api/caller.hpp"
 #include "runtime/api/routes.hpp"
-#include "runtime/api/websocket.hpp"
+#include "runtime/api/transport/websocket.hpp"
 #include "tests/fuzz/fuzz.hpp"
 
 namespace blixard::fuzz {

@@ -65,4 +65,32 @@ tl::expected<void, error> resolve_tenant_names(invocation& inv) {
   return {};
 }
 
+bool is_tenant_scoped(const command_spec& c) {
+  return c.group != "network" && c.group != "access" && c.group != "notify" &&
+         std::ranges::find(c.flags, "--tenant", &flag_spec::name) != c.flags.end();
+}
+
+bool names_no_tenant(const invocation& inv) {
+  if (inv.spec->act == action::watch) {
+    const auto watched = parse_command(inv.args);
+    return watched && watched->spec->act != action::watch && names_no_tenant(*watched);
+  }
+  // Without a name, --tenant would turn `backup restore` into restoring a whole tenant.
+  const bool names_objects =
+      !inv.args.empty() || inv.has("--vm") || inv.spec->act == action::several;
+  return is_tenant_scoped(*inv.spec) && names_objects && !inv.has("--tenant");
+}
+
+tl::expected<void, error> imply_tenant(const pb::Caller& caller, invocation& inv) {
+  if (caller.grants_size() != 1 || !names_no_tenant(inv)) return {};
+  const auto& only = caller.grants(0).tenant();
+  if (!is_dns_label(only) || only == default_tenant) return {};
+  if (inv.spec->act == action::watch) {
+    inv.args.insert(inv.args.begin() + 2, {"--tenant", only});  // after the group and the verb
+    return {};
+  }
+  inv.flags["--tenant"] = {only};
+  return resolve_tenant_names(inv);
+}
+
 }  // namespace blixard::cli

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <tl/expected.hpp>
 
+#include "messages/schema/access.pb.h"
 #include "runtime/cli/core/commands.hpp"
 
 namespace blixard::cli {
@@ -16,5 +17,14 @@ namespace blixard::cli {
 /// another tenant is an error. A command for several VMs keeps its names, because it runs once for
 /// each of them.
 [[nodiscard]] tl::expected<void, error> resolve_tenant_names(invocation& inv);
+
+/// Returns true if the command's --tenant selects an object's owner. For `network`, `access` and
+/// `notify`, it grants access or filters instead.
+[[nodiscard]] bool is_tenant_scoped(const command_spec& c);
+/// Returns true if the command names objects, but not their tenant.
+[[nodiscard]] bool names_no_tenant(const invocation& inv);
+/// Makes the command apply to the caller's tenant, if the caller has roles in only one. Such a
+/// caller could do nothing in `default` anyway, unless that is the one.
+[[nodiscard]] tl::expected<void, error> imply_tenant(const pb::Caller& caller, invocation& inv);
 
 }  // namespace blixard::cli

@@ -4,7 +4,7 @@
 //   first CA ── signs ──► next CA ── signs ──► newest CA ── signs ──► node 2
 //
 // Certificates are valid from 1970 to 9999; the replicated state decides whether a key is still
-// accepted (runtime/state/rules/cluster/enrollment.hpp). A node presents its whole chain. A party
+// accepted (runtime/state/rules/access/enrollment.hpp). A node presents its whole chain. A party
 // that trusts any CA in the chain therefore accepts the node, and a party that trusts only the
 // newest CA accepts nothing signed by an older key.
 #pragma once

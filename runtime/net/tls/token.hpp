@@ -30,6 +30,8 @@ struct token {
   std::string secret;               // part_bytes long
   std::vector<endpoint> addresses;  // numeric; only the first addresses_max are encoded
 
+  /// A token whose secret is all zeroes only identifies the cluster, for single sign-on.
+  [[nodiscard]] bool has_secret() const { return secret != std::string(part_bytes, '\0'); }
   [[nodiscard]] std::string text() const;
   /// Parses a pasted token, ignoring whitespace, quotes and letter case. Fails with
   /// invalid_argument if the text is not a token, is truncated, or has a wrong character. Error

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/identities.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/text.hpp"
 
@@ -26,8 +27,9 @@ std::string current_role_text(pb::Role role) {
 std::string grant_hint(const pb::Who& who, pb::Role role, const std::string& tenant) {
   if (who.node() != 0) return "use a member node's certificate, a client certificate or a token";
   return "an admin of " + tenant + " can run: access grant " +
-         shell_quoted(who.name().empty() ? any_user : who.name()) + " " +
-         std::string{role_name(role)} + " --tenant " + tenant;
+         (is_sso_user(who.name()) ? "group:GROUP"
+                                  : shell_quoted(who.name().empty() ? any_user : who.name())) +
+         " " + std::string{role_name(role)} + " --tenant " + tenant;
 }
 
 }  // namespace
@@ -62,6 +64,11 @@ pb::Role permissions::highest_role() const noexcept {
   pb::Role most = pb::ROLE_NONE;
   for (const auto& grant : row_->grants()) most = std::max(most, grant.role());
   return most;
+}
+
+bool permissions::audits() const noexcept {
+  return in(everywhere) == pb::ROLE_ADMIN ||
+         std::ranges::any_of(row_->grants(), &pb::Access::Grant::audits);
 }
 
 pb::Access permissions::grants() const {

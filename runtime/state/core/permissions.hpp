@@ -48,6 +48,8 @@ class permissions {
   [[nodiscard]] bool changes(std::string_view tenant) const noexcept {
     return in(tenant) >= pb::ROLE_OPERATOR;
   }
+  /// Returns true for an auditor, and for an admin of all tenants.
+  [[nodiscard]] bool audits() const noexcept;
   [[nodiscard]] pb::Access grants() const;
 
  private:

@@ -119,10 +119,10 @@ class Locked(TlsCase):
         bob = self.person("bob", "operator --tenant crm")
         file = self.directory / "gold.raw"
         file.write_bytes(b"\1" * 4096)
-        self.assertIn("without --tenant", bob.fails(NOT_ALLOWED, f"image add gold {file}")["message"])
+        bob.fails(NOT_ALLOWED, f"image add gold {file} --tenant shop")
         self.assertEqual(list(node.data.glob("images/upload-*")), [], "the request must be rejected before the upload")
         bob.fails(NOT_ALLOWED, f"image add gold --on-node {file} --tenant crm")
-        bob.ok(f"image add gold {file} --tenant crm")
+        self.assertEqual(bob.ok(f"image add gold {file}")["tenant"], "crm")  # his only tenant
 
         self.root.ok("access grant admin operator --tenant shop")
         self.assertNotIn("gold", json.dumps(self.cert_user.ok("image list")))

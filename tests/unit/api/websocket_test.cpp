@@ -1,5 +1,5 @@
 // Tests the WebSocket handshake and framing, using the examples from RFC 6455.
-#include "runtime/api/websocket.hpp"
+#include "runtime/api/transport/websocket.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -36,9 +36,13 @@ function line({ events, isTruncated }, showSubject) {
     h('span.description', event.error && icon('blocked'),
       descriptionsDiffer && h('span.muted', `for example ${subjectOf(event)}: `),
       messageView(descriptionOf(event)),
-      events.length === 1 && event.output?.length > 0 && h('pre.output', event.output.join('\n'))),
+      events.length === 1 && event.output?.length > 0 && h('pre.output', event.output.join('\n')),
+      events.length === 1 && event.changes?.length > 0 && h('pre.output', event.changes.map(changeText).join('\n'))),
     h('span.actor.muted', withNodeNames(event.who ?? '')));
 }
+
+const changeText = change =>
+  `${change.setting}: ${change.old === null ? 'changed' : `${change.old || '(unset)'} → ${change.new || '(unset)'}`}`;
 
 const resourceOf = ({ kind }) => kind.split('.')[0];
 

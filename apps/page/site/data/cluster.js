@@ -5,7 +5,8 @@ import { read } from './api.js';
 import { cachedQuery, hasTransientError } from './query.js';
 import { displayTerm } from './terms.js';
 
-const VM_FIELDS = 'id,name,tenant,desired,phase,phase_ms,node,reason,vcpus,memory_bytes,labels,nics,disks,health';
+const VM_FIELDS = 'id,name,tenant,desired,phase,phase_ms,node,reason,vcpus,memory_bytes,labels,nics,disks,health,' +
+  'reported_addresses';
 const PAGES_MAX = 5;
 
 async function allPages(command, values) {

@@ -105,7 +105,11 @@ export async function signIn(token) {
   await connect();
 }
 
-export const signOut = () => change('logout', {}).then(signedOut);
+export async function signOut() {
+  if (connection.who.session) await change('token revoke', { id: connection.who.token }).catch(() => {});
+  await change('logout', {});
+  signedOut();
+}
 
 function tick() {
   if (document.hidden || connection.who === null) return;

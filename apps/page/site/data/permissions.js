@@ -2,7 +2,7 @@
 // action that is offered.
 import { connection } from './connection.js';
 
-const ROLES = ['viewer', 'operator', 'admin'];
+const ROLES = ['viewer', 'auditor', 'operator', 'admin'];
 
 /** Returns true if the user has at least this role in `tenant`, or in any tenant if none is given. */
 export const hasRole = (minimumRole, tenant = '') => connection.who.roles.some(grant =>

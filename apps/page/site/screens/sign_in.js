@@ -1,6 +1,8 @@
 // The sign-in screen. The web UI does not store the token: the node sets a cookie that scripts cannot read.
 import { commandBox } from '../components/command_box.js';
+import { messageView } from '../components/message.js';
 import { signIn } from '../data/connection.js';
+import { beginSso, probeSso, sso } from '../data/sso.js';
 import { capitalize } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
 
@@ -13,16 +15,20 @@ async function onsubmit(event) {
   redraw();
 }
 
-export const signInScreen = () => h('main.sign-in', { key: 'sign-in' }, h('form.card', { onsubmit },
+export const signInScreen = () => h('main.sign-in', { key: 'sign-in' }, h('form.card', { onsubmit, mount: probeSso },
   h('img', { src: 'icon.svg', alt: '', width: 40, height: 40 }),
   h('h1', 'Sign in to Blixard'),
-  h('div.field',
+  sso.errorMessage && h('p.notice.bad', { key: 'sso-error', role: 'alert' },
+    messageView(capitalize(sso.errorMessage))),
+  sso.isOffered &&
+    h('button.primary', { key: 'sso', type: 'button', onclick: beginSso }, 'Sign in with single sign-on'),
+  h('div.field', { key: 'token' },
     h('label', { for: 'token' }, 'Token'),
     h('input', {
       id: 'token', type: 'password', required: true, placeholder: 'blx1…', autocomplete: 'current-password',
       mount: input => input.focus(),
     })),
   errorMessage && h('p.notice.bad', { role: 'alert' }, capitalize(errorMessage)),
-  h('button.primary', 'Sign in'),
+  h('button', { class: !sso.isOffered && 'primary' }, sso.isOffered ? 'Sign in with a token' : 'Sign in'),
   h('small', 'No token? An admin can create one on any node:'),
   commandBox('sudo blixard token create NAME')));

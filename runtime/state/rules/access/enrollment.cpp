@@ -1,5 +1,5 @@
 // See enrollment.hpp.
-#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 
 #include <algorithm>
 #include <cstdlib>

@@ -7,12 +7,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/identities.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
-#include "runtime/state/rules/cluster/enrollment.hpp"
-#include "runtime/state/rules/cluster/tokens.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
+#include "runtime/state/rules/access/sso.hpp"
+#include "runtime/state/rules/access/tokens.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -47,7 +49,12 @@ permissions permissions_of_caller(const inventory& nodes, const access_table::tr
     const auto* token = tokens.find(std::string_view{who.token()});
     if (token == nullptr || who.name().empty() || token->message->name() != who.name())
       return permissions::none();
+    if (token->message->has_identity())
+      return permissions_of_groups(names, token->message->identity());
   }
+  // Single sign-on never gives the default roles.
+  if (nodes.level >= audit_level && (is_sso_user(who.name()) || is_group(who.name())))
+    return permissions::none();
   return permissions_of_user(names, who.name());
 }
 
@@ -63,6 +70,7 @@ pb::Access row_after(const machine::tables& t, const pb::AccessSet& wanted) {
   auto& grant = *grants.Add();
   grant.set_tenant(wanted.tenant());
   grant.set_role(wanted.role());
+  grant.set_audits(wanted.audits() && t.level() >= audit_level);
   std::sort(grants.pointer_begin(), grants.pointer_end(),
             [](const auto* a, const auto* b) { return a->tenant() < b->tenant(); });
   return row;
@@ -78,19 +86,26 @@ void authorize_access_set(const machine::tables& t, const pb::Command& c, permis
   if (wanted.tenant().empty() || wanted.forget())
     return j.require(pb::ROLE_ADMIN, everywhere, std::string{what} + " for all tenants");
   j.require(pb::ROLE_ADMIN, wanted.tenant(), what);
-  if (rows(t).find(wanted.name()) != nullptr) return;
+  if (rows(t).find(wanted.name()) != nullptr ||
+      (t.level() >= audit_level && is_group(wanted.name())))
+    return;
   const auto had = permissions_of_user(rows(t).items(), wanted.name()).grants();
   for (const auto& grant : had.grants())
     j.require(pb::ROLE_ADMIN, grant.tenant(),
               "replacing the roles that " + quote(wanted.name()) + " inherits from '*'");
 }
 
-bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
+bool is_valid_access(const pb::AccessSet& wanted, std::uint32_t level, pb::Answer& answer) {
   const auto reject = [&](std::string why) {
     refuse(answer, errc::invalid_argument, std::move(why));
     return false;
   };
-  if (wanted.name() != any_user && !is_dns_label(wanted.name()))
+  const bool has_groups = level >= audit_level;
+  if (has_groups && wanted.audits() &&
+      (wanted.role() != pb::ROLE_VIEWER || wanted.tenant() != everywhere))
+    return reject("the auditor role applies to all tenants");
+  if (wanted.name() != any_user && !is_dns_label(wanted.name()) &&
+      !(has_groups && is_valid_group(wanted.name())))
     return reject("the name " + quote(wanted.name()) + name_rule);
   if (!pb::Role_IsValid(wanted.role())) return reject("this version does not support that role");
   if (wanted.tenant().empty())
@@ -101,7 +116,7 @@ bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
 }
 
 void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answer& answer) {
-  if (!is_valid_access(wanted, answer)) return;
+  if (!is_valid_access(wanted, w.level(), answer)) return;
   auto& table = std::get<access_table>(w.tables.all);
   if (wanted.forget()) {
     if (!table.erase(wanted.name()))
@@ -136,9 +151,10 @@ void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answe
 }
 
 /// Encodes the part of a row that the caller may see: their own roles, and other users' roles in
-/// tenants where the caller is admin. Returns an empty string if nothing is visible.
+/// tenants where the caller is admin; an auditor sees all. Returns an empty string if nothing is
+/// visible.
 std::string visible_row(const pb::Access& row, const std::string& caller, const permissions& has) {
-  if (row.name() == caller || has.in(everywhere) == pb::ROLE_ADMIN) return row.SerializeAsString();
+  if (row.name() == caller || has.audits()) return row.SerializeAsString();
   pb::Access shown;
   for (const auto& grant : row.grants())
     if (has.in(grant.tenant()) == pb::ROLE_ADMIN) *shown.add_grants() = grant;
@@ -161,9 +177,12 @@ void whoami(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   auto& caller = *out.mutable_caller();
   *caller.mutable_who() = who;
   *caller.mutable_grants() = t.permissions_of(who).grants().grants();
-  caller.set_as_anybody(who.node() == 0 && rows(t).find(who.name()) == nullptr);
-  if (const auto* token = std::get<token_table>(t.all).find(who.token()))
+  caller.set_as_anybody(who.node() == 0 && !is_sso_user(who.name()) &&
+                        rows(t).find(who.name()) == nullptr);
+  if (const auto* token = std::get<token_table>(t.all).find(who.token())) {
     caller.set_ends_ms(token->ends_ms());
+    caller.set_is_session(token->is_session());
+  }
   caller.set_own_authority(!std::get<authority_table>(t.all).items().empty());
 }
 

@@ -1,14 +1,16 @@
 // The `access` commands, which manage users and their roles, and `whoami`.
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 
 #include <algorithm>
 #include <array>
 #include <optional>
 #include <utility>
 
+#include "messages/domain/identities.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
@@ -24,7 +26,8 @@ constexpr arg_spec user_arg_spec{.name = "NAME", .kind = completes::listed, .cho
 constexpr std::array user_arg{user_arg_spec};
 constexpr std::array grant_args{
     user_arg_spec,
-    arg_spec{.name = "ROLE", .kind = completes::choice, .choices = "viewer|operator|admin"}};
+    arg_spec{
+        .name = "ROLE", .kind = completes::choice, .choices = "viewer|operator|admin|auditor"}};
 constexpr std::array grant_flags{flag_spec{
     .name = "--tenant",
     .value = "T",
@@ -38,7 +41,11 @@ constexpr std::array revoke_flags{
 constexpr std::array access_list_flags{limit, after, stale};
 
 result set_access(const invocation& i, const request_context& c) {
-  if (auto ok = check_name_or_star("", i.arg(0)); !ok) return tl::unexpected(ok.error());
+  if (is_sso_user(i.arg(0)))
+    return refuse("users of the provider get their roles from groups",
+                  "such as `access grant group:ops viewer --tenant shop`");
+  if (!is_valid_group(i.arg(0)) || !is_utf8(i.arg(0)))
+    if (auto ok = check_name_or_star("", i.arg(0)); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   auto& wanted = *command.mutable_access_set();
   wanted.set_name(i.args[0]);
@@ -48,6 +55,14 @@ result set_access(const invocation& i, const request_context& c) {
     wanted.set_tenant(*where);
   }
   if (i.spec->verb != "grant") return propose(frame_kind::command, command, c);
+  if (i.arg(1) == "auditor") {
+    if (i.value("--tenant").value_or(std::string{star}) != star)
+      return refuse("the auditor role applies to all tenants", "omit --tenant");
+    wanted.set_tenant(std::string{star});
+    wanted.set_role(pb::ROLE_VIEWER);
+    wanted.set_audits(true);
+    return propose(frame_kind::command, command, c);
+  }
   if (wanted.tenant().empty())
     return refuse("a role needs a tenant", "such as --tenant default, or --tenant '*' for all");
   wanted.set_role(
@@ -71,12 +86,14 @@ result whoami(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_access_change(const procedure_plan& plan) {
+  if (is_group(plan.inv.arg(0)) || plan.inv.arg(1) == "auditor")
+    return make_level_gated(plan, audit_level);
   return std::make_unique<permissions_procedure>(plan);
 }
 
 /// Runs `access list`. If the user "*" has no entry, it is an admin. Only an admin of all tenants
-/// can distinguish a missing entry from a hidden one, so only that caller's list gets a synthetic
-/// row for "*".
+/// or an auditor can distinguish a missing entry from a hidden one, so only that caller's list gets
+/// a synthetic row for "*".
 class access_listing final : public permissions_procedure {
  public:
   using permissions_procedure::permissions_procedure;
@@ -93,14 +110,16 @@ class access_listing final : public permissions_procedure {
     }
     const auto& caller_grants = got.answer->caller().grants();
     const auto all = std::ranges::find_if(caller_grants, [](const auto& g) {
-      return g.tenant() == star && g.role() == pb::ROLE_ADMIN;
+      return g.tenant() == star && (g.role() == pb::ROLE_ADMIN || g.audits());
     });
     if (all == caller_grants.end()) return finish_with(std::move(listed_));
     auto extended = std::make_shared<pb::Answer>(*listed_.answer);
     auto& rows = *extended->mutable_access()->mutable_items();
     auto& default_user = *rows.Add();
     default_user.set_name(std::string{star});
-    *default_user.add_grants() = *all;
+    auto& grant = *default_user.add_grants();
+    grant.set_tenant(std::string{star});
+    grant.set_role(pb::ROLE_ADMIN);
     std::rotate(rows.pointer_begin(), rows.pointer_end() - 1, rows.pointer_end());
     listed_.answer = std::move(extended);
     return finish_with(std::move(listed_));
@@ -115,8 +134,9 @@ std::unique_ptr<procedure> make_access_list(const procedure_plan& plan) {
 
 // ---------------------------------------------------------------- answers
 
-std::string role_name(pb::Role role) {
-  const auto number = static_cast<std::size_t>(role);
+std::string role_name(const pb::Access::Grant& grant) {
+  if (grant.audits() && grant.role() == pb::ROLE_VIEWER) return "auditor";
+  const auto number = static_cast<std::size_t>(grant.role());
   return number < role_names.size() ? std::string{role_names[number]} : std::to_string(number);
 }
 
@@ -124,15 +144,14 @@ std::string role_name(pb::Role role) {
 std::string grants_text(const grant_list& grants) {
   std::string out;
   for (const auto& g : grants)
-    out += (out.empty() ? "" : ", ") + role_name(g.role()) + " in " +
+    out += (out.empty() ? "" : ", ") + role_name(g) + " in " +
            (g.tenant() == star ? "all tenants" : g.tenant());
   return out.empty() ? "no role" : out;
 }
 
 json grants_json(const grant_list& grants) {
   json out = json::array();
-  for (const auto& g : grants)
-    out.push_back({{"tenant", g.tenant()}, {"role", role_name(g.role())}});
+  for (const auto& g : grants) out.push_back({{"tenant", g.tenant()}, {"role", role_name(g)}});
   return out;
 }
 
@@ -147,10 +166,11 @@ bool is_single_user(const pb::AccessItems& rows, const invocation* inv) {
 std::string access_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& rows = r.answer->access();
   if (is_single_user(rows, &inv))
-    return rows.items(0).name() + ": " + grants_text(rows.items(0).grants()) + "\n";
+    return printable(rows.items(0).name()) + ": " + grants_text(rows.items(0).grants()) + "\n";
   if (rows.items().empty()) return "no users\n";
   text_table table({"NAME", "ROLES"});
-  for (const auto& row : rows.items()) table.add({row.name(), grants_text(row.grants())});
+  for (const auto& row : rows.items())
+    table.add({printable(row.name()), grants_text(row.grants())});
   auto out = table.str();
   if (const auto& first = rows.items(0); first.name() == star)
     out += std::string{"* stands for all users who are not listed"} +
@@ -164,7 +184,8 @@ std::string caller_text(const pb::Caller& caller) {
                     : who.name().empty() ? "anonymous"
                                          : who.name();
   if (!who.token().empty())
-    out += " (token " + who.token() + ", expires " + format_utc(caller.ends_ms()) + ")";
+    out += (caller.is_session() ? " (session " : " (token ") + who.token() + ", expires " +
+           format_utc(caller.ends_ms()) + ")";
   else if (!who.name().empty())
     out += " (certificate)";
   const bool has_default_roles =
@@ -176,7 +197,8 @@ std::string caller_text(const pb::Caller& caller) {
 json caller_json(const pb::Caller& caller) {
   return {{"name", caller.who().name()},       {"node", caller.who().node()},
           {"token", caller.who().token()},     {"ends_ms", caller.ends_ms()},
-          {"as_anybody", caller.as_anybody()}, {"roles", grants_json(caller.grants())}};
+          {"as_anybody", caller.as_anybody()}, {"roles", grants_json(caller.grants())},
+          {"session", caller.is_session()}};
 }
 
 }  // namespace
@@ -219,7 +241,8 @@ task::step permissions_procedure::send_whoami(task_clock now) const {
 
 const resource& access_resource() {
   static const resource all{
-      .commands = {{"access", "grant", grant_args, grant_flags, "grant a user a role in a tenant",
+      .commands = {{"access", "grant", grant_args, grant_flags,
+                    "grant a user, or group:NAME, a role in a tenant",
                     "access grant alice operator --tenant shop", action::request, set_access,
                     make_access_change},
                    {"access", "revoke", user_arg, revoke_flags,

@@ -1,6 +1,6 @@
 // Tests the cluster's built-in certificate authority (CA) and the enrollment of new nodes with join
 // tokens.
-#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 
 #include <gtest/gtest.h>
 

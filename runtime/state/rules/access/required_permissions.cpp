@@ -4,11 +4,13 @@
 #include <algorithm>
 #include <string>
 
+#include "messages/domain/networks.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/model/vm_settings.hpp"
 #include "runtime/state/core/text.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/network/lans.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/vm/warm.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -100,6 +102,7 @@ typed_command tenant_command(const pb::Command& c) {
   if (c.has_trash_delete()) return {"`trash delete`", c.trash_delete().tenant()};
   if (c.has_snapshot_restore()) return {"`snapshot restore`", c.snapshot_restore().tenant()};
   if (c.has_rule_create()) return {"`rule create`", c.rule_create().to_tenant()};
+  if (c.has_service_delete()) return {"`service delete`", c.service_delete().tenant()};
   return {"this command", everywhere};
 }
 
@@ -157,6 +160,18 @@ void authorize_mac(const tables& t, const std::string& name, permission_check& j
 }
 
 using nic_specs = google::protobuf::RepeatedPtrField<pb::NicSpec>;
+
+/// Restricts addresses on a LAN that are outside its ranges: any machine there could have them.
+template <class Nics>
+void authorize_lan_addresses(const tables& t, const Nics& nics, permission_check& j) {
+  for (const auto& nic : nics)
+    for (const auto text : {std::string_view{nic.address()}, std::string_view{nic.address6()}}) {
+      const auto address = parse_ip(text.substr(0, text.find('/')));
+      const auto lan = address ? network_with(t, *address) : std::nullopt;
+      if (lan && is_lan(*lan) && !is_in_ranges(lan->ranges(), *address))
+        j.require(pb::ROLE_OPERATOR, everywhere, "--ip outside the ranges of a LAN");
+    }
+}
 
 bool has_chosen_mac(const nic_specs& nics) {
   return std::ranges::any_of(nics, [](const auto& nic) { return !nic.mac().empty(); });
@@ -218,6 +233,8 @@ void vm_create(const tables& t, const pb::Command& c, permission_check& j) {
     authorize_network(t, nic.network(), tenant, j);
     if (!nic.mac().empty()) authorize_mac(t, nic.network(), j);
   }
+  authorize_lan_addresses(t, spec.nics(), j);
+  authorize_lan_addresses(t, create.restored().nics(), j);
   for (const auto& had : create.restored().nics())
     if (!had.mac().starts_with(lan_mac_prefix)) authorize_mac(t, had.network(), j);
 }
@@ -230,6 +247,7 @@ void vm_undelete(const tables& t, const pb::Command& c, permission_check& j) {
   if (deleted == nullptr || deleted->vm().trashing().by() == name_of(j.who())) return;
   const auto& spec = deleted->vm().spec();
   authorize_settings(spec, j);
+  authorize_lan_addresses(t, deleted->vm().nics(), j);
   for (const auto& nic : deleted->vm().nics()) authorize_network(t, nic.network(), tenant, j);
 }
 
@@ -239,6 +257,7 @@ void vm_set(const tables& t, const pb::Command& c, permission_check& j) {
   j.require(pb::ROLE_OPERATOR, tenant, "`vm set`");
   if (!request.without().process().env().empty()) j.require(pb::ROLE_ADMIN, everywhere, "--env");
   authorize_settings(request.spec(), j);
+  authorize_lan_addresses(t, request.spec().nics(), j);
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
   const auto& check = request.spec().health();
   if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))
@@ -276,6 +295,18 @@ void image_delete(const tables& t, const pb::Command& c, permission_check& j) {
   const auto* image = std::get<image_table>(t.all).find(c.image_delete());
   if (image != nullptr && sees(j.has(), *image))
     j.require(pb::ROLE_OPERATOR, tenant_of(*image), "`image delete`");
+}
+
+void service_change(const tables& t, const pb::Command& c, permission_check& j) {
+  const auto& wanted = c.has_service_set() ? c.service_set() : c.service_create();
+  const auto tenant = tenant_or_default(wanted.tenant());
+  j.require(pb::ROLE_OPERATOR, tenant, c.has_service_set() ? "`service set`" : "`service create`");
+  if (c.has_service_create() && !wanted.network().empty())
+    return authorize_network(t, wanted.network(), tenant, j);
+  const auto* old = std::get<service_table>(t.all).find(std::string{tenant} + "/" + wanted.name());
+  if (c.has_service_create() ||
+      (old != nullptr && old->network().empty() && !wanted.ports().empty()))
+    j.require(pb::ROLE_OPERATOR, everywhere, "--publish on every host");
 }
 
 void rule_delete(const tables& t, const pb::Command& c, permission_check& j) {
@@ -317,7 +348,8 @@ void vm_viewer(const tables& t, const pb::Query& q, permission_check& j) {
   const auto& way = q.vm_reach();
   names(way);
   // If neither VM exists, the error names the first.
-  if (t.vms_and_nodes.vm(tenant_or_default(way.tenant()), way.name()))
+  if (way.to_address().empty() && way.from_address().empty() &&
+      t.vms_and_nodes.vm(tenant_or_default(way.tenant()), way.name()))
     require_visible_vm(way.to_tenant().empty() ? way.tenant() : way.to_tenant(), way.to(), j);
 }
 
@@ -342,7 +374,10 @@ void console_write(const tables& t, const pb::Query& q, permission_check& j) {
 }
 
 void admin_of_all(const tables& /*t*/, const pb::Query& q, permission_check& j) {
-  j.require(pb::ROLE_ADMIN, everywhere, q.has_backup() ? "`cluster backup`" : "`cluster rekey`");
+  j.require(pb::ROLE_ADMIN, everywhere,
+            q.has_backup()        ? "`cluster backup`"
+            : q.has_notify_list() ? "`notify list`"
+                                  : "`cluster rekey`");
 }
 
 void any_operator(const tables& /*t*/, const pb::Query& q, permission_check& j) {
@@ -356,7 +391,9 @@ void job_start(const tables& /*t*/, const pb::Query& q, permission_check& j) {
                      job.snapshot().name().empty() ? "`backup create`" : "`snapshot create`");
   if (const auto& back = job.restore(); job.has_restore()) {
     j.require(pb::ROLE_OPERATOR, tenant_or_default(back.tenant()),
-              back.has_test() ? "`backup test`" : "`backup restore`");
+              back.has_test()     ? "`backup test`"
+              : back.has_attach() ? "`backup attach`"
+                                  : "`backup restore`");
     if (back.has_from()) j.require(pb::ROLE_ADMIN, everywhere, "--from");
     return;
   }
@@ -390,7 +427,12 @@ void target_request(const tables& /*t*/, const pb::Query& q, permission_check& j
   if (store_request.has_remove())
     return j.require(pb::ROLE_ADMIN, tenant_or_default(store_request.remove().tenant()),
                      "`backup delete`");
+  if (store_request.has_protect())
+    return j.require(pb::ROLE_ADMIN, tenant_or_default(store_request.protect().tenant()),
+                     store_request.protect().on() ? "`backup protect`" : "`backup unprotect`");
   const auto& list = store_request.list();
+  if (list.newest())  // a manifest has all of the VM's settings
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(list.tenant()), "`backup restore`");
   const bool is_unfiltered = list.tenant().empty() && list.vm().empty();
   if (is_unfiltered) return j.require_in_any_tenant(pb::ROLE_VIEWER, "`backup list`");
   j.require(pb::ROLE_VIEWER, tenant_or_default(list.tenant()), "`backup list`");

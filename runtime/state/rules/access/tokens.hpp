@@ -10,6 +10,9 @@
 
 namespace blixard::state {
 
+/// The limit for access tokens, join tokens and sessions together.
+inline constexpr std::size_t tokens_max = 10'000;
+
 /// Prevents privilege escalation through a token that its creator may have kept. Returns an error
 /// if the user has a token that was created by someone else who lacks the role being granted.
 [[nodiscard]] std::optional<error> validate_grant_against_tokens(const machine::tables& t,

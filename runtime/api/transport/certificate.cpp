@@ -1,4 +1,4 @@
-#include "runtime/api/certificate.hpp"
+#include "runtime/api/transport/certificate.hpp"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>

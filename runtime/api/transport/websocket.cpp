@@ -1,4 +1,4 @@
-#include "runtime/api/websocket.hpp"
+#include "runtime/api/transport/websocket.hpp"
 
 #include <openssl/sha.h>
 

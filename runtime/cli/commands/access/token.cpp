@@ -8,11 +8,13 @@
 #include <array>
 #include <utility>
 
+#include "messages/domain/identities.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/net/tls/token.hpp"
@@ -60,7 +62,7 @@ tl::expected<pb::TokenCreate, error> token_command_of(const invocation& i) {
   out.set_lasts_seconds(*seconds);
   if (out.lasts_seconds() == 0) return refuse(flag + " must be at least a second");
   if (!is_node_invite(i)) {
-    if (!is_dns_label(i.arg(0)))
+    if (!is_dns_label(i.arg(0)) && (!is_sso_user(i.arg(0)) || !is_utf8(i.arg(0))))
       return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
     out.set_name(i.args[0]);
     return out;
@@ -239,18 +241,29 @@ std::string tokens_text(const command_result& r, const invocation& inv, std::siz
            format_utc(tokens.items(0).ends_ms()) +
            ": start it with --join and a certificate from your own CA\n";
   }
-  text_table table({"ID", "FOR", "EXPIRES", "CREATED BY", "USED FROM"});
+  text_table table({"ID", "FOR", "EXPIRES", "CREATED BY", "LAST USED", "USED FROM"});
   for (const auto& t : tokens.items())
     table.add({t.id(), token_owner_text(t), format_utc(t.ends_ms()),
-               t.by() + (t.parent().empty() ? "" : " with token " + t.parent()),
-               dash_if(t.used_from().empty(), t.used_from())});
+               t.is_session() ? "(a sign-in)"
+                              : t.by() + (t.parent().empty() ? "" : " with token " + t.parent()),
+               format_utc(t.used_ms()), dash_if(t.used_from().empty(), t.used_from())});
   return table.str() + truncation_note(tokens.truncated(), tokens.next());
 }
 
 json token_json(const pb::Token& t) {
-  return {{"id", t.id()},           {"name", t.name()},       {"node", t.host()},
-          {"by", t.by()},           {"parent", t.parent()},   {"created_ms", t.created_ms()},
-          {"ends_ms", t.ends_ms()}, {"used_ms", t.used_ms()}, {"used_from", t.used_from()}};
+  return {{"id", t.id()},
+          {"name", t.name()},
+          {"node", t.host()},
+          {"by", t.by()},
+          {"parent", t.parent()},
+          {"created_ms", t.created_ms()},
+          {"ends_ms", t.ends_ms()},
+          {"used_ms", t.used_ms()},
+          {"used_from", t.used_from()},
+          {"session", t.is_session()},
+          {"issuer", t.identity().issuer()},
+          {"subject", t.identity().subject()},
+          {"groups", std::vector(t.identity().groups().begin(), t.identity().groups().end())}};
 }
 
 json tokens_json(const command_result& r, const invocation* inv) {
@@ -300,10 +313,10 @@ const resource& token_resource() {
                     "token create alice --days 30", action::request, create_token,
                     make_steps<token_creation>},
                    {"token", "list", no_args, token_list_flags,
-                    "list access tokens and join tokens", "token list", action::request,
+                    "list access tokens, sessions and join tokens", "token list", action::request,
                     list_tokens},
                    {"token", "revoke", token_arg, no_flags,
-                    "revoke an access token or a join token", "token revoke 7f3a9c",
+                    "revoke an access token, a session or a join token", "token revoke 7f3a9c",
                     action::request, revoke_token}},
       .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;

@@ -239,6 +239,16 @@ std::vector<permission_case> level_3() {
   rows.push_back({"pool_add { name: 'ssd' directory: '/mnt' }", admins_of_all});
   rows.push_back({"pool_remove { name: 'ssd' }", admins_of_all});
   rows.push_back({"disk_move { tenant: 'shop' name: 'x' }", in_shop});
+  rows.push_back({"service_create { tenant: 'shop' name: 'x' network: 'default' }", in_shop});
+  rows.push_back({"service_create { tenant: 'shop' name: 'x' }", operators_of_all});
+  rows.push_back({"service_set { tenant: 'shop' name: 'x' }", in_shop});
+  rows.push_back({"service_delete { tenant: 'shop' name: 'x' }", in_shop});
+  rows.push_back({"replica_move { tenant: 'shop' name: 'shop-db' }", operators_of_all});
+  rows.push_back(
+      {"access_set { name: 'group:a' tenant: 'shop' role: ROLE_ADMIN }", admins_in_shop});
+  for (const auto* command : {"maintenance_start {}", "notify_create {}", "notify_delete: 'x'",
+                              "notify_test: 'x'", "sso_set {}", "sso_delete {}"})
+    rows.push_back({command, admins_of_all});
   return rows;
 }
 
@@ -285,6 +295,10 @@ TEST_F(locked, viewers_list_backups_admins_delete_them_and_only_cluster_admins_c
   EXPECT_FALSE(may_ask("admin-shop", "list { vm: 'db' }"));
   EXPECT_TRUE(may_ask("admin-shop", "remove { tenant: 'shop' vm: 'db' }"));
   EXPECT_FALSE(may_ask("operator-all", "remove { tenant: 'shop' vm: 'db' }"));
+  EXPECT_TRUE(may_ask("admin-shop", "protect { tenant: 'shop' vm: 'db' }"));
+  EXPECT_FALSE(may_ask("operator-all", "protect { tenant: 'shop' vm: 'db' on: true }"));
+  EXPECT_TRUE(may_ask("operator-all", "list { tenant: 'shop' vm: 'db' newest: true }"));
+  EXPECT_FALSE(may_ask("viewer-shop", "list { tenant: 'shop' vm: 'db' newest: true }"));
   EXPECT_FALSE(may_ask("admin-shop", "target { url: '/t' } list { tenant: 'shop' }"));
   EXPECT_FALSE(may_ask("admin-shop", "contact {}"));
   EXPECT_TRUE(may_ask("admin-all", "target { url: '/t' } contact {}"));

@@ -2,15 +2,17 @@
 //
 // The client generates the secret; the log holds only its hash. The authenticator checks expiry
 // with its own clock. Expired tokens are deleted when the next token for the same user is created.
-#include "runtime/state/rules/cluster/tokens.hpp"
+#include "runtime/state/rules/access/tokens.hpp"
 
 #include <algorithm>
 #include <utility>
 #include <vector>
 
+#include "messages/domain/identities.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/access/sso.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -19,7 +21,6 @@
 namespace blixard::state {
 namespace {
 
-constexpr std::size_t tokens_max = 10'000;
 constexpr std::size_t tokens_per_user_max = 100;
 constexpr std::int64_t day_ms = 24 * 3'600'000;
 constexpr std::uint64_t lifetime_max_days = 3650;
@@ -76,7 +77,15 @@ bool is_token_visible(const machine::tables& t, const pb::Token& token, const pb
 }
 
 void authorize_token_create(const machine::tables& t, const pb::Command& c, permission_check& j) {
-  authorize_token_owner(t, c.token_create().name(), "`token create`", j);
+  const auto& name = c.token_create().name();
+  authorize_token_owner(t, name, "`token create`", j);
+  // Even a short-lived token for another user, or a join token, could be used to get lasting
+  // access.
+  const auto* sso = sso_settings(t);
+  if (is_sso_user(j.who().name()) && (sso == nullptr || !sso->allows_tokens()))
+    j.refuse(make_error(errc::permission_denied,
+                        "users who sign in through the provider cannot create tokens",
+                        "an admin of '*' can run `sso set --allow-tokens on`"));
 }
 
 void authorize_token_revoke(const machine::tables& /*t*/, const pb::Command& /*c*/,
@@ -109,7 +118,8 @@ bool validate_token(const command_context& w, const pb::TokenCreate& wanted, pb:
   };
   if (wanted.hash().size() != sha256::bytes)
     return reject(errc::invalid_argument, "a token requires the SHA-256 hash of its secret");
-  if (!wanted.name().empty() && !is_dns_label(wanted.name()))
+  const bool is_own_identity = is_sso_user(wanted.name()) && wanted.name() == w.tables.who.name();
+  if (!wanted.name().empty() && !is_dns_label(wanted.name()) && !is_own_identity)
     return reject(errc::invalid_argument, "the name " + quote(wanted.name()) + name_rule);
   if (!wanted.name().empty() && wanted.host() != 0)
     return reject(errc::invalid_argument, "a token is either for a user or for a host, not both");
@@ -156,7 +166,9 @@ void create_token(const command_context& w, const pb::TokenCreate& wanted, pb::A
   token.set_ends_ms(w.time_ms + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000);
   // A token must not outlive the token that created it, or its holder could renew access forever.
   const auto* own = table.find(who.token());
-  if (own != nullptr && own->name() == wanted.name() &&
+  const bool is_own = own != nullptr && own->name() == wanted.name();
+  if (is_own && own->has_identity()) *token.mutable_identity() = own->identity();
+  if (is_own && !own->is_session() &&
       w.tables.caller_permissions.in(everywhere) != pb::ROLE_ADMIN) {
     token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
     token.set_parent(own->id());
@@ -182,9 +194,20 @@ void revoke_token(const command_context& w, const std::string& id, pb::Answer& a
   answer.mutable_done();
 }
 
+void record_token_use(const command_context& w, const pb::TokenUse& use, pb::Answer& answer) {
+  constexpr std::size_t address_max_bytes = 64;
+  answer.mutable_done();
+  const auto* known = tokens(w.tables).find(use.id());
+  if (known == nullptr || known->name().empty()) return;
+  pb::Token token = *known;
+  token.set_used_ms(w.time_ms);
+  token.set_used_from(bounded(use.from(), address_max_bytes));
+  std::get<token_table>(w.tables.all).put(std::move(token));
+}
+
 std::unique_ptr<listing> list_tokens(const machine::tables& t, const pb::Query& query,
                                      const list_options& options) {
-  const bool sees_all = options.caller_permissions.in(everywhere) == pb::ROLE_ADMIN;
+  const bool sees_all = options.caller_permissions.audits();
   token_table seen;
   if (!sees_all)
     tokens(t).items().for_each([&](const token_table::item& i) {
@@ -205,7 +228,9 @@ std::optional<error> validate_grant_against_tokens(const machine::tables& t,
   const auto has_role = [&](std::string_view name) {
     pb::Who who;
     who.set_name(name == name_of({}) ? "" : std::string{name});
-    return t.permissions_of(who).in(grant.tenant()) >= grant.role();
+    const auto has = t.permissions_of(who);
+    return has.in(grant.tenant()) >= grant.role() &&
+           (!grant.audits() || t.level() < audit_level || has.audits());
   };
   if (has_role(grant.name())) return std::nullopt;
   std::optional<error> why;
@@ -213,8 +238,9 @@ std::optional<error> validate_grant_against_tokens(const machine::tables& t,
     if (why || i.message->name() != grant.name() || i.message->ends_ms() <= now_ms) return;
     const auto& first = *token_ancestry(tokens(t), *i.message).back();
     const auto& creator = first.by();
-    const bool is_root = !is_dns_label(creator);
-    if (is_root || creator == grant.name() || has_role(creator)) return;
+    // The roles of a user of the provider are known only while that user is the caller.
+    const bool is_trusted = is_sso_user(creator) ? creator == t.who.name() : !is_dns_label(creator);
+    if (is_trusted || creator == grant.name() || has_role(creator)) return;
     why = make_error(
         errc::invalid_state,
         creator + " created token " + first.id() + " of " + grant.name() +
@@ -233,7 +259,9 @@ const rule_set& token_rules() {
                     run<&c::token_create, create_token>},
                    {c::kTokenRevokeFieldNumber, permissions_level, proposer::client,
                     size_check::not_needed, authorize_token_revoke,
-                    run<&c::token_revoke, revoke_token>}},
+                    run<&c::token_revoke, revoke_token>},
+                   {c::kTokenUseFieldNumber, audit_level, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::token_use, record_token_use>}},
       .queries = {
           {.field = q::kTokenListFieldNumber, .needs = needs::any_role, .list = list_tokens}}};
   return secrets;

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "runtime/state/rules/cluster/quotas.hpp"
+#include "runtime/state/rules/access/quotas.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {

@@ -1,4 +1,4 @@
-#include "runtime/api/node_port.hpp"
+#include "runtime/api/transport/node_port.hpp"
 
 #include <map>
 #include <string>

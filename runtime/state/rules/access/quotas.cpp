@@ -5,7 +5,7 @@
 // The disk quota counts disks by their size, and images and snapshots by the data in their files.
 // The trash may hold as much data again, so that a tenant at its limit can still replace a VM. The
 // rest of the trash counts too. The limit for a pool counts only the disks in that pool.
-#include "runtime/state/rules/cluster/quotas.hpp"
+#include "runtime/state/rules/access/quotas.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""Tests single sign-on against a real OpenID Connect provider (provider.mjs), in Chromium and with `blixard login`."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import time
+import unittest
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "lib"))
+from browser import Browser  # noqa: E402
+from certificates import Certificates, make_server_certificate  # noqa: E402
+from debian_root import CACHE  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, free_port, main, run  # noqa: E402
+
+PROVIDER = "oidc-provider@8.8.1"
+MODULES = CACHE / PROVIDER / "node_modules"
+
+
+def setUpModule():
+    if not shutil.which("npm") or not shutil.which("chromedriver"):
+        raise unittest.SkipTest("npm or chromedriver is not installed")
+    if not (MODULES / ".package-lock.json").exists():
+        subprocess.run(["npm", "install", "--prefix", MODULES.parent, "--ignore-scripts", "--no-audit", "--no-fund",
+                        "--logs-max=0", PROVIDER], check=True, stdout=subprocess.DEVNULL)
+
+
+class SingleSignOn(Case):
+    def setUp(self):
+        super().setUp()
+        certs = Certificates(self.directory / "certs", 1)
+        self.node = self.cluster(1, *certs.flags("node-1"), env={"no_proxy": "*"}, client_env=certs.env("node-1"))[0]
+        eventually("the feature level is 3", lambda: self.node.ok("cluster", "status")["level"] >= 3)
+        ca, self.port = make_server_certificate(self.directory), free_port()
+        shutil.copy(HERE / "provider.mjs", self.directory)
+        (self.directory / "node_modules").symlink_to(MODULES)
+        self.start_provider()
+        (self.directory / "secret").write_text("client secret+&=\n")
+        self.login_code = self.node.ok(
+            "sso", "set", "--issuer", f"https://localhost:{self.port}", "--client-id", "blixard", "--secret-file",
+            str(self.directory / "secret"), "--ca-file", str(ca))["login_code"]
+        self.node.ok("access", "grant", "group:shop-team", "operator", "--tenant", "shop")
+        for tenant in ("shop", "crm"):
+            self.node.ok("vm", "create", f"{tenant}-db", "--tenant", tenant, "--stopped", "--command", "sleep 1000")
+        self.browser = Browser(self.directory)
+        self.addCleanup(self.browser.end)
+
+    def start_provider(self):
+        self.provider = subprocess.Popen(["node", "provider.mjs", str(self.port), self.node.url + "/"], text=True,
+                                         cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self.addCleanup(self.provider.stdout.close)
+        self.addCleanup(self.stop_provider)
+        self.assertIn("ready\n", self.provider.stdout)
+
+    def stop_provider(self):
+        self.provider.kill()
+        self.provider.wait()
+
+    def log_in_at_provider(self, user):
+        self.browser.sees("Sign-in", "button")
+        self.browser.run("const [form] = document.forms; form.login.value = form.password.value = arguments[0]", user)
+        self.browser.click("Sign-in")
+        self.browser.click("Continue")
+
+    def sign_in(self, user=None):
+        """Without `user`, the browser is still logged in at the provider."""
+        if user:
+            self.browser.devtools("Network.clearBrowserCookies")
+        self.browser.go("about:blank")
+        self.browser.go(self.node.url + "/#/vms")
+        self.browser.click("Sign in with single sign-on")
+        if user:
+            self.log_in_at_provider(user)
+
+    def sessions(self):
+        return [token for token in self.node.ok("token", "list")["tokens"] if token["session"]]
+
+    def screenshot(self, name):
+        if directory := os.environ.get("SCREENSHOTS"):
+            self.browser.screenshot(pathlib.Path(directory) / f"{name}.png")
+
+    def test_the_page_signs_in_and_rejects_every_wrong_token(self):
+        self.sign_in("bob+chess")
+        self.browser.sees("None of your groups has a role: 'chess'")
+        self.screenshot("sso-refused")
+
+        self.sign_in("ann+chess+shop-team")
+        self.browser.sees("shop-db")
+        self.screenshot("sso-signed-in")
+        self.assertNotIn("crm-db", self.browser.text())
+        self.assertEqual(self.browser.run("return location.search + location.hash"), "#/vms")
+        (session,) = self.sessions()
+        self.assertRegex(session["name"], "^sso:ann:[0-9a-f]{16}$")
+        self.assertEqual([(event["who"][:7], event["error"]) for event in self.node.ok(
+            "event", "list", "--kind", "sso.sign_in")["events"]], [("sso:bob", "permission_denied"), ("sso:ann", None)])
+        self.node.ok("token", "revoke", session["id"])
+        self.browser.sees("Sign in to Blixard")
+
+        for change, message in (({"claims": {"iss": "https://other"}}, "from another issuer"),
+                                ({"claims": {"aud": "other"}}, "for another audience"),
+                                ({"claims": {"nonce": "other"}}, "nonce is from another sign-in"),
+                                ({"claims": {"exp": int(time.time()) - 120}}, "has expired"),
+                                ({"claims": {"sub": "other"}}, "about another subject"),
+                                ({"alg": "none"}, "signature algorithm"),
+                                ({"alg": "HS256"}, "algorithm HS256 is not accepted"),
+                                ({"foreignKey": True}, "none of the provider's keys matches")):
+            (self.directory / "tamper.json").write_text(json.dumps(change))
+            self.sign_in()
+            self.browser.sees(message)
+        self.browser.go(self.node.url + "/?code=stolen&state=other")
+        self.browser.sees("not started in this browser")
+        self.assertEqual(self.sessions(), [])
+
+        (self.directory / "tamper.json").unlink()
+        self.stop_provider()
+        self.sign_in()
+        self.browser.sees("Cannot reach the provider.*tokens and certificates still work")
+        self.start_provider()  # with a new key
+        self.sign_in("ann+chess+shop-team")
+        self.browser.sees("shop-db")
+        self.assertEqual(self.sessions()[0]["name"], session["name"])
+
+    def test_the_command_line_signs_in_with_a_code_and_needs_the_provider_no_further(self):
+        home = {"XDG_CONFIG_HOME": str(self.directory / "config")}
+        with subprocess.Popen([BIN, "login", self.login_code], env=environment(**home), text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as login:
+            try:
+                self.browser.go(re.fullmatch(r"Open (\S+)\n", login.stdout.readline())[1])
+                self.browser.sees(login.stdout.readline().split()[-1])
+                self.browser.click("Continue")
+                self.log_in_at_provider("ann+shop-team")
+                self.assertRegex(login.communicate(timeout=TIMEOUT)[0], "logged in as sso:ann:.*operator in shop")
+            finally:
+                login.kill()
+        self.stop_provider()
+        self.assertEqual(run("vm", "start", "shop-db", env=home)[0], 0)  # without --tenant
+        self.assertIn("cannot create tokens", run("token", "create", self.sessions()[0]["name"], env=home)[2])
+        self.node.ok("sso", "delete")
+        self.assertEqual(run("vm", "list", env=home)[0], 4)
+
+
+if __name__ == "__main__":
+    main()
