@@ -77,8 +77,10 @@ bool describe_job(const pb::Query& q, pb::Event& note) {
     return true;
   }
   if (job.has_restore()) {
-    about("vm", tenant_or_default(job.restore().tenant()), job.restore().vm());
-    note.mutable_why()->set_n(0, pb::Command::kVmCreate);
+    const auto& fetch = job.restore();
+    about("vm", tenant_or_default(fetch.tenant()), fetch.vm());
+    note.mutable_why()->set_n(
+        0, fetch.has_attach() ? pb::Command::kDiskAttach : pb::Command::kVmCreate);
     return true;
   }
   if (job.has_image()) return about("image", job.image().tenant(), job.image().name());
@@ -116,27 +118,30 @@ pb::Event note_of_keys(const pb::Who& who) {
 }
 
 bool audit_notes::offer(const pb::Event& note, std::uint64_t now_ns, std::int64_t unix_ms) {
+  pb::Event identity = note.error() == 0 ? note : pb::Event{};
+  identity.clear_who();
+  identity.mutable_who()->set_name(note.who().name());
+  identity.mutable_who()->set_node(note.who().node());
+  identity.mutable_why()->set_code(note.why().code());
+  pb::Command command;
+  command.set_time_ms(unix_ms);
+  *command.mutable_who() = note.who();
+  *command.mutable_event_note() = note;
+  command.mutable_event_note()->clear_who();
+  return offer(identity.SerializeAsString(), command, now_ns);
+}
+
+bool audit_notes::offer(std::string key, const pb::Command& command, std::uint64_t now_ns) {
   while (!recent_keys_by_time_.empty() &&
          (now_ns - recent_keys_by_time_.front().first >= repeat_after_ns ||
           recent_keys_by_time_.size() > remembered_max)) {
     recent_keys_.erase(recent_keys_by_time_.front().second);
     recent_keys_by_time_.pop_front();
   }
-  pb::Event identity = note.error() == 0 ? note : pb::Event{};
-  identity.clear_who();
-  identity.mutable_who()->set_name(note.who().name());
-  identity.mutable_who()->set_node(note.who().node());
-  identity.mutable_why()->set_code(note.why().code());
-  auto key = identity.SerializeAsString();
   if (recent_keys_.contains(key)) return true;
   if (waiting_.size() >= waiting_max) return false;
   recent_keys_.insert(key);
   recent_keys_by_time_.emplace_back(now_ns, std::move(key));
-  pb::Command command;
-  command.set_time_ms(unix_ms);
-  *command.mutable_who() = note.who();
-  *command.mutable_event_note() = note;
-  command.mutable_event_note()->clear_who();
   waiting_.push_back(to_slice(command));
   return true;
 }

@@ -26,6 +26,7 @@
 
 namespace blixard::pb {
 class AdminRequest;
+class Command;
 class Event;
 class Query;
 class Who;
@@ -58,6 +59,8 @@ class audit_notes {
   /// Queues a note. Returns false if the queue is full. Rejected requests are deduplicated
   /// regardless of their object; otherwise a user without permissions could flood the log.
   bool offer(const pb::Event& note, std::uint64_t now_ns, std::int64_t unix_ms);
+  /// Queues any command, unless one with the same key was queued within the last hour.
+  bool offer(std::string key, const pb::Command& command, std::uint64_t now_ns);
   /// Returns the next command to propose, or nullopt if there is none or one is in flight.
   [[nodiscard]] std::optional<slice> next(std::uint64_t now_ns);
   void answered(bool is_committed, std::uint64_t now_ns);

@@ -6,6 +6,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/routing/router.hpp"
+#include "messages/domain/identities.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
@@ -40,6 +41,20 @@ void router::record_note(const pb::Event& note) {
   if (had_space && !notes_have_space_)
     spdlog::warn("{} audit notes are waiting to be committed: further notes are dropped",
                  audit_notes::waiting_max);
+}
+
+/// A token counts as used while a client is connected with it.
+void router::note_token_use(client_identity& v, std::int64_t now_ms) {
+  constexpr auto interval_ms = static_cast<std::int64_t>(audit_notes::repeat_after_ns / 1'000'000);
+  if (v.category != client_identity::kind::named || v.who.token().empty() ||
+      now_ms - v.used_ms < interval_ms || info_.level.load(std::memory_order_relaxed) < audit_level)
+    return;
+  v.used_ms = now_ms;
+  pb::Command command;
+  command.set_time_ms(now_ms);
+  command.mutable_token_use()->set_id(v.who.token());
+  command.mutable_token_use()->set_from(v.who.from());
+  (void)notes_.offer("token " + v.who.token(), command, now());
 }
 
 void router::receive_note(const frame& offered) {

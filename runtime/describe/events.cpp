@@ -45,6 +45,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kVmAction, pb::VM_DELETE, {"vm.delete", "told to be deleted", "delete it"}},
     {cmd::kVmMove, 0, {"vm.move", "told to migrate", "migrate it"}},
     {cmd::kVmMove, 1, {"vm.move", "told to abort its migration", "abort its migration"}},
+    {cmd::kReplicaMove, 0, {"vm.move_replica", "told to move a replica", "move its replica"}},
     {cmd::kVmSet, 0, {"vm.set", "changed", "change it"}},
     {cmd::kVmUndelete, 0, {"vm.undelete", "restored from the trash", "restore it from the trash"}},
     {cmd::kTrashDelete, 0, {"trash.delete", "deleted from the trash", "delete it from the trash"}},
@@ -53,6 +54,9 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kNodeCordon, 1, {"node.uncordon", "uncordoned", "uncordon it"}},
     {cmd::kNodeDrain, 0, {"node.drain", "told to drain", "drain it"}},
     {cmd::kNodeDrain, 1, {"node.undrain", "told to stop draining", "end its drain"}},
+    {cmd::kMaintenanceStart,
+     0,
+     {"cluster.maintain", "told to maintain its hosts", "maintain its hosts"}},
     {cmd::kDiskCreate, 0, {"disk.create", "created with #", "create it"}},
     {cmd::kDiskAttach, 0, {"disk.attach", "attached to VM $", "attach it to VM $"}},
     {cmd::kDiskDetach, 0, {"disk.detach", "detached", "detach it"}},
@@ -74,6 +78,9 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kNetworkDelete, 0, {"network.delete", "deleted", "delete it"}},
     {cmd::kRuleCreate, 0, {"rule.create", "created", "create it"}},
     {cmd::kRuleDelete, 0, {"rule.delete", "deleted", "delete it"}},
+    {cmd::kServiceCreate, 0, {"service.create", "created", "create it"}},
+    {cmd::kServiceSet, 0, {"service.set", "changed", "change it"}},
+    {cmd::kServiceDelete, 0, {"service.delete", "deleted", "delete it"}},
     {cmd::kPolicyCreate, 0, {"policy.create", "created", "create it"}},
     {cmd::kPolicySet, 0, {"policy.set", "changed", "change it"}},
     {cmd::kPolicySet, 1, {"policy.set", "changed, with new secrets", "set its secrets"}},
@@ -81,6 +88,9 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kPolicyRun, 0, {"policy.run", "told to run now", "run it"}},
     {cmd::kPolicyRun, 1, {"backup.run", "backup requested", "back it up"}},
     {cmd::kPolicyForget, 0, {"policy.forget", "forgot the secrets of $", "forget a target"}},
+    {cmd::kNotifyCreate, 0, {"notify.create", "created", "create it"}},
+    {cmd::kNotifyDelete, 0, {"notify.delete", "deleted", "delete it"}},
+    {cmd::kNotifyTest, 0, {"notify.test", "sent a test message", "test it"}},
     {cmd::kQuotaSet, 0, {"quota.set", "set&", "set&"}},
     {cmd::kQuotaDelete, 0, {"quota.delete", "deleted", "delete it"}},
     {cmd::kClusterSet, 0, {"cluster.set", "set&", "set&"}},
@@ -88,6 +98,9 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kAccessSet, 1, {"access.revoke", "lost its role in $", "revoke its role in $"}},
     {cmd::kAccessSet, 2, {"access.revoke", "lost all its roles", "revoke all its roles"}},
     {cmd::kAccessSet, 3, {"access.delete", "deleted", "delete it"}},
+    {cmd::kAccessSet, 4, {"access.grant", "granted the auditor role", "grant the auditor role"}},
+    {cmd::kSsoSet, 0, {"sso.set", "set up", "set it up"}},
+    {cmd::kSsoDelete, 0, {"sso.delete", "turned off", "turn it off"}},
     {cmd::kTokenCreate, 0, {"token.create", "created for $", "create it for $"}},
     {cmd::kTokenCreate, 1, {"node.invite", "created to invite a host", "invite a host"}},
     {cmd::kTokenRevoke, 0, {"token.revoke", "revoked", "revoke it"}},
@@ -118,6 +131,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::JOB_LIFTED, {"vm.set"}},
     {reason::TOLD_TO_MOVE, {"vm.move"}},
     {reason::TOLD_TO_MOVE_LIVE, {"vm.move"}},
+    {reason::TOLD_TO_MOVE_REPLICA, {"vm.move_replica"}},
     {reason::MOVED_LIVE, {"vm.moved"}},
     {reason::MOVED_WITHOUT, {"vm.moved"}},
     {reason::TRY_FAILED, {"vm.move_retried"}},
@@ -163,12 +177,15 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::NODE_HAS_LEFT, {"node.left", "has left the cluster"}},
     {reason::NODE_RAN_FULL, {"node.disk_full", "its disk is full"}},
     {reason::NODE_HAS_SPACE, {"node.disk_ok", "its disk is writable again"}},
+    {reason::ADDRESS_MOVED, {"service.address_moved"}},
+    {reason::ADDRESS_HAS_NO_NODE, {"service.address_down"}},
     {reason::POOL_FILLING, {"pool.filling"}},
     {reason::POOL_HAS_SPACE, {"pool.has_space"}},
     {reason::POOL_UNAVAILABLE, {"pool.unavailable"}},
     {reason::POOL_AVAILABLE, {"pool.available"}},
     {reason::DISK_MOVED, {"disk.moved"}},
     {reason::DISK_NOT_MOVED, {"disk.move_failed"}},
+    {reason::MAINTENANCE_STEP, {"node.maintenance"}},
     {reason::NODE_EVACUATES, {"node.evacuate"}},
     {reason::NODE_GOT_VOTE, {"node.voter", "is now a voter"}},
     {reason::NODE_LOST_VOTE, {"node.learner", "is no longer a voter"}},
@@ -191,6 +208,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::ASKED_TO_REMOVE_NODE, {"node.remove", "asked to leave", "remove it"}},
     {reason::ASKED_TO_LEAD,
      {"cluster.transfer", "asked to become the leader", "make it the leader"}},
+    {reason::SIGNED_IN, {"sso.sign_in", "signed in", "sign in without a role"}},
     {reason::ASKED_FOR_SNAPSHOT,
      {"cluster.snapshot", "Raft snapshot requested", "take a Raft snapshot"}},
 });
@@ -249,14 +267,26 @@ std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
   if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + time;
   if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + time;
   if (field == s::kShutdownDrainSecondsFieldNumber) return "--shutdown-drain " + time;
+  if (field == s::kNotifyAfterSecondsFieldNumber) return "--notify-after " + time;
   return "--verify-every " + time;
 }
 
 std::string network_setting(std::uint64_t field, std::uint64_t value) {
   using n = pb::Network;
   if (field == n::kNatFieldNumber) return value != 0 ? "NAT to on" : "NAT to off";
+  if (field == n::kFirewallFieldNumber) return value != 0 ? "firewall to on" : "firewall to off";
+  if (field == n::kInboundFieldNumber || field == n::kOutboundFieldNumber)
+    return std::string{field == n::kInboundFieldNumber ? "inbound" : "outbound"} + " policy to " +
+           (value == pb::TRAFFIC_ALLOW  ? "allow"
+            : value == pb::TRAFFIC_DENY ? "deny"
+                                        : "tenant");
   return (field == n::kDnsFieldNumber        ? "DNS servers"
           : field == n::kReservedFieldNumber ? "reserved addresses"
+          : field == n::kRangesFieldNumber   ? "address ranges"
+          : field == n::kFloatingFieldNumber ? "floating addresses"
+          : field == n::kGatewayFieldNumber  ? "gateway"
+          : field == n::kGateway6FieldNumber ? "IPv6 gateway"
+          : field == n::kSubnet6FieldNumber  ? "IPv6 subnet"
                                              : "tenants") +
          std::string{value == 0 ? " to none" : ""};
 }
@@ -378,7 +408,7 @@ std::string failure_text(std::uint32_t number) {
     case errc::not_found:
       return "not found";
     case errc::already_exists:
-      return "the name is taken";
+      return "the name, address or port is taken";
     case errc::quota_exceeded:
       return "a quota or limit was reached";
     case errc::unplaceable:
@@ -415,6 +445,7 @@ std::string subject_text(const pb::Event& event, const text_context& v) {
   const auto& resource = event.noun();
   if (resource == "node") return v.node(event.node());
   if (event.name().empty()) return resource;
+  if (event.why().code() == reason::SIGNED_IN) return event.name();
   const bool is_of_tenant = (resource == "vm" || resource == "disk") && !event.tenant().empty() &&
                             event.tenant() != default_tenant;
   return (resource == "vm" ? "" : resource + " ") +
@@ -439,6 +470,9 @@ std::string event_sentence(const text_context& v, const reason& why) {
                                 : "`" + command_name(why, ' ') + "` was run";
     case reason::CHANGED:
       return changes_text(why);
+    case reason::SIGNED_IN:
+      return "signed in with session " + name_of(why, 2) + ", as subject " +
+             quote(name_of(why, 1)) + " of " + quote(name_of(why, 0));
     case reason::LACKS_ROLE:
       return missing_role_text(why);
     case reason::MORE_EVENTS:

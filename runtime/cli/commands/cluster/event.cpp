@@ -9,6 +9,7 @@
 #include <array>
 #include <utility>
 
+#include "messages/domain/identities.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -65,6 +66,9 @@ constexpr auto event_list_flags = with_filters(std::array{
     flag_spec{.name = "-n",
               .value = "N",
               .help = "show the newest N events, or the first N with --from [50]"},
+    flag_spec{.name = "--until",
+              .value = "TIME",
+              .help = "show only events older than TIME, such as 30m or 12h"},
     flag_spec{.name = "--wait", .value = "TIME", .help = "wait up to TIME for new events"}, wide,
     stale});
 constexpr auto follow_flags = with_filters(std::array{
@@ -114,6 +118,13 @@ tl::expected<pb::EventList, error> event_filter(const invocation& i, std::int64_
   const auto since = time_flag(i, "--since");
   if (!since) return tl::unexpected(since.error());
   if (i.has("--since")) out.set_since_ms(now_ms - static_cast<std::int64_t>(*since));
+  const auto until = time_flag(i, "--until");
+  if (!until) return tl::unexpected(until.error());
+  if (i.has("--until")) out.set_until_ms(now_ms - static_cast<std::int64_t>(*until));
+  if (i.has("--until") && i.has("--since") && *until >= *since)
+    return refuse("--until must be more recent than --since",
+                  "both count back from now, as in --since 2h --until 1h");
+  if (i.has("--until") && i.has("--wait")) return refuse("give --until or --wait, not both");
   if (const auto ok = fill_cursor_and_limit(i, out); !ok) return tl::unexpected(ok.error());
   const auto wait = time_flag(i, "--wait");
   if (!wait) return tl::unexpected(wait.error());
@@ -222,6 +233,7 @@ class event_follower final : public procedure {
 };
 
 std::unique_ptr<procedure> make_follower(const procedure_plan& plan) {
+  if (plan.inv.has("--until")) return make_level_gated(plan, audit_level);
   if (!follows_events(plan.inv) && !plan.inv.has("--wait")) return nullptr;
   return std::make_unique<event_follower>(plan);
 }
@@ -243,6 +255,32 @@ std::vector<std::string> job_output_lines(const pb::Event& e) {
   return {e.why().names().begin(), e.why().names().end()};
 }
 
+std::string changed_value_text(const pb::Event::Change& change, const std::string& value) {
+  const auto number = parse_unsigned(value);
+  const auto& setting = change.setting();
+  if (number && setting.ends_with("bytes")) return format_size(*number);
+  if (number && setting.ends_with("_seconds") && *number <= UINT32_MAX)
+    return format_duration_ms(*number * 1000);
+  return value.empty() ? "(unset)" : value;
+}
+
+/// Returns the lines to print below an event: a job's last output, and the changed settings.
+std::vector<std::string> detail_lines(const pb::Event& e) {
+  auto out = job_output_lines(e);
+  for (const auto& c : e.changes())
+    out.push_back(c.setting() + ": " +
+                  (c.is_secret() ? "changed (not recorded)"
+                                 : changed_value_text(c, c.before()) + " -> " +
+                                       changed_value_text(c, c.after())));
+  return out;
+}
+
+json change_json(const pb::Event::Change& c) {
+  return {{"setting", c.setting()},
+          {"old", c.is_secret() ? json(nullptr) : json(c.before())},
+          {"new", c.is_secret() ? json(nullptr) : json(c.after())}};
+}
+
 /// Formats an event for `event follow`. The columns have fixed widths, because events are printed
 /// as they arrive.
 std::string event_line(const pb::Event& e, bool is_wide) {
@@ -254,7 +292,7 @@ std::string event_line(const pb::Event& e, bool is_wide) {
   if (is_wide) out += padded(printable(from_text(e.who())), 21) + padded(printable(e.kind()), 16);
   const std::string indent(display_width(out), ' ');
   out += printable(e.text()) + "\n";
-  for (const auto& line : job_output_lines(e)) out += indent + "| " + printable(line) + "\n";
+  for (const auto& line : detail_lines(e)) out += indent + "| " + printable(line) + "\n";
   return out;
 }
 
@@ -278,7 +316,7 @@ std::string events_text(const command_result& r, const invocation& inv, std::siz
     row.push_back(printable(e.text()));
     table.add(row);
     std::ranges::fill(row, std::string{});
-    for (const auto& line : job_output_lines(e)) {
+    for (const auto& line : detail_lines(e)) {
       row.back() = "| " + printable(line);
       table.add(row);
     }
@@ -302,7 +340,8 @@ json event_json(const pb::Event& e) {
           {"from", e.who().from()},
           {"token", e.who().token()},
           {"exit_code", exit_code ? json(*exit_code) : json(nullptr)},
-          {"output", job_output_lines(e)}};
+          {"output", job_output_lines(e)},
+          {"changes", list_json("changes", e.changes(), change_json).front()}};
 }
 
 json list_of_events(const command_result& r, const invocation* /*inv*/) {

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/identities.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -81,11 +82,13 @@ command_summary settings_summary(const pb::ClusterSettings& set, std::uint32_t l
     add_setting(out, s::kResyncBandwidthFieldNumber, set.resync_bandwidth());
   if (set.has_migration_bandwidth())
     add_setting(out, s::kMigrationBandwidthFieldNumber, set.migration_bandwidth());
+  if (set.has_notify_after_seconds())
+    add_setting(out, s::kNotifyAfterSecondsFieldNumber, set.notify_after_seconds());
   return out;
 }
 
 /// For settings that are lists, records only the length.
-command_summary network_summary(const pb::NetworkSet& set) {
+command_summary network_summary(const pb::NetworkSet& set, std::uint32_t level) {
   using n = pb::Network;
   const auto& network = set.network();
   command_summary out{.about = {"network", {}, network.name()}};
@@ -98,14 +101,25 @@ command_summary network_summary(const pb::NetworkSet& set) {
                                      {n::kReservedFieldNumber, network.reserved_size()},
                                      {n::kTenantsFieldNumber, network.tenants_size()}})
     if (is_given(field)) add_setting(out, field, static_cast<std::uint64_t>(value));
+  if (level < lans_level) return out;
+  for (const auto& [field, value] : {std::pair{n::kFirewallFieldNumber, network.firewall() ? 1 : 0},
+                                     {n::kInboundFieldNumber, network.inbound()},
+                                     {n::kOutboundFieldNumber, network.outbound()},
+                                     {n::kRangesFieldNumber, network.ranges_size()},
+                                     {n::kFloatingFieldNumber, network.floating_size()},
+                                     {n::kGatewayFieldNumber, network.gateway().empty() ? 0 : 1},
+                                     {n::kGateway6FieldNumber, network.gateway6().empty() ? 0 : 1},
+                                     {n::kSubnet6FieldNumber, network.subnet6().empty() ? 0 : 1}})
+    if (is_given(field)) add_setting(out, field, static_cast<std::uint64_t>(value));
   return out;
 }
 
-command_summary access_summary(const pb::AccessSet& set) {
-  const std::uint64_t variant = set.forget()                  ? 3
-                                : set.role() != pb::ROLE_NONE ? 0
-                                : set.tenant().empty()        ? 2
-                                                              : 1;
+command_summary access_summary(const pb::AccessSet& set, std::uint32_t level) {
+  const std::uint64_t variant = set.forget()                           ? 3
+                                : set.audits() && level >= audit_level ? 4
+                                : set.role() != pb::ROLE_NONE          ? 0
+                                : set.tenant().empty()                 ? 2
+                                                                       : 1;
   return {.about = {"access", tenant_or_none(set.tenant()), set.name()},
           .n = {0, variant, static_cast<std::uint64_t>(set.role())},
           .numbers = 3,
@@ -209,6 +223,8 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
     case cmd::kVmMove:
       return tenant_object_summary("vm", c.vm_move(),
                                    c.vm_move().to() == 0 && !c.vm_move().anywhere() ? 1 : 0);
+    case cmd::kReplicaMove:
+      return tenant_object_summary("vm", c.replica_move());
     case cmd::kVmSet:
       return tenant_object_summary("vm", c.vm_set());
     case cmd::kVmUndelete: {
@@ -259,12 +275,14 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
     case cmd::kNodeDrain:
       return {.about = {"node", {}, {}, c.node_drain().node()},
               .n = {0, c.node_drain().drain() ? 0U : 1U}};
+    case cmd::kMaintenanceStart:
+      return {.about = {"cluster"}};
     case cmd::kImageAdd:
       return image_summary(c.image_add().image(), c.image_add().node());
     case cmd::kImageDelete:
       return image_summary_by_name(t, c.image_delete());
     case cmd::kNetworkSet:
-      return network_summary(c.network_set());
+      return network_summary(c.network_set(), t.level());
     case cmd::kRuleCreate:
       return {.about = {"rule", tenant_or_default(c.rule_create().to_tenant()),
                         c.rule_create().name()}};
@@ -279,7 +297,9 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
     case cmd::kClusterSet:
       return settings_summary(c.cluster_set(), t.level());
     case cmd::kAccessSet:
-      return access_summary(c.access_set());
+      return access_summary(c.access_set(), t.level());
+    case cmd::kSsoSet:
+      return {.about = {"sso"}};
     case cmd::kTokenCreate:
       return token_summary(c.token_create());
     case cmd::kHostClaim:

@@ -21,7 +21,7 @@ struct command_summary {
   std::string generated_name = {};  // an id as text; if set, replaces about.name
   /// The field number in pb::Command, then a variant (runtime/describe/events.cpp), then a size, a
   /// role, or settings as pairs of field number and value.
-  std::array<std::uint64_t, 18> n = {};  // enough for all settings of `cluster set`
+  std::array<std::uint64_t, 26> n = {};  // enough for all settings of `network set`
   std::size_t numbers = 2;
   std::string_view detail = {};  // the only entry of pb::Why.names; empty if there is none
 

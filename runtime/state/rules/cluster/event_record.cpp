@@ -123,6 +123,7 @@ class recorder {
                    std::uint32_t times = 0) {
     const bool is_attributed =
         !t_.has_pending_event || t_.scratch.has_event_note() || why.code() == reason::COMMAND ||
+        why.code() == reason::SIGNED_IN ||
         t_.caller_permissions.sees(what.tenant.empty() ? everywhere : what.tenant);
     add(what, why, error, times, is_attributed);
   }
@@ -146,9 +147,21 @@ class recorder {
     event_.number(pb::Event::kErrorFieldNumber, error);
     event_.submessage(pb::Event::kWhyFieldNumber, why);
     event_.number(pb::Event::kTimesFieldNumber, times);
+    const auto changes = take_changes(what);
     field_encoder item;
-    item.begin_submessage(pb::EventItems::kItemsFieldNumber, event_.encoded().size());
-    table_.open_bytes().append(item.encoded()).append(event_.encoded());
+    item.begin_submessage(pb::EventItems::kItemsFieldNumber,
+                          event_.encoded().size() + changes.size());
+    table_.open_bytes().append(item.encoded()).append(event_.encoded()).append(changes);
+  }
+
+  /// Returns the encoded changes of the command, for the first event about the command's subject.
+  std::string take_changes(const event_subject& what) {
+    if (t_.pending_changes.changes().empty()) return {};
+    const auto summary = summary_of(t_, t_.scratch);
+    if (what.resource != summary.about.resource || what.name != summary.name() ||
+        what.tenant != summary.about.tenant)
+      return {};
+    return std::exchange(t_.pending_changes, {}).SerializeAsString();
   }
 
   void add(const pb::Event& e) {

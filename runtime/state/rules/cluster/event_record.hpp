@@ -31,6 +31,7 @@ inline void record_events(machine::tables& t, std::uint32_t error) {
   write_events(t, error);
   t.has_pending_event = false;
   t.pending_events.clear();
+  t.pending_changes.clear_changes();
   t.vms_and_nodes.replaced().vms.clear();
   t.vms_and_nodes.replaced().nodes.clear();
 }

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/alerts.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/describe/events.hpp"
@@ -40,10 +41,6 @@ std::vector<std::string_view> events_in(const pb::EventPage& page) {
     out.push_back(bytes.substr(at, static_cast<std::size_t>(size)));
   }
   return out;
-}
-
-bool is_of_kind(const std::string& kind, const std::string& wanted) {
-  return kind.starts_with(wanted) && (kind.size() == wanted.size() || kind[wanted.size()] == '.');
 }
 
 /// Lists the events that follow `after`. Without `after`, it first scans backwards from the end to
@@ -146,6 +143,7 @@ class event_listing final : public chunked_listing {
 
   [[nodiscard]] bool matches_filter(const pb::Event& e) const {
     if (e.time_ms() < q_.since_ms() || (q_.failed() && e.error() == 0)) return false;
+    if (q_.until_ms() != 0 && e.time_ms() > q_.until_ms()) return false;
     if (!q_.by().empty() && (!e.has_who() || name_of(e.who()) != q_.by())) return false;
     // The dropped events could match any of the remaining filters, so always show this marker.
     if (e.why().code() == reason::MORE_EVENTS) return true;
@@ -166,9 +164,11 @@ class event_listing final : public chunked_listing {
     return std::ranges::any_of(q_.kinds(), [&](const auto& one) { return is_of_kind(kind, one); });
   }
 
-  /// Adds the event to the response. Only admins see the address and token of other callers.
+  /// Adds the event to the response. Only admins and auditors see the address and token of other
+  /// callers.
   void show() {
-    if (event_.has_who() && !is_callers_event(event_) && role_for(event_) != pb::ROLE_ADMIN) {
+    if (event_.has_who() && !is_callers_event(event_) && role_for(event_) != pb::ROLE_ADMIN &&
+        !caller_.audits()) {
       event_.mutable_who()->clear_from();
       event_.mutable_who()->clear_token();
       if (role_for(event_) == pb::ROLE_NONE) event_.clear_who();

@@ -114,11 +114,11 @@ TEST(event_follow, prints_one_json_object_per_event_and_per_gap) {
       r.json(),
       R"({"index":8,"time_ms":0,"who":"","kind":"events.gap","tenant":"","name":"","node":0,)"
       R"("error":null,"text":"events before index 9 have been discarded","from":"","token":"",)"
-      R"("exit_code":null,"output":[]})"
+      R"("exit_code":null,"output":[],"changes":[]})"
       "\n"
       R"({"index":12,"time_ms":1000,"who":"alice","kind":"vm.stop","tenant":"shop","name":"web",)"
       R"("node":2,"error":null,"text":"shop/web: told to stop","from":"","token":"",)"
-      R"("exit_code":null,"output":[]})");
+      R"("exit_code":null,"output":[],"changes":[]})");
 }
 
 }  // namespace

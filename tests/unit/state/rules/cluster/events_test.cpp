@@ -189,12 +189,13 @@ TEST_F(events, rejected_and_failed_commands_record_the_reason) {
   EXPECT_EQ(list("failed: true").items(0).error(), std::uint32_t{13});
   EXPECT_THAT(
       updates(),
-      ElementsAre("bob vm.delete shop/web: refused to delete it: bob is viewer in shop, and that "
-                  "requires the operator role",
-                  "alice vm.create shop/web: could not create it: the name is taken",
-                  StartsWith("alice vm.create shop/big: could not create it: "),
-                  "alice vm.create shop/k: refused to create it: alice has no role in '*', and "
-                  "that requires the admin role"));
+      ElementsAre(
+          "bob vm.delete shop/web: refused to delete it: bob is viewer in shop, and that "
+          "requires the operator role",
+          "alice vm.create shop/web: could not create it: the name, address or port is taken",
+          StartsWith("alice vm.create shop/big: could not create it: "),
+          "alice vm.create shop/k: refused to create it: alice has no role in '*', and "
+          "that requires the admin role"));
 }
 
 TEST_F(events, contain_no_secrets_or_raw_escape_sequences_from_a_command) {
