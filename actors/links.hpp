@@ -44,8 +44,9 @@ struct permissions_view;
 struct backup_view;
 }  // namespace blixard::state
 namespace blixard::network {
+class floating_addresses;
 class host_network;
-}
+}  // namespace blixard::network
 
 namespace blixard::actors {
 
@@ -149,6 +150,7 @@ struct shared_info {
   std::int64_t replica_timeout_ms = 600'000;
   /// Manages the VM networks on this host; null if the node has none.
   network::host_network* network = nullptr;
+  network::floating_addresses* floating = nullptr;  // null only in tests
   /// Records the resource usage of this host and its VMs; null if nothing is recorded.
   const stats::recorder* recorder = nullptr;
   /// Replicates detached disks; null if this node does not.

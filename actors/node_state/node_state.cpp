@@ -13,12 +13,14 @@
 #include "actors/watchdog.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/config/config.hpp"
+#include "runtime/base/os/home.hpp"
 #include "runtime/base/os/leak_at_exit.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/net/io/loop.hpp"
 #include "runtime/network/host/host_network.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/data/backup_view.hpp"
 #include "runtime/state/tables/host_view.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
@@ -32,6 +34,7 @@ constexpr request_id register_request{
     static_cast<std::uint64_t>(consensus::proposal_purpose::registers)};
 constexpr request_id lease_request{100};
 constexpr request_id down_request{101};
+constexpr request_id report_request{102};
 constexpr std::uint64_t ticks_per_node_count = 4;
 constexpr std::uint64_t usual_lease_ns = std::chrono::nanoseconds(limits::lease_duration).count();
 
@@ -50,6 +53,8 @@ node_state::node_state(caf::actor_config& config, host* where, const links& to, 
       machine_(replica_.state()),
       reader_(system(), to, info, metrics_, machine_, std::move(accepts_answers)),
       controllers_(*this, replica_, info.replica_timeout_ms),
+      host_agent_(info.self, info.cluster, path_variable("BLIXARD_MAINTENANCE_ROOT")),
+      dispatcher_(info.self, info.cluster),
       loop_(loop),
       on_nodes_(std::move(on_nodes)) {
   set_exception_handler(must_not_throw("node-state"));
@@ -179,7 +184,11 @@ void node_state::vms_changed(vm_update&& changed) {
 void node_state::state_applied(log_index index) {
   const bool registered = replica_.registration().registered();
   info_.registered.store(registered, std::memory_order_release);
-  if (info_.network != nullptr) info_.network->update(machine_.for_hosts(), registered);
+  if (info_.network != nullptr) {
+    auto view = machine_.for_hosts();
+    if (info_.floating != nullptr && registered) info_.floating->update(view);
+    info_.network->update(std::move(view), registered);
+  }
   send(to_.raft, applied_up_to{index});
 }
 
@@ -253,11 +262,15 @@ void node_state::tick() {
   reader_.request_survey();
   if (info_.evacuates.load(std::memory_order_acquire))
     info_.evacuated.store(!state::can_evacuate(machine_, info_.self), std::memory_order_release);
+  report_released_addresses(now.unix_ms);
+  serve_maintenance(now);
+  send_notifications(now);
   replica_.tick();
   if (loop_ == nullptr) end_of_turn();
   const bool leads = info_.flags->is_leader();
   const auto witnesses = leads ? up_to_date_witnesses(info_) : std::vector<std::uint64_t>{};
-  controllers_.tick({info_.flags->leader(), leads, info_.witness, witnesses}, now);
+  controllers_.tick(
+      {info_.flags->leader(), leads, info_.witness, witnesses, current_node_view(info_)}, now);
 }
 
 void node_state::propose(consensus::proposal_purpose why, slice command) {
@@ -271,6 +284,7 @@ consensus::registration::moment node_state::moment() const {
   std::vector<std::string> problems;
   if (info_.network != nullptr)
     for (const auto& one : info_.network->problems()) problems.push_back(vm::clean_line(one));
+  const auto lans = info_.network != nullptr ? info_.network->lans() : pb::NodeLans{};
   return {.now_ns = net::monotonic_ns(),
           .boottime_ns = net::boottime_ns(),
           .unix_ms = unix_time_ms(),
@@ -283,7 +297,9 @@ consensus::registration::moment node_state::moment() const {
                                ? std::string{}
                                : vm::clean_line(self_->guest_missing()),
           .network_reason = vm::clean_line(self_->network_reason()),
-          .network_problems = std::move(problems)};
+          .network_problems = std::move(problems),
+          .lans = lans ? std::make_shared<const pb::NodeLans>(*lans) : nullptr,
+          .has_maintenance_hook = host_agent_.has_hook()};
 }
 
 void node_state::update_level() {
@@ -292,6 +308,46 @@ void node_state::update_level() {
   // This node was started with an older version after the cluster's feature level had risen.
   if (level > limits::level && info_.fatal != nullptr)
     info_.fatal(static_cast<int>(exit_code::format_too_new), state::too_new(level));
+}
+
+/// A node without VM networking may still have to release an address from its previous run.
+void node_state::report_released_addresses(std::int64_t unix_ms) {
+  if (info_.floating == nullptr || !replica_.registration().registered()) return;
+  info_.floating->update(machine_.for_hosts());
+  for (auto& release : info_.floating->take_releases()) {
+    pb::Command c;
+    c.set_time_ms(unix_ms);
+    *c.mutable_address_release() = std::move(release);
+    send_command(to_slice(c), report_request);
+  }
+}
+
+/// Until this process has registered, its state may be old, and show a step that is long over.
+void node_state::serve_maintenance(const consensus::registration::moment& now) {
+  const bool is_current = replica_.registration().registered() && info_.flags->leader();
+  const auto* running = is_current ? state::running_maintenance(machine_.contents()) : nullptr;
+  auto report = host_agent_.tick(running, now.now_ns);
+  if (!report) return;
+  pb::Command c;
+  c.set_time_ms(now.unix_ms);
+  *c.mutable_maintenance_update() = std::move(*report);
+  send_command(to_slice(c), report_request);
+}
+
+void node_state::send_notifications(const consensus::registration::moment& now) {
+  const bool has_leader = static_cast<bool>(info_.flags->leader());
+  const notifications::dispatcher::moment at{
+      .unix_ms = now.unix_ms,
+      .now_ns = now.now_ns,
+      .leads = info_.flags->is_leader(),
+      .has_leader = has_leader,
+      .is_spokesman = !has_leader && is_lowest_reachable_node(info_)};
+  for (auto& result : dispatcher_.tick(machine_, at)) {
+    pb::Command c;
+    c.set_time_ms(now.unix_ms);
+    *c.mutable_notify_result() = std::move(result);
+    send_command(to_slice(c), report_request);
+  }
 }
 
 void node_state::request_longer_lease() {

@@ -20,7 +20,9 @@
 #include "actors/node_state/state_reader.hpp"
 #include "runtime/consensus/controllers/controllers.hpp"
 #include "runtime/consensus/member/state_replica.hpp"
+#include "runtime/maintenance/host_agent.hpp"
 #include "runtime/net/io/loop.hpp"
+#include "runtime/notifications/dispatcher.hpp"
 
 namespace blixard::actors {
 
@@ -77,6 +79,9 @@ class node_state final : public hosted<state_actor::base>,
   void tick();
   void publish_registered_disk();
   [[nodiscard]] consensus::registration::moment moment() const;
+  void report_released_addresses(std::int64_t unix_ms);
+  void serve_maintenance(const consensus::registration::moment& now);
+  void send_notifications(const consensus::registration::moment& now);
   void request_longer_lease();
   /// Proposes a command. Does nothing if the command is empty.
   void send_command(slice command, request_id id);
@@ -97,6 +102,8 @@ class node_state final : public hosted<state_actor::base>,
   state_status published_;
   std::string refusal_;  // why the last registration was rejected; empty if it was not
   consensus::controllers controllers_;
+  maintenance::host_agent host_agent_;
+  notifications::dispatcher dispatcher_;
   net::loop* loop_;
   const std::function<void(const state::inventory&)> on_nodes_;
 };

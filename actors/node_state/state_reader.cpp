@@ -13,6 +13,7 @@
 #include "actors/node_state/series_reader.hpp"
 #include "actors/node_state/status.hpp"
 #include "actors/post.hpp"
+#include "messages/domain/restores.hpp"
 #include "messages/guest_limits.hpp"
 #include "metrics/registry.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -189,6 +190,7 @@ const state_reader::rule* state_reader::find_rule(pb::Query::QCase what) {
       rule{q::kTop, uses::data, needs::any_role, &state_reader::answer_stats},
       rule{q::kVmFigures, uses::data, needs::vm_viewer, &state_reader::answer_stats},
       rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
+      rule{q::kSignIn, uses::data, needs::nothing, &state_reader::sign_in},
       rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_enrollment},
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_enrollment},
       rule{q::kTrial, uses::data, needs::any_operator, &state_reader::dry_run},
@@ -603,12 +605,12 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }
 
-/// A snapshot is taken on the VM's node. If the VM has no node, or is stopped on an unreachable
-/// node, the snapshot is taken on a node that has its disks, or on this node if none has.
-void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
-                            const frame_ptr& frame) {
-  const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
-  if (!vm) return answer(from, vm_not_found_answer(wanted.tenant(), wanted.vm()));
+/// A job that needs a VM's disks runs on the VM's node. If the VM has no node, or is stopped on an
+/// unreachable node, the job runs on a node that has its disks, or on this node if none has.
+void state_reader::start_job_near_disks(const origin& from, const std::string& tenant,
+                                        const std::string& name, const frame_ptr& frame) {
+  const auto vm = machine_.vm(tenant, name);
+  if (!vm) return answer(from, vm_not_found_answer(tenant, name));
   const auto take_on = [&](node_id node) {
     if (node != info_.self) return forward_to_node(from, *vm, frame, node);
     post(to_.images, local_query{from, with_own_memory(frame)});
@@ -621,7 +623,7 @@ void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
     return take_on(info_.self);
   const auto fail = [&](std::uint64_t node, const char* why, const char* hint) {
     refuse(from, make_error(errc::unavailable,
-                            "the disks of VM '" + wanted.vm() + "' are on node " +
+                            "the disks of VM '" + name + "' are on node " +
                                 state::names_of(*machine_.inventory())(node) + ", which " + why,
                             hint));
   };
@@ -637,8 +639,12 @@ void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
 /// Handles queries about image files and image jobs.
 void state_reader::answer_image_query(const origin& from, const pb::Query& q,
                                       const frame_ptr& frame) {
-  if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
+  if (const auto& take = q.job_start().snapshot(); q.job_start().has_snapshot())
+    return start_job_near_disks(from, take.tenant(), take.vm(), frame);
   if (q.job_start().has_restore()) sync_backup_targets(machine_, info_);
+  const auto& fetch = q.job_start().restore();
+  if (fetch.has_attach() || (fetch.restore().replace() && !fetch.restore().accept_loss()))
+    return start_job_near_disks(from, fetch.tenant(), target_vm_of(fetch), frame);
   post(to_.images, local_query{from, with_own_memory(frame)});
 }
 
@@ -655,39 +661,6 @@ void state_reader::metrics_text(const origin& from, const pb::Query& q,
   complete_header(head);
   head.set_index(machine_.applied_index().value());
   system_.spawn<series_reader>(to_, *info_.registry, from, std::move(head), q.metrics().filter());
-}
-
-void state_reader::digest(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
-  const log_index wanted{q.digest().index()};
-  if (wanted > machine_.applied_index()) {
-    if (digests_.size() >= digests_max) {
-      auto e = make_error(errc::overloaded, "too many clients are waiting for a digest");
-      e.retry_after_ms = 100;
-      refuse(from, e);
-      return;
-    }
-    digests_.push_back({wanted, from});
-    return;
-  }
-  send_digest(from);
-}
-
-void state_reader::send_digest(const origin& to) {
-  pb::Query q;
-  q.mutable_digest();
-  pb::Answer a;
-  machine_.answer(q, a);
-  complete_header(a);
-  answer(to, a);
-}
-
-void state_reader::entry_applied() {
-  if (digests_.empty()) return;
-  std::erase_if(digests_, [this](const waiting_digest& w) {
-    if (w.index > machine_.applied_index()) return false;
-    send_digest(w.from);
-    return true;
-  });
 }
 
 void state_reader::expire(std::uint64_t now_ns) {

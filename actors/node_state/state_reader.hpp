@@ -98,6 +98,7 @@ class state_reader {
   void ask_raft(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_enrollment(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void sign_in(const origin& from, const pb::Query& q, const frame_ptr& frame);  // sign_in.cpp
   void dry_run(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] static frame_ptr delegate_to_peer(const origin& from, const pb::Answer& head);
@@ -123,7 +124,8 @@ class state_reader {
   [[nodiscard]] vm_ptr local_vm_or_forward(const origin& from, const pb::VmRef& vm,
                                            const char* consequence, const frame_ptr& frame);
   void forward_to_node(const origin& from, const pb::Vm& vm, const frame_ptr& frame, node_id where);
-  void snapshot(const origin& from, const pb::SnapshotTake& wanted, const frame_ptr& frame);
+  void start_job_near_disks(const origin& from, const std::string& tenant, const std::string& name,
+                            const frame_ptr& frame);
   void answer_image_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer_store_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
@@ -146,6 +148,7 @@ class state_reader {
   dry_runs dry_runs_{to_, info_};
   const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();
   const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
+  const std::shared_ptr<std::atomic<int>> sign_ins_ = std::make_shared<std::atomic<int>>(0);
 };
 
 }  // namespace blixard::actors

@@ -116,6 +116,14 @@ void complete_status(const raft_view& view, const shared_info& info, const state
   set_node_totals(count_nodes(nodes, node_view), *status.mutable_summary());
 }
 
+bool is_lowest_reachable_node(const shared_info& info) {
+  const auto raft = info.raft.load();
+  const auto view = info.links.load();
+  return !raft || !view || std::ranges::none_of(view->links, [&](const link_view::one& l) {
+    return l.node < info.self && l.connected && !l.silent && !raft->conf.is_witness(l.node);
+  });
+}
+
 std::vector<std::uint64_t> up_to_date_witnesses(const shared_info& info) {
   std::vector<std::uint64_t> out;
   const auto raft = info.raft.load();

@@ -26,4 +26,7 @@ void complete_status(const raft_view& view, const shared_info& info, const state
 /// level from their handshake is used instead.
 [[nodiscard]] std::vector<std::uint64_t> up_to_date_witnesses(const shared_info& info);
 
+/// Returns true if this node is not connected to a node that has data and a lower id.
+[[nodiscard]] bool is_lowest_reachable_node(const shared_info& info);
+
 }  // namespace blixard::actors

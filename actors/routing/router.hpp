@@ -203,6 +203,7 @@ class router final : public hosted<router_actor::base> {
   [[nodiscard]] frame_ptr admin_with_identity(const pb::Who* who, frame_ptr f);
   void note_denial(const client_identity& v, const frame& f, state::subject about);
   void record_note(const pb::Event& note);
+  void note_token_use(client_identity& v, std::int64_t now_ms);
   void receive_note(const frame& offered);
   void propose_note();
   void note_answered(const frame& answer);

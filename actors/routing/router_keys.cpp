@@ -18,7 +18,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/system.hpp"
 #include "runtime/state/core/inventory.hpp"
-#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 
 namespace blixard::actors {

@@ -19,6 +19,12 @@ std::string firmware_sentence(const reason& why) {
       return "gets Microsoft's 2023 secure boot keys at its next start";
     case reason::RESETS_VARIABLES:
       return "gets new UEFI variables at its next start";
+    case reason::LACKS_SWTPM:
+      return "does not have swtpm, which is required for a TPM";
+    case reason::GOT_NEW_TPM:
+      return "got a new TPM: the keys in the previous one are lost";
+    case reason::HAS_VIRTIO_DRIVER:
+      return "its guest has the virtio driver: its disk switches to virtio at the next start";
     default:
       return {};
   }

@@ -1,4 +1,4 @@
-// Sentences about VM firmware. Internal to runtime/describe.
+// Sentences about a VM's firmware, its TPM, and Windows guests. Internal to runtime/describe.
 #pragma once
 
 #include <string>

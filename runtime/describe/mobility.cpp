@@ -54,6 +54,7 @@ std::string cannot_return_text(const text_context& v, const reason& why) {
   const auto node = v.node(number_of(why, 0));
   if (number_of(why, 1) == 0) return "does not fit on " + node;
   if (number_of(why, 1) == 1) return "cannot leave its current node";
+  if (number_of(why, 1) == 3) return "cannot migrate live to " + node;
   return "is stopped, and " + node + " has no replica of its disk";
 }
 
@@ -85,6 +86,10 @@ std::string mobility_sentence(const text_context& v, const reason& why) {
       return cannot_return_text(v, why);
     case reason::NODE_EVACUATES:
       return "its host is shutting down: VMs are migrated live first where possible";
+    case reason::NO_REPLICA_NODE:
+      return number_of(why, 0) == 1
+                 ? "has no replica on another node"
+                 : "fits on no other node that has an in-sync replica of its disk";
     case reason::NO_ROOM_BY_COPY:
       return "is stopped, and no node with a replica of its disk can take it";
     default:

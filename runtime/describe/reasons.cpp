@@ -11,6 +11,7 @@
 #include "runtime/describe/guest_identity.hpp"
 #include "runtime/describe/health.hpp"
 #include "runtime/describe/jobs.hpp"
+#include "runtime/describe/maintenance.hpp"
 #include "runtime/describe/memory.hpp"
 #include "runtime/describe/migrations.hpp"
 #include "runtime/describe/mobility.hpp"
@@ -19,7 +20,6 @@
 #include "runtime/describe/suspension.hpp"
 #include "runtime/describe/tasks.hpp"
 #include "runtime/describe/text.hpp"
-#include "runtime/describe/tpm.hpp"
 #include "runtime/describe/warm.hpp"
 
 namespace blixard::describe {
@@ -333,6 +333,13 @@ std::string disk_sentence(const text_context& v, const reason& why) {
   }
 }
 
+std::string service_sentence(const text_context& v, const reason& why) {
+  if (why.code() == reason::ADDRESS_MOVED)
+    return v.node(number_of(why, 0)) + " now holds the address " + name_of(why, 0);
+  if (why.code() != reason::ADDRESS_HAS_NO_NODE) return {};
+  return "no node can hold the address " + name_of(why, 0);
+}
+
 std::string node_sentence(const text_context& v, const reason& why) {
   const auto first = number_of(why, 0);
   switch (why.code()) {
@@ -533,12 +540,13 @@ std::string sentence_for(const reason& why, std::uint32_t level, const namer& na
   if (out.empty()) out = firmware_sentence(why);
   if (out.empty()) out = memory_sentence(v, why);
   if (out.empty()) out = data_safety_sentence(v, why);
+  if (out.empty()) out = service_sentence(v, why);
   if (out.empty()) out = job_sentence(why, cause);
   if (out.empty()) out = policy_sentence(why, cause);
   if (out.empty()) out = task_sentence(v, why, cause);
+  if (out.empty()) out = maintenance_sentence(v, why, cause);
   if (out.empty()) out = migration_sentence(v, why, cause);
   if (out.empty()) out = mobility_sentence(v, why);
-  if (out.empty()) out = tpm_sentence(why);
   if (out.empty()) out = warm_start_sentence(v, why, cause);
   if (out.empty()) out = restore_sentence(why, cause);
   if (out.empty()) out = suspension_sentence(v, why, cause);

@@ -14,7 +14,7 @@ using in = vm_state;
 
 // clang-format off
 constexpr state_row state_rows[] = {
-  {in::never_started, "new", "created with `--stopped`, imported or rolled back, and not started since",
+  {in::never_started, "new", "created with `--stopped`, imported or given new disks, and not started since",
    "is stopped and has no node yet"},
   {in::stopped, "stopped", "shut down or powered off", "is stopped"},
   {in::pending, "pending", "should run, but waits for a node", "is waiting for a node"},

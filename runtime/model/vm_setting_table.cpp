@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "messages/domain/health_defaults.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "messages/limits.hpp"
 #include "runtime/model/vm_settings.hpp"
@@ -13,8 +14,6 @@ namespace {
 constexpr required_role host_access{pb::ROLE_ADMIN};
 /// These settings take something away from other tenants.
 constexpr required_role shared_resource{pb::ROLE_OPERATOR};
-
-constexpr std::uint32_t default_priority = 500;
 
 bool runs_a_process(const pb::VmSpec& spec) { return spec.backend() == pb::BACKEND_PROCESS; }
 bool has_high_priority(const pb::VmSpec& spec) { return spec.priority() > default_priority; }
@@ -268,7 +267,7 @@ constexpr vm_setting setting_rows[] = {
    .is_repeated = true, .default_text = "default", .change = effect::next_start, .level = 1,
    .backend = backend_rule::not_process},
   {.flag = "--ip", .field = "nics.address", .parser = syntax::address, .value = "ADDRESS",
-   .help = "IPv4 address, one for each --network in order",
+   .help = "IPv4 address, one for each --network in order; on a LAN also an IPv6 address, auto or dhcp",
    .is_repeated = true, .default_text = "the next free address", .change = effect::next_start,
    .level = 1, .backend = backend_rule::not_process, .like = copying::unique},
   {.flag = "--mac", .field = "nics.mac", .parser = syntax::mac, .value = "ADDRESS",
@@ -280,11 +279,20 @@ constexpr vm_setting setting_rows[] = {
    .is_repeated = true, .needs = shared_resource, .level = 1, .backend = backend_rule::not_process,
    .like = copying::unique,
    .remove = {"--no-publish", "stop publishing this host port; add /udp for UDP", "HOST"}},
+  {.flag = "--allow-dhcp-server", .field = "allows_dhcp_server", .parser = syntax::toggle,
+   .help = "let the guest answer DHCP requests on a LAN",
+   .needs = shared_resource, .level = 3, .set_level = 3, .backend = backend_rule::not_process,
+   .clear = {.flag = "--no-allow-dhcp-server", .help = "undo --allow-dhcp-server",
+             .is_exclusive = true}},
+  {.flag = "--allow-router", .field = "allows_router", .parser = syntax::toggle,
+   .help = "let the guest send from any address and advertise routes on a LAN",
+   .needs = shared_resource, .level = 3, .set_level = 3, .backend = backend_rule::not_process,
+   .clear = {.flag = "--no-allow-router", .help = "undo --allow-router", .is_exclusive = true}},
 
   // ---------------------------------------------------------------- first boot (cloud-init)
   {.flag = "--hostname", .field = "first_boot.hostname", .parser = syntax::name, .value = "NAME",
    .help = "host name that cloud-init sets in the guest",
-   .default_text = "the VM's name", .change = effect::first_boot, .level = 1,
+   .default_text = "the VM's name", .change = effect::next_start, .level = 1,
    .backend = backend_rule::not_process, .like = copying::unique},
   {.flag = "--user", .field = "first_boot.user", .parser = syntax::text, .value = "NAME",
    .help = "user account that cloud-init creates",
@@ -292,7 +300,8 @@ constexpr vm_setting setting_rows[] = {
    .backend = backend_rule::not_process, .resets = "first_boot.user_data"},
   {.flag = "--ssh-key", .field = "first_boot.ssh_keys", .parser = syntax::ssh_keys, .value = "FILE",
    .help = "local file with SSH public keys to authorize in the guest",
-   .is_repeated = true, .change = effect::first_boot, .level = 1,
+   .set_help = "local file with SSH public keys; they replace the keys that were given before",
+   .is_repeated = true, .change = effect::next_start, .level = 1,
    .backend = backend_rule::not_process},
   {.flag = "--password-hash", .field = "first_boot.password_hash", .parser = syntax::password_hash,
    .value = "HASH", .help = "hash of the user's password, from `openssl passwd -6`",
@@ -307,6 +316,12 @@ constexpr vm_setting setting_rows[] = {
    .value = "FILE", .help = "local file with cloud-init user data",
    .change = effect::first_boot, .level = 1, .backend = backend_rule::not_process,
    .resets = "first_boot.user first_boot.password_hash first_boot.ssh_password"},
+  {.flag = "--network-config", .field = "first_boot.network_config",
+   .parser = syntax::network_config, .value = "FILE",
+   .help = "local file with a cloud-init network configuration, instead of the generated one",
+   .change = effect::next_start, .level = 3, .set_level = 3, .backend = backend_rule::not_process,
+   .like = copying::unique,
+   .clear = {.flag = "--no-network-config", .help = "use the generated network configuration"}},
 };
 // clang-format on
 

@@ -42,6 +42,7 @@ enum class syntax : std::uint8_t {
   password_hash,
   ssh_keys,
   user_data,
+  network_config,
 };
 
 /// When a change by `vm set` takes effect.

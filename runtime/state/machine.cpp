@@ -7,6 +7,8 @@
 #include <type_traits>
 
 #include "messages/byte_limits.hpp"
+#include "messages/domain/identities.hpp"
+#include "messages/domain/image_holders.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/os/heap.hpp"
@@ -20,9 +22,12 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/event_record.hpp"
-#include "runtime/state/rules/cluster/firewall_rules.hpp"
+#include "runtime/state/rules/cluster/setting_changes.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
+#include "runtime/state/rules/network/nics.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/host_view.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -67,6 +72,7 @@ std::string answer_text(const pb::Answer& answer) {
 /// Adds the derived text that is neither in the state nor in a remembered answer.
 void add_derived_text(const inventory& in, pb::Answer& answer) {
   if (answer.has_vm()) {
+    show_down_links(in, *answer.mutable_vm());
     show_misplaced_replicas(in, *answer.mutable_vm());
     show_removed_replicas(in, *answer.mutable_vm());
   }
@@ -132,7 +138,10 @@ void machine::tables::apply(const entry& e, applied_result& out) {
   }
   if (!out.changed.vms.empty() || !out.changed.nodes.empty())
     update_policies(command_context{*this});
-  if (out.changed.summary || !out.changed.vms.empty())
+  if (!out.changed.nodes.empty()) update_floating_addresses(command_context{*this});
+  // A drain also waits for snapshots, whose changes are not in `changed`.
+  if (out.changed.summary || !out.changed.vms.empty() ||
+      (level() >= drained_snapshots_level && !vms_and_nodes.drains().empty()))
     update_tasks(command_context{*this}, !out.changed.nodes.empty());
   vms_and_nodes.begin(e.index, nullptr);
   if (may_have_events(*this)) record_events(*this, out.answer->error());
@@ -217,7 +226,10 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   has_pending_event = true;
   denied_role = j.lacks();
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
+  const auto before = level() >= audit_level ? settings_changed_by(*this, c) : nullptr;
   rule->run(command_context{*this}, c, out);
+  if (before && out.answer->error() == 0)
+    add_changes(*before, *settings_changed_by(*this, c), pending_changes);
 }
 
 std::uint64_t machine::tables::stored_bytes() const noexcept {

@@ -21,14 +21,14 @@ void controllers::tick(const role& r, const registration::moment& at) {
     submit(proposal_purpose::report_disk, self.disk_report(state, at), at);
   }
   expiries_.update_timers(state, static_cast<bool>(r.leader), {at.unix_ms, at.now_ns});
-  maintenance_.update_timers(state, expiries_.last_old_index(), {at.unix_ms, at.now_ns});
+  housekeeping_.update_timers(state, expiries_.last_old_index(), {at.unix_ms, at.now_ns});
   if (!r.leads) return;
   submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
   if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty())
     listener_.place(std::move(vms));
   for (auto& command : replicas_.due(state, at.unix_ms, at.now_ns))
     submit(proposal_purpose::reconcile, std::move(command), at);
-  for (auto& command : maintenance_.due(state, at.unix_ms, at.now_ns))
+  for (auto& command : housekeeping_.due(state, at.unix_ms, at.now_ns))
     submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : expiries_.due(state, {at.unix_ms, at.now_ns}))
     submit(proposal_purpose::reconcile, std::move(command), at);
@@ -36,6 +36,9 @@ void controllers::tick(const role& r, const registration::moment& at) {
     submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : disks_.due(state, at.unix_ms, at.now_ns))
     submit(proposal_purpose::reconcile, std::move(command), at);
+  submit(proposal_purpose::reconcile, maintenance_.due(state, r.observer, at.unix_ms, at.now_ns),
+         at);
+  submit(proposal_purpose::reconcile, alerts_.due(state, r.observer, at.unix_ms, at.now_ns), at);
 }
 
 void controllers::changed(const vm_update& vms) {

@@ -1,6 +1,7 @@
 // Runs the controllers: the periodic work that a node does without a client request. Every node
 // registers itself and reports a full disk. The leader also raises the cluster's feature level,
-// places pending VMs, maintains disk replicas, and handles drains, TTLs, the trash and policies.
+// places pending VMs, maintains disk replicas, and handles drains, TTLs, the trash, policies,
+// the maintenance of hosts, and alerts.
 //
 // The node-state actor (actors/node_state/node_state.hpp) and the simulator both use this class. It
 // is pure: it produces encoded commands, and observes their effect in the state.
@@ -12,8 +13,10 @@
 
 #include "messages/buffer.hpp"
 #include "messages/ids.hpp"
+#include "runtime/consensus/controllers/alert_controller.hpp"
 #include "runtime/consensus/controllers/disk_controller.hpp"
 #include "runtime/consensus/controllers/expiry_controller.hpp"
+#include "runtime/consensus/controllers/housekeeping_controller.hpp"
 #include "runtime/consensus/controllers/maintenance_controller.hpp"
 #include "runtime/consensus/controllers/placement_controller.hpp"
 #include "runtime/consensus/controllers/policy_controller.hpp"
@@ -47,6 +50,7 @@ class controllers {
     bool witness = false;  // a witness has no row in the node table and does not register
     /// On a leader: the witnesses that support this version's feature level.
     std::span<const std::uint64_t> upgraded_witnesses;
+    state::node_observer observer = {};  // on a leader: which members vote and respond
   };
 
   /// `replica_timeout_ms` is how long a disk replica may be unavailable before it is replaced on
@@ -71,7 +75,9 @@ class controllers {
   placement_controller placement_;
   replica_controller replicas_;
   disk_controller disks_;
+  housekeeping_controller housekeeping_;
   maintenance_controller maintenance_;
+  alert_controller alerts_;
   expiry_controller expiries_;
   policy_controller policies_;
   proposal_throttle throttle_;

@@ -46,7 +46,7 @@ std::vector<slice> disk_controller::due(const state::machine& m, std::int64_t un
                                         std::uint64_t now_ns) {
   std::vector<slice> out;
   if (m.inventory()->level == 0) return out;
-  outages_.update(*m.inventory(), now_ns);
+  outages_.update(m.inventory(), unix_ms, now_ns);
   std::erase_if(proposed_,
                 [now_ns](const auto& asked) { return now_ns - asked.second >= disk_retry_ns; });
   const auto disks = m.disks_after(scan_position_, per_tick);

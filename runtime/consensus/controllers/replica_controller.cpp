@@ -28,7 +28,8 @@ std::optional<pb::CopyPlace> replica_controller::change_for(const state::invento
 std::optional<pb::CopyPlace> replica_controller::relocation_for(const state::inventory& in,
                                                                 const pb::Vm& vm,
                                                                 std::uint64_t now_ns) {
-  if (relocating_.size() >= relocations_max) return std::nullopt;
+  // During a planned reboot, the other nodes are full only for a while.
+  if (relocating_.size() >= relocations_max || outages_.is_any_planned()) return std::nullopt;
   auto request = state::replica_relocation(in, vm);
   if (request) relocating_[vm_id{vm.id()}] = now_ns;
   return request;
@@ -53,7 +54,7 @@ std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t
   if (inventory->level == 0) return out;
   const auto vms = m.vms_after(scan_position_, per_tick);
   scan_position_ = vms.size() < per_tick ? vm_id{} : vm_id{vms.back()->id()};
-  outages_.update(*inventory, now_ns);
+  outages_.update(inventory, unix_ms, now_ns);
   forget_finished(m, now_ns);
   const auto propose = [&](const pb::CopyPlace& request) {
     proposed_[vm_id{request.vm()}] = now_ns;

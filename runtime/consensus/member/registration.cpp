@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/drains.hpp"
 #include "messages/limits.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -37,9 +38,9 @@ std::uint32_t registration::former_lease_seconds(const moment& at,
 }
 
 // A registered node updates its record when its longer lease has run out, when the default guest
-// was created or deleted (placement depends on it), when its certificate's expiry changed, or when
-// a network conflict on the host appeared or was resolved. It keeps its incarnation, because a new
-// one ends the node's tasks.
+// was created or deleted (placement depends on it), when its certificate's expiry changed, when its
+// maintenance hook was installed or removed, or when the state of its networks changed. It keeps
+// its incarnation, because a new one ends the node's tasks.
 slice registration::register_node(const state::machine& m, const moment& at) {
   const auto known = m.node(node_id{self_->id()});
   const auto usual = m.usual_lease_seconds();
@@ -48,10 +49,18 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   state::set_network_problems(network, at.network_reason, at.network_problems,
                               m.inventory()->level);
   const bool shortens_lease = known && known->lease_seconds() > usual && lease == 0;
-  const bool is_update = known && (shortens_lease || known->guest_missing() != at.guest_missing ||
-                                   known->certificate_ends() != at.certificate_ends ||
-                                   known->network_reason() != network.network_reason() ||
-                                   !std::ranges::equal(known->troubles(), network.troubles()));
+  const bool reports_lans = at.lans && m.inventory()->level >= state::lans_level;
+  const bool lans_changed =
+      known && reports_lans &&
+      (known->lans().SerializeAsString() != at.lans->SerializeAsString() ||
+       (!known->has_lans() && state::reach_of(*known).who != pb::Node::REACH_NONE));
+  const bool has_hook = at.has_maintenance_hook && m.inventory()->level >= maintenance_level;
+  const bool is_update =
+      known && (shortens_lease || lans_changed || known->guest_missing() != at.guest_missing ||
+                known->certificate_ends() != at.certificate_ends ||
+                known->has_maintenance_hook() != has_hook ||
+                known->network_reason() != network.network_reason() ||
+                !std::ranges::equal(known->troubles(), network.troubles()));
   if (stopping_ || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
@@ -71,8 +80,10 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   node.set_read_only(at.read_only && m.inventory()->level >= state::read_only_level);
   node.set_guest_missing(at.guest_missing);
   node.set_certificate_ends(at.certificate_ends);
+  node.set_has_maintenance_hook(has_hook);
   node.set_network_reason(network.network_reason());
   *node.mutable_troubles() = network.troubles();
+  if (reports_lans) *node.mutable_lans() = *at.lans;
   // The local state may be out of date. If the normal lease has been shortened since, the lease
   // page still holds a lease of the former length.
   node.set_lease_seconds(injected(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));

@@ -16,6 +16,7 @@
 namespace blixard::pb {
 class Command;
 class Node;
+class NodeLans;
 }  // namespace blixard::pb
 namespace blixard::state {
 class machine;
@@ -46,6 +47,8 @@ class registration {
     std::string guest_missing;          // why the default guest cannot run here; empty if it can
     std::string network_reason;         // why the node uses its network mode
     std::vector<std::string> network_problems;  // conflicts with other software on the host
+    std::shared_ptr<const pb::NodeLans> lans = nullptr;  // null until the node has looked at them
+    bool has_maintenance_hook = false;
   };
 
   /// `self` provides the ID, name, address, capacity, backends, labels, version and disk.

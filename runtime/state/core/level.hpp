@@ -114,6 +114,10 @@ inline constexpr std::uint32_t pools_level = 3;
 /// remaining time, and why it cannot use the change maps.
 inline constexpr std::uint32_t transfers_level = 3;
 
+/// LANs can have addresses and a firewall, rules can be outbound, and VMs can form services. A VM
+/// reports its guest's addresses, and its host name and SSH keys can change after its first boot.
+inline constexpr std::uint32_t lans_level = 3;
+
 /// A VM can start after other VMs, and a group can be spread over zones.
 inline constexpr std::uint32_t start_order_level = 2;
 

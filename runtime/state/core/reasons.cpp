@@ -52,9 +52,9 @@ reason reported(const pb::VmReport::One& one, std::uint32_t level) {
   return has_code ? one.why() : verbatim_reason(bounded(one.reason(), limits::reason_max_bytes));
 }
 
-reason bounded_reason(const reason& why) {
-  const bool is_usual =
-      why.ByteSizeLong() <= limits::reason_max_bytes + code_max_bytes && !is_nested_too_deep(why);
+reason bounded_reason(const reason& why, int wrappers) {
+  const bool is_usual = why.ByteSizeLong() <= limits::reason_max_bytes + code_max_bytes &&
+                        !is_nested_too_deep(why, nested_max + wrappers);
   return is_usual ? why : make_reason(why.code());
 }
 

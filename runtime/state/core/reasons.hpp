@@ -32,7 +32,8 @@ void clear_why(pb::Vm& vm);
 [[nodiscard]] reason reported(const pb::VmReport::One& one, std::uint32_t level);
 /// Checks the size and nesting depth of a reported reason that has no sentence. Returns only its
 /// code if it exceeds the limits.
-[[nodiscard]] reason bounded_reason(const reason& why);
+/// `wrappers` is the number of reasons that the proposer may have put around a stored one.
+[[nodiscard]] reason bounded_reason(const reason& why, int wrappers = 0);
 
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level);
 /// Converts a decision to the form that the state and remembered answers have at that level.

@@ -58,11 +58,18 @@ void raise_generation(pb::Vm& vm, const pb::CopiesChange& change) {
 /// If the disks were not closed cleanly, the last writes may have reached only some replicas. The
 /// replica that the VM starts from then becomes the only one in sync.
 tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::int64_t now_ms) {
-  if (vm.disks_open() && !injected(replication_bug::open_keeps_replicas))
+  const bool was_rolled_back = std::ranges::any_of(vm.disks(), &pb::Disk::has_rollback);
+  if ((vm.disks_open() || was_rolled_back) && !injected(replication_bug::open_keeps_replicas))
     for (const auto& c : vm.disks(0).copies())
       if (c.node() != change.node() && is_in_sync(c))
         update_replicas_on(vm, c.node(),
                            [&](copy& one) { set_replica_state(one, pb::Disk::COPY_OUT, now_ms); });
+  // The guest may write from now on, so no other replica may be rolled back instead.
+  for (auto& disk : *vm.mutable_disks())
+    if (disk.has_rollback()) {
+      disk.clear_rollback();
+      disk.set_format("raw");
+    }
   vm.set_disks_open(true);
   vm.set_disks_opener(change.opener());
   return {};

@@ -72,7 +72,8 @@ void remove_replicas(pb::Disk& disk, std::span<const std::uint64_t> nodes) {
 }
 
 bool was_used(const pb::Vm& vm) {
-  return std::ranges::any_of(vm.disks(), [](const auto& d) { return !d.format().empty(); });
+  return std::ranges::any_of(vm.disks(),
+                             [](const auto& d) { return !d.format().empty() || d.has_rollback(); });
 }
 
 /// If the list is full, the oldest id is dropped, and its files remain on the nodes as set aside.
@@ -178,8 +179,9 @@ void record_disk_location(pb::Vm& vm) {
 void record_disk_formats(pb::Vm& vm, std::string_view image_format, bool runs) {
   for (auto& disk : *vm.mutable_disks()) {
     if (!disk.format().empty()) continue;
-    const std::string_view format = disk.image().empty() ? runs ? "raw" : "" : image_format;
+    const std::string_view format = disk.image().empty() ? runs ? raw_format : "" : image_format;
     disk.set_format(format.data(), format.size());
+    if (!format.empty()) disk.clear_rollback();
   }
 }
 
@@ -213,6 +215,7 @@ given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_
   for (auto& disk : *vm.mutable_disks()) {
     disk.clear_copies();
     disk.clear_format();
+    disk.clear_rollback();
     if (!disk.image().empty() || injected(bug::lost_disk_comes_back)) continue;
     remember_file(vm, disk.id().empty() ? id_inputs(vm, uuid_kind::disk) : disk.id());
     disk.set_id(next_id(vm, disk.id(), at, uuid_kind::disk));

@@ -26,6 +26,8 @@
 
 namespace blixard::state {
 
+inline constexpr std::string_view raw_format = "raw";
+
 /// The maximum number of nodes in pb::Vm.traces. Files on older nodes are listed as set aside, and
 /// are not deleted with the VM.
 inline constexpr std::size_t traces_max = 16;

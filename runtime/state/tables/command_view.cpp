@@ -195,12 +195,13 @@ subject subject_of(frame_kind kind, const slice& body) noexcept {
   if (reads) {
     if (operation == q::kKvGetFieldNumber || operation == q::kKvListFieldNumber)
       return subject::key_read;
+    if (operation == q::kSignInFieldNumber) return subject::sign_in;
     return operation == q::kHostCertificateFieldNumber ? subject::invitation : subject::other;
   }
   if (operation >= c::kKvPutFieldNumber && operation <= c::kKvDeleteFieldNumber)
     return subject::key_write;
-  const bool grants =
-      operation == c::kAccessSetFieldNumber || operation == c::kTokenCreateFieldNumber;
+  const bool grants = operation == c::kAccessSetFieldNumber ||
+                      operation == c::kTokenCreateFieldNumber || operation == c::kSsoSetFieldNumber;
   return grants ? subject::permissions : subject::other;
 }
 

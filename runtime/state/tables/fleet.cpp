@@ -196,6 +196,7 @@ void fleet::put_vm(pb::Vm vm) {
   if (inventory_.level >= pools_level) update_pools_in_spec(vm);
   // A source repeats its work after an interruption, so its earlier report must become invalid.
   if (vm.resync_node() != 0 && !has_idle_disks(vm)) vm.clear_resync_node();
+  if (vm.pid() == 0 || vm.node() == 0) vm.clear_reported_addresses();
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
   if (known != nullptr) {
     sum_ -= known->hash;
@@ -398,7 +399,6 @@ void fleet::count_node(const node_usage& n, sign s) {
 void fleet::put_node(pb::Node node) {
   const node_id id{node.id()};
   node.clear_allocated();
-  if (!node.pools().empty()) node.mutable_capacity()->clear_pools();  // derived, see write_node()
   if (node.has_drain())
     drains_.insert(id);
   else
@@ -412,9 +412,13 @@ void fleet::put_node(pb::Node node) {
   }
   now.id = id;
   now.capacity = from_proto(node.capacity());
-  for (const auto& pool : node.pools())
-    if (!pool.name().empty() && is_available(pool))
+  for (const auto& pool : node.pools()) {
+    if (!is_available(pool)) continue;
+    if (pool.name().empty())  // snapshots and images have taken space since the node registered
+      now.capacity.disk_bytes = std::min(now.capacity.disk_bytes, pool.size_bytes());
+    else
       now.capacity.pools[pool.name()] = pool.size_bytes();
+  }
   auto before = std::exchange(now.info, std::make_shared<const pb::Node>(std::move(node)));
   if (changes_ != nullptr) replaced_.nodes.push_back({std::move(before), now.info});
   now.info_hash = hash(*now.info);
@@ -486,7 +490,9 @@ bool fleet::is_present(node_id node) const {
 void fleet_copy::write(record_writer& out) const {
   pb::SnapshotRecord record;
   inventory.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
-    write_node(n, *record.mutable_node());
+    // Not write_node(): its capacity is derived from the pools, and would load as another record.
+    *record.mutable_node() = *n.info;
+    to_proto(n.allocated, *record.mutable_node()->mutable_allocated());
     return out.add(record);
   });
   vms.for_each_from(vm_id{}, [&](const vm_item& i) {

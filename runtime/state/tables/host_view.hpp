@@ -1,5 +1,5 @@
-// The part of the replicated state that each node applies to its host: VMs, nodes, networks and
-// firewall rules.
+// The part of the replicated state that each node applies to its host: VMs, nodes, networks,
+// firewall rules and services.
 //
 // A view is an immutable copy, taken in O(1), that shares its data with the state machine
 // (cow_tree.hpp). To find out what has changed, compare two views.

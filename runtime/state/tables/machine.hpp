@@ -141,6 +141,8 @@ class machine {
   /// Returns true if, after a recovery, nodes of the former cluster may still run VMs that this
   /// state has no record of. A NodeDown command for node 0 ends this.
   [[nodiscard]] bool former_nodes_may_run() const;
+  /// Returns true if the node has yet to release a floating address (rules/network/services.hpp).
+  [[nodiscard]] bool is_releasing_address(node_id node) const;
 
   /// Index and term of the last entry applied; part of the state.
   [[nodiscard]] log_index applied_index() const noexcept;
@@ -161,6 +163,9 @@ class machine {
                                               const list_options& options = {}) const;
 
   struct tables;  // internal
+  /// Returns the tables, for the read-only functions in runtime/state/rules that controllers call.
+  /// Valid until the next entry is applied.
+  [[nodiscard]] const tables& contents() const noexcept { return *t_; }
   /// Returns the error if the caller (pb::Query.who) may not run the query, or nullopt. answer()
   /// and list() do not make this check; they only omit objects that the caller may not see. Pass
   /// `needs` for a query that is answered outside the state machine.

@@ -127,7 +127,7 @@ struct rule_set {
   bool (*check_quota)(const command_context&, const demand&, pb::Answer&) = nullptr;
 };
 
-/// Runs the `check_quota` function of every rule set that has one (rules/cluster/quotas.cpp).
+/// Runs the `check_quota` function of every rule set that has one (rules/access/quotas.cpp).
 /// Returns false and sets the error in `answer` if the tenant would exceed its quota.
 [[nodiscard]] bool check_quotas(const command_context& w, const demand& more, pb::Answer& answer);
 

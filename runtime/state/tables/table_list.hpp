@@ -18,6 +18,7 @@ const rule_set& settings_rules();
 const rule_set& image_rules();
 const rule_set& network_rules();
 const rule_set& firewall_rules();
+const rule_set& service_rules();
 const rule_set& access_rules();
 const rule_set& token_rules();
 const rule_set& host_rules();
@@ -26,12 +27,18 @@ const rule_set& task_rules();
 const rule_set& policy_rules();
 const rule_set& target_rules();
 const rule_set& run_rules();
+const rule_set& maintenance_rules();
+const rule_set& notifier_rules();
+const rule_set& notification_rules();
+const rule_set& alert_rules();
+const rule_set& sso_rules();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
 using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_rules>;
 using image_table = named_table<pb::Image, &pb::Image::name, image_rules>;
 using network_table = named_table<pb::Network, &pb::Network::name, network_rules>;
 using rule_table = named_table<pb::Rule, &pb::Rule::name, firewall_rules>;
+using service_table = named_table<pb::Service, &pb::Service::key, service_rules>;
 using access_table = named_table<pb::Access, &pb::Access::name, access_rules>;
 using token_table = named_table<pb::Token, &pb::Token::id, token_rules>;
 using authority_table = named_table<pb::Authority, &pb::Authority::name, host_rules>;
@@ -40,6 +47,12 @@ using policy_table = named_table<pb::Policy, &pb::Policy::name, policy_rules>;
 using target_table = named_table<pb::BackupTarget, &pb::BackupTarget::url, target_rules>;
 using run_table = named_table<pb::Run, &pb::Run::key, run_rules>;
 using trash_table = named_table<pb::DeletedVm, &pb::DeletedVm::key, trash_rules>;
+using maintenance_table = named_table<pb::Maintenance, &pb::Maintenance::name, maintenance_rules>;
+using notifier_table = named_table<pb::Notifier, &pb::Notifier::name, notifier_rules>;
+using notification_table =
+    named_table<pb::Notification, &pb::Notification::key, notification_rules>;
+using alert_table = named_table<pb::Alert, &pb::Alert::key, alert_rules>;
+using sso_table = named_table<pb::Sso, &pb::Sso::name, sso_rules>;
 
 using all_tables = std::tuple<  //
     key_table,                  //
@@ -59,11 +72,21 @@ using all_tables = std::tuple<  //
     target_table,               //
     coverage_table,             //
     run_table,                  //
+    service_table,              //
+    maintenance_table,          //
+    notifier_table,             //
+    notification_table,         //
+    alert_table,                //
+    sso_table,                  //
     authority_table>;
+
+/// The tables that backups omit: those with secrets, and what makes no sense without them.
+using secret_tables = std::tuple<authority_table, target_table, notifier_table, notification_table,
+                                 alert_table, sso_table>;
 
 /// The tables, besides VMs and nodes, that nodes apply to their hosts. A node gets a new copy
 /// whenever one of them changes (host_view.hpp).
-using host_tables = std::tuple<network_table, rule_table>;
+using host_tables = std::tuple<network_table, rule_table, service_table>;
 
 /// Maps a tuple of tables to the tuple of their `copy` types.
 template <class>

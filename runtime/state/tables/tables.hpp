@@ -36,7 +36,8 @@ struct machine::tables {
   fleet& vms_and_nodes = std::get<fleet>(all);
   session_table& sessions = std::get<session_table>(all);
   std::vector<pb::Event> pending_events;  // events of the entry being applied (events.hpp)
-  pb::Command scratch;                    // reused for every command, to avoid allocations
+  pb::Event pending_changes;  // only `changes`, for the command's event (setting_changes.hpp)
+  pb::Command scratch;        // reused for every command, to avoid allocations
 
   // --- machine.cpp
   void apply(const entry& e, applied_result& out);
@@ -125,6 +126,8 @@ void reply_filtered(const machine::tables& t, const pb::Query& query, pb::Answer
 
 /// The fast path for a put, which reads the entry's bytes directly.
 void put_key(const command_context& w, const kv_put_view& put, applied_result& out);
+/// See machine::former_nodes_may_run.
+[[nodiscard]] bool may_former_nodes_run(const machine::tables& t);
 /// Records that no VM of the former cluster can still be running (machine::former_nodes_may_run).
 /// Returns false if that was already recorded.
 [[nodiscard]] bool mark_former_nodes_stopped(const command_context& w, applied_result& out);

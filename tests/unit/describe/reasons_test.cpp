@@ -230,6 +230,9 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::POOL_AVAILABLE, {}, {"ssd"}), "pool 'ssd' is available"},
       {make(reason::POOL_FILLING, {}, {"ssd"}),
        "pool 'ssd' is over 90 % full; guests pause when it is full"},
+      {make(reason::ADDRESS_MOVED, {2}, {"192.0.2.5"}), "node 2 now holds the address 192.0.2.5"},
+      {make(reason::ADDRESS_HAS_NO_NODE, {}, {"192.0.2.5"}),
+       "no node can hold the address 192.0.2.5"},
       {make(reason::POOL_HAS_SPACE, {}, {"ssd"}), "pool 'ssd' has free space again"},
       {make(reason::DISK_MOVED, {3}, {"ssd"}), "the replica on node 3 has moved to pool 'ssd'"},
       {make(reason::DISK_NOT_MOVED, {3}, {"ssd"}),
@@ -318,6 +321,8 @@ std::vector<std::pair<reason, std::string>> task_texts() {
   const auto drain_reason = [](code what) { return make(what, {7, pb::Task::DRAIN, 2}); };
   return {{because(make(reason::WAITS_FOR_VM, {}, {"shop", "db"}), make(reason::HAS_ITS_TURN)),
            "shop/db is waiting for its turn"},
+          {make(reason::WAITS_FOR_SNAPSHOT, {}, {"web@good"}),
+           "snapshot web@good is being copied to another node"},
           {make(reason::WAITS_FOR_DISK, {}, {"shop", "data"}),
            "disk shop/data has a replica on the node"},
           {make(reason::IS_MOVING, {2}), "is migrating to node 2"},
@@ -384,8 +389,11 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
       {by(reason::CLOCK_PUT_BACK),
        "its schedule was reset to the current date: the leader's clock was set back by more than a "
        "day"},
-      {by(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}),
+      {make_reason(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}, {"nightly"}),
        "backed up by policy nightly in 3 min: 1 GiB; the backup store grew by 1 MiB"},
+      {make_reason(reason::BACKED_UP, {1U << 30U, 1U << 20U, 9'000}, {"nightly", "it has grown"}),
+       "backed up by policy nightly in 9 s: 1 GiB; the backup store grew by 1 MiB; all data was "
+       "read, because it has grown"},
       {because(by(reason::BACKUP_FAILED, {4, 0}), verbatim_reason("so")),
        "its backup by policy nightly failed: so (attempt 4; the last one for this date)"},
       {because(by(reason::SNAPSHOT_FAILED), verbatim_reason("so")),
@@ -494,12 +502,18 @@ TEST(reason_text, every_code_is_covered_by_a_test) {
     known.insert(device_code);  // tested in tests/unit/combined/devices
   for (const auto& [why, text] : health_texts()) known.insert(why.code());
   for (const auto& [why, text] : task_texts()) known.insert(why.code());
-  for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {
+  for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_REPLICA_NODE; ++code) {
     if (!reason::Code_IsValid(code)) continue;  // see mobility_test.cpp and drain_test.cpp
     EXPECT_FALSE(sentence_for(make(static_cast<reason::Code>(code))).starts_with("reason "))
         << code;
     known.insert(code);
   }
+  for (int code = reason::NEEDS_RESTART; code <= reason::TOLD_TO_MOVE_REPLICA; ++code) {
+    EXPECT_FALSE(sentence_for(make(static_cast<reason::Code>(code))).starts_with("reason "))
+        << code;
+    known.insert(code);  // maintenance_test.cpp checks these texts
+  }
+  known.insert(reason::SIGNED_IN);  // only in events; see sso_test.py
   const auto* codes = reason::Code_descriptor();
   for (int i = 0; i < codes->value_count(); ++i)
     EXPECT_TRUE(known.contains(codes->value(i)->number()))

@@ -13,6 +13,7 @@
 
 #include "messages/entry.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/tables/machine.hpp"
 #include "tests/unit/state/helpers.hpp"
 
@@ -88,7 +89,7 @@ class random_log {
     else if (what < 17)
       report(sm, *c.mutable_vm_report());
     else
-      node_command(c);
+      node_command(sm, c);
     return c;
   }
 
@@ -123,7 +124,33 @@ class random_log {
     }
   }
 
+  /// Generates a command about the LAN "net0", which has few addresses, or about a service.
+  void lan_command(pb::Command& c) {
+    const auto what = below(7);
+    if (what < 2) {
+      auto& n =
+          what == 0 ? *c.mutable_network_create() : *c.mutable_network_set()->mutable_network();
+      n.set_name("net0");
+      n.set_bridge("br0");
+      n.set_subnet("192.0.2.0/24");
+      n.set_gateway("192.0.2." + std::to_string(1 + below(12)));
+      n.add_ranges("192.0.2.20-192.0.2.23");
+      n.add_floating("192.0.2.30-192.0.2.31");
+      if (what == 1) c.mutable_network_set()->add_fields(pb::Network::kGatewayFieldNumber);
+    } else if (what == 2) {
+      c.mutable_service_delete()->set_name(name("web", 3));
+    } else {
+      auto& service = what == 3 ? *c.mutable_service_set() : *c.mutable_service_create();
+      service.set_name(name("web", 3));
+      if (below(3) != 0) service.set_network("net0");
+      service.add_selector()->set_key("app");
+      service.add_ports()->set_host(static_cast<std::uint32_t>(8080 + below(3)));
+      service.mutable_ports(0)->set_guest(80);
+    }
+  }
+
   void network_command(pb::Command& c) {
+    if (below(3) == 0) return lan_command(c);
     const auto net = name("net", 4);
     if (below(4) == 0) return c.set_network_delete(net);
     if (below(4) == 0) return c.set_rule_delete(name("rule", 4));
@@ -157,6 +184,8 @@ class random_log {
       report.set_node(node->id());
       report.set_incarnation(node->incarnation());
       *report.mutable_pools() = node->pools();
+      if (node->pools().empty() || !node->pools(0).name().empty())
+        report.add_pools();  // the default pool, whose size limits the node's capacity
       for (auto& pool : *report.mutable_pools()) pool.set_size_bytes(below(8) * 20 * GiB);
       for (const auto& disk : vm->disks()) {
         auto& replica = *report.add_replicas();
@@ -295,6 +324,7 @@ class random_log {
     create.mutable_decision()->set_node(below(7));
     if (below(3) == 0) s.set_disk_bytes(GiB);
     if (below(3) == 0) s.add_nics()->set_network(name("net", 4));
+    if (!s.nics().empty()) s.mutable_first_boot();  // on a LAN, only such a VM gets an address
     create.set_uuid(id_of(below(40)));
     create.set_disk_id(id_of(below(40)));
   }
@@ -368,14 +398,36 @@ class random_log {
     }
   }
 
-  void node_command(pb::Command& c) {
+  /// Generates a command about a maintenance, or about notifications.
+  void operations_command(const machine& sm, pb::Command& c) {
+    const auto what = below(8);
+    if (what == 0) {
+      c.mutable_maintenance_start()->add_nodes(1 + below(6));
+      c.mutable_maintenance_start()->set_resume(below(3) == 0);
+    } else if (what < 4) {
+      const auto* running = running_maintenance(sm.contents());
+      c.mutable_maintenance_update()->set_step_index(running ? running->step_index() : 1);
+      if (below(8) == 0) c.mutable_maintenance_update()->mutable_failure();
+    } else if (what == 4) {
+      c.mutable_notify_create()->set_name(name("vm", 25));
+      c.mutable_notify_create()->set_url("http://hook");
+    } else {
+      auto& alert = *c.mutable_alerts_change()->add_alerts();
+      alert.set_key(name("problem", 3));
+      alert.set_resolved(below(2) == 0);
+    }
+  }
+
+  void node_command(const machine& sm, pb::Command& c) {
     const auto id = 1 + below(6);
     const auto what = below(8);
     if (below(4) == 0) return files_command(c);
+    if (below(5) == 0) return operations_command(sm, c);
     if (what < 4) {
       auto n = fixture::node_of(id, 4 + below(8));
       n.set_incarnation(1 + below(3));
       n.set_level(limits::level);
+      n.set_has_maintenance_hook(true);
       *c.mutable_node_register()->mutable_node() = n;
     } else if (what < 6) {
       c.mutable_node_cordon()->set_node(id);

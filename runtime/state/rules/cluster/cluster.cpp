@@ -11,11 +11,13 @@
 #include "runtime/state/rules/cluster/cluster_plan.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/cluster/maintenance.hpp"
+#include "runtime/state/rules/cluster/notifications.hpp"
+#include "runtime/state/rules/cluster/rebalance.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/trash.hpp"
-#include "runtime/state/rules/data/verify.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -93,21 +95,7 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
     record_policies_in_snapshots(w);
 }
 
-/// Returns the settings with their defaults filled in.
-pb::ClusterSettings settings_in_effect(const machine::tables& t) {
-  pb::ClusterSettings out;
-  out.set_voters(limits::voters_default);
-  out.set_failover_after_seconds(static_cast<std::uint32_t>(limits::failover_after.count()));
-  out.set_keep_deleted_seconds(default_keep_deleted_seconds);
-  out.set_verify_every_seconds(default_verify_every_seconds);
-  out.set_moves_at_once(default_max_migrations);
-  out.set_shutdown_drain_seconds(default_shutdown_drain_seconds);
-  out.MergeFrom(settings_of(t));
-  out.clear_highest_host();
-  return out;
-}
-
-void show_status(const machine::tables& t, pb::Answer& out) {
+void show_status(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   auto* status = out.mutable_status();
   status->set_applied_index(t.applied.value());
   const auto& in = t.vms_and_nodes.inventory();
@@ -126,6 +114,15 @@ void show_status(const machine::tables& t, pb::Answer& out) {
   if (in.level >= drains_level) *status->mutable_settings() = settings_in_effect(t);
   if (in.level < limits::level)
     for (const node_id id : members_below_level(in, limits::level)) status->add_behind(id.value());
+  if (!t.permissions_of(query.who()).sees(everywhere)) return;
+  show_failing_notifiers(t, *status);
+  if (const auto* m = last_maintenance(t))
+    *status->mutable_maintenance() = shown_maintenance(t, *m);
+}
+
+void authorize_rebalance_plan(const machine::tables& /*t*/, const pb::Query& /*q*/,
+                              permission_check& j) {
+  j.require(pb::ROLE_VIEWER, everywhere, "`cluster rebalance`");
 }
 
 void digest_at(const machine::tables& t, const pb::DigestAt& q, pb::Answer& out) {
@@ -149,9 +146,11 @@ const rule_set& cluster_rules() {
       .queries = {
           {.field = q::kClusterStatusFieldNumber,
            .needs = needs::any_role_or_itself,
-           .answer = [](const machine::tables& t, const q&,
-                        pb::Answer& out) { show_status(t, out); }},
+           .answer = show_status},
           {.field = q::kClusterPlanFieldNumber, .needs = needs::any_role, .list = list_forecast},
+          {.field = q::kRebalancePlanFieldNumber,
+           .needs = authorize_rebalance_plan,
+           .list = list_rebalance_plan},
           {.field = q::kDigestFieldNumber,
            .needs = needs::any_role,
            .answer = reply<&q::digest, digest_at>}}};

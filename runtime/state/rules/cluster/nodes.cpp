@@ -18,8 +18,8 @@
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
-#include "runtime/state/rules/cluster/enrollment.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
@@ -222,6 +222,9 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
     now.clear_pools();
     if (old) *now.mutable_pools() = old->pools();
   }
+  // A node that has just started has not looked at its LANs yet.
+  if (level() >= lans_level && !now.has_lans() && old && old->has_lans())
+    *now.mutable_lans() = old->lans();
   if (is_update)
     carry_over_reports(*old, now);
   else if (level() >= trash_level)
@@ -373,6 +376,8 @@ void node_commands::cordon(const pb::NodeCordon& cordon, pb::Answer& answer) {
     pb::Node now = *old;
     now.set_cordoned(cordon.cordon());
     if (!cordon.cordon()) now.set_draining(false);
+    if (!cordon.cordon() && now.awaited_until_ms() != 0) return_to_service(*this, now);
+    if (!cordon.cordon() && !now.returning()) now.clear_live_only();
     // A joining or down node keeps that state, and shows as cordoned once it is up.
     if (is_healthy(now)) now.set_state(state_while_up(now));
     vms_and_nodes.put_node(std::move(now));
@@ -612,7 +617,7 @@ class node_names final : public name_listing {
 void write_node(const node_usage& n, pb::Node& out) {
   out = *n.info;
   to_proto(n.allocated, *out.mutable_allocated());
-  if (!n.capacity.pools.empty()) to_proto(n.capacity, *out.mutable_capacity());
+  if (!n.info->pools().empty()) to_proto(n.capacity, *out.mutable_capacity());
 }
 
 void apply_membership_change(const command_context& w, const pb::ConfChange& change) {

@@ -21,13 +21,14 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/vm_files.hpp"
-#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/rules/cluster/event_record.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/recovery.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -240,9 +241,11 @@ void machine::begin_cluster(const recovery& how) {
     std::get<settings_table>(t.all).put(std::move(others));
 }
 
-bool machine::former_nodes_may_run() const {
-  return std::get<settings_table>(t_->all).find(former_nodes) != nullptr;
+bool may_former_nodes_run(const machine::tables& t) {
+  return std::get<settings_table>(t.all).find(former_nodes) != nullptr;
 }
+
+bool machine::former_nodes_may_run() const { return may_former_nodes_run(*t_); }
 
 std::vector<blixard::cluster_id> replaced_clusters(const inventory& now) {
   std::vector<blixard::cluster_id> out;
@@ -258,6 +261,7 @@ std::vector<blixard::cluster_id> replaced_clusters(const inventory& now) {
 
 bool mark_former_nodes_stopped(const command_context& w, applied_result& out) {
   if (!std::get<settings_table>(w.tables.all).erase(former_nodes)) return false;
+  update_floating_addresses(w);
   out.answer->mutable_done();
   return true;
 }

@@ -3,10 +3,14 @@
 
 #include <vector>
 
+#include "messages/domain/alerts.hpp"
 #include "messages/failover.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/notifications.hpp"
+#include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/data/verify.hpp"
 #include "runtime/state/tables/machine.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -79,6 +83,10 @@ void set_settings(const command_context& w, const pb::ClusterSettings& wanted, p
     if (w.level() >= transfers_level && rate != 0 && rate < limits::MiB)
       return refuse(answer, errc::invalid_argument, "a bandwidth limit must be at least 1M/s",
                     "'none' removes the limit");
+  if (w.level() >= notifications_level && wanted.has_notify_after_seconds() &&
+      (wanted.notify_after_seconds() == 0 ||
+       wanted.notify_after_seconds() > notify_after_max_seconds))
+    return refuse(answer, errc::invalid_argument, "--notify-after must be from 1s to 1h");
   auto& table = std::get<settings_table>(w.tables.all);
   const auto* old = table.find(the_cluster);
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;
@@ -118,6 +126,21 @@ std::uint32_t machine::failover_after_seconds() const {
 std::uint32_t machine::voters_wanted() const {
   const auto* all = std::get<settings_table>(t_->all).find(the_cluster);
   return all != nullptr && all->has_voters() ? all->voters() : limits::voters_default;
+}
+
+pb::ClusterSettings settings_in_effect(const machine::tables& t) {
+  pb::ClusterSettings out;
+  out.set_voters(limits::voters_default);
+  out.set_failover_after_seconds(static_cast<std::uint32_t>(limits::failover_after.count()));
+  out.set_keep_deleted_seconds(default_keep_deleted_seconds);
+  out.set_verify_every_seconds(default_verify_every_seconds);
+  out.set_moves_at_once(default_max_migrations);
+  out.set_shutdown_drain_seconds(default_shutdown_drain_seconds);
+  out.set_notify_after_seconds(notify_after_seconds({}));
+  out.MergeFrom(settings_of(t));
+  out.clear_highest_host();
+  out.clear_name();
+  return out;
 }
 
 const rule_set& settings_rules() {

@@ -125,7 +125,7 @@ bool add_disk_to_vm(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) 
     const auto usual = default_replica_count(spec);
     spec.set_copies(usual == 1 || from.copies() == 0 ? usual : from.copies());
   }
-  vm.set_disks_open(vm.disks_open() || from.open());
+  vm.set_disks_open(vm.disks_open() || from.open() || disk.has_rollback());
   *vm.add_disks() = std::move(disk);
   if (!from.disk().pool().empty()) update_pools_in_spec(vm);
   if (from.doubted()) mark_replicas_uncertain(vm, vm.copies_generation());

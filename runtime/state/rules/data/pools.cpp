@@ -14,6 +14,7 @@
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -224,6 +225,17 @@ void pool_commands::remove(const pb::PoolRemove& request, pb::Answer& answer) {
       return refuse(answer, errc::invalid_state,
                     user + " uses " + pool_label(name) + " on node " + std::to_string(node->id()),
                     "move or delete its disks: see `disk list` and `trash list`");
+  std::get<image_table>(tables.all).items().for_each([&](const image_table::item& i) {
+    for (const auto& file : i.message->files())
+      for (const auto& node : nodes)
+        if (answer.error() == 0 && file.pool() == name && i.message->has_source() &&
+            std::ranges::count(file.nodes(), node->id()) != 0)
+          refuse(answer, errc::invalid_state,
+                 image_label(*i.message) + " uses " + pool_label(name) + " on node " +
+                     std::to_string(node->id()),
+                 "delete it first: see `snapshot list`");
+  });
+  if (answer.error() != 0) return;
   for (const auto& node : nodes) {
     pb::Node next = *node;
     next.mutable_pools()->erase(std::ranges::find(next.pools(), name, &pb::Pool::name));

@@ -3,6 +3,7 @@
 // and drains are in drains.hpp.
 #include <algorithm>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/removals.hpp"
 #include "runtime/state/core/level.hpp"
@@ -56,6 +57,7 @@ class replica_commands : command_context {
 
   void change(const pb::CopiesChange& change, pb::Answer& answer);
   void place(const pb::CopyPlace& request, pb::Answer& answer);
+  void move(const pb::ReplicaMove& request, pb::Answer& answer);
 
  private:
   void leave_stale_replica(pb::Vm& vm, reason::Code why) const;
@@ -192,6 +194,29 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
   store(std::move(next), request.deleted(), answer);
 }
 
+void replica_commands::move(const pb::ReplicaMove& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto old = vms_and_nodes.vm(tenant, request.name());
+  if (!old) return no_such_vm(tables, answer, tenant, request.name());
+  const auto& in = vms_and_nodes.inventory();
+  const node_id from{request.from()};
+  const node_id to{request.to()};
+  if (!has_settled_replicas(in, *old) || replica_on(*old, from) == nullptr ||
+      request.from() == old->node())
+    return refuse(answer, errc::invalid_state,
+                  "VM " + quote(request.name()) + " has no replica on " +
+                      node_label(request.from()) + " that can move now");
+  pb::Vm next = *old;
+  if (!suits_replica(in, next, to) || !begin_replica_move(next, from, to, time_ms))
+    return refuse(
+        answer, errc::unplaceable,
+        node_label(request.to()) + " cannot take a replica of VM " + quote(request.name()));
+  withdraw_removals(vms_and_nodes, next, to);
+  emit_event(next, now(),
+             make_reason(reason::TOLD_TO_MOVE_REPLICA, {request.from(), request.to()}));
+  store(std::move(next), {}, answer);
+}
+
 }  // namespace
 
 const rule_set& replica_rules() {
@@ -201,6 +226,9 @@ const rule_set& replica_rules() {
                     needs::nodes_only, run<&c::copies_change, &replica_commands::change>},
                    {c::kCopyPlaceFieldNumber, 1, proposer::node, size_check::not_needed,
                     needs::nodes_only, run<&c::copy_place, &replica_commands::place>},
+                   {c::kReplicaMoveFieldNumber, maintenance_level, proposer::client,
+                    size_check::not_needed, needs::operator_of_all,
+                    run<&c::replica_move, &replica_commands::move>},
                    {c::kVmMoveFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::tenant_operator, run<&c::vm_move, migrate_vm>},
                    {c::kNodeDrainFieldNumber, 1, proposer::client, size_check::not_needed,

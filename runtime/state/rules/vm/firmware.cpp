@@ -16,6 +16,7 @@
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -29,10 +30,6 @@ constexpr std::uint64_t uefi_memory_min_bytes = 128 * limits::MiB;
 bool refuse_firmware(pb::Answer& answer, errc code, std::string why, std::string hint = {}) {
   refuse(answer, code, std::move(why), std::move(hint));
   return false;
-}
-
-std::string image_label(const pb::Image& image) {
-  return (image.has_source() ? "snapshot " : "image ") + quote(image.name());
 }
 
 /// Returns true if the system on the image boots only with the other kind of firmware. A snapshot

@@ -10,7 +10,7 @@
 #include "messages/domain/identity.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/core/text.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 
 namespace blixard::state {
 namespace {

@@ -20,7 +20,7 @@ namespace blixard::state {
                                                                  std::uint32_t level);
 
 /// Returns the new spec. Addresses that the request gives without a network are not applied here;
-/// see match_addresses_to_nics() in networks.hpp.
+/// see match_addresses_to_nics() in nics.hpp.
 [[nodiscard]] pb::VmSpec changed_spec(const pb::VmSpec& before, const pb::VmSet& request,
                                       std::uint32_t level);
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/networks.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/level.hpp"
@@ -12,13 +13,15 @@
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/placement.hpp"
-#include "runtime/state/rules/cluster/host_ports.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/network/host_ports.hpp"
+#include "runtime/state/rules/network/lans.hpp"
+#include "runtime/state/rules/network/networks.hpp"
+#include "runtime/state/rules/network/nics.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/identity.hpp"
@@ -53,6 +56,10 @@ class restored_vm_resolver : command_context {
   [[nodiscard]] bool is_forwarded(const pb::PortForward& port) const;
   [[nodiscard]] bool is_free(const std::string& network, std::string_view address) const;
   [[nodiscard]] const pb::Nic* nic_on(std::string_view network) const;
+  [[nodiscard]] bool is_lan_with_ranges(const std::string& network) const {
+    const auto known = network_of(tables, network);
+    return known && !known->ranges().empty();
+  }
 
   const pb::Restored& previous_;
 };
@@ -72,6 +79,9 @@ bool restored_vm_resolver::is_forwarded(const pb::PortForward& port) const {
 
 bool restored_vm_resolver::is_free(const std::string& network, std::string_view address) const {
   const auto known = network_of(tables, network);
+  if (pb::Answer ignored; known && is_lan(*known))
+    return check_lan_address(*this, *known,
+                             {address, address.find(':') != std::string_view::npos, {}}, ignored);
   const auto plan = known ? address_plan::of(*known) : std::nullopt;
   const auto number = parse_ipv4(address);
   return plan && number && plan->is_for_vms(*number) &&
@@ -106,7 +116,12 @@ void restored_vm_resolver::drop_conflicts(pb::VmSpec& spec) const {
     const auto* previous = nic_on(nic.network());
     // Backups from earlier releases contain only the addresses that were explicitly requested.
     const std::string was = previous != nullptr ? previous->address() : nic.address();
-    nic.set_address(is_free(nic.network(), was) ? was : "");
+    const bool used_dhcp =
+        was == by_dhcp || (previous != nullptr && was.empty() && is_lan_with_ranges(nic.network()));
+    nic.set_address(used_dhcp ? std::string{by_dhcp} : is_free(nic.network(), was) ? was : "");
+    if (level() < lans_level) continue;
+    const std::string was6 = previous != nullptr ? previous->address6() : nic.address6();
+    nic.set_address6(is_free(nic.network(), was6) ? was6 : "");
   }
 }
 
@@ -115,8 +130,11 @@ void restored_vm_resolver::drop_conflicts(pb::VmSpec& spec) const {
 void restored_vm_resolver::restore_macs(pb::Vm& vm) const {
   for (auto& nic : *vm.mutable_nics()) {
     const auto* previous = nic_on(nic.network());
-    const bool is_lan = nic.address().empty() && previous != nullptr && previous->address().empty();
-    if (is_lan && nic.made_mac().empty() && previous->mac().size() == nic.mac().size() &&
+    if (previous == nullptr) continue;
+    const auto address = parse_ipv4(previous->address());
+    const bool was_on_lan = !address || (nic.has_lan() && previous->mac() != mac_of(*address));
+    if (is_on_lan(nic) && was_on_lan && nic.made_mac().empty() &&
+        previous->mac().size() == nic.mac().size() &&
         !vms_and_nodes.by<address_book>().has_mac(previous->mac()))
       nic.set_mac(previous->mac());
   }

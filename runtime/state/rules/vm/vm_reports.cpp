@@ -94,7 +94,8 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.started_as().SerializeAsString() == b.started_as().SerializeAsString() &&
          a.missing_addresses() == b.missing_addresses() && a.booted() == b.booted() &&
          a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size() &&
-         a.drained_opener() == b.drained_opener();
+         a.drained_opener() == b.drained_opener() &&
+         std::ranges::equal(a.reported_addresses(), b.reported_addresses());
 }
 
 /// Returns true if the guest has all of the VM's disks. A disk can be attached in the state before
@@ -216,6 +217,7 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
     out.set_drained_opener(one.drained_opener());
   if (level() >= missing_addresses_level && !vm.nics().empty() && !(is_saved && is_down))
     out.set_missing_addresses(one.missing_addresses());
+  if (level() >= lans_level) *out.mutable_reported_addresses() = one.reported_addresses();
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
     out.set_booted(true);
   if (level() >= live_migration_level) {

@@ -33,9 +33,9 @@
 #include "runtime/state/placement/placement.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
-#include "runtime/state/rules/cluster/host_ports.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/network/host_ports.hpp"
+#include "runtime/state/rules/network/nics.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
@@ -166,6 +166,35 @@ bool check_same_backend(const spec& before, const spec& next, pb::Answer& answer
                          : " is a virtual machine, which cannot be given a command"),
          "create a new VM with the other backend");
   return false;
+}
+
+/// A guest that never had a seed treats the first boot with one as its first boot.
+bool has_read_seed(const pb::Vm& vm) {
+  const bool was_used = std::ranges::any_of(vm.disks(), [](const pb::Disk& d) {
+    return d.name().empty() && (!d.format().empty() || d.has_rollback());
+  });
+  return vm.spec().has_first_boot() && (was_used || (vm.booted() && !vm.disks().empty()));
+}
+
+bool is_read_at_every_boot(std::uint32_t field) noexcept {
+  return field == pb::FirstBoot::kHostnameFieldNumber ||
+         field == pb::FirstBoot::kSshKeysFieldNumber ||
+         field == pb::FirstBoot::kNetworkConfigFieldNumber;
+}
+
+/// Records which SSH keys the guest must add and remove at its next boot
+/// (runtime/vm/qemu/seed.hpp).
+void record_key_change(const pb::Vm& old, pb::Vm& next, log_index applied) {
+  constexpr int removed_keys_max = 64;
+  const auto& before = old.spec().first_boot().ssh_keys();
+  const auto& keys = next.spec().first_boot().ssh_keys();
+  if (std::ranges::equal(before, keys) || !has_read_seed(old)) return;
+  next.mutable_key_change()->set_index(applied.value());
+  auto& removed = *next.mutable_key_change()->mutable_removed();
+  removed.MergeFrom(before);
+  const auto is_kept = [&](const std::string& key) { return std::ranges::count(keys, key) != 0; };
+  removed.erase(std::remove_if(removed.begin(), removed.end(), is_kept), removed.end());
+  removed.erase(removed.begin(), removed.end() - std::min(removed.size(), removed_keys_max));
 }
 
 class vm_setter : command_context {
@@ -303,8 +332,8 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
   return true;
 }
 
-/// Checks that the request is allowed in the VM's current state. First-boot settings can change
-/// only before the guest has read them.
+/// Checks that the request is allowed in the VM's current state. Most first-boot settings can
+/// change only before the guest has read them.
 bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answer& answer) const {
   if (!check_allowed(operation::set, old, level(), answer) || !check_not_test_vm(old, answer))
     return false;
@@ -315,10 +344,9 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
     return false;
   }
   if (level() < set_all_level || request.first_boot().empty()) return true;
-  const bool was_used = std::ranges::any_of(
-      old.disks(), [](const pb::Disk& d) { return d.name().empty() && !d.format().empty(); });
-  // A guest that never had a seed treats the first boot with one as its first boot.
-  if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty()))) {
+  if (has_read_seed(old)) {
+    if (level() >= lans_level && std::ranges::all_of(request.first_boot(), is_read_at_every_boot))
+      return true;
     refuse(answer, errc::invalid_state,
            vm_label(old) + " has already booted: first-boot settings are not read again",
            "change the setting in the guest: `vm console " + old.spec().name() + "`");
@@ -352,6 +380,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
     return false;
   }
   if (!sets_all) return true;
+  if (level() >= lans_level) record_key_change(old, next, applied);
   if (!check_requested_ports(*this, next, answer)) return false;
   if (request.spec().screen() && !can_have_screen(to, answer)) return false;
   if (!std::ranges::equal(before.after(), to.after()) &&

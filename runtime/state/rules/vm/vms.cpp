@@ -21,15 +21,16 @@
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/placement.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
-#include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/pools.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/network/nics.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/rules/vm/migrations.hpp"
@@ -55,7 +56,7 @@ void refuse_in_vm_state(const pb::Vm& vm, std::string_view why, pb::Answer& answ
 /// Returns true if the disk came with the VM's image and holds nothing else. A disk that was rolled
 /// back has no file either, but belongs to the user.
 bool is_unused_image_disk(const command_context& w, const pb::Vm& vm, const pb::Disk& d) {
-  return !d.base().empty() && d.format().empty() &&
+  return !d.base().empty() && d.format().empty() && !d.has_rollback() &&
          (w.level() < snapshot_identity_level ||
           d.id() == derive_disk_id(log_index{vm.created_index()}, vm.created_ms(), d.name()));
 }
@@ -300,6 +301,9 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   const bool hangs = accept_loss && vm->phase() == pb::PHASE_STARTING;
   if (wanted && !ended && !hangs && !is_pending(*vm)) return show_vm(*vm, answer);
   pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_START);
+  removal_lists old_disks;
+  if (awaits_rollback(*vm) && !has_reachable_replica(*this, *vm))
+    old_disks = recreate_disks(*this, next);
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_force_stop(false);
   // The node already has "running" as the desired state, so only a new restart count triggers a
@@ -312,7 +316,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   const node_id failed_on{accept_loss && failed ? vm->node() : 0};
   const bool is_on_disk_node =
       locations.empty() || std::ranges::find(locations, vm->node()) != locations.end();
-  if (level() != 0 && vm->node() != 0 &&
+  if (level() != 0 && next.node() != 0 &&
       (failed_on || !is_on_disk_node || vm->outgrown() ||
        !vms_and_nodes.is_present(node_id{vm->node()}))) {
     leave_files(next, false);
@@ -334,7 +338,8 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   }
   if (accept_loss && next.spec().os() == pb::OS_WINDOWS)
     next.mutable_windows()->set_losses(next.windows().losses() + 1);
-  if (accept_loss) list_abandoned_disks(vms_and_nodes, *vm, next);
+  if (accept_loss && old_disks.empty()) list_abandoned_disks(vms_and_nodes, *vm, next);
+  request_removals(vms_and_nodes, old_disks);
   store(std::move(next), answer);
 }
 

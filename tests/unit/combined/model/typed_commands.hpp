@@ -30,7 +30,9 @@ class typed_commands : public state::testing::named_disks {
   /// Applies the command. An error of the CLI is returned like one of the state machine.
   pb::Answer type(const std::string& line) {
     auto inv = cli::parse_command(*cli::split_words(line));
-    if (inv) inv->texts = {{"user-data", "#cloud-config\npackages: [vim]\n"}};
+    if (inv)
+      inv->texts = {{"user-data", "#cloud-config\npackages: [vim]\n"},
+                    {"network-config", "version: 2\n"}};
     const auto request = inv.and_then([](const auto& i) { return i.spec->build(i, {}); });
     pb::Command command;
     if (request && parse(command, request->body)) return run_with_ids(command);

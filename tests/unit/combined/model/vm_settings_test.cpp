@@ -60,7 +60,9 @@ example example_of(const vm_setting& s) {
       {"--network", {"lab"}},
       {"--ip", {"10.77.0.99"}},
       {"--mac", {"52:54:00:12:34:56"}},
-      {"--ssh-key", {"'" + ssh_key + "'"}},
+      {"--hostname", {"www", "--user alice"}},
+      {"--ssh-key", {"'" + ssh_key + "'", "--user alice"}},
+      {"--network-config", {"network-config", "--user alice"}},
       {"--password-hash", {"'$6$salt$hash'"}},
       {"--ssh-password", {"", "--password-hash '$6$salt$hash'"}},
       {"--user-data", {"user-data"}}};
@@ -133,7 +135,8 @@ TEST(vm_settings, a_flag_sets_its_field_and_if_missing_notices_the_difference) {
     EXPECT_NE(values_of(s, with.vm().spec()), values_of(s, without.vm().spec()));
 
     auto inv = *cli::parse_command(*cli::split_words(create_without(s, typed(s))));
-    inv.texts = {{"user-data", "#cloud-config\npackages: [vim]\n"}};
+    inv.texts = {{"user-data", "#cloud-config\npackages: [vim]\n"},
+                 {"network-config", "version: 2\n"}};
     pb::Command requested;
     ASSERT_TRUE(parse(requested, inv.spec->build(inv, {})->body));
     EXPECT_THAT(cli::flags_that_differ(inv, requested.vm_create().spec(), with.vm()), IsEmpty());
@@ -174,8 +177,9 @@ std::set<effect> observed_effect(const vm_setting& s) {
   EXPECT_NE(values_of(s, after.spec()), values_of(s, before.spec()));
   if (waits) return {effect::next_start, effect::when_possible};
   if (after.has_runs_as()) return {effect::when_possible};
-  // The node reads these two only when it starts the VM.
-  if (s.flag == "--cpu" || s.flag == "--hardware") return {effect::next_start};
+  // The node reads these only when it starts the VM.
+  if (s.flag == "--cpu" || s.flag == "--hardware" || s.field.starts_with("first_boot."))
+    return {effect::next_start};
   return {effect::immediately, effect::when_possible};
 }
 

@@ -84,6 +84,7 @@ struct obstacle {
   std::function<void(pb::VmSpec&)> wants = [](pb::VmSpec&) {};
   std::function<void(pb::Node&)> lacks = [](pb::Node&) {};
   std::function<void(fixture&, std::uint64_t node)> then = [](fixture&, std::uint64_t) {};
+  std::uint32_t level = limits::level;
 };
 
 pb::Node known_node(std::uint64_t id) {
@@ -178,7 +179,8 @@ const std::vector<obstacle>& obstacles() {
              home.set_incarnation(2);
              home.mutable_capacity()->set_disk_bytes(1);
              f.register_node(home);
-           }},
+           },
+       .level = 2},  // from level 3 on, a replica that exists needs no room
       {.code = reason::GROUP_FULL,
        .wants = wants_group,
        .then = [](auto& f, auto node) { create_similar_vm(f, node, spec_that(wants_group)); }},
@@ -203,7 +205,7 @@ struct waiting {
       EXPECT_EQ(code_of(f.register_node(node)), errc::ok);
     }
     pb::Command raise_level;
-    raise_level.mutable_cluster_level()->set_level(limits::level);
+    raise_level.mutable_cluster_level()->set_level(o.level);
     EXPECT_EQ(code_of(f.run(raise_level)), errc::ok);
     auto spec = fixture::spec_of("web");
     o.wants(spec);

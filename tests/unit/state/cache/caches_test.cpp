@@ -1,6 +1,7 @@
 // Tests the placement, summary and peer caches. A cached result must always equal the result
 // computed without the cache.
 #include "runtime/state/cache/caches.hpp"
+#include "messages/domain/pools.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -238,7 +239,15 @@ std::optional<pb::Summary> recount(const machine& sm, node_id node) {
     if (is_leaving) out.set_nodes_leaving(out.nodes_leaving() + 1);
     if (is_member || node) out.set_nodes_total(out.nodes_total() + 1);
     if (is_healthy) out.set_nodes_healthy(out.nodes_healthy() + 1);
-    if (is_healthy || node) capacity += state::from_proto(info->capacity());
+    auto own = state::from_proto(info->capacity());
+    for (const auto& pool : info->pools()) {
+      if (!is_available(pool)) continue;
+      if (pool.name().empty())
+        own.disk_bytes = std::min(own.disk_bytes, pool.size_bytes());
+      else
+        own.pools[pool.name()] = pool.size_bytes();
+    }
+    if (is_healthy || node) capacity += own;
   });
   // VMs and replicas on a node that is down or has left do not count towards the cluster's usage.
   const auto counts = [&](node_id on) {

@@ -256,8 +256,11 @@ TEST(determinism, a_vm_with_a_disk_is_only_assigned_to_a_node_that_has_the_disk)
         const auto vm = sm.vm(id);
         if (!vm || vm->node() == 0 || vm->disks().empty()) continue;
         const auto locations = locations_of(*vm, 1);
-        ASSERT_TRUE(std::ranges::find(locations, vm->node()) != locations.end())
-            << seed << " entry " << i;
+        // A VM whose replica was given up waits on its old node only until it has stopped there.
+        const bool is_leaving = vm->phase() == pb::PHASE_STOPPING && vm->move_to() != 0 &&
+                                std::ranges::count(locations, vm->move_to()) != 0;
+        ASSERT_TRUE(is_leaving || std::ranges::count(locations, vm->node()) != 0)
+            << seed << " entry " << i << ": " << vm->ShortDebugString();
         ++bound;
       }
     }

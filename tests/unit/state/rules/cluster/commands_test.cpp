@@ -28,7 +28,8 @@ const std::array<std::vector<int>, 2> released{
     {{10, 11, 12, 20, 21, 22, 23, 30, 31, 32, 34, 150},
      {100, 101, 102, 103, 104, 105, 110, 111, 112, 113, 114, 151, 160,
       161, 170, 180, 190, 191, 192, 193, 200, 201, 202, 203, 204}}};
-const std::vector<int> of_level_3{116, 117, 118, 119};
+const std::vector<int> of_level_3{116, 117, 118, 119, 174, 175, 176, 181, 182, 183,
+                                  184, 185, 205, 206, 207, 208, 215, 216, 217, 218};
 
 TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -62,6 +63,8 @@ constexpr std::array storing{
     R"(network_set { network { name: "default" dns: "10.1.1.1" } fields: 4 })",
     R"(policy_create { policy { name: "new" action: STOP zone: "UTC" } })",
     R"(policy_set { policy { name: "old" vms: "old" } fields: 5 })",
+    R"(service_create { name: "new" selector { key: "a" } ports { host: 81 guest: 80 } })",
+    R"(service_set { name: "old" selector { key: "b" } })",
     R"(rule_create { name: "new" })"};
 
 TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
@@ -77,6 +80,8 @@ TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
   f.create("old");
   f.run(testing::from_text<pb::Command>(
       "policy_create { policy { name: 'old' action: STOP zone: 'UTC' } }"));
+  f.run(testing::from_text<pb::Command>(
+      "service_create { name: 'old' selector { key: 'a' } ports { host: 80 guest: 80 } }"));
   f.put("old", "");
   f.put("rest", "");
   testing::fill(f.sm);

@@ -5,8 +5,8 @@
 #include <gmock/gmock.h>
 
 #include "messages/proto.hpp"
-#include "runtime/consensus/controllers/maintenance_controller.hpp"
-#include "runtime/state/rules/cluster/quotas.hpp"
+#include "runtime/consensus/controllers/housekeeping_controller.hpp"
+#include "runtime/state/rules/access/quotas.hpp"
 #include "tests/unit/state/named_disks.hpp"
 
 namespace blixard::state {
@@ -22,7 +22,7 @@ using ::testing::IsEmpty;
 
 struct trash : testing::named_disks {
   static constexpr std::int64_t day_ms = 86'400'000;
-  consensus::maintenance_controller leader;
+  consensus::housekeeping_controller leader;
   std::uint64_t now_ns = 0;
   std::uint64_t last_old_index = 0;
 

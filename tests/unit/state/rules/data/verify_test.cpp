@@ -5,7 +5,7 @@
 #include <gmock/gmock.h>
 
 #include "messages/domain/verification.hpp"
-#include "runtime/consensus/controllers/maintenance_controller.hpp"
+#include "runtime/consensus/controllers/housekeeping_controller.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "tests/unit/state/named_disks.hpp"
 
@@ -18,7 +18,7 @@ using ::testing::HasSubstr;
 
 struct verifying : testing::named_disks {
   static constexpr std::int64_t day_ms = 86'400'000;
-  consensus::maintenance_controller leader;
+  consensus::housekeeping_controller leader;
   std::uint64_t now_ns = 0;
 
   void SetUp() override {

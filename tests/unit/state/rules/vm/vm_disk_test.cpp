@@ -11,6 +11,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {
@@ -193,6 +194,19 @@ TEST_F(disks, accept_loss_keeps_a_disk_that_is_available) {
   f.act("db", pb::VM_STOP);
   f.observe("db", pb::PHASE_STOPPED);
   EXPECT_EQ(start("db", true).vm().disks(0).id(), id('d'));
+}
+
+TEST_F(disks, a_vm_cannot_stay_on_the_node_whose_disk_it_has_given_up) {
+  create(with_disk("db"), 1);
+  f.observe("db", pb::PHASE_RUNNING);
+  f.observe("db", pb::PHASE_FAILED);
+  f.cordon(1);
+  pb::Command cancel;
+  cancel.mutable_vm_move()->set_name("db");
+  const bool waits = start("db", true).vm().move_to() != 0;
+  EXPECT_EQ(waits, testing::tested_level() >= return_vms_level);
+  EXPECT_EQ(f.run(cancel).message().find("no longer has its disk") != std::string::npos,
+            testing::tested_level() >= rollback_level);
 }
 
 TEST_F(disks, a_vm_that_its_node_gave_up_on_is_retried_there_after_the_back_off) {

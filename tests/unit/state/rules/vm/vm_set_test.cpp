@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "tests/unit/state/helpers.hpp"
 
@@ -501,7 +502,7 @@ TEST_F(vm_set_with_disk,
       << "that VM has no disk";
 }
 
-TEST_F(vm_set_with_disk, first_boot_settings_can_be_changed_only_before_the_first_boot) {
+TEST_F(vm_set_with_disk, most_first_boot_settings_can_be_changed_only_before_the_first_boot) {
   EXPECT_EQ(code_of(set_hostname("beta")), errc::invalid_state) << "the VM is about to start";
   f.act("one", pb::VM_STOP);
   f.observe("one", pb::PHASE_STOPPED);
@@ -511,7 +512,11 @@ TEST_F(vm_set_with_disk, first_boot_settings_can_be_changed_only_before_the_firs
   f.observe("one", pb::PHASE_RUNNING);
   f.act("one", pb::VM_STOP);
   f.observe("one", pb::PHASE_STOPPED);
-  const auto refused = set_hostname("gamma");
+  EXPECT_EQ(code_of(set_hostname("gamma")) == errc::ok, testing::tested_level() >= lans_level);
+  const auto refused = set_one([](auto& s) {
+    s.mutable_spec()->mutable_first_boot()->set_user("alice");
+    s.add_first_boot(pb::FirstBoot::kUserFieldNumber);
+  });
   EXPECT_EQ(code_of(refused), errc::invalid_state);
   EXPECT_THAT(refused.message(), HasSubstr("has already booted"));
 }
