@@ -322,21 +322,7 @@ start_result<void> node::start_vms() {
   options.level = &info_.level;
   options.devices = config_.devices;
   options.network_space = network_.space;
-  detached_ = std::make_unique<disks::detached_replicator>(disks::detached_replicator::settings{
-      .data_dir = config_.data_dir,
-      .self = config_.id,
-      .tls = tls_,
-      .done =
-          [this](const auto& what) { caf::anon_send(links_.vm, actors::disk_replicated{what}); },
-      .unfit =
-          [this](const auto& what) {
-            caf::anon_send(links_.vm, actors::disk_replicated{what, true});
-          },
-      .note = [](const std::string& line) { spdlog::info("{}", line); },
-      .progress =
-          [this](const auto& what, const auto& progress) {
-            caf::anon_send(links_.vm, actors::disk_replicated{what, false, progress});
-          }});
+  detached_ = make_detached_replicator(config_, tls_, links_);
   info_.detached = detached_.get();
   info_.pools = options.pools = &pools_;
   memory_ = std::make_unique<vm::memory_channel>(vm::memory_channel::settings{
@@ -351,9 +337,14 @@ start_result<void> node::start_vms() {
     images_->make_disks(std::move(disks), std::move(done));
   };
   options.cancel_disks = [this](const std::string& disk) { images_->cancel_disks(disk); };
-  const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
-  const auto targets = [this] { return backups_->targets(); };
-  images_ = make_image_store(config_, tls_, links_, snapshot, targets, options.on_log);
+  images_ = make_image_store(
+      config_, links_,
+      {.tls = tls_,
+       .snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); },
+       .log = options.on_log,
+       .targets = [this] { return backups_->targets(); },
+       .attach = [this](auto request) { supervisor_->attach_backup(std::move(request)); },
+       .claim_disk = options.claim_disk});
   info_.tasks = &images_->tasks();
   backups_ = make_backup_service(config_, links_, info_, *images_, options.on_log);
   info_.backup_service = backups_.get();
@@ -421,6 +412,7 @@ void node::spawn() {
   info_.level = disk_.machine.inventory()->level;
   info_.fatal = fatal;
   info_.network = network_.host.get();
+  info_.floating = network_.floating.get();
   system_ = std::make_unique<caf::actor_system>(caf_config_);
   auto& sys = *system_;
   router_host_ = std::make_unique<actors::host>(sys, *loop_);

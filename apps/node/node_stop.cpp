@@ -10,6 +10,7 @@
 
 #include "runtime/base/os/service_manager.hpp"
 #include "runtime/guard/shared/lease.hpp"
+#include "runtime/network/host/floating_addresses.hpp"
 #include "runtime/vm/host/host.hpp"
 #include "runtime/vm/host/host_stop.hpp"
 
@@ -81,6 +82,7 @@ void shut_down_vms(const stopping_node& node) {
     spdlog::warn(
         "no leader has granted a longer lease: VMs are killed when the normal lease expires");
   if (!vms.wait()) return;
+  node.info.floating->give_up();  // a node that is down loses its addresses immediately
   caf::anon_send(node.links.state, actors::leave_atom::value);
   const auto until = clock::now() + lease_request_timeout;
   while (node.info.registered.load(std::memory_order_acquire) && node.info.flags->leader() &&

@@ -36,15 +36,39 @@ vm::supervisor_options vm_options(const node_config& config, const actors::links
   return options;
 }
 
+std::unique_ptr<disks::detached_replicator> make_detached_replicator(
+    const node_config& config, std::shared_ptr<net::tls_credentials> tls,
+    const actors::links& links) {
+  return std::make_unique<disks::detached_replicator>(disks::detached_replicator::settings{
+      .data_dir = config.data_dir,
+      .self = config.id,
+      .tls = std::move(tls),
+      .done =
+          [&links](const auto& what) { caf::anon_send(links.vm, actors::disk_replicated{what}); },
+      .unfit =
+          [&links](const auto& what) {
+            caf::anon_send(links.vm, actors::disk_replicated{what, true});
+          },
+      .note = [](const std::string& line) { spdlog::info("{}", line); },
+      .progress =
+          [&links](const auto& what, const auto& progress) {
+            caf::anon_send(links.vm, actors::disk_replicated{what, false, progress});
+          }});
+}
+
 disks::pool_manager::settings pool_settings(const node_config& config,
                                             std::function<void()> on_files_changed) {
   const auto capacity_of = [preset = config.overcommit](std::uint64_t free, std::uint64_t used) {
     return vm::offered({.disk_bytes = vm::disk_capacity(free, used)}, {}, preset).disk_bytes;
   };
-  return {.data_dir = config.data_dir,
-          .self = config.id,
-          .capacity_of = capacity_of,
-          .on_files_changed = std::move(on_files_changed)};
+  disks::pool_manager::settings out{.data_dir = config.data_dir,
+                                    .self = config.id,
+                                    .capacity_of = capacity_of,
+                                    .on_files_changed = std::move(on_files_changed)};
+  if (config.disk_bytes != 0)
+    out.default_capacity =
+        vm::offered({.disk_bytes = config.disk_bytes}, {}, config.overcommit).disk_bytes;
+  return out;
 }
 
 }  // namespace blixard::apps

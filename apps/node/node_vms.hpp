@@ -4,6 +4,7 @@
 
 #include "actors/links.hpp"
 #include "runtime/base/config/config.hpp"
+#include "runtime/disks/io/detached_replicator.hpp"
 #include "runtime/disks/pools/pool_manager.hpp"
 #include "runtime/vm/supervisor.hpp"
 
@@ -12,6 +13,10 @@ namespace blixard::apps {
 /// `links` must outlive the supervisor, and may be filled in later.
 [[nodiscard]] vm::supervisor_options vm_options(const node_config& config,
                                                 const actors::links& links);
+
+[[nodiscard]] std::unique_ptr<disks::detached_replicator> make_detached_replicator(
+    const node_config& config, std::shared_ptr<net::tls_credentials> tls,
+    const actors::links& links);
 
 [[nodiscard]] disks::pool_manager::settings pool_settings(const node_config& config,
                                                           std::function<void()> on_files_changed);

@@ -67,7 +67,10 @@ class supervisor::impl final : public vm_environment {
     return cleared_.load(std::memory_order_acquire) == expected_.load(std::memory_order_relaxed);
   }
   void report_host_stop(std::uint64_t now_ms);
-  void take_snapshot(snapshot_request order, std::uint64_t now_ms);
+  /// Passes the request to the VM that it names.
+  template <class Request>
+  void pass_to_vm(void (vm_entry::*handle)(Request, std::uint64_t), Request request,
+                  std::uint64_t now_ms);
   void handle_guest_request(std::uint64_t id, guest_request request, std::uint64_t now_ms);
 
   [[nodiscard]] supervisor_stats stats() const noexcept;
@@ -348,13 +351,16 @@ void supervisor::impl::report_host_stop(std::uint64_t now_ms) {
   for (auto& [id, entry] : entries_) entry->on_host_stop(now_ms);
 }
 
-void supervisor::impl::take_snapshot(snapshot_request order, std::uint64_t now_ms) {
+template <class Request>
+void supervisor::impl::pass_to_vm(void (vm_entry::*handle)(Request, std::uint64_t), Request request,
+                                  std::uint64_t now_ms) {
   for (auto& [id, entry] : entries_)
-    if (entry->has_name(order.tenant, order.vm)) return entry->snapshot(std::move(order), now_ms);
+    if (entry->has_name(request.tenant, request.vm))
+      return (*entry.*handle)(std::move(request), now_ms);
   auto why = make_error(errc::invalid_state, "the VM is not on this node",
                         "it may have been migrated or deleted: see `vm list`");
   why.retry_after_ms = guest_limits::ask_again_ms;  // the VM may have just been placed here
-  order.done(tl::unexpected(std::move(why)));
+  request.done(tl::unexpected(std::move(why)));
 }
 
 void supervisor::impl::handle_guest_request(std::uint64_t id, guest_request request,
@@ -494,7 +500,13 @@ bool supervisor::stale_vms_stopped() const noexcept { return impl_->stale_vms_st
 
 void supervisor::take_snapshot(snapshot_request order) {
   impl_->post([order = std::move(order)](impl& self, std::uint64_t now_ms) mutable {
-    self.take_snapshot(std::move(order), now_ms);
+    self.pass_to_vm(&vm_entry::snapshot, std::move(order), now_ms);
+  });
+}
+
+void supervisor::attach_backup(backup_disk_request request) {
+  impl_->post([queued = std::move(request)](impl& self, std::uint64_t now_ms) mutable {
+    self.pass_to_vm(&vm_entry::attach_backup, std::move(queued), now_ms);
   });
 }
 

@@ -76,6 +76,8 @@ class supervisor {
 
   /// Takes a snapshot of a VM that is assigned to this node. Returns immediately. Thread-safe.
   void take_snapshot(snapshot_request order);
+  /// Plugs a backup into a VM that runs on this node. Returns immediately. Thread-safe.
+  void attach_backup(backup_disk_request request);
   /// Passes a client's request to the guest agent or the screen. Returns immediately. Thread-safe.
   void handle_guest_request(vm_id id, guest_request request);
 

@@ -36,7 +36,7 @@ agent_sender vm_entry::make_agent_sender() {
 /// Returns true while a snapshot, resize or disk change is in progress, or the guest is frozen.
 bool vm_entry::is_being_changed() {
   return snapshots_.is_in_progress() || agent_.channel().holds_guest() ||
-         resize_.is_in_progress() || disks_.is_in_progress();
+         resize_.is_in_progress() || disks_.is_in_progress() || backup_disk_.is_plugged();
 }
 
 // ------------------------------------------------------------------ inputs
@@ -211,10 +211,16 @@ void vm_entry::begin_snapshot(snapshot_request order) {
   const char* busy = "";
   if (vm_.is_up() && disks_.is_in_progress()) busy = "is having its disks changed";
   if (order.memory && resize_.is_in_progress()) busy = "is having vCPUs or memory added";
+  if (order.memory && backup_disk_.is_plugged()) busy = "has a backup attached";
   if (vm_.is_migrating_out) busy = "is migrating to another node";
   if (start_.is_in_progress()) busy = "is starting";
   if (vm_.is_alive() && vm_.wanted->has_suspension()) busy = "is being suspended or resumed";
   snapshots_.handle_request(std::move(order), busy);
+}
+
+void vm_entry::attach_backup(backup_disk_request request, std::uint64_t now_ms) {
+  update_clock(now_ms);
+  backup_disk_.handle_request(std::move(request), is_being_changed() || vm_.is_migrating_out);
 }
 
 void vm_entry::handle_guest_request(guest_request request, std::uint64_t now_ms) {

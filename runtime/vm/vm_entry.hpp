@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "runtime/vm/hooks/agent_hook.hpp"
+#include "runtime/vm/hooks/backup_disk_hook.hpp"
 #include "runtime/vm/hooks/clock_hook.hpp"
 #include "runtime/vm/hooks/devices_hook.hpp"
 #include "runtime/vm/hooks/disks_hook.hpp"
@@ -73,6 +74,7 @@ class vm_entry {
                         std::uint64_t now_ms);
   /// Takes a snapshot. The result goes to order.done.
   void snapshot(snapshot_request order, std::uint64_t now_ms);
+  void attach_backup(backup_disk_request request, std::uint64_t now_ms);
   /// Handles a request for the guest agent or the screen. The result goes to request.done.
   void handle_guest_request(guest_request request, std::uint64_t now_ms);
   [[nodiscard]] bool has_name(const std::string& tenant, const std::string& name) const {
@@ -130,7 +132,8 @@ class vm_entry {
   clock_hook guest_clock_{vm_, qemu_, agent_};
   warm_hook warm_{vm_, guard_, qemu_, agent_};
   memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
-  snapshots_hook snapshots_{vm_, qemu_, agent_, memory_};
+  snapshots_hook snapshots_{vm_, guard_, qemu_, agent_, memory_};
+  backup_disk_hook backup_disk_{vm_, guard_};
   stats_hook stats_{vm_, qemu_, agent_};
   suspension_hook suspension_{vm_, guard_, [this] { return is_being_changed(); }};
   devices_hook devices_{vm_, qemu_};
@@ -138,12 +141,8 @@ class vm_entry {
   disks_hook disks_{vm_, guard_, qemu_, snapshots_};
   resize_hook resize_{vm_, qemu_, agent_};
   nat_ports_hook nat_ports_{vm_, qemu_};
-  migration_source_hook migration_source_{vm_, guard_, qemu_, [this] {
-                                            return snapshots_.is_in_progress() ||
-                                                   agent_.channel().holds_guest() ||
-                                                   disks_.is_in_progress() ||
-                                                   resize_.is_in_progress();
-                                          }};
+  migration_source_hook migration_source_{vm_, guard_, qemu_,
+                                          [this] { return is_being_changed(); }};
   windows_hook windows_{vm_, qemu_, agent_};
   health_hook health_{vm_, make_agent_sender(), agent_.channel()};
   job_hook job_{vm_};

@@ -24,6 +24,7 @@ void vm_start::begin() {
     return abandon_keeping_memory();  // a suspend was requested while the start was waiting
   auto blocker = suspension_.start_blocker();
   if (may_be_handed_over(*vm_.wanted)) blocker = "waiting for its live migration to finish";
+  snapshots_.revoke();
   if (blocker.empty() && snapshots_.holds_disks())
     blocker = "waiting for its disk to be copied for a snapshot";
   if (blocker.empty()) blocker = devices_.fetch();

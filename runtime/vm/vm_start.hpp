@@ -22,8 +22,8 @@ namespace blixard::vm {
 
 class vm_start final : public vm_hook {
  public:
-  vm_start(vm_common& vm, guard_hook& guard, const snapshots_hook& snapshots,
-           suspension_hook& suspension, devices_hook& devices, warm_hook& warm)
+  vm_start(vm_common& vm, guard_hook& guard, snapshots_hook& snapshots, suspension_hook& suspension,
+           devices_hook& devices, warm_hook& warm)
       : vm_hook(vm),
         guard_(guard),
         snapshots_(snapshots),
@@ -55,7 +55,7 @@ class vm_start final : public vm_hook {
   void abandon_keeping_memory();
 
   guard_hook& guard_;
-  const snapshots_hook& snapshots_;
+  snapshots_hook& snapshots_;
   suspension_hook& suspension_;
   devices_hook& devices_;
   warm_hook& warm_;

@@ -107,12 +107,12 @@ void guest_agent::resume(std::uint64_t now_ms) {
   if (!holds_guest_ && !thaw_ms_ && ::access(thaw_marker_path().c_str(), F_OK) == 0) thaw(now_ms);
 }
 
-void guest_agent::freeze(std::uint64_t now_ms) {
+void guest_agent::freeze(std::uint64_t within_ms, std::uint64_t now_ms) {
   const unique_fd marker{::open(thaw_marker_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
   begin_round();
   frozen_.reset();
   send_urgent(
-      {.command = "guest-fsfreeze-freeze"},
+      {.command = "guest-fsfreeze-freeze", .within_ms = within_ms},
       [this](const agent_response& file_systems) {
         frozen_ = file_systems && *file_systems != "0";
       },
@@ -205,6 +205,9 @@ void guest_agent::begin_next() {
   current_->until_ms = now_ms_ + current_->request.within_ms;
   lines_ = 0;
   if (synced_) return send_request();
+  // Only an agent that responds gets the long time of a freeze.
+  if (current_->is_freeze_or_thaw)
+    current_->until_ms = std::min(current_->until_ms, now_ms_ + agent_request{}.within_ms);
   connect(now_ms_);
   if (!fd_) return;  // let the request time out, so that a caller that retries does not spin
   sync_ = std::max(sync_ + 1, now_ms_);  // differs from the ids of earlier node processes
@@ -213,6 +216,7 @@ void guest_agent::begin_next() {
 }
 
 void guest_agent::send_request() {
+  if (current_->is_freeze_or_thaw) current_->until_ms = now_ms_ + current_->request.within_ms;
   unsent_ += line_for_agent(current_->request.command, current_->request.arguments);
 }
 

@@ -95,8 +95,9 @@ class guest_agent {
   /// Connects ahead of the first request, without sending anything. The connection lasts idle_ms.
   void connect(std::uint64_t now_ms);
 
-  /// Freezes the guest's file systems. The request goes to the front of the queue.
-  void freeze(std::uint64_t now_ms);
+  /// Freezes the guest's file systems, which may take `within_ms` while it writes its caches. The
+  /// request goes to the front of the queue.
+  void freeze(std::uint64_t within_ms, std::uint64_t now_ms);
   /// Returns whether the last freeze() succeeded, or nullopt while it is pending.
   [[nodiscard]] std::optional<bool> is_frozen() const noexcept { return frozen_; }
   void thaw(std::uint64_t now_ms);

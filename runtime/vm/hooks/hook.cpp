@@ -6,6 +6,7 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/qemu_names.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -35,6 +36,10 @@ vm_common::vm_common(vm_environment& env, std::uint64_t vm, std::string path)
       id(vm),
       directory(std::move(path)),
       lifecycle_state(limits_of(env.options())) {}
+
+bool vm_common::has_backup_disk() const {
+  return state.pid != 0 && std::ranges::count(state.ports, backup_disk) != 0;
+}
 
 bool vm_common::is_alive() const {
   const auto now = lifecycle_state.now();

@@ -20,10 +20,10 @@
 #include "runtime/disks/replication/entries.hpp"
 #include "runtime/guard/shared/record.hpp"
 #include "runtime/vm/guest/guest_identity.hpp"
-#include "runtime/vm/hooks/vm_environment.hpp"
 #include "runtime/vm/host/disks.hpp"
 #include "runtime/vm/host/launch.hpp"
 #include "runtime/vm/host/lifecycle.hpp"
+#include "runtime/vm/host/vm_environment.hpp"
 
 namespace blixard::vm {
 
@@ -49,6 +49,8 @@ struct vm_common {
     return lifecycle_state.now() == condition::running ||
            lifecycle_state.now() == condition::paused;
   }
+  /// Returns true from the request for backup_disk until the guest has released it.
+  [[nodiscard]] bool has_backup_disk() const;
   /// Returns true if the VM has a process or is about to get one.
   [[nodiscard]] bool is_alive() const;
   /// Returns a label for messages, such as "vm 7 (web)".

@@ -211,8 +211,10 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
   if (is_update) status_ms_ = std::max(vm_.now_ms, last_status_query_ms_ + status_every_ms);
   // Wait for the guard to report whether it caused this pause.
   if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + pause_ms;
-  if (m.name == "RESUME")
+  if (m.name == "RESUME") {
+    ++resumes_;
     status_ms_ = vm_.now_ms + (vm_.lifecycle_state.is_stalled() ? settle_ms : 0);
+  }
   if (m.name == "WATCHDOG") vm_.watchdog_ms = std::max(vm_.now_ms, vm_.watchdog_ms + 1);
   if (m.name == "RESET")
     for (auto* hook : vm_.hooks) hook->on_reboot();

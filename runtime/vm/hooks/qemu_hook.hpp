@@ -41,6 +41,8 @@ class qemu_hook final : public vm_hook {
   void resume();
   /// Pauses or resumes the guest for internal purposes. The lifecycle still sees the VM as running.
   void hold(bool pause_guest);
+  /// Counts the times that the guest was resumed, for whatever reason.
+  [[nodiscard]] std::uint64_t resumes() const noexcept { return resumes_; }
   /// Closes the connection. Pending handlers are called immediately, and none afterwards.
   void close();
 
@@ -73,6 +75,7 @@ class qemu_hook final : public vm_hook {
   std::optional<std::uint64_t> connect_ms_;
   std::optional<std::uint64_t> status_ms_;  // when to send the next `query-status`
   std::uint64_t last_status_query_ms_ = 0;
+  std::uint64_t resumes_ = 0;
   bool holds_guest_ = false;    // set by hold(true)
   bool has_responded_ = false;  // QEMU has responded since the last start
   bool seems_paused_ = false;   // according to the last response

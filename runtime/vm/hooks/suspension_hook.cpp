@@ -96,9 +96,10 @@ void suspension_hook::on_start() {
 // ------------------------------------------------------------------ running
 
 /// Returns true if a host shutdown should suspend the VM. That excludes a VM that is stopping, is
-/// still migrating here, or is a clone that has not been renewed yet.
+/// still migrating here, has a backup attached, or is a clone that has not been renewed yet.
 bool suspension_hook::suspends_with_host() const {
-  if (!vm_.lifecycle_state.has_desired_state() || vm_.plan.warm.is_held) return false;
+  if (!vm_.lifecycle_state.has_desired_state() || vm_.plan.warm.is_held || vm_.has_backup_disk())
+    return false;
   const auto& desired = vm_.lifecycle_state.desired();
   return vm_.is_qemu() && vm_.wanted->spec().on_host_stop() == pb::HOST_STOP_SUSPEND &&
          (desired.state == want::running || desired.state == want::paused) &&

@@ -21,6 +21,7 @@
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/files.hpp"
@@ -389,8 +390,10 @@ std::vector<disk_base> vm_store::disks_to_create(const vm_files& files) const {
     return stat_of(data_dir_ + "/disks/" + disk + "/" + data_name).has_value() ||
            stat_of(path_of_created_disk(data_dir_, disk)).has_value();
   };
-  std::ranges::copy_if(files.bases, std::back_inserter(out),
-                       [&](const disk_base& b) { return !is_here(b.disk); });
+  std::ranges::copy_if(files.bases, std::back_inserter(out), [&](const disk_base& b) {
+    return !is_here(b.disk) || (b.rollback != 0 && !disks::has_had_rollback(
+                                                       data_dir_ + "/disks/" + b.disk, b.rollback));
+  });
   return out;
 }
 

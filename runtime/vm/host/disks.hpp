@@ -95,6 +95,9 @@ struct disk_base {
   std::string hash;         // SHA-256 of the image, as raw bytes
   std::string format;       // the image's format: raw, qcow2 or medium_format
   std::uint64_t bytes = 0;  // size of the disk
+  /// If not 0, an existing file has the disk's former content: see pb::Disk::Rollback.
+  std::uint64_t rollback = 0;
+  std::uint64_t mark = 0;
 };
 /// The format of a CD. A CD is used in place, so it is fetched but no disk is created from it.
 inline constexpr const char* medium_format = "iso";

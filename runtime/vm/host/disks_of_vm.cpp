@@ -26,7 +26,8 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
     if (!disk.pool().empty()) files.pools[files.disks.back()] = disk.pool();
     const bool written = !disk.format().empty();
     if (!disk.base().empty() && !written)
-      files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes()});
+      files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes(),
+                             disk.rollback().index(), disk.rollback().mark()});
     if (!disk.name().empty()) {
       files.attached.push_back(
           {files.disks.back(), disk.name(), disk.bytes(), written, disk.leaving()});

@@ -7,6 +7,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/identity.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -231,8 +232,10 @@ tl::expected<void, error> plan_seed(qemu_request& r, const pb::Vm& vm,
                                     const launch_context& context) {
   if (!vm.spec().has_first_boot()) return {};
   r.seed = absolute(context.directory + "/" + seed_name);
-  const bool has_links = context.link_mtu != 0 || has_user_mode_nics(context);
-  return write_file(r.seed, make_seed(vm, context.uuid, has_links), false);
+  const auto links = context.link_mtu != 0         ? seed_links::taps
+                     : has_user_mode_nics(context) ? seed_links::user_mode
+                                                   : seed_links::none;
+  return write_file(r.seed, make_seed(vm, context.uuid, links), false);
 }
 
 tl::expected<void, error> plan_forwards(qemu_request& r, const pb::VmSpec& spec) {
@@ -246,12 +249,12 @@ tl::expected<void, error> plan_forwards(qemu_request& r, const pb::VmSpec& spec)
   return {};
 }
 
-/// Gives the VM a tap device for each NIC. `mtu` applies to NICs with cluster-assigned addresses; a
+/// Gives the VM a tap device for each NIC. `mtu` applies to routed NICs; a
 /// bridge has its own MTU.
 void plan_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_t mtu) {
   for (const auto& nic : vm.nics()) {
     plan.taps.push_back(tap_name(generated_mac_of(nic)));
-    r.links.push_back({hex_encode(nic.mac(), ":"), nic.address().empty() ? 0 : mtu});
+    r.links.push_back({hex_encode(nic.mac(), ":"), is_on_lan(nic) ? 0 : mtu});
   }
   if (!r.links.empty()) r.ports.clear();  // the node forwards them
 }

@@ -53,6 +53,15 @@ struct disk_progress {
   pb::Why memory_failure = {};  // set if the disks succeeded but the memory_format files did not
 };
 
+/// Asks for a read-only disk in a running guest (runtime/vm/hooks/backup_disk_hook.hpp).
+struct backup_disk_request {
+  std::string tenant;
+  std::string vm;
+  std::shared_ptr<unique_fd> socket;  // QEMU's end of an NBD connection that is being served
+  std::weak_ptr<void> job;            // the disk is unplugged when this expires
+  std::function<void(tl::expected<void, error>)> done;  // called at most once, on any thread
+};
+
 struct supervisor_options {
   std::string data_dir;      // VMs are in data_dir/vms/<id>/, the lease in data_dir/lease
   std::string guest_kernel;  // kernel for VMs that name none; empty means default_guest()

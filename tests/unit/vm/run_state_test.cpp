@@ -189,12 +189,12 @@ TEST_F(run_states, a_start_waits_until_the_vms_disk_has_been_copied) {
                               .vm = "web",
                               .target = dir_ / "target",
                               .saved = dir_ / "saved",
-                              .progress = nullptr,
+                              .should_continue = nullptr,
                               .done = [&](auto r) { answer.set_value(std::move(r)); }});
   auto info = answer.get_future().get();
   ASSERT_TRUE(info) << info.error().message;
-  ASSERT_TRUE(info->offline_locks);
-  EXPECT_TRUE(std::filesystem::exists(info->disks.at(0).file));
+  ASSERT_TRUE(info->view.is_stopped);
+  EXPECT_TRUE(std::filesystem::exists(info->view.disks.at(0).file));
   request_state(pb::DESIRED_RUNNING, 3);
   const auto waits = reports_.wait(
       [](const pb::VmReport_One& r) {
@@ -202,9 +202,11 @@ TEST_F(run_states, a_start_waits_until_the_vms_disk_has_been_copied) {
       },
       stopped);
   EXPECT_EQ(reports_.at(waits).phase(), pb::PHASE_STARTING);
-  info->offline_locks.reset();
+  const auto lease = info->view.lease;
+  lease->is_revocable = true;  // as a backup does before a long upload
   const auto runs = reports_.wait_phase(pb::PHASE_RUNNING, waits);
   for (auto i = waits; i < runs; ++i) EXPECT_NE(reports_.at(i).phase(), pb::PHASE_FAILED);
+  EXPECT_TRUE(lease->is_revoked);
 }
 
 }  // namespace

@@ -90,7 +90,7 @@ struct agent_channel : ::testing::Test {
   /// Simulates an agent that receives the freeze command and does not reply until the snapshot has
   /// stopped waiting for it.
   void hang_in_freeze() {
-    channel.freeze(now_ms);
+    channel.freeze(agent_request{}.within_ms, now_ms);
     complete_sync();
     EXPECT_EQ(received(), request_line("guest-fsfreeze-freeze"));
     channel.work(now_ms = channel.deadline().value());
@@ -141,7 +141,7 @@ TEST_F(agent_channel, does_not_mistake_a_late_reply_for_the_reply_to_the_next_re
 
 TEST_F(agent_channel, sends_a_freeze_ahead_of_queued_requests_and_holds_them_until_the_thaw) {
   submit("a");
-  channel.freeze(now_ms);
+  channel.freeze(agent_request{}.within_ms, now_ms);
   complete_sync();
   EXPECT_EQ(received(), request_line("guest-fsfreeze-freeze"));
   reply("1");
@@ -195,7 +195,7 @@ TEST_F(agent_channel, does_not_mistake_a_late_thaw_reply_for_the_thaw_of_the_nex
   now_ms = channel.deadline().value();
   complete_sync();
   EXPECT_EQ(received(), request_line("guest-fsfreeze-thaw"));
-  channel.freeze(now_ms);
+  channel.freeze(agent_request{}.within_ms, now_ms);
   reply("1");
   EXPECT_EQ(received(), request_line("guest-fsfreeze-freeze"));
   EXPECT_TRUE(channel.holds_guest());

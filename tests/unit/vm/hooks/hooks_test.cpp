@@ -93,7 +93,7 @@ class hook_fixture : public ::testing::Test {
   qemu_hook qemu_{vm_, guard_};
   agent_hook agent_{vm_, qemu_};
   memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
-  snapshots_hook snapshots_{vm_, qemu_, agent_, memory_};
+  snapshots_hook snapshots_{vm_, guard_, qemu_, agent_, memory_};
   suspension_hook suspension_{vm_, guard_, [] { return false; }};
   unique_fd guard_socket_;
 };
@@ -380,7 +380,7 @@ TEST_F(hook_fixture, a_stopped_vm_is_snapshotted_on_a_node_where_it_has_never_ru
   wanted->mutable_spec()->set_disk_bytes(4096);
   moved.wanted = wanted;
   moved.files = files_of(*wanted, environment_.cluster());
-  snapshots_hook snapshots{moved, qemu_, agent_, memory_};
+  snapshots_hook snapshots{moved, guard_, qemu_, agent_, memory_};
   std::optional<snapshot_info> taken;
   const auto take = [&] {
     std::string failure;
