@@ -130,6 +130,9 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
                                                   inv.spec->name() + " works only in the shell",
                                                   "start the shell with `blixard repl`")),
                         &inv, inv.value("-o").value_or(output) == "json");
+  if (const auto ok = shell::resolve_tenant(client, inv); !ok)
+    return print_result(cli::result_of(ok.error()), &inv,
+                        inv.value("-o").value_or(output) == "json");
   if (act == action::console) {
     const auto end = shell::run_console(client, inv, {});
     return end.ok() ? 0 : print_result(end, &inv, inv.value("-o").value_or(output) == "json");

@@ -13,13 +13,16 @@ const resource& pool_resource();
 const resource& trash_resource();
 const resource& network_resource();
 const resource& rule_resource();
+const resource& service_resource();
 const resource& node_resource();
 const resource& cluster_resource();
 const resource& event_resource();
+const resource& notify_resource();
 const resource& kv_resource();
 const resource& quota_resource();
 const resource& access_resource();
 const resource& token_resource();
+const resource& sso_resource();
 const resource& image_resource();
 const resource& snapshot_resource();
 const resource& backup_resource();
@@ -30,12 +33,13 @@ const resource& tool_resource();
 
 const std::vector<const resource*>& resources() {
   static const std::vector<const resource*> all{
-      &vm_resource(),           &screen_resource(), &guest_resource(),    &disk_resource(),
-      &pool_resource(),         &image_resource(),  &snapshot_resource(), &backup_resource(),
-      &backup_store_resource(), &policy_resource(), &trash_resource(),    &network_resource(),
-      &rule_resource(),         &node_resource(),   &cluster_resource(),  &event_resource(),
-      &task_resource(),         &kv_resource(),     &quota_resource(),    &access_resource(),
-      &token_resource(),        &tool_resource()};
+      &vm_resource(),           &screen_resource(),  &guest_resource(),    &disk_resource(),
+      &pool_resource(),         &image_resource(),   &snapshot_resource(), &backup_resource(),
+      &backup_store_resource(), &policy_resource(),  &trash_resource(),    &network_resource(),
+      &rule_resource(),         &service_resource(), &node_resource(),     &cluster_resource(),
+      &event_resource(),        &task_resource(),    &notify_resource(),   &kv_resource(),
+      &access_resource(),       &token_resource(),   &sso_resource(),      &quota_resource(),
+      &tool_resource()};
   return all;
 }
 

@@ -1,4 +1,4 @@
-// Earlier names of commands and flags, which keep working.
+// Other names of commands and flags: earlier ones, and those that users know from other tools.
 //
 // The parser replaces an alias with the current name, so that no command has to know about it. Help
 // lists the aliases, and the HTTP API has a route or a member for each of them.
@@ -17,6 +17,10 @@ struct alias {
 inline constexpr auto aliases = std::to_array<alias>({
     {"vm migrate", "vm move"},
     {"vm stats", "vm figures"},  // released name
+    {"vm list", "vm ls"},
+    {"vm restart", "vm reboot"},
+    {"vm stop", "vm shutdown"},
+    {"node drain", "node evacuate"},
     {"--replicas", "--copies"},
     {"--replica-lag", "--copy-lag"},
     {"--max-migrations", "--moves-at-once"},

@@ -121,6 +121,18 @@ request read_request(pb::Query& query, const invocation& i, const request_contex
   return make_request(stale ? frame_kind::local : frame_kind::query, query, c);
 }
 
+tl::expected<std::uint32_t, error> seconds_flag(const invocation& i, std::string_view flag,
+                                                std::uint32_t max_seconds) {
+  const auto text = i.value(flag);
+  if (!text) return 0;
+  const auto ms = parse_duration_ms(*text);
+  if (!ms) return at_flag(flag, ms.error());
+  if (*ms < 1000 || *ms / 1000 > max_seconds)
+    return refuse(std::string{flag} + " must be from 1s to " +
+                  format_duration_ms(std::uint64_t{max_seconds} * 1000));
+  return static_cast<std::uint32_t>(*ms / 1000);
+}
+
 tl::expected<std::uint32_t, error> limit_flag(const invocation& i) {
   return number_flag(i, "--limit", {1, limits::list_max_items}, 0).map([](std::uint64_t n) {
     return static_cast<std::uint32_t>(n);

@@ -47,6 +47,11 @@ struct bounds {
 [[nodiscard]] tl::expected<std::uint64_t, error> size_flag(const invocation& i,
                                                            std::string_view flag);
 
+/// Parses a duration flag into seconds, from 1 to `max_seconds`. Returns 0 if it is not given.
+[[nodiscard]] tl::expected<std::uint32_t, error> seconds_flag(const invocation& i,
+                                                              std::string_view flag,
+                                                              std::uint32_t max_seconds);
+
 /// Parses --limit; 0 means the node's default.
 [[nodiscard]] tl::expected<std::uint32_t, error> limit_flag(const invocation& i);
 

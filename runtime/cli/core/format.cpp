@@ -12,6 +12,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -30,13 +31,6 @@ errc code_of(std::uint32_t number) {
   // This client cannot interpret an error code from a newer release.
   return number < static_cast<std::uint32_t>(errc_count) ? static_cast<errc>(number)
                                                          : errc::internal;
-}
-
-/// Returns true if the command's --tenant selects an object's owner. For `network` and `access`, it
-/// grants access instead.
-bool is_tenant_scoped(const command_spec& c) {
-  return c.group != "network" && c.group != "access" &&
-         std::ranges::find(c.flags, "--tenant", &flag_spec::name) != c.flags.end();
 }
 
 /// Returns true if `text` is a command that accepts --tenant but does not have it.
@@ -227,6 +221,22 @@ command_result result_of(error e) {
   command_result out;
   out.failure = std::move(e);
   out.failure.message = short_message(out.failure.message);
+  return out;
+}
+
+command_result result_of_each(std::vector<command_result> each) {
+  command_result out;
+  std::size_t failed = 0;
+  for (const auto& r : each) {
+    out.index = std::max(out.index, r.index);
+    out.term = std::max(out.term, r.term);
+    if (r.node) out.node = r.node;
+    if (!r.ok() && failed++ == 0) out.failure = r.failure;
+  }
+  if (failed != 0)
+    out.failure.message = std::to_string(failed) + " of " + std::to_string(each.size()) +
+                          " failed; first error: " + out.failure.message;
+  out.each = std::make_shared<const std::vector<command_result>>(std::move(each));
   return out;
 }
 

@@ -43,6 +43,8 @@ struct command_result {
 /// These create client-side results.
 [[nodiscard]] command_result result_of(error e);
 [[nodiscard]] command_result result_of_text(std::string text);
+/// Combines the results for several VMs. The first failure becomes the error of the whole.
+[[nodiscard]] command_result result_of_each(std::vector<command_result> each);
 
 /// Renders one JSON line without the newline. `id` is JSON text to echo ("7", "\"a\""), or empty.
 /// `inv` may be null if the command could not be parsed.

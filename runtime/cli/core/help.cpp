@@ -1,6 +1,7 @@
 // Generates the help pages from the command table.
 #include <algorithm>
 #include <array>
+#include <map>
 
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/cli/core/aliases.hpp"
@@ -123,6 +124,7 @@ constexpr std::array table_terms{
     table_term{"access", "viewer", "can view a tenant's VMs, disks and other resources"},
     table_term{"access", "operator", "can also create, change and delete those resources"},
     table_term{"access", "admin", "can also grant roles in the tenant"},
+    table_term{"access", "auditor", "can view all tenants, and all events, grants and tokens"},
     table_term{"cluster", "MATCH", "index of the last Raft log entry on the node (--wide)"},
     table_term{"cluster", "WINDOW", "Raft messages in flight to the node, and the limit (--wide)"}};
 
@@ -147,9 +149,11 @@ std::string overview() {
       continue;
     }
     // Some groups share a row, because the screen has no line to spare.
-    const std::string_view row_of = c.group == "token"  ? "access"
-                                    : c.group == "rule" ? "network"
-                                                        : c.group;
+    static const std::map<std::string_view, std::string_view> shared_rows{
+        {"token", "access"}, {"sso", "access"},      {"quota", "access"}, {"snapshot", "image"},
+        {"rule", "network"}, {"service", "network"}, {"task", "event"},   {"notify", "event"},
+        {"pool", "disk"},    {"policy", "backup"},   {"trash", "backup"}};
+    const auto row_of = shared_rows.contains(c.group) ? shared_rows.at(c.group) : c.group;
     if (rows.empty() || rows.back().first != row_of) rows.emplace_back(row_of, "");
     auto& verbs = rows.back().second;
     verbs += verbs.empty() ? "" : c.group == last_group ? ", " : "; " + std::string(c.group) + " ";

@@ -29,8 +29,9 @@ std::string name_in(const invocation& inv, std::string word) {
 template <class Invocation, class F>
 bool for_each_node(Invocation& inv, F&& f) {
   const auto& specs = inv.spec->args;
-  for (std::size_t i = 0; i < std::min(inv.args.size(), specs.size()); ++i)
-    if (specs[i].kind == completes::node && !f(inv.args[i])) return false;
+  for (std::size_t i = 0; i < inv.args.size() && !specs.empty(); ++i)
+    if (specs[std::min(i, specs.size() - 1)].kind == completes::node && !f(inv.args[i]))
+      return false;
   for (const auto& flag : inv.spec->flags) {
     const auto given = inv.flags.find(flag.name);
     if (flag.kind != completes::node || given == inv.flags.end()) continue;
@@ -121,7 +122,8 @@ bool has_node_names(const invocation& inv) {
 
 bool prints_nodes_while_running(const invocation& inv) {
   return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain" ||
-         inv.has("--back") || inv.spec->act == action::selftest;
+         inv.spec->verb == "maintain" || inv.spec->verb == "rebalance" || inv.has("--back") ||
+         inv.spec->act == action::selftest;
 }
 
 tl::expected<void, error> resolve_node_names(const node_names& names, invocation& inv) {

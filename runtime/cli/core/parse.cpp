@@ -72,6 +72,11 @@ tl::unexpected<error> unknown_command(std::span<const std::string> words) {
     return parse_error(
         "unknown command " + words[0] + (words[0] == "vm" ? " destroy" : ""),
         "`vm stop NAME --force` powers a VM off; `vm delete NAME` deletes a VM and its disk");
+  if (words[0] == "clone" || (words[0] == "vm" && words.size() > 1 && words[1] == "clone"))
+    return parse_error(
+        "unknown command " + words[0] + (words[0] == "vm" ? " clone" : ""),
+        "`snapshot create VM base` and `vm create NAME --image VM@base` clone a VM with its disks; "
+        "`vm create NAME --like VM` copies only its settings");
   const auto first = words_after({});
   if (std::ranges::find(first, words[0]) == first.end()) {
     // If the user typed only the verb ("create web"), suggest the full command.

@@ -147,8 +147,16 @@ class detached_disks {
 /// never decreases, so checking it first is safe.
 [[nodiscard]] std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan,
                                                           std::uint32_t level);
+/// Like make_level_gated(), for a command that has its own procedure. Null means one that has none.
+[[nodiscard]] std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan,
+                                                          std::uint32_t level,
+                                                          std::unique_ptr<procedure> work);
+/// The feature level of incremental backups, and of the flags and commands that came with them.
+inline constexpr std::uint32_t layers_level = 3;
 /// The feature level of pools and bandwidth limits.
 inline constexpr std::uint32_t pools_level = 3;
+/// The feature level of addresses and firewalls on LANs, outbound rules and services.
+inline constexpr std::uint32_t lans_level = 3;
 /// Returns the error for a command that needs a higher feature level.
 [[nodiscard]] error feature_level_error();
 

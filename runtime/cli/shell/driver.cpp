@@ -17,6 +17,8 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/cluster/selftest.hpp"
 #include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::shell {
 namespace {
@@ -268,6 +270,16 @@ void load_node_names(port& p, cli::invocation& inv) {
 }
 
 }  // namespace
+
+tl::expected<void, error> resolve_tenant(port& p, cli::invocation& inv) {
+  if (!p.has_credentials() || !cli::names_no_tenant(inv)) return {};
+  pb::Query query;
+  query.set_stale(true);
+  query.mutable_whoami();
+  const auto who =
+      ask_once(p, cli::build::make_request(frame_kind::local, query, {.timeout_ms = 2000}));
+  return who.ok() ? cli::imply_tenant(who.answer->caller(), inv) : tl::expected<void, error>{};
+}
 
 tl::expected<void, error> resolve_nodes(port& p, cli::invocation& inv) {
   constexpr std::uint32_t timeout_ms = 5000;

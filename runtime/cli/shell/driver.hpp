@@ -49,6 +49,9 @@ void show_progress(const std::string& text);
 /// completion and the prompt. Errors: those of client::reply.
 [[nodiscard]] cli::command_result ask_once(client::port& p, const client::request& r);
 
+/// Adds --tenant for a user who has roles in only one tenant. If the node cannot tell, the command
+/// stays as it is.
+[[nodiscard]] tl::expected<void, error> resolve_tenant(client::port& p, cli::invocation& inv);
 /// Replaces the node names in a command with IDs. Errors: those of cli::node_names::id_of, or the
 /// failure to fetch the names.
 [[nodiscard]] tl::expected<void, error> resolve_nodes(client::port& p, cli::invocation& inv);

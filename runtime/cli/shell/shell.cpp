@@ -257,6 +257,7 @@ class shell {
     if (words->empty()) return {};
     auto inv = parse_command(*words);
     if (!inv) return report_error(inv.error());
+    if (const auto ok = resolve_tenant(port_, *inv); !ok) return report_error(ok.error());
     switch (inv->spec->act) {
       case action::quit:
         return {0, true};

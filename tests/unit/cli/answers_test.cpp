@@ -33,6 +33,9 @@ void fill(google::protobuf::Message& m, int depth) {
       case FieldDescriptor::CPPTYPE_UINT32:
         if (f.name() == "seconds_left") r.SetUInt32(&m, &f, 1);
         break;
+      case FieldDescriptor::CPPTYPE_BOOL:
+        if (f.name() == "allowed" && !many) r.SetBool(&m, &f, true);
+        break;
       case FieldDescriptor::CPPTYPE_ENUM:
         if (f.enum_type() == pb::HealthCheck::Kind_descriptor() ||
             f.enum_type() == pb::Disk::CopyState_descriptor() ||

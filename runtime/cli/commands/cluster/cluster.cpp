@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/alerts.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/failover.hpp"
@@ -9,8 +10,10 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/cluster/cluster_plan.hpp"
+#include "runtime/cli/commands/cluster/maintain.hpp"
+#include "runtime/cli/commands/cluster/rebalance.hpp"
 #include "runtime/cli/commands/cluster/selftest_report.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -55,7 +58,11 @@ constexpr std::array cluster_set_flags{
               .help = "limit for copying the disks of one VM to a replica, such as 100M/s [none]"},
     flag_spec{.name = "--migration-bandwidth",
               .value = "RATE",
-              .help = "limit for sending the memory of one VM [none]"}};
+              .help = "limit for sending the memory of one VM [none]"},
+    flag_spec{
+        .name = "--notify-after",
+        .value = "TIME",
+        .help = "how long a problem must last, or be gone, before a notification is sent [30s]"}};
 constexpr std::array backup_args{arg_spec{.name = "FILE", .kind = completes::file}};
 constexpr std::array digest_flags{
     flag_spec{.name = "--at",
@@ -90,6 +97,7 @@ checked set_durations(const invocation& i, pb::ClusterSettings& to) {
   for (const auto& [flag, put] :
        {std::pair{"--keep-deleted", &settings::set_keep_deleted_seconds},
         std::pair{"--verify-every", &settings::set_verify_every_seconds},
+        std::pair{"--notify-after", &settings::set_notify_after_seconds},
         std::pair{"--shutdown-drain", &settings::set_shutdown_drain_seconds}}) {
     const auto text = i.value(flag);
     if (!text) continue;
@@ -136,7 +144,7 @@ result cluster_set(const invocation& i, const request_context& c) {
 std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
   constexpr std::uint32_t required_level = 2;
   const auto& i = plan.inv;
-  if (i.has("--resync-bandwidth") || i.has("--migration-bandwidth"))
+  if (i.has("--resync-bandwidth") || i.has("--migration-bandwidth") || i.has("--notify-after"))
     return make_level_gated(plan, pools_level);
   const bool is_new = i.has("--failover-after") || i.has("--keep-deleted") ||
                       i.has("--verify-every") || i.has("--max-migrations") ||
@@ -225,6 +233,8 @@ void add_settings(const pb::ClusterSettings& s, text_fields& f) {
   if (s.resync_bandwidth() != 0 || s.migration_bandwidth() != 0)
     f.add("", "--resync-bandwidth " + rate_of(s.resync_bandwidth()) + " --migration-bandwidth " +
                   rate_of(s.migration_bandwidth()));
+  if (s.has_notify_after_seconds() && s.notify_after_seconds() != default_notify_after_seconds)
+    f.add("", "--notify-after " + text_of(s.notify_after_seconds()));
 }
 
 /// Returns the nodes that must be updated before the feature level can rise. The first release does
@@ -321,6 +331,12 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
                           names.of({behind.begin(), behind.end()}) + " is updated");
   if (s.has_summary()) add_summary(s.summary(), head);
   head.add("failover", failover_status_text(s, names));
+  if (s.has_maintenance() && s.maintenance().status() != pb::Maintenance::DONE &&
+      s.maintenance().status() != pb::Maintenance::CANCELLED)
+    head.add("maintenance", maintenance_text(s.maintenance(), names));
+  for (const auto& n : s.failing_notifiers())
+    head.add("notifications", printable(n.name()) + " has been failing since " +
+                                  format_utc(n.failing_ms()) + ": " + printable(n.failure()));
   for (const auto& m : s.members())
     if (m.certificate_ends() != 0)
       head.add("certificate", "node " + names.of(m.id()) + ": expires " +
@@ -354,7 +370,8 @@ json settings_json(const pb::ClusterSettings& s) {
           {"keep_deleted_seconds", s.keep_deleted_seconds()},
           {"verify_every_seconds", s.verify_every_seconds()},
           {"resync_bandwidth", s.resync_bandwidth()},
-          {"migration_bandwidth", s.migration_bandwidth()}};
+          {"migration_bandwidth", s.migration_bandwidth()},
+          {"notify_after_seconds", s.notify_after_seconds()}};
 }
 
 json status_json(const command_result& r) {
@@ -393,6 +410,13 @@ json status_json(const command_result& r) {
   if (s.has_summary()) out["summary"] = summary_json(s.summary());
   if (s.has_settings()) out["settings"] = settings_json(s.settings());
   out["one_host"] = failover_status_json(s);
+  out.update(list_json("failing_notifications", s.failing_notifiers(), [](const pb::Notifier& n) {
+    return json{{"name", n.name()},
+                {"failure", n.failure()},
+                {"failing_since_ms", n.failing_ms()},
+                {"backlog", n.backlog()}};
+  }));
+  out["maintenance"] = s.has_maintenance() ? maintenance_json(s.maintenance()) : json(nullptr);
   return out;
 }
 
@@ -411,7 +435,8 @@ const resource& cluster_resource() {
       .commands = {command_spec{"cluster", "status", no_args, status_flags,
                                 "show the cluster's leader, nodes, resource usage and settings",
                                 "cluster status", action::request, cluster_status},
-                   cluster_plan_command(), selftest_command(),
+                   cluster_plan_command(), cluster_maintain_command(), cluster_rebalance_command(),
+                   selftest_command(),
                    command_spec{"cluster", "set", no_args, cluster_set_flags,
                                 "change cluster-wide settings", "cluster set --voters 5",
                                 action::request, cluster_set, make_cluster_set},
@@ -441,6 +466,8 @@ const resource& cluster_resource() {
                  },
                  [](const command_result& r, const invocation*) { return status_json(r); }},
                 forecast_view(),
+                maintenance_view(),
+                rebalance_view(),
                 selftest_view(),
                 {pb::Answer::kJoinedFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {

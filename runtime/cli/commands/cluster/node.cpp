@@ -1,11 +1,12 @@
 // The `node` commands, which list, cordon and drain nodes.
 #include <algorithm>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"
 #include "runtime/cli/commands/cluster/stats.hpp"
 #include "runtime/cli/commands/cluster/top.hpp"
@@ -26,6 +27,12 @@ using namespace build;
 constexpr std::array node_list_flags{with_label, wide, limit, after, stale};
 
 constexpr std::array drain_flags{
+    flag_spec{.name = "--keep-replicas",
+              .help = "for a reboot: migrate running VMs to their other replica, and copy no disk"},
+    flag_spec{.name = "--for",
+              .value = "TIME",
+              .help = "with --keep-replicas: how long the node may be off before its replicas are "
+                      "rebuilt elsewhere; at most 7d [2h]"},
     flag_spec{.name = "--leave",
               .help = "skip VMs and disks that cannot leave, and do not wait for replicas"},
     flag_spec{.name = "--force", .help = "drain even if the remaining nodes have no majority"},
@@ -47,13 +54,23 @@ result cordon(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
+/// Returns pb::NodeDrain.keep_replicas_seconds.
+tl::expected<std::uint32_t, error> keep_replicas_seconds(const invocation& i) {
+  if (!i.has("--for")) return i.has("--keep-replicas") ? default_keep_replicas_seconds : 0;
+  if (!i.has("--keep-replicas")) return refuse("--for needs --keep-replicas");
+  return seconds_flag(i, "--for", keep_replicas_max_seconds);
+}
+
 template <bool On>
 result node_drain(const invocation& i, const request_context& c) {
   const auto node = node_number(i.arg(0));
   if (!node) return tl::unexpected(node.error());
   if (const auto text = i.value("--settle"))
     if (const auto ms = parse_duration_ms(*text); !ms) return at_flag("--settle", ms.error());
+  const auto keep_seconds = keep_replicas_seconds(i);
+  if (!keep_seconds) return tl::unexpected(keep_seconds.error());
   pb::Command command;
+  command.mutable_node_drain()->set_keep_replicas_seconds(*keep_seconds);
   command.mutable_node_drain()->set_node(*node);
   command.mutable_node_drain()->set_drain(On);
   command.mutable_node_drain()->set_back(!On && i.has("--back"));
@@ -172,6 +189,8 @@ std::string node_text(const pb::Node& n) {
   f.add("name", n.name());
   f.add("address", n.address());
   f.add("state", shown_state(n));
+  if (is_draining_only_vms(n))
+    f.add("replicas", "kept; not rebuilt elsewhere before " + format_utc(n.awaited_until_ms()));
   f.add("vcpus", used_of(n.allocated().vcpus(), n.capacity().vcpus()) + " used");
   f.add("memory",
         size_used_of(n.allocated().memory_bytes(), n.capacity().memory_bytes()) + " used");
@@ -249,6 +268,8 @@ json node_json(const pb::Node& node) {
           {"state", json_node_state(shown_state(node))},
           {"cordoned", node.cordoned()},
           {"draining", node.draining()},
+          {"keeps_replicas_until_ms", is_draining_only_vms(node) ? node.awaited_until_ms() : 0},
+          {"has_maintenance_hook", node.has_maintenance_hook()},
           {"drained_vms", node.drained_size()},
           {"capacity", resources_json(node.capacity())},
           {"allocated", resources_json(node.allocated())},

@@ -223,25 +223,13 @@ class vm_batch final : public procedure {
     return out;
   }
 
-  /// Combines the results of all VMs. The first failure becomes the error of the batch.
+  /// Combines the results of all VMs.
   command_result combined_result() {
     if (inv_.args.size() == 1) {  // One name: return the same result as the plain command.
       results_[0].about.clear();
       return std::move(results_[0]);
     }
-    command_result out;
-    std::size_t failed = 0;
-    for (const auto& r : results_) {
-      out.index = std::max(out.index, r.index);
-      out.term = std::max(out.term, r.term);
-      if (r.node) out.node = r.node;
-      if (!r.ok() && failed++ == 0) out.failure = r.failure;
-    }
-    if (failed != 0)
-      out.failure.message = std::to_string(failed) + " of " + std::to_string(results_.size()) +
-                            " failed; first error: " + out.failure.message;
-    out.each = std::make_shared<const std::vector<command_result>>(std::move(results_));
-    return out;
+    return result_of_each(std::move(results_));
   }
 
   invocation inv_;

@@ -70,9 +70,15 @@ void add_restart_changes(const pb::Vm& vm, changes& to) {
   *upcoming.mutable_nics() = next.nics();
   const bool has_other_macs =
       !next.nics().empty() && given_macs_text(upcoming) != given_macs_text(vm);
-  to.add(
-      !next.nics().empty() && (!has_other_macs || addresses_text(upcoming) != addresses_text(vm)),
-      "address ", addresses_text(upcoming), addresses_text(vm));
+  const bool has_other_addresses = addresses_text(upcoming) != addresses_text(vm);
+  bool has_other_ipv6 = false;
+  for (int n = 0; !has_other_addresses && n < next.nics_size(); ++n) {
+    const auto& now = vm.nics(n).address6();
+    has_other_ipv6 = has_other_ipv6 || next.nics(n).address6() != now;
+    to.add(next.nics(n).address6() != now, "address ", next.nics(n).address6(), now);
+  }
+  to.add(!next.nics().empty() && (has_other_addresses || !(has_other_macs || has_other_ipv6)),
+         "address ", addresses_text(upcoming), addresses_text(vm));
   to.add(has_other_macs, "MAC address ", given_macs_text(upcoming), given_macs_text(vm));
   if (next.has_screen()) to.append_change(next.screen() ? "a screen" : "no screen");
   const auto& next_boot = next.qemu();

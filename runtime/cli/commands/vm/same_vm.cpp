@@ -5,8 +5,10 @@
 #include <string>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_pending.hpp"
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/model/vm_settings.hpp"
 
 namespace blixard::cli {
@@ -38,6 +40,18 @@ bool has_nic_values(const pb::VmSpec& requested, Requested wanted, const Nics& e
   });
 }
 
+bool has_addresses(pb::VmSpec requested, const pb::Vm& vm) {
+  for (auto& nic : *requested.mutable_nics())
+    for (auto* text : {nic.mutable_address(), nic.mutable_address6()})
+      if (const auto address = parse_ip(text->substr(0, text->find('/'))))
+        *text = to_text(*address);
+  const auto address_or_dhcp = [](const pb::Nic& nic) {
+    return nic.address().empty() ? std::string{by_dhcp} : nic.address();
+  };
+  return has_nic_values(requested, &pb::NicSpec::address, vm.nics(), address_or_dhcp) &&
+         has_nic_values(requested, &pb::NicSpec::address6, vm.nics(), &pb::Nic::address6);
+}
+
 bool has_setting(const model::vm_setting& setting, const pb::VmSpec& requested, const pb::Vm& vm) {
   const auto& existing = vm.spec();
   const model::field_path path{setting.field};
@@ -59,8 +73,7 @@ bool has_setting(const model::vm_setting& setting, const pb::VmSpec& requested, 
     default:
       break;
   }
-  if (setting.parser == syntax::address)
-    return has_nic_values(requested, &pb::NicSpec::address, vm.nics(), &pb::Nic::address);
+  if (setting.parser == syntax::address) return has_addresses(requested, vm);
   if (setting.parser == syntax::mac)
     return has_nic_values(requested, &pb::NicSpec::mac, existing.nics(), &pb::NicSpec::mac);
   const auto wanted = model::values_at(requested, path);

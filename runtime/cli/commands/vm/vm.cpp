@@ -85,7 +85,7 @@ constexpr std::array vm_list_flags{with_label,
                                    after,
                                    stale};
 constexpr std::array read_vm_flags{tenant, stale};
-constexpr std::array explain_flags{reach, tenant, stale};
+constexpr std::array explain_flags{reach, reach_from, reach_ipv6, tenant, stale};
 constexpr std::array logs_flags{
     flag_spec{.name = "-n", .value = "N", .help = "number of lines to print [100]"},
     flag_spec{.name = "--follow", .help = "keep printing new lines until you press Ctrl-C"},
@@ -157,6 +157,8 @@ result vm_explain(const invocation& i, const request_context& c) {
     if (auto ok = fill_reach(i, *query.mutable_vm_reach()); !ok) return tl::unexpected(ok.error());
     return read_request(query, i, c);
   }
+  if (i.has("--from-address") || i.has("--ipv6"))
+    return refuse("--from-address and --ipv6 need --reach", "such as --reach :443");
   query.mutable_vm_explain()->set_tenant(tenant_of(i));
   query.mutable_vm_explain()->set_name(i.args[0]);
   return read_request(query, i, c);
@@ -233,6 +235,7 @@ json decision_json(const pb::Decision& d, std::string_view name, log_index index
 json lines_json(const command_result& r, const invocation* inv) {
   const auto& lines = r.answer->lines();
   auto out = list_json("lines", lines.lines(), [](const std::string& l) { return json(l); });
+  if (lines.has_allowed()) out["allowed"] = lines.allowed();
   if (lines.next().empty()) return out;
   out["next"] = lines.next();
   out["skipped"] = lines.skipped();
@@ -352,7 +355,7 @@ const resource& vm_resource() {
                         action::console},
            command_spec{"vm", "explain", vm_arg, explain_flags,
                         "explain which nodes can run a VM, and why others cannot", "vm explain web",
-                        action::request, vm_explain}},
+                        action::request, vm_explain, make_vm_explanation}},
       .views = vm_views()};
   return all;
 }

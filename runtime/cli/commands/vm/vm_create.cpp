@@ -45,6 +45,7 @@ pb::VmSpec template_of(pb::Vm vm) {
   for (const auto& setting : model::vm_settings())
     if (setting.like != model::copying::copied)
       model::clear_field(out, model::field_path{setting.field});
+  for (auto& nic : *out.mutable_nics()) nic.clear_address6();
   return out;
 }
 

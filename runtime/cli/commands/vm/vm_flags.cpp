@@ -6,8 +6,10 @@
 #include <vector>
 
 #include "messages/domain/vm_job.hpp"
+#include "runtime/base/text/ipv4.hpp"
 #include "runtime/cli/commands/vm/vm_windows.hpp"
 #include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -27,7 +29,8 @@ completes completion_of(syntax parser) {
   if (parser == syntax::vm) return completes::vm;
   if (parser == syntax::image) return completes::listed;
   if (parser == syntax::node) return completes::node;
-  const bool is_local_file = parser == syntax::ssh_keys || parser == syntax::user_data;
+  const bool is_local_file =
+      parser == syntax::ssh_keys || parser == syntax::user_data || parser == syntax::network_config;
   return is_local_file ? completes::file : completes::nothing;
 }
 
@@ -212,6 +215,8 @@ std::uint32_t level_to_check(const invocation& i, spec_kind what) {
       level = std::max({level, setting.level, is_change ? setting.set_level : 0});
     if (i.has(setting.remove.flag)) level = std::max({level, setting.level, first_checked});
   }
+  for (const auto& address : i.values("--ip"))
+    if (!parse_ipv4(address) && !address.ends_with("/32")) level = std::max(level, lans_level);
   return level < first_checked ? 0 : level;
 }
 

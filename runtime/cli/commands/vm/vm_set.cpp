@@ -11,6 +11,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
+#include "runtime/cli/commands/vm/vm_network.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
@@ -93,18 +94,20 @@ class vm_update final : public procedure {
   task::step start(task_clock now) override {
     const auto validated = inv_.spec->build(inv_, context(now));
     if (!validated) return finish_with(validated.error());
-    if (!inv_.has("--disk")) return begin(now);
-    stage_ = stage::find_disk;
+    if (!inv_.has("--disk") && !changes_guest_settings(inv_)) return begin(now);
+    stage_ = stage::find_vm;
     return show();
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
     switch (stage_) {
-      case stage::find_disk:
+      case stage::find_vm:
         if (!got.ok()) return finish_with(std::move(got));
-        return got.answer->vm().spec().disk_bytes() != 0 ? begin(now)
-                                                         : finish_with(no_disk_error());
+        before_ = got.answer->vm();
+        if (inv_.has("--disk") && before_.spec().disk_bytes() == 0)
+          return finish_with(no_disk_error());
+        return begin(now);
       case stage::check_level:
         if (!got.ok()) return finish_with(std::move(got));
         if (got.answer->status().level() < level_to_check(inv_, spec_kind::change))
@@ -129,7 +132,7 @@ class vm_update final : public procedure {
   task::step on_timer(task_clock /*now*/) override { return show(); }
 
  private:
-  enum class stage : std::uint8_t { find_disk, check_level, set, poll, grow, show };
+  enum class stage : std::uint8_t { find_vm, check_level, set, poll, grow, show };
 
   [[nodiscard]] request_context context(task_clock now) const {
     request_context c;
@@ -171,6 +174,15 @@ class vm_update final : public procedure {
   }
 
   task::step end(task_clock now) {
+    const auto note = update_result_.answer && changes_guest_settings(inv_)
+                          ? guest_settings_note(inv_, before_, update_result_.answer->vm())
+                          : std::string{};
+    auto next = grow_disk(now);
+    next.note = note;
+    return next;
+  }
+
+  task::step grow_disk(task_clock now) {
     if (!inv_.has("--disk")) return finish_with(std::move(update_result_));
     const auto bytes = size_flag(inv_, "--disk");
     pb::Command command;
@@ -198,6 +210,7 @@ class vm_update final : public procedure {
   const std::uint32_t timeout_ms_;
   const operation_id op_;
   stage stage_ = stage::set;
+  pb::Vm before_;  // only if it is needed
   command_result update_result_;
   std::uint32_t polls_ = 0;
 };

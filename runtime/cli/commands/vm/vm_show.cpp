@@ -7,6 +7,7 @@
 #include "messages/domain/identity.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_screen.hpp"
@@ -67,7 +68,7 @@ class vm_rows {
       rows_.push_back({shown_name(vm->spec()), shown_phase(*vm),
                        dash_if(vm->health() == pb::HEALTH_UNKNOWN, health_label(vm->health())),
                        dash_if(vm->node() == 0, names.of(vm->node())),
-                       dash_if(!guest_has_nics(*vm), addresses_text(*vm)), backend_text(*vm),
+                       dash_if(!guest_has_nics(*vm), address_cell(*vm)), backend_text(*vm),
                        std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
                        std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
                        printable(reason_cell(*vm))});
@@ -225,8 +226,7 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   std::string after_text;
   for (const auto& name : spec.after()) after_text += (after_text.empty() ? "" : ", ") + name;
   f.add("starts after", after_text);
-  constexpr std::uint32_t standard_priority = 500;
-  if (spec.has_priority() && spec.priority() != standard_priority)
+  if (spec.has_priority() && spec.priority() != default_priority)
     f.add("priority", std::to_string(spec.priority()));
 }
 
@@ -384,6 +384,17 @@ json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
   return out;
 }
 
+template <class Repeated>
+json array_of(const Repeated& items) {
+  return std::vector(items.begin(), items.end());
+}
+
+json lan_json(const pb::Vm& vm) {
+  return {{"reported_addresses", array_of(vm.reported_addresses())},
+          {"allow_dhcp_server", vm.spec().allows_dhcp_server()},
+          {"allow_router", vm.spec().allows_router()}};
+}
+
 }  // namespace
 
 std::string vms_text(const pb::VmItems& items, const invocation& list, std::size_t columns) {
@@ -436,9 +447,16 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
           "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' takes a screenshot");
   f.add("address", address_line(vm));
   f.add("ipv6", addresses6_text(vm));
+  f.add("guest reports", reported_addresses_text(vm));
+  f.add("link down", down_links_text(vm));
+  f.add("note", manual_address_note(vm));
+  f.add("may act as", spec.allows_router() && spec.allows_dhcp_server() ? "router, DHCP server"
+                      : spec.allows_router()                            ? "router"
+                      : spec.allows_dhcp_server()                       ? "DHCP server"
+                                                                        : "");
   f.add("mac", given_macs_text(vm));
   f.add("ports", ports_text(spec.ports()));
-  f.add("published", published_text(spec));
+  f.add("published", published_text(spec.publish()));
   f.add("labels", labels_text(spec.labels()));
   add_placement(spec, names, f);
   f.add("health check", health_check_text(spec));
@@ -482,8 +500,7 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
 
 json vm_json(const pb::Vm& vm) {
   const auto& spec = vm.spec();
-  const auto& argv = spec.process().argv();
-  return {
+  json out{
       {"name", spec.name()},
       {"tenant", spec.tenant()},
       {"id", vm.id()},
@@ -502,7 +519,7 @@ json vm_json(const pb::Vm& vm) {
       {"disk_bytes", spec.disk_bytes()},
       {"labels", labels_json(spec.labels())},
       {"priority", spec.priority()},
-      {"after", json(std::vector(spec.after().begin(), spec.after().end()))},
+      {"after", array_of(spec.after())},
       {"preemptible", !spec.not_preemptible()},
       {"placement", placement_json(spec.placement())},
       {"restarts", vm.restarts()},
@@ -512,13 +529,13 @@ json vm_json(const pb::Vm& vm) {
       {"created_ms", vm.created_ms()},
       {"rejected", rejected_json(vm.rejected())},
       {"fix", vm.fix()},
-      {"gave_up", json(std::vector(vm.gave_up().begin(), vm.gave_up().end()))},
+      {"gave_up", array_of(vm.gave_up())},
       {"retry_ms", vm.retry_ms()},
       {"events", events_json(vm.events())},
       {"uuid", guest_uuid(vm.spec(), uuid_text(vm.uuid()))},
       {"ports", ports_json(spec.ports())},
       {"image", qemu_image_json(spec.qemu())},
-      {"command", json(std::vector(argv.begin(), argv.end()))},
+      {"command", array_of(spec.process().argv())},
       {"env", labels_json(spec.process().env())},
       {"restart", restart_json(spec.restart())},
       {"job", job_json(vm)},
@@ -542,13 +559,15 @@ json vm_json(const pb::Vm& vm) {
       {"disks", vm_disks_json(vm.disks())},
       {"io", limits_json(spec.io())},
       {"devices", devices_json(vm)},
-      {"traces", json(std::vector(vm.traces().begin(), vm.traces().end()))},
+      {"traces", array_of(vm.traces())},
       {"base_image", spec.image()},
       {"nics", nics_json(vm)},
-      {"publish", published_json(spec)},
-      {"joining", json(std::vector(vm.joining().begin(), vm.joining().end()))},
+      {"publish", published_json(spec.publish())},
+      {"joining", array_of(vm.joining())},
       {"policies", policies_json(vm)},
       {"disks_reason", vm.disks_reason()}};
+  out.update(lan_json(vm));
+  return out;
 }
 
 }  // namespace blixard::cli

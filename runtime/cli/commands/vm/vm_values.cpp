@@ -6,7 +6,8 @@
 #include <unordered_set>
 
 #include "messages/domain/identity.hpp"
-#include "runtime/base/text/ipv4.hpp"
+#include "messages/domain/networks.hpp"
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/machine_ids.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -15,6 +16,7 @@
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_devices.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
+#include "runtime/cli/commands/vm/vm_network.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -216,35 +218,41 @@ bool put_port_pair(std::string_view text, Port& port) {
   return port.host() != 0 && port.guest() != 0;
 }
 
-checked put_published_ports(const invocation& i, pb::VmSpec& spec) {
-  for (const std::string_view text : i.values("--publish")) {
-    auto ports = text;
-    auto& port = *spec.add_publish();
-    port.set_udp(take_protocol(ports));
-    if (!put_port_pair(ports, port))
-      return invalid_value("--publish", text, "HOST:GUEST", "such as 8080:80 or 53:53/udp");
+tl::unexpected<error> too_many_nic_values(std::string_view flag) {
+  return refuse(std::string{flag} + " is given more often than --network",
+                "a VM has one NIC on each network");
+}
+
+/// Parses --ip. Its IPv4 values follow the order of the networks, and so do its IPv6 values. The
+/// cluster checks a prefix length.
+checked put_addresses(const invocation& i, pb::VmSpec& spec) {
+  if (spec.nics().empty()) spec.add_nics();
+  int next4 = 0, next6 = 0;
+  for (std::string_view text : i.values("--ip")) {
+    const auto slash = std::min(text.find('/'), text.size());
+    const auto address = parse_ip(text.substr(0, slash));
+    const bool is_6 = address && address->is_6;
+    const auto bits =
+        slash == text.size() ? 0 : parse_unsigned(text.substr(slash + 1), 128).value_or(0);
+    if (text != by_dhcp && text != from_range && (!address || (slash != text.size() && bits == 0)))
+      return invalid_value("--ip", text, "an IP address", "such as 10.77.0.50");
+    if (bits == (is_6 ? 128 : 32)) text = text.substr(0, slash);
+    const int place = is_6 ? next6++ : next4++;
+    if (place >= spec.nics_size()) return too_many_nic_values("--ip");
+    auto& nic = *spec.mutable_nics(place);
+    *(is_6 ? nic.mutable_address6() : nic.mutable_address()) = text;
   }
   return {};
 }
 
-/// Parses --ip or --mac, whose values follow the order of the networks.
-checked put_nic_values(const invocation& i, const vm_setting& setting, pb::VmSpec& spec) {
-  const auto values = i.values(setting.flag);
+/// Parses --mac, whose values follow the order of the networks.
+checked put_macs(const invocation& i, pb::VmSpec& spec) {
+  const auto values = i.values("--mac");
   if (spec.nics().empty()) spec.add_nics();
   if (values.size() > static_cast<std::size_t>(spec.nics_size()))
-    return refuse(std::string{setting.flag} + " is given more often than --network",
-                  "a VM has one NIC on each network");
+    return too_many_nic_values("--mac");
   for (std::size_t n = 0; n < values.size(); ++n) {
     auto& nic = *spec.mutable_nics(static_cast<int>(n));
-    if (setting.parser == syntax::address) {
-      std::string_view address = values[n];
-      if (address.ends_with("/32")) address.remove_suffix(3);
-      if (!parse_ipv4(address))
-        return invalid_value(setting.flag, address, "an IPv4 address",
-                             "such as 10.77.0.50, without a prefix length");
-      nic.set_address(std::string{address});
-      continue;
-    }
     nic.set_mac(parse_mac_bytes(values[n]));
     if (const auto why = mac_problem(nic.mac()); !why.empty())
       return refuse("--mac: " + build::quoted(values[n]) + " " + std::string{why},
@@ -254,6 +262,17 @@ checked put_nic_values(const invocation& i, const vm_setting& setting, pb::VmSpe
 }
 
 }  // namespace
+
+checked build::parse_published_ports(const invocation& i, published_ports& to) {
+  for (const std::string_view text : i.values("--publish")) {
+    auto ports = text;
+    auto& port = *to.Add();
+    port.set_udp(take_protocol(ports));
+    if (!put_port_pair(ports, port))
+      return invalid_value("--publish", text, "HOST:GUEST", "such as 8080:80 or 53:53/udp");
+  }
+  return {};
+}
 
 checked build::add_ports(const invocation& i, pb::VmSpec& spec) {
   std::unordered_set<std::uint32_t> seen;
@@ -301,14 +320,17 @@ checked build::parse_setting(const invocation& i, const vm_setting& setting, pb:
     case syntax::port:
       return add_ports(i, spec);
     case syntax::published_port:
-      return put_published_ports(i, spec);
+      return parse_published_ports(i, *spec.mutable_publish());
     case syntax::network:
       spec.clear_nics();
       for (const auto& name : i.values(setting.flag)) spec.add_nics()->set_network(name);
       return {};
     case syntax::address:
+      return put_addresses(i, spec);
     case syntax::mac:
-      return put_nic_values(i, setting, spec);
+      return put_macs(i, spec);
+    case syntax::network_config:
+      return put_network_config(i, *spec.mutable_first_boot());
     case syntax::ssh_keys:
       return put_ssh_keys(i, *spec.mutable_first_boot());
     case syntax::user_data:

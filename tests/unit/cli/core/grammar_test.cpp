@@ -350,8 +350,8 @@ TEST(complete, resource_names_come_from_the_resources_list_command) {
       if (arg.kind != completes::listed) continue;
       const auto list = build::list_of({.word = "db", .live = arg.kind, .group = arg.choices});
       EXPECT_EQ(list.spec->name(), std::string{arg.choices} + " list");
-      const bool lists_from_start =
-          arg.choices == "task" || arg.choices == "policy" || arg.choices == "pool";
+      const bool lists_from_start = arg.choices == "task" || arg.choices == "policy" ||
+                                    arg.choices == "pool" || arg.choices == "notify";
       EXPECT_EQ(list.value("--after").value_or(""), lists_from_start ? "" : "da\x7f");
       EXPECT_TRUE(list.spec->build(list, {}).has_value()) << c.name();
       for (const std::string word :

@@ -51,7 +51,8 @@ TEST(spellings, of_quantities_and_addresses_build_the_same_request) {
   expect_same_request("vm create a --ip 10.1.2.3/32", "vm create a --ip 10.1.2.3");
   EXPECT_THAT(request_or_error_of("rule create r --from-address 10.1.2.3/24"),
               HasSubstr("write 10.1.2.3 for that address, or 10.1.2.0/24 for the range"));
-  EXPECT_THAT(request_or_error_of("rule create r --from-address fd00::1"), HasSubstr("IPv6"));
+  expect_same_request("rule create r --from-address FD00:0::1",
+                      "rule create r --from-address fd00::1/128");
   EXPECT_THAT(request_or_error_of("cluster plan --add vcpus=8,memory=64"), HasSubstr("64G?"));
 }
 
