@@ -72,7 +72,7 @@ blixard_fuzz(config DECODER runtime/base/config/config.cpp runtime/base/config/f
 blixard_fuzz(units DECODER runtime/base/text/endpoint.cpp runtime/base/faults/fault.cpp runtime/base/text/units.cpp
   LINK blixard_base RUNS 20000)
 blixard_fuzz(http DECODER messages/http.cpp LINK blixard_messages RUNS 20000)
-blixard_fuzz(api DECODER runtime/api/routes.cpp runtime/api/caller.cpp runtime/api/websocket.cpp
+blixard_fuzz(api DECODER runtime/api/routes.cpp runtime/api/caller.cpp runtime/api/transport/websocket.cpp
   LINK blixard_api nlohmann_json::nlohmann_json RUNS 3000)
 blixard_fuzz(descriptor DECODER runtime/imports/description.cpp runtime/imports/libvirt.cpp runtime/imports/ovf.cpp
   runtime/imports/proxmox.cpp runtime/imports/text.cpp runtime/imports/vmx.cpp runtime/imports/xml.cpp

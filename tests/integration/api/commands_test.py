@@ -51,6 +51,7 @@ class OneNode(SharedCluster):
         ok("network/create", name="net", subnet="10.88.0.0/24", dns=["9.9.9.9"])
         ok("network/set", name="net", nat="off")
         ok("rule/create", name="in", to="c=d", port="443")
+        ok("service/create", name="full", select="c=d", publish="18080:80")
         ok("disk/create", disk="data", size="16M")
         ok("disk/set", disk="data", size="32M")
         ok("quota/set", tenant="acme", vms=5)
@@ -77,7 +78,7 @@ class OneNode(SharedCluster):
             with self.subTest(path):
                 members = {p["name"]: known.get(p["name"], 1) for p in methods["get"]["parameters"] if p["required"]}
                 got = self.api.get(path[4:], **members)
-                self.assertIn(got.status, (200, 404) if path == "/v1/task/show" else (200,), got.body)
+                self.assertIn(got.status, (200, 404) if path in ("/v1/task/show", "/v1/sso/show") else (200,), got.body)
         ok("vm/delete", name=["full", "guest"], wait="deleted")
         self.assertEqual(self.api.get("vm/show", name="full").status, 404)
         self.assertEqual(json.loads(run("texts", "openapi")[1]), self.api.description())

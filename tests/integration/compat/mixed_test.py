@@ -117,6 +117,15 @@ class MixedVersions(Case):
         ):
             code, answer = cluster.ctl(*words)
             self.assertEqual(code == 0, is_supported, (words, answer))
+        for line in (
+            f"network create {tag}-lan --bridge br0 --subnet 192.0.2.0/24 --floating 192.0.2.9",
+            f"rule create {tag}-out --outbound --deny --port 25",
+            f"service create {tag} --select app=web --publish 80:80 --network {tag}-lan",
+            f"service delete {tag}",
+            f"network delete {tag}-lan",
+        ):
+            code, answer = cluster.ctl(*line.split())
+            self.assertEqual(code == 0, self.level(cluster)[0] >= 3, (line, answer))
 
     def assert_same_state(self, cluster):
         found = {digest for _, digest in cluster.digests()}

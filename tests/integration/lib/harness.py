@@ -327,6 +327,7 @@ def ctl(nodes, *words, timeout=None):
         *timeout_flags,
         *words,
         env=nodes[0].client_env if nodes else None,
+        timeout=max(TIMEOUT, (timeout or 0) + 10),
     )
     if out.count("\n") != 1:
         raise AssertionError(f"{shlex.join(words)}: not one line of JSON but {out!r}, {err!r}")

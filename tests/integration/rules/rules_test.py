@@ -140,7 +140,7 @@ class RulesTest(unittest.TestCase):
         output = violations("runtime/paxos/a.cpp", '// Idea.\n#include "runtime/vm/a.hpp"\n',
                             others={"CMakeLists.txt": ""})
         self.assertIn("the rules name runtime/consensus/raft/, which is not in the tree", output)
-        self.assertIn("the rules name runtime/cli/commands/cluster/token.cpp, which is not in the tree", output)
+        self.assertIn("the rules name runtime/cli/commands/access/token.cpp, which is not in the tree", output)
         self.assertIn("runtime/paxos/ has no rules", output)
         self.assertIn("runtime/paxos/ may not include runtime/vm/", output)
 

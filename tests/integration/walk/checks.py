@@ -107,6 +107,9 @@ def of_world(rig, world):
     if set(shown) != {(slot.tenant, slot.name) for slot in world.vms}:
         yield "wrong VMs", f"{sorted(shown)} instead of {sorted(slot.key for slot in world.vms)}"
         return
+    addresses = [nic["address"] for vm in shown.values() for nic in vm["nics"] if nic["address"]]
+    if len(set(addresses)) != len(addresses):
+        yield "two VMs have one address", f"{sorted(addresses)}"
     for slot, vm in world.vms.items():
         yield from of_vm(rig, slot, vm, shown[slot.tenant, slot.name])
     detached = {disk["name"]: disk for disk in detached_disks(rig)}
@@ -139,7 +142,7 @@ def of_empty_cluster(rig):
         if items := rig.read(resource, "list")[key]:
             yield f"`{resource} list` is not empty", items
     for node in rig.members():
-        for directory in ("vms", "disks", "images", "pools/ssd/disks", "pools/ssd/trash"):
+        for directory in ("vms", "disks", "images", "pools/ssd/disks", "pools/ssd/images", "pools/ssd/trash"):
             # Unlike rglob, os.walk skips a directory that the node has just deleted.
             paths = {os.path.join(at, name) for at, _, names in os.walk(node.data / directory) for name in names}
             if files := sorted(paths - {str(node.data / "images/owner")}):

@@ -41,6 +41,8 @@ class Rig:
         self.cluster.wait_ready().wait_voters()
         self.reconnect()
         self.add_pool()
+        self.ok("network", "create", "lan", "--bridge", "br0", "--subnet", "192.0.2.0/24", "--tenant", "*",
+                "--range", "192.0.2.100-192.0.2.199")
         (self.directory / "guest.raw").write_bytes(marker_guest.image())
         self.ok("image", "add", "guest", str(self.directory / "guest.raw"))
 

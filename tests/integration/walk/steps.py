@@ -3,13 +3,14 @@
 An operation must work in every situation: if the VM, disk or snapshot does not exist, it expects that error. So any
 subsequence of a walk is a valid walk, which shrinking relies on. It raises Refused if it was rightly refused.
 """
+import contextlib
 import dataclasses
 import signal
 import time
 
 import checks
 from expected import SLOTS, UNKNOWN, Copy, Disk, Slot, Vm
-from marker_guest import NO_MARKER, markers_in
+from marker_guest import NO_MARKER
 from rig import Mismatch
 from step import ALLOWED, Refused
 
@@ -93,7 +94,7 @@ def undelete_to(s, slot, *flags):
     lacks_disk = vm and any(s.world.detached.get(name) is not disk for name, disk in vm.attached.items())
     s.attempt("vm", "undelete", *s.slot.words, *flags,
               must=[not_in_trash(s), vm and slot in s.world.vms and "another VM is called", lacks_disk and "had disk",
-                    vm and vm.network != "default" and not s.world.has_network and "network"],
+                    vm and vm.network == "lab" and not s.world.has_network and "network"],
               may=[vm and vm.attached and "had disk", s.rig.down() and "which is not up"])
     s.world.vms[slot] = s.world.trash.pop(s.slot)
     for name in vm.attached:
@@ -263,6 +264,13 @@ def set_network(s):
     s.vm.network = network
 
 
+@operation
+def set_lan_address(s):
+    """A deleted VM or a backup may return with an address that another VM has taken meanwhile."""
+    s.act("vm set", "--network", "lan", "--ip", f"192.0.2.{s.random.randint(100, 102)}", may=["has 192.0.2."])
+    s.vm.network = "lan"
+
+
 # ---------------------------------------------------------------- disks
 
 def a_disk(s, *preferred):
@@ -373,7 +381,7 @@ def disk_repair(s):
     verify_disk(s, "--repair")
 
 
-# ---------------------------------------------------------------- snapshots and backups
+# ---------------------------------------------------------------- snapshots
 
 def snapshot_words(slot):
     return (f"{slot.name}@s", *slot.of_tenant)
@@ -409,6 +417,12 @@ def snapshot_delete(s):
     del s.world.snapshots[s.slot]
 
 
+def roll_back(s, copy):
+    for name, disk in s.vm.disks.items():
+        disk.markers = copy.disks[name][1].markers
+    s.vm.state = "stopped" if s.shown()["node"] else "new"  # it keeps its node if it keeps its replicas
+
+
 @operation
 def snapshot_restore(s):
     snapshot = s.world.snapshots.get(s.slot)
@@ -419,16 +433,14 @@ def snapshot_restore(s):
                     len(saved) < len(disks) and "does not contain disk",
                     any(disks[name] is not disk for name, disk in saved.items()) and "earlier"],
               may=[s.rig.down() and "is up"])
-    for name, disk in disks.items():
-        disk.markers = snapshot.disks[name][1].markers
-    s.vm.state = "new"
+    roll_back(s, snapshot)
 
 
 def check_copy(s, copy, *command):
     """Creates a temporary VM from a snapshot or backup, compares its disks, and deletes it."""
     clone = Slot("clone", "clone", s.slot.tenant, ())
     names = [disk["name"] for disk in s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
-                                                may=[copy and copy.of.network != "default" and "network 'lab'",
+                                                may=[copy and copy.of.network == "lab" and "network 'lab'",
                                                      copy and copy.of.group and "no node can"])["disks"]]
     if len(names) != len(copy.disks):
         raise Mismatch("a copy has the wrong disks", f"{names} instead of {sorted(copy.disks)}")
@@ -454,60 +466,6 @@ def snapshot_clone(s):
     revive_all(s)
     check_copy(s, s.world.snapshots.get(s.slot), "vm", "create", "clone", "--image", f"{s.slot.name}@s", "--cold",
                "--memory", "32M")
-
-
-def backup_file(s):
-    return s.rig.directory / f"{s.slot.key}.qcow2"
-
-
-@operation
-def backup_create(s):
-    if s.vm:
-        for old in s.rig.directory.glob(f"{s.slot.key}.*"):
-            old.unlink()
-    s.act("backup create", str(backup_file(s)))
-    s.world.files[s.slot] = Copy.made_of(s.vm)
-    if (found := markers_in(backup_file(s))) != s.vm.system.markers:
-        raise Mismatch("wrong markers", f"the backup has {sorted(found)} instead of {sorted(s.vm.system.markers)}")
-
-
-@operation
-def backup_restore(s):
-    revive_all(s)
-    check_copy(s, s.world.files.get(s.slot), "backup", "restore", str(backup_file(s)), "clone")
-
-
-@operation
-def import_disk(s):
-    """Imports the system disk of a backup as if it came from another hypervisor."""
-    revive_all(s)
-    backup = s.world.files.get(s.slot)
-    if not backup:
-        raise Refused
-    copy = Copy(Vm("new", Disk()), {"": backup.disks[""]})
-    check_copy(s, copy, "vm", "import", str(backup_file(s)), "clone", "--memory", "32M")
-
-
-@operation
-def backup_run(s):
-    s.act("backup run", may=[s.vm and not s.vm.system.markers and "has not used its disk"])
-    s.world.backups[s.slot] = Copy.made_of(s.vm)
-
-
-@operation
-def backup_restore_from_target(s):
-    revive_all(s)
-    check_copy(s, s.world.backups.get(s.slot), "backup", "restore", "--vm", s.slot.name, "--as", "clone")
-
-
-@operation
-def backup_delete_all(s):
-    """The newest backup of an existing VM is kept."""
-    revive_all(s)
-    s.attempt("backup", "delete", *s.slot.words, "--all", "--yes",
-              may=[s.slot not in s.world.backups and "no backup", s.vm and "is kept", s.vm and "earlier VM"])
-    if not s.vm:
-        s.world.backups.pop(s.slot, None)
 
 
 # ---------------------------------------------------------------- networks
@@ -588,6 +546,38 @@ def drain(s):
 
 
 @operation
+def drain_keeping_replicas(s):
+    """Does what the plan says, and neither adds nor removes a replica."""
+    def replicas():
+        return {disk["id"]: sorted(copy["node"] for copy in disk["copies"])
+                for disk in s.rig.read("disk", "list")["disks"] if disk["copies"]}
+
+    s.settle()
+    node, before = node_of_vm(s), replicas()
+    lose_memory_on(s, node)
+    plan = s.rig.read("cluster", "plan", "--drain", str(node), "--keep-replicas")["vms"]
+    leaving = {(vm["tenant"], vm["name"]) for vm in plan if vm["fate"] == "moves"}
+    s.rig.ok("node", "drain", str(node), "--keep-replicas", "--leave")
+
+    def vms_left():
+        for vm in s.rig.vms().values():
+            if vm["move_to"] or (vm["node"] == node and (vm["tenant"], vm["name"]) in leaving):
+                yield "a drain does not end", f"{vm['name']} is {vm['phase']} on node {vm['node']}: {vm['move']}"
+
+    checks.wait_until_equal(vms_left)
+    after = replicas()
+    s.rig.ok("node", "undrain", str(node), "--back")
+    if after != before:
+        raise Mismatch("a drain has moved replicas", f"from {before} to {after}")
+
+
+@operation
+def rebalance(s):
+    s.settle()
+    s.rig.ok("cluster", "rebalance", "--apply")
+
+
+@operation
 def restart_on_cordoned_node(s):
     """A cordon keeps new VMs away, but leaves the node's VMs and replicas alone."""
     node = str(node_of_vm(s))
@@ -597,6 +587,28 @@ def restart_on_cordoned_node(s):
         s.settle()
     finally:
         s.rig.ok("node", "uncordon", node)
+
+
+@operation
+def set_bandwidths(s):
+    s.rig.ok("cluster", "set", "--resync-bandwidth", s.random.choice(("8M/s", "none")),
+             "--migration-bandwidth", s.random.choice(("32M/s", "none")))
+
+
+@operation
+def pool_remove_and_add(s):
+    """Removes the pool from one node, if nothing is in it there. `--replace` must leave a working pool alone."""
+    node = node_of_vm(s)
+    root = s.rig.cluster.node(node).data / "pools/ssd"
+    add = ("pool", "add", "ssd", str(s.rig.directory / "ssd"), "--node", str(node))
+    with contextlib.suppress(Refused):
+        s.attempt(*add, "--replace", may=["is available, and"])
+        s.rig.ok(*add)
+    is_used = any(disk.get("pool") == "ssd" and disk["format"] and node in checks.in_sync(disk)
+                  for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies"))
+    s.attempt("pool", "remove", "ssd", "--node", str(node), must=[is_used and "uses pool"], may=["uses pool"])
+    checks.wait_until_equal(lambda: iter([("a removed pool remains", root)] * root.exists()))
+    s.rig.ok(*add)
 
 
 @operation

@@ -16,6 +16,7 @@ import tempfile
 import typing
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import backup_steps  # noqa: E402,F401  (registers its operations)
 import steps  # noqa: E402
 from expected import SLOTS, World  # noqa: E402
 from rig import Mismatch, Rig  # noqa: E402
@@ -25,7 +26,7 @@ from suite import SEED, Timeout  # noqa: E402
 EPISODE_STEPS = 200  # then everything is deleted, and the walk continues on a new cluster
 NAMES = list(steps.OPERATIONS)
 SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
-        "backup_delete_all": 0.3}
+        "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2}
 
 
 class Move(typing.NamedTuple):
