@@ -265,7 +265,8 @@ class Snapshots(Case):
         file = self.directory / "web.qcow2"
         cluster.ok("backup", "create", "web", str(file))
         self.assertEqual(len(list(self.directory.glob("web.data.*.qcow2"))), 1)
-        self.assertEqual(list((node.data / "images").glob("*-*")), [], "no temporary files may remain")
+        # They are removed once QEMU has closed them, which may be after the client has its answer.
+        eventually("the removal of the temporary files", lambda: not list((node.data / "images").glob("*-*")))
         taken = self.refused(cluster, "backup", "restore", str(file))
         self.assertEqual(taken["code"], "already_exists")
         images = len(cluster.ok("image", "list")["images"])
