@@ -90,6 +90,9 @@ class MaintainCase(Case):
             self.addCleanup(self.hosts[-1].ends.set)
             cluster.wait_ready().wait_voters()
         eventually("the feature level is 3", lambda: cluster.ok("cluster", "status")["level"] >= 3)
+        # A node that registers before it has replayed its log reports its hook only with the next registration.
+        eventually("all nodes have reported their hook",
+                   lambda: all(node["has_maintenance_hook"] for node in cluster.ok("node", "list")["nodes"]))
 
     def as_person(self, *words, code=0):
         """Returns everything that the command prints."""
