@@ -90,7 +90,6 @@ class MaintainCase(Case):
             self.addCleanup(self.hosts[-1].ends.set)
             cluster.wait_ready().wait_voters()
         eventually("the feature level is 3", lambda: cluster.ok("cluster", "status")["level"] >= 3)
-        # A node that registers before it has replayed its log reports its hook only with the next registration.
         eventually("all nodes have reported their hook",
                    lambda: all(node["has_maintenance_hook"] for node in cluster.ok("node", "list")["nodes"]))
 
@@ -108,7 +107,7 @@ class MaintainCase(Case):
     def wait_until_in_sync(self):
         eventually("all replicas are in sync", lambda: all(
             [copy["state"] for copy in disk["copies"]] == ["sync"] * 2
-            for disk in self.nodes.ok("disk", "list")["disks"]), SECONDS)
+            for disk in self.nodes.ok("disk", "list")["disks"] if disk["name"]), SECONDS)  # leftovers have no name
 
     def layout(self):
         vms = [self.nodes.ok("vm", "show", vm["name"]) for vm in self.nodes.ok("vm", "list")["vms"]]
@@ -155,11 +154,13 @@ class OnLoopback(MaintainCase):
         self.wait_until_in_sync()
         self.nodes.ok("vm", "stop", "c", "--force")
         self.nodes.ok("wait", "vm", "c", "--for=stopped")
+        self.wait_until_in_sync()
         before = self.layout()
 
         self.assertRegex(self.as_person("node", "drain", "1", "--keep-replicas"), "one in-sync replica: a, b, c")
         self.assertEqual(self.layout(), {**before, "a": (2, "running", [1, 2]), "b": (2, "running", [1, 2])})
         self.as_person("node", "undrain", "1", "--back")
+        self.wait_until_in_sync()  # otherwise --apply, which plans again, could find other moves
 
         plan = self.nodes.ok("cluster", "rebalance")
         self.assertEqual(self.layout(), before)
