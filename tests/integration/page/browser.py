@@ -18,6 +18,7 @@ ENTER, ESCAPE, DOWN, END, BACKSPACE, CONTROL = "\ue007", "\ue00c", "\ue015", "\u
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
          "--disable-lcd-text"]
+NAVIGATION_ERRORS = "script timeout|navigat|unloaded|context|belong to the document"
 # Finds a visible, enabled element by its label. If a dialog is open, searches only that dialog.
 FIND = """
     const [selector, text] = arguments, root = document.querySelector('dialog[open]') ?? document;
@@ -28,6 +29,16 @@ FIND = """
 
 class WebDriverError(AssertionError):
     """The browser could not perform a step."""
+
+
+def unless_navigating(read):
+    """Returns `read()`, or None if the browser left the page meanwhile. chromedriver may report that as a timeout."""
+    try:
+        return read()
+    except WebDriverError as error:
+        if not re.search(NAVIGATION_ERRORS, str(error), re.IGNORECASE):
+            raise
+        return None
 
 
 class Browser:
@@ -90,11 +101,11 @@ class Browser:
     def sees(self, pattern, selector="body"):
         """Waits until the text of the matching elements contains the regular expression, and returns the match."""
         return eventually(lambda: f"{selector} matches {pattern!r}; its text is {self.text(selector)!r}",
-                          lambda: re.search(pattern, self.text(selector)))
+                          lambda: unless_navigating(lambda: re.search(pattern, self.text(selector))))
 
     def find(self, selector, text):
         element = eventually(lambda: f"{text!r} is visible and enabled; the page shows {self.text()!r}",
-                             lambda: self.run(FIND, selector, text))
+                             lambda: unless_navigating(lambda: self.run(FIND, selector, text)))
         return "/element/" + next(iter(element.values()))
 
     def click(self, text, selector="a, button, summary, input"):
