@@ -430,7 +430,9 @@ class Snapshots(Case):
         aside = disk.rename(self.directory / "aside")
         os.mkfifo(disk)
         self.client(node.address, "snapshot", "create", "web", "late")
-        eventually("the snapshot has begun", lambda: any("/images/saved-" in f for f in files()))
+        # QEMU keeps the file only once it has a block node for it. The socket is created after that.
+        eventually("the snapshot has begun",
+                   lambda: any(node.data.glob("vms/*/snapshot.sock")) and any("/images/saved-" in f for f in files()))
         node.kill()
         aside.replace(disk)
         self.assertTrue(any("/images/saved-" in f for f in files()), "QEMU must still have the file open")
