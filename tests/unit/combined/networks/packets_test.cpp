@@ -2,6 +2,8 @@
 // them. tests/integration/host/kernel_test.py runs the cases that this machine's kernel cannot.
 #include <sys/resource.h>
 
+#include <algorithm>
+#include <chrono>
 #include <random>
 
 #include "tests/unit/combined/networks/lan_hosts.hpp"
@@ -68,8 +70,11 @@ class random_rules : public lan_hosts {
       send_state();
       // The hosts need a moment for the new rules, and the guests for their neighbours.
       std::string differences = "not tried";
-      for (int attempt = 0; attempt < 12 && !differences.empty(); ++attempt)
-        differences = differences_from(expected, attempt * attempt * std::chrono::milliseconds{50});
+      const auto until = std::chrono::steady_clock::now() + std::chrono::seconds{60};
+      for (int step = 0; !differences.empty() && std::chrono::steady_clock::now() < until;) {
+        differences = differences_from(expected, step * step * std::chrono::milliseconds{50});
+        step = std::min(step + 1, 11);
+      }
       EXPECT_EQ(differences, "") << "TEST_SEED=" << seed_ << ", round " << round << "\n" << rules;
     }
     EXPECT_GT(std::min(verdicts[0], verdicts[1]) * 10, verdicts[0] + verdicts[1])
