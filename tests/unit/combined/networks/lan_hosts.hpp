@@ -81,12 +81,13 @@ class lan_hosts : public ::testing::Test, protected typed_cluster {
       script += " up";
       for (const auto& a : leased.empty() ? std::vector{nic.address(), nic.address6()} : leased)
         if (!a.empty())
-          script += "; ip addr add " + a + (a.starts_with("10.") ? "/24" : "/64") + " dev eth0";
+          script +=
+              "; ip addr add " + a + (a.starts_with("10.") ? "/24" : "/64 nodad") + " dev eth0";
       script += "; ip route add default via 10.99.0.254; ip route add default via fd99::254";
     } else {
       const auto gateway = nic.address().substr(0, nic.address().find('.', 3)) + ".0.1";
       script += " mtu 1450 up; ip addr add " + nic.address() + "/32 dev eth0; ip addr add " +
-                nic.address6() + "/128 dev eth0; ip route add default via " + gateway +
+                nic.address6() + "/128 dev eth0 nodad; ip route add default via " + gateway +
                 " dev eth0 onlink; ip route add default via fe80::1 dev eth0";
     }
     guests.at(name).tool(script);
