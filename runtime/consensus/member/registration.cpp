@@ -23,7 +23,10 @@ bool registration::on_state_changed(const state::machine& m) {
   const bool alive = incarnation_ != 0 && state != pb::NODE_DOWN && state != pb::NODE_LEFT &&
                      state != pb::NODE_JOINING && known->incarnation() == incarnation_ &&
                      known->disk() == self_->disk();
-  return !std::exchange(registered_, alive) && alive;
+  const bool is_new = !std::exchange(registered_, alive) && alive;
+  // It may have registered before it knew the feature level, so an update may be due at once.
+  if (is_new) register_sent_ns_ = 0;
+  return is_new;
 }
 
 /// Returns the remainder, in seconds and rounded up, of the longer lease that this node held when
