@@ -22,7 +22,10 @@ class random_rules : public lan_hosts {
     const rlimit files{20'000, 20'000};
     ::setrlimit(RLIMIT_NOFILE, &files);
     const char* const seed = std::getenv("TEST_SEED");
-    seed_ = seed == nullptr ? 52 : std::strtoul(seed, nullptr, 10);
+    // The quick tier repeats a known seed, so that a failure points at the change under test.
+    const char* const tier = std::getenv("TEST_TIER");
+    const bool is_quick = tier != nullptr && std::string_view{tier} == "quick";
+    seed_ = seed == nullptr || is_quick ? 52 : std::strtoul(seed, nullptr, 10);
     random_.seed(seed_);
   }
 
