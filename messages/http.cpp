@@ -54,7 +54,7 @@ int parse_request_line(std::string_view line, http_request& out) {
   if (std::ranges::any_of(target, [](unsigned char c) { return c <= ' '; })) return 400;
   if (!version.starts_with("HTTP/")) return 400;
   if (version != "HTTP/1.1" && version != "HTTP/1.0") return 505;
-  out.keep_alive = version == "HTTP/1.1";
+  out.keep_alive = out.accepts_chunks = version == "HTTP/1.1";
   const auto mark = target.find('?');
   out.path = target.substr(0, mark);
   if (mark != std::string_view::npos) out.query = target.substr(mark + 1);

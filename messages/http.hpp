@@ -23,6 +23,7 @@ struct http_request {
   std::string_view query;  // after the "?"
   std::vector<std::pair<std::string_view, std::string_view>> headers;
   bool keep_alive = true;
+  bool accepts_chunks = true;    // false for HTTP/1.0
   std::uint64_t body_bytes = 0;  // from Content-Length
   bool is_chunked = false;       // the body is chunked; see http_chunks
   std::size_t size = 0;          // bytes of the request line and headers

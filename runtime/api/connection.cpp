@@ -254,6 +254,7 @@ bool connection::read_head() {
   const auto& request = incoming_->request = std::move(**parsed);
   wants_head_only_ = request.method == "HEAD";
   keeps_alive_ = request.keep_alive;
+  accepts_chunks_ = request.accepts_chunks;
   auto admitted = shared_.requests.admit(request, certificate());
   if (!admitted) {
     keeps_alive_ = keeps_alive_ && !request.has_body();

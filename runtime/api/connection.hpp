@@ -91,6 +91,7 @@ class connection final : net::io_handler, client_end {
   [[nodiscard]] std::string& received() override { return in_; }
   void wake_at(std::uint64_t mono_ms) override;
   [[nodiscard]] cli::task_clock now() const override;
+  [[nodiscard]] bool accepts_chunks() const override { return accepts_chunks_; }
 
   void enter(phase next);
   void wake();
@@ -133,6 +134,7 @@ class connection final : net::io_handler, client_end {
   bool awaits_first_request_ = true;  // no request received yet
   bool has_had_turn_ = false;         // this call of proceed() has begun a request
   bool keeps_alive_ = false;
+  bool accepts_chunks_ = true;
   bool wants_head_only_ = false;
   bool counts_as_stream_ = false;
   bool input_ended_ = false;

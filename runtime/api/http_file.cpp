@@ -38,13 +38,14 @@ std::optional<std::string> http_file::take(std::size_t bytes) {
 
 void http_file::open(std::string_view name, std::optional<std::uint64_t> bytes) {
   is_open_ = true;
-  is_chunked_ = !bytes;
+  is_chunked_ = !bytes && client_.accepts_chunks();
+  const auto framing = bytes         ? "Content-Length: " + std::to_string(*bytes) + "\r\n"
+                       : is_chunked_ ? "Transfer-Encoding: chunked\r\n"
+                                     : "";
   client_.open_stream(
       {.content_type = type_,
-       .headers =
-           (bytes ? "Content-Length: " + std::to_string(*bytes) : "Transfer-Encoding: chunked") +
-           "\r\nContent-Disposition: attachment; filename=" + name_for_header(name) +
-           "\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"});
+       .headers = framing + "Content-Disposition: attachment; filename=" + name_for_header(name) +
+                  "\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"});
 }
 
 bool http_file::has_capacity() {

@@ -30,7 +30,7 @@ class http_file final : public cli::file_stream {
   [[nodiscard]] std::uint64_t unread() const override { return body_.bytes; }
   [[nodiscard]] std::optional<std::string> take(std::size_t bytes) override;
   /// Starts a download. Without a size, it uses chunked encoding. Either way, the client can detect
-  /// truncation.
+  /// truncation. For HTTP/1.0, such a download just ends with the connection.
   void open(std::string_view name, std::optional<std::uint64_t> bytes) override;
   [[nodiscard]] bool has_capacity() override;
   void write(std::string_view bytes) override;

@@ -25,6 +25,8 @@ class client_end {
   virtual void write(std::string_view bytes) = 0;
   virtual void end_stream() = 0;
 
+  /// Returns false if the client speaks HTTP/1.0, which has no chunked encoding.
+  [[nodiscard]] virtual bool accepts_chunks() const = 0;
   /// Returns the bytes written but not yet sent. A stream asks the node for more only when this is
   /// 0.
   [[nodiscard]] virtual std::size_t unsent() const = 0;

@@ -26,6 +26,7 @@ struct fake_client final : client_end {
   [[nodiscard]] std::size_t unsent() const override { return out.size(); }
   [[nodiscard]] std::string& received() override { return in; }
   void wake_at(std::uint64_t /*mono_ms*/) override {}
+  [[nodiscard]] bool accepts_chunks() const override { return true; }
   [[nodiscard]] cli::task_clock now() const override { return {now_ms, 77}; }
 
   http_answer answered{.status = 0};
