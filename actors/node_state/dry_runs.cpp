@@ -12,14 +12,18 @@ namespace {
 
 /// Returns the command as the authenticator and the leader would pass it on: with the caller's
 /// identity and this node's time, and without ids chosen by the client.
-tl::expected<pb::Command, error> extract_command(const pb::Query& q, std::uint32_t level) {
-  const auto bytes = slice::copy_of(q.trial());
+tl::expected<pb::Command, error> extract_command(const pb::Query& q, const std::string& encoded,
+                                                 std::uint32_t level) {
+  const auto bytes = slice::copy_of(encoded);
   pb::Command out;
   if (!parse(out, bytes))
     return tl::unexpected(make_error(errc::invalid_argument, "not a command"));
   const auto kind = out.has_vm_create() ? frame_kind::planned : frame_kind::command;
   const auto about = state::subject_of(kind, bytes);
-  const auto verdict = state::check_client_command(kind, bytes, level);
+  // Only nodes add images, after a download. A list may pretend to, for the VMs that follow.
+  const auto verdict = q.has_trials() && out.has_image_add()
+                           ? errc::ok
+                           : state::check_client_command(kind, bytes, level);
   if (verdict == errc::unsupported)
     return tl::unexpected(make_error(
         verdict, "some members run an older version, which does not support this command"));
@@ -51,12 +55,28 @@ dry_runs::~dry_runs() {
 
 std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
                                      const state::machine& machine) {
-  auto command = extract_command(q, machine.inventory()->level);
-  if (!command) return std::move(command.error());
+  const auto overloaded =
+      error{errc::overloaded, "too many dry runs are waiting on the leader", "try again", 200};
+  const auto& listed = q.trials().commands();
+  if (std::cmp_greater(listed.size(), commands_max))
+    return make_error(errc::too_large, "the dry run has too many commands");
+  queued_run run{from, {}, q.has_trials(), machine.view()};
+  for (int i = 0; i < (run.is_list ? listed.size() : 1); ++i) {
+    auto command =
+        extract_command(q, run.is_list ? listed[i] : q.trial(), machine.inventory()->level);
+    if (!command) return std::move(command.error());
+    if (command->has_access_set() && !info_.tls)
+      return make_error(errc::invalid_state, "a cluster without TLS has no users to grant roles to",
+                        "`blixard init` sets up a cluster with TLS");
+    if (command->has_image_add()) command->mutable_image_add()->set_node(info_.self.value());
+    run.commands.push_back(std::move(*command));
+  }
   const std::lock_guard guard(lock_);
-  if (!waiting_.has_capacity(q.who().name()))
-    return error{errc::overloaded, "too many dry runs are waiting on the leader", "try again", 200};
-  waiting_.push(q.who().name(), {from, std::move(*command), machine.view()});
+  if (!waiting_.has_capacity(q.who().name()) ||
+      waiting_commands_ + run.commands.size() > commands_max)
+    return overloaded;
+  waiting_commands_ += run.commands.size();
+  waiting_.push(q.who().name(), std::move(run));
   if (!thread_.joinable()) thread_ = std::thread([this, router = to_.router] { work(router); });
   changed_.notify_one();
   return std::nullopt;
@@ -66,13 +86,16 @@ std::optional<dry_runs::queued_run> dry_runs::next() {
   std::unique_lock guard(lock_);
   changed_.wait(guard, [this] { return stopping_ || !waiting_.empty(); });
   if (stopping_) return std::nullopt;
-  return waiting_.pop();
+  std::optional<queued_run> out = waiting_.pop();
+  waiting_commands_ -= out->commands.size();
+  return out;
 }
 
 void dry_runs::work(const router_actor& router) {
   while (const auto wanted = next()) {
     if (wanted->from.is_late(net::monotonic_ns())) continue;
-    auto answer = wanted->view.dry_run(wanted->command);
+    auto answer = wanted->is_list ? wanted->view.dry_run(wanted->commands)
+                                  : wanted->view.dry_run(wanted->commands.front());
     answer.set_node(info_.self.value());
     post(router, answers{{{wanted->from, answer_frame(wanted->from.request, answer)}}});
   }

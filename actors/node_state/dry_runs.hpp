@@ -10,6 +10,7 @@
 #include <mutex>
 #include <optional>
 #include <thread>
+#include <vector>
 
 #include "actors/links.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -22,6 +23,7 @@ class dry_runs {
  public:
   static constexpr std::size_t per_user_max = 64;  // enough for two multi-VM commands
   static constexpr std::size_t waiting_max = 4 * per_user_max;
+  static constexpr std::size_t commands_max = 100'000;  // in all runs that are waiting
 
   dry_runs(const links& to, const shared_info& info) : to_(to), info_(info) {}
   /// Dry runs that are still queued get no answer.
@@ -29,15 +31,16 @@ class dry_runs {
   dry_runs(const dry_runs&) = delete;
   dry_runs& operator=(const dry_runs&) = delete;
 
-  /// Queues the dry run in `q` (pb::Query.trial); its answer is sent to the router later. Returns
-  /// an error if the dry run is rejected immediately.
+  /// Queues the dry run in `q` (pb::Query.trial or trials); its answer is sent to the router later.
+  /// Returns an error if the dry run is rejected immediately.
   [[nodiscard]] std::optional<error> begin(const origin& from, const pb::Query& q,
                                            const state::machine& machine);
 
  private:
   struct queued_run {
     origin from;
-    pb::Command command;
+    std::vector<pb::Command> commands;
+    bool is_list = false;  // from pb::Query.trials
     state::snapshot_view view;
   };
   [[nodiscard]] std::optional<queued_run> next();
@@ -48,6 +51,7 @@ class dry_runs {
   std::mutex lock_;
   std::condition_variable changed_;
   fair_queue<queued_run> waiting_{per_user_max, waiting_max};  // guarded by lock_
+  std::size_t waiting_commands_ = 0;                           // guarded by lock_
   bool stopping_ = false;                                      // guarded by lock_
   std::thread thread_;
 };

@@ -6,6 +6,7 @@
 // Until then, the VM's spec, addresses and replicas describe the running guest.
 #pragma once
 
+#include <algorithm>
 #include <utility>
 
 #include "messages/domain/vm_replicas.hpp"
@@ -34,6 +35,21 @@ inline void apply_pending_settings(pb::Vm& vm) {
     spec.set_returns_memory(next.devices().returns_memory());
   }
   if (next.has_process()) *spec.mutable_process() = next.process();
+}
+
+/// Returns true if the guest has read its first-boot settings. A guest that never had a seed treats
+/// the first boot with one as its first boot.
+[[nodiscard]] inline bool has_read_seed(const pb::Vm& vm) {
+  const bool was_used = std::ranges::any_of(vm.disks(), [](const pb::Disk& d) {
+    return d.name().empty() && (!d.format().empty() || d.has_rollback());
+  });
+  return vm.spec().has_first_boot() && (was_used || (vm.booted() && !vm.disks().empty()));
+}
+
+/// Returns true if the node has not yet reported which changes it could apply to the running VM.
+[[nodiscard]] inline bool is_being_applied(const pb::Vm& vm) {
+  const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
+  return runs && vm.has_runs_as() && !vm.outgrown() && vm.taken_index() < vm.set_index();
 }
 
 /// Returns the VM with the settings that its node uses to start it.

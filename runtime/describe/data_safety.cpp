@@ -66,6 +66,8 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
     case reason::UNDELETED:
       return "restored from the trash" +
              (why.names().empty() ? "" : "; its previous name was " + quote(why.names(0)));
+    case reason::RENAMED:
+      return "renamed; its previous name was " + quote(name_of(why, 0));
     case reason::BACK_WITHOUT:
       return without_text(why);
     case reason::BACK_WITHOUT_DISK: {

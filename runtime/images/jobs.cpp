@@ -14,6 +14,7 @@
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/url.hpp"
 #include "runtime/describe/text.hpp"
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/images/cd.hpp"
@@ -326,6 +327,11 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   image.set_name(what.name());
   image.set_passing(what.passing());
   image.set_tenant(what.tenant());
+  image.set_checksum(what.hash());
+  if (!what.stack().empty()) image.mutable_meta()->set_stack(what.stack());
+  if (const auto url = split_url(what.url());
+      url && !url->has_user && what.url().find('?') == std::string::npos)
+    image.set_url(what.url());
   if (what.has_foreign()) {
     const auto made = convert_foreign(j, all, image);
     for (const auto& one : all) ::unlink(one.path.c_str());

@@ -63,6 +63,7 @@ constexpr operation_row operation_rows[] = {
   {op::purge,              "- - - - - - - - - - - - - y", "trash delete", {}},
   {op::set,                "y y y y y y y y y y y y - -", "vm set",
    "its settings cannot be changed"},
+  {op::rename,             "y y y y y y y y y - y - - -", "vm rename", "it cannot be renamed"},
   {op::set_cd,             "y y y y y y y y y - - - - -", "vm set --cdrom",
    "its CDs cannot be changed"},
   {op::set_hardware,       "y y y - - - - - - - - - - -",

@@ -47,6 +47,7 @@ enum class operation : std::uint8_t {
   undelete,
   purge,
   set,
+  rename,
   set_cd,
   set_hardware,
   set_firmware,

@@ -22,6 +22,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/event_record.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/cluster/setting_changes.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -226,6 +227,7 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   has_pending_event = true;
   denied_role = j.lacks();
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
+  if (!check_conditions(*this, c, *out.answer)) return;
   const auto before = level() >= audit_level ? settings_changed_by(*this, c) : nullptr;
   rule->run(command_context{*this}, c, out);
   if (before && out.answer->error() == 0)

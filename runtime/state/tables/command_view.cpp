@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/objects.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/table.hpp"
 
@@ -64,7 +65,7 @@ class reader {
 };
 
 constexpr std::uint32_t first_operation = pb::Command::kKvPutFieldNumber;
-constexpr int fields_max = 16;  // a command has four; this bounds the parsing time
+constexpr int fields_max = 16;  // a command has at most seven; this bounds the parsing time
 
 bool is_for_clients(frame_kind kind, const command_rule* rule) noexcept {
   if (rule == nullptr) return false;
@@ -147,6 +148,8 @@ errc check_client_command(frame_kind kind, const slice& command, std::uint32_t l
     const auto type = t & 7U;
     const auto field = t >> 3U;
     has_operation = has_operation || field >= first_operation;
+    // Below that level, the condition would be ignored.
+    if (field == pb::Command::kIfRevisionFieldNumber) known = known && level >= stacks_level;
     if (r.ok() && field >= first_operation) {
       const auto* rule = rule_of_command(field);
       if (!is_for_clients(kind, rule)) return errc::permission_denied;

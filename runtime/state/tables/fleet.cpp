@@ -206,6 +206,7 @@ void fleet::put_vm(pb::Vm vm) {
   sum_ += item.hash;
   vm_bytes_ += item.bytes;
   vms_.put(item);
+  if (old && old->spec().name() != now->spec().name()) names_.erase(vm_name_order::key_of(old));
   names_.put(now);
   mark_changed(id);
   if (changes_ != nullptr && !now->events().empty() &&
@@ -536,7 +537,7 @@ hash128 fleet::sum_from_scratch() const {
 std::vector<const rule_set*> fleet::rule_sets() {
   return {&vm_rules(),     &vm_set_rules(), &report_rules(),  &node_rules(),
           &file_rules(),   &disk_rules(),   &replica_rules(), &cluster_rules(),
-          &verify_rules(), &job_rules(),    &pool_rules()};
+          &verify_rules(), &job_rules(),    &pool_rules(),    &stack_rules()};
 }
 
 }  // namespace blixard::state

@@ -253,5 +253,6 @@ class fleet {
 [[nodiscard]] const rule_set& verify_rules();
 [[nodiscard]] const rule_set& file_rules();
 [[nodiscard]] const rule_set& pool_rules();
+[[nodiscard]] const rule_set& stack_rules();
 
 }  // namespace blixard::state

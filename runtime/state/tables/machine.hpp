@@ -112,11 +112,16 @@ class snapshot_view {
   /// Returns the answer that the command would get if it were applied next. Does not work for key
   /// commands. O(VMs).
   [[nodiscard]] pb::Answer dry_run(const pb::Command& command) const;
+  /// The same for several commands in order; see try_commands().
+  [[nodiscard]] pb::Answer dry_run(const std::vector<pb::Command>& commands) const;
   /// Releases this view. If it is the last copy, calls `between` after every few dozen freed
   /// objects, so that the caller can pace the work (os/background.hpp).
   void dispose(const std::function<void()>& between);
 
  private:
+  template <class Run>  // pb::Answer(machine::tables&)
+  [[nodiscard]] pb::Answer on_copy(Run&& run) const;
+
   std::shared_ptr<parts> parts_;  // changed only by dispose()
 };
 

@@ -9,6 +9,7 @@
 #include "messages/proto.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -198,7 +199,8 @@ bool restore(const pb::SnapshotRecord& record, Tables& into) {
 
 // A machine's indexes cannot be shared, so the command is applied to a new machine that is loaded
 // from this view. Keys, sessions and events are skipped, because these commands do not read them.
-pb::Answer snapshot_view::dry_run(const pb::Command& command) const {
+template <class Run>
+pb::Answer snapshot_view::on_copy(Run&& run) const {
   const auto t = std::make_unique<machine::tables>();
   const auto& in = fleet_of(*parts_).inventory;
   t->applied = parts_->applied;
@@ -219,11 +221,17 @@ pb::Answer snapshot_view::dry_run(const pb::Command& command) const {
   std::apply([&](const auto&... table) { (add(table), ...); }, parts_->tables);
   out.flush();
   t->vms_and_nodes.restore_versions(in.version, in.summary_version, in.round_robin);
-  applied_result result;
-  t->apply({.term = t->applied_term, .index = t->applied.next(), .data = to_slice(command)},
-           result);
-  result.answer->set_index(parts_->applied.value());
-  return std::move(*result.answer);
+  auto answer = run(*t);
+  answer.set_index(parts_->applied.value());
+  return answer;
+}
+
+pb::Answer snapshot_view::dry_run(const pb::Command& command) const {
+  return on_copy([&](machine::tables& copy) { return try_command(copy, command); });
+}
+
+pb::Answer snapshot_view::dry_run(const std::vector<pb::Command>& commands) const {
+  return on_copy([&](machine::tables& copy) { return try_commands(copy, commands); });
 }
 
 tl::expected<snapshot_context, error> machine::load(std::span<const std::byte> bytes) {

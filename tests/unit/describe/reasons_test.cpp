@@ -216,6 +216,7 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
        "those blocks are overwritten with the data from node 1"},
       {make(reason::COPY_UNREADABLE, {2, 64}),
        "node 2 cannot read parts of its replica: 64 blocks of 64 KiB could not be compared"},
+      {make(reason::RENAMED, {}, {"db"}), "renamed; its previous name was 'db'"},
       {make(reason::UNDELETED, {}, {"db"}), "restored from the trash; its previous name was 'db'"},
       {make(reason::BACK_WITHOUT, {}, {"--env", "--ip"}),
        "restored without its settings for --env, --ip: see `help vm set`"},

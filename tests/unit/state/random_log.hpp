@@ -196,11 +196,20 @@ class random_log {
   }
 
   void disk_command(pb::Command& c) {
-    const auto what = below(11);
+    const auto what = below(13);
     const auto disk = name("vm", 25);  // a VM's own disk has the VM's name
     if (what == 8) {
       c.mutable_vm_undelete()->mutable_which()->set_name(disk);
       c.mutable_vm_undelete()->set_force(below(2) == 0);
+    } else if (what == 11) {
+      c.mutable_vm_rename()->set_name(disk);
+      c.mutable_vm_rename()->set_new_name(name("vm", 25));
+    } else if (what == 12) {
+      c.set_stack(name("stack", 2));
+      auto& object = *c.mutable_stack_adopt()->mutable_object();
+      object.set_kind(below(2) == 0 ? pb::ObjectRef::VM : pb::ObjectRef::DISK);
+      object.set_tenant("default");
+      object.set_name(below(2) == 0 ? disk : name("disk", 5));
     } else if (what == 9) {
       c.mutable_trash_delete()->set_name(disk);
     } else if (what == 10) {

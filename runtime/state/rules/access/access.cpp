@@ -15,6 +15,7 @@
 #include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/rules/access/sso.hpp"
 #include "runtime/state/rules/access/tokens.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -59,18 +60,21 @@ permissions permissions_of_caller(const inventory& nodes, const access_table::tr
 }
 
 /// Returns the user's row as it will be after the command.
-pb::Access row_after(const machine::tables& t, const pb::AccessSet& wanted) {
-  const auto* old = rows(t).find(wanted.name());
+pb::Access row_after(const command_context& w, const pb::AccessSet& wanted) {
+  const auto* old = rows(w.tables).find(wanted.name());
   pb::Access row = old == nullptr || wanted.tenant().empty() ? pb::Access{} : *old;
   row.set_name(wanted.name());
   auto& grants = *row.mutable_grants();
   const auto is_same_tenant = [&](const auto& grant) { return grant.tenant() == wanted.tenant(); };
+  const auto same = std::ranges::find_if(grants, is_same_tenant);
+  pb::Access::Grant grant = same != grants.end() ? *same : pb::Access::Grant{};
   grants.erase(std::remove_if(grants.begin(), grants.end(), is_same_tenant), grants.end());
   if (wanted.role() == pb::ROLE_NONE) return row;
-  auto& grant = *grants.Add();
   grant.set_tenant(wanted.tenant());
   grant.set_role(wanted.role());
-  grant.set_audits(wanted.audits() && t.level() >= audit_level);
+  grant.set_audits(wanted.audits() && w.level() >= audit_level);
+  record_change(w, grant);
+  *grants.Add() = std::move(grant);
   std::sort(grants.pointer_begin(), grants.pointer_end(),
             [](const auto* a, const auto* b) { return a->tenant() < b->tenant(); });
   return row;
@@ -128,7 +132,7 @@ void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answe
   const auto* old = table.find(wanted.name());
   if (auto why = validate_grant_against_tokens(w.tables, wanted, w.time_ms))
     return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
-  auto row = row_after(w.tables, wanted);
+  auto row = row_after(w, wanted);
   const bool revokes_one = wanted.role() == pb::ROLE_NONE && !wanted.tenant().empty();
   if (revokes_one && (old == nullptr || old->grants_size() == row.grants_size()))
     return refuse(answer, errc::not_found,

@@ -18,6 +18,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -201,6 +202,7 @@ void set_quota(const command_context& w, const pb::QuotaSet& wanted, pb::Answer&
     if (const auto* f = pb::Quota::descriptor()->FindFieldByNumber(static_cast<int>(field));
         f != nullptr && f->has_presence() && f->cpp_type() == FieldDescriptor::CPPTYPE_UINT64)
       now.GetReflection()->ClearField(&now, f);
+  record_change(w, now);
   table.put(std::move(now));
   answer.mutable_done();
 }

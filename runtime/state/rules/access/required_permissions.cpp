@@ -5,6 +5,7 @@
 #include <string>
 
 #include "messages/domain/networks.hpp"
+#include "messages/domain/objects.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/model/vm_settings.hpp"
 #include "runtime/state/core/text.hpp"
@@ -92,6 +93,7 @@ std::string_view action_text(pb::VmActionKind action) {
 typed_command tenant_command(const pb::Command& c) {
   if (c.has_vm_action()) return {action_text(c.vm_action().action()), c.vm_action().tenant()};
   if (c.has_vm_move()) return {"`vm migrate`", c.vm_move().tenant()};
+  if (c.has_vm_rename()) return {"`vm rename`", c.vm_rename().tenant()};
   if (c.has_disk_create()) return {"`disk create`", c.disk_create().tenant()};
   if (c.has_disk_attach()) return {"`disk attach`", c.disk_attach().tenant()};
   if (c.has_disk_detach()) return {"`disk detach`", c.disk_detach().tenant()};
@@ -255,7 +257,9 @@ void vm_set(const tables& t, const pb::Command& c, permission_check& j) {
   const auto& request = c.vm_set();
   const auto tenant = tenant_or_default(request.tenant());
   j.require(pb::ROLE_OPERATOR, tenant, "`vm set`");
-  if (!request.without().process().env().empty()) j.require(pb::ROLE_ADMIN, everywhere, "--env");
+  if (!request.without().process().env().empty() ||
+      (request.replaces_env() && t.level() >= stacks_level))
+    j.require(pb::ROLE_ADMIN, everywhere, "--env");
   authorize_settings(request.spec(), j);
   authorize_lan_addresses(t, request.spec().nics(), j);
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
@@ -283,11 +287,13 @@ void vm_set(const tables& t, const pb::Command& c, permission_check& j) {
 }
 
 /// Checks the permissions again: the caller may have lost them while the node prepared the files.
-void image_add(const tables& /*t*/, const pb::Command& c, permission_check& j) {
+void image_add(const tables& t, const pb::Command& c, permission_check& j) {
   const auto& image = c.image_add().image();
   if (image.has_source())
     return j.require(pb::ROLE_OPERATOR, tenant_of(image), "`snapshot create`");
   authorize_image_add(tenant_of(image), j);
+  if (t.level() >= stacks_level && !image.url().empty())
+    j.require(pb::ROLE_OPERATOR, everywhere, "`image add URL`");
 }
 
 void image_delete(const tables& t, const pb::Command& c, permission_check& j) {
@@ -381,7 +387,8 @@ void admin_of_all(const tables& /*t*/, const pb::Query& q, permission_check& j) 
 }
 
 void any_operator(const tables& /*t*/, const pb::Query& q, permission_check& j) {
-  j.require_in_any_tenant(pb::ROLE_OPERATOR, q.has_trial() ? "a dry run" : "managing images");
+  j.require_in_any_tenant(pb::ROLE_OPERATOR,
+                          q.has_trial() || q.has_trials() ? "a dry run" : "managing images");
 }
 
 void job_start(const tables& /*t*/, const pb::Query& q, permission_check& j) {

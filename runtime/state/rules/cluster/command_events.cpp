@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/objects.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -288,6 +289,10 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
                         c.rule_create().name()}};
     case cmd::kRuleDelete:
       return rule_summary_by_name(t, c.rule_delete());
+    case cmd::kStackAdopt: {
+      const auto& object = c.stack_adopt().object();
+      return {.about = {noun_of(object.kind()), tenant_or_none(object.tenant()), object.name()}};
+    }
     case cmd::kPoolAdd:
       return {.about = {"pool", {}, c.pool_add().name()}, .detail = c.pool_add().directory()};
     case cmd::kQuotaSet:

@@ -77,7 +77,7 @@ std::string item_text(const Message& item, bool shows_secrets) {
   item.GetReflection()->ListFields(item, &fields);
   std::string out;
   for (const auto* f : fields)
-    if (shows_secrets || !is_secret_field(f))
+    if ((shows_secrets || !is_secret_field(f)) && f->message_type() != pb::ObjectMeta::descriptor())
       out += (out.empty() ? "" : " ") + f->name() + "=" + field_text(item, f, shows_secrets);
   return out;
 }
@@ -103,6 +103,7 @@ void add_changes_under(const std::string& path, const Message& before, const Mes
   const auto& r = *before.GetReflection();
   for (int i = 0; i < fields.field_count() && out.changes_size() < changes_per_event_max; ++i) {
     const auto* f = fields.field(i);
+    if (f->message_type() == pb::ObjectMeta::descriptor()) continue;
     if (f->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE && !f->is_repeated()) {
       if (r.HasField(before, f) || r.HasField(after, f))
         add_changes_under(path + f->name() + ".", r.GetMessage(before, f), r.GetMessage(after, f),

@@ -16,6 +16,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/pools.hpp"
@@ -119,6 +120,7 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
   disk.set_copies(request.copies());
   const auto pool = level() >= pools_level ? stored_pool(request.pool()) : std::string{};
   disk.mutable_disk()->set_pool(pool);
+  record_change(*this, *disk.mutable_disk());
   if (!check_pool_exists(*this, pool, answer) ||
       !tables.has_capacity(disk.ByteSizeLong(), answer) ||
       !check_quotas(*this, {tenant, 0, resources::of_disk(pool, request.bytes())}, answer))
@@ -164,7 +166,8 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
     return refuse(answer, errc::invalid_state,
                   vm_label(*vm) + " has " + std::to_string(vm_disks_max) +
                       worded(" disks, the maximum", " disks, the most"));
-  const auto disk = *found;  // copied, because the table entry is about to change
+  auto disk = *found;  // copied, because the table entry is about to change
+  record_change(*this, *disk.mutable_disk());
   is_fully_stopped(*vm) ? attach_to_stopped_vm(disk, *vm, answer)
                         : attach_to_running_vm(disk, *vm, answer);
 }
@@ -239,6 +242,7 @@ void disk_commands::attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm
 void disk_commands::cancel_detach(const pb::Vm& vm, int index, pb::Answer& answer) {
   pb::Vm next = vm;
   next.mutable_disks(index)->clear_leaving();
+  record_disk_change(*this, next, index);
   invalidate_disk_changes(next);
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
@@ -255,6 +259,7 @@ void disk_commands::cancel_attach(const pb::NamedDisk& disk, pb::Answer& answer)
     if (joining.size() != vm->joining_size()) vms_and_nodes.put_vm(std::move(without));
   }
   next.clear_waits_for();
+  record_change(*this, *next.mutable_disk());
   show(next, answer);
   vms_and_nodes.put_disk(std::move(next));
 }
@@ -275,6 +280,7 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
       !check_allowed(what, *vm, level(), answer))
     return;
   pb::Vm next = *vm;
+  record_disk_change(*this, next, index);
   if (is_fully_stopped(*vm)) {
     auto disk = remove_disk_from_vm(next, index, time_ms);
     next.set_generation(vm->generation() + 1);
@@ -299,10 +305,13 @@ void disk_commands::set_limits(const pb::DiskSet& request, pb::NamedDisk disk, c
     return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
   auto& io = *disk.mutable_disk()->mutable_io();
   change_limits(io, request.io());
+  record_change(*this, *disk.mutable_disk());
   show(disk, answer);
   if (vm == nullptr) return vms_and_nodes.put_disk(std::move(disk));
   pb::Vm next = *vm;
-  *next.mutable_disks(index_of_disk(*vm, request.name()))->mutable_io() = io;
+  const int index = index_of_disk(*vm, request.name());
+  *next.mutable_disks(index)->mutable_io() = io;
+  record_disk_change(*this, next, index);
   emit_event(next, now(),
              make_reason(reason::DISK_LIMITED, {io.iops(), io.bandwidth()}, {request.name()}));
   vms_and_nodes.put_vm(std::move(next));
@@ -314,10 +323,16 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
   if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
   const int index = vm ? index_of_disk(*vm, request.name()) : 0;
-  if (level() >= devices_level && request.has_io() && request.bytes() == 0)
+  const pb::Disk& old = vm ? vm->disks(index) : found->disk();
+  // The present size may accompany limits, as in the `settings` of `disk show`.
+  const bool keeps_size =
+      request.bytes() == 0 || (level() >= stacks_level && request.bytes() == old.bytes());
+  if (level() >= devices_level && request.has_io() && keeps_size)
     return set_limits(request, vm ? to_named_disk(*vm, index) : *found, vm.get(), answer);
   if (vm && !check_allowed(operation::grow_disk, *vm, level(), answer)) return;
-  const pb::Disk& old = vm ? vm->disks(index) : found->disk();
+  const bool has_limits = level() >= stacks_level && request.has_io();
+  if (const auto ok = check_limits(request.io()); has_limits && !ok)
+    return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,
                   disk_label(request.name()) + " has " + size_text(old.bytes()) +
@@ -328,6 +343,8 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
     return;
   pb::NamedDisk shown = found != nullptr ? *found : to_named_disk(*vm, index);
   shown.mutable_disk()->set_bytes(request.bytes());
+  if (has_limits) change_limits(*shown.mutable_disk()->mutable_io(), request.io());
+  record_change(*this, *shown.mutable_disk());
   // If the running guest cannot get the new size, its node reports that (Disk.guest_bytes).
   const bool has_guest = vm && level() >= pending_growth_level &&
                          (vm->phase() == pb::PHASE_RUNNING || vm->phase() == pb::PHASE_PAUSED);
@@ -335,6 +352,8 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   if (!vm) return vms_and_nodes.put_disk(std::move(shown));
   pb::Vm next = *vm;
   next.mutable_disks(index)->set_bytes(request.bytes());
+  if (has_limits) *next.mutable_disks(index)->mutable_io() = shown.disk().io();
+  record_disk_change(*this, next, index);
   auto& spec = *next.mutable_spec();
   if (old.name().empty())
     spec.set_disk_bytes(request.bytes());
@@ -415,7 +434,10 @@ std::string disk_key(std::string_view tenant, std::string_view name) {
 pb::NamedDisk to_named_disk(const pb::Vm& vm, int index) {
   pb::NamedDisk out;
   *out.mutable_disk() = vm.disks(index);
-  if (out.disk().name().empty()) out.mutable_disk()->set_name(vm.spec().name());
+  if (out.disk().name().empty()) {
+    out.mutable_disk()->set_name(vm.spec().name());
+    if (vm.has_meta()) out.mutable_disk()->mutable_meta()->set_revision(vm.meta().revision());
+  }
   out.set_key(disk_key(vm.spec().tenant(), out.disk().name()));
   out.set_vm(vm.spec().name());
   if (vm.has_verifying()) *out.mutable_verifying() = vm.verifying();

@@ -12,6 +12,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -215,6 +216,7 @@ void store_policy(const command_context& w, P policy, const pb::PolicySet& reque
     target_rows(w).put(std::move(target));
   }
   begin_sweep(policy);
+  record_change(w, policy);
   const auto url = policy.url();
   answer_and_store(w, std::move(policy), answer);
   if (w.level() >= policy_checks_level && request.emptied()) forget_backups_on(w, url);

@@ -181,7 +181,8 @@ class sweeper : command_context {
 
 /// Returns true if a policy might select one version of the VM but not the other.
 bool selection_may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
-  return a.set_index() != b.set_index() || a.disks().empty() != b.disks().empty() ||
+  return a.set_index() != b.set_index() || a.spec().name() != b.spec().name() ||
+         a.disks().empty() != b.disks().empty() ||
          (a.desired() == pb::DESIRED_DELETED) != (b.desired() == pb::DESIRED_DELETED) ||
          !std::ranges::equal(a.spec().labels(), b.spec().labels(),
                              [](const pb::Label& x, const pb::Label& y) {

@@ -12,6 +12,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
@@ -272,6 +273,7 @@ void pool_commands::move(const pb::DiskMove& request, pb::Answer& answer) {
       return;
     set_pool_of(disk, pool);
   }
+  record_change(*this, disk);
   *answer.mutable_disks()->add_items() = shown;
   if (!vm) return vms_and_nodes.put_disk(std::move(shown));
   pb::Vm next = *vm;
@@ -279,6 +281,7 @@ void pool_commands::move(const pb::DiskMove& request, pb::Answer& answer) {
   for (auto& one : *next.mutable_disks())
     if (one.pool() != pool && (one.id() == disk.id() || (is_system_disk && is_firmware(one))))
       set_pool_of(one, pool);
+  record_disk_change(*this, next, index);
   vms_and_nodes.put_vm(std::move(next));
 }
 

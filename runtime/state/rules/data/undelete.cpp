@@ -19,6 +19,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
@@ -123,6 +124,8 @@ void undeletion::reset_to_stopped() {
   vm_.clear_left_behind();
   vm_.clear_resync_node();
   vm_.clear_trashing();
+  vm_.clear_meta();  // otherwise its stack's next `apply --prune` could delete it again
+  record_change(*this, vm_);
   vm_.clear_health();
   vm_.clear_health_why();
   vm_.clear_health_ms();

@@ -11,6 +11,7 @@
 #include "runtime/state/core/network_status.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/network/reach.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -187,14 +188,21 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
   // Earlier releases accepted inbound rules on any cluster.
   if (w.level() >= lans_level && rule.outbound() && !check_enforceable(w, false, answer)) return;
   auto& table = std::get<rule_table>(w.tables.all);
-  if (table.find(rule.name()) != nullptr)
+  const auto* old = table.find(rule.name());
+  // With the rule's revision, the command replaces it, so that there is no moment without the rule.
+  const bool replaces = old != nullptr && w.level() >= stacks_level &&
+                        w.tables.scratch.has_if_revision() &&
+                        w.tables.caller_permissions.changes(old->to_tenant());
+  if (old != nullptr && !replaces)
     return refuse(answer, errc::already_exists, rule_label(rule.name()) + " exists",
                   "delete it first, or choose another name");
-  if (table.items().size() >= rules_max)
+  if (!replaces && table.items().size() >= rules_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(rules_max) + " rules, its limit");
   if (!w.tables.has_capacity(rule.ByteSizeLong(), answer)) return;
   rule.set_created_ms(w.time_ms);
+  if (replaces) *rule.mutable_meta() = old->meta();
+  record_change(w, rule);
   *answer.mutable_rules()->add_items() = rule;
   table.put(std::move(rule));
 }

@@ -14,6 +14,7 @@
 #include "runtime/model/spec_fields.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/lans.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -219,6 +220,7 @@ bool check_no_rules(const command_context& w, const std::string& name, const cha
 void store_network(const command_context& w, pb::Network network, pb::Answer& answer) {
   network.clear_addresses_used();
   network.clear_addresses_free();
+  record_change(w, network);
   *answer.mutable_networks()->add_items() = network_with_usage(w.vms_and_nodes, network);
   std::get<network_table>(w.tables.all).put(std::move(network));
 }

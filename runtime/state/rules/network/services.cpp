@@ -14,6 +14,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/host_ports.hpp"
 #include "runtime/state/rules/network/lans.hpp"
@@ -309,6 +310,7 @@ void create_service(const command_context& w, const pb::Service& wanted, pb::Ans
     service.set_release_index(deleted->release_index());
     table.erase(key_of_deleted(service));
   }
+  record_change(w, service);
   table.put(service);
   update_floating_addresses(w);
   answer_with_service(w.tables, *table.find(service.key()), answer);
@@ -323,6 +325,7 @@ void set_service(const command_context& w, const pb::Service& change, pb::Answer
   if (!check_selector(service, answer) || !check_service_ports(w, service, answer) ||
       !w.tables.has_capacity(service.ByteSizeLong(), answer))
     return;
+  record_change(w, service);
   answer_with_service(w.tables, service, answer);
   services_in(w).put(std::move(service));
 }

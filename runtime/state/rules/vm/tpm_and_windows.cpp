@@ -6,13 +6,11 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_windows.hpp"
 
 namespace blixard::state {
 namespace {
-
-/// Default stop timeout for Windows, which may not boot again if it is killed during an update.
-constexpr std::uint32_t windows_stop_seconds = 600;
 
 tl::unexpected<error> invalid_tpm_or_os(std::string message, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/objects.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/model/vm_settings.hpp"
@@ -188,6 +189,8 @@ spec changed_spec(const spec& before, const pb::VmSet& request, std::uint32_t le
   }
   put(*to.mutable_labels(), from.labels());
   put(*to.mutable_ports(), from.ports());
+  if (level >= stacks_level && request.replaces_env() && to.has_process())
+    to.mutable_process()->clear_env();
   if (level >= set_all_level) change_set_all_fields(to, request);
   if (level >= identity_level && is_given(spec::kNicsFieldNumber)) preserve_macs(before, to);
   return to;

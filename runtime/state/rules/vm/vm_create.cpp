@@ -13,6 +13,7 @@
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/pools.hpp"
@@ -252,6 +253,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   vm.set_generation(1);
   vm.set_created_index(w.applied.value());
   vm.set_created_ms(w.time_ms);
+  record_change(w, vm);
   emit_event(vm, w.now(), reason::CREATED);
   begin_job(create, w.now(), vm);
   if (w.level() == 0) return true;

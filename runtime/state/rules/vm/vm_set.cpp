@@ -33,6 +33,7 @@
 #include "runtime/state/placement/placement.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/network/host_ports.hpp"
 #include "runtime/state/rules/network/nics.hpp"
@@ -41,6 +42,7 @@
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/rules/vm/migrations.hpp"
+#include "runtime/state/rules/vm/rename.hpp"
 #include "runtime/state/rules/vm/screens.hpp"
 #include "runtime/state/rules/vm/start_after.hpp"
 #include "runtime/state/rules/vm/tpm_and_windows.hpp"
@@ -74,7 +76,7 @@ bool are_same(const Items& a, const Items& b) {
 
 /// Moves the changes that a running guest cannot get from `next`'s spec to Vm.next, and restores
 /// the old values in the spec.
-void defer_until_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
+void defer_until_start(const command_context& w, const pb::Vm& old, pb::Vm& next) {
   const auto& current = old.spec();
   auto& requested = *next.mutable_spec();
   pb::VmNext later;
@@ -109,9 +111,13 @@ void defer_until_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
     requested.clear_process();
     if (current.has_process()) *requested.mutable_process() = current.process();
   }
+  const bool changes_boot = !same_bytes(requested.first_boot(), current.first_boot()) ||
+                            requested.hardware() != current.hardware();
+  if (w.level() >= stacks_level)
+    later.set_boot_index(changes_boot ? w.applied.value() : old.next().boot_index());
   if (later.ByteSizeLong() == 0) return;
   later.set_set_index(old.next().set_index());
-  if (!same_bytes(later, old.next())) later.set_set_index(applied.value());
+  if (!same_bytes(later, old.next())) later.set_set_index(w.applied.value());
   *next.mutable_next() = std::move(later);
 }
 
@@ -168,14 +174,6 @@ bool check_same_backend(const spec& before, const spec& next, pb::Answer& answer
   return false;
 }
 
-/// A guest that never had a seed treats the first boot with one as its first boot.
-bool has_read_seed(const pb::Vm& vm) {
-  const bool was_used = std::ranges::any_of(vm.disks(), [](const pb::Disk& d) {
-    return d.name().empty() && (!d.format().empty() || d.has_rollback());
-  });
-  return vm.spec().has_first_boot() && (was_used || (vm.booted() && !vm.disks().empty()));
-}
-
 bool is_read_at_every_boot(std::uint32_t field) noexcept {
   return field == pb::FirstBoot::kHostnameFieldNumber ||
          field == pb::FirstBoot::kSshKeysFieldNumber ||
@@ -197,11 +195,25 @@ void record_key_change(const pb::Vm& old, pb::Vm& next, log_index applied) {
   removed.erase(removed.begin(), removed.end() - std::min(removed.size(), removed_keys_max));
 }
 
+/// Removes the first-boot settings that the VM already has from the request. They would be refused
+/// after its first boot, although they change nothing.
+pb::VmSet without_known_first_boot(pb::VmSet request, const pb::Vm& vm) {
+  const auto is_known = [&](std::uint32_t number) {
+    const auto* field = pb::FirstBoot::descriptor()->FindFieldByNumber(static_cast<int>(number));
+    return field != nullptr &&
+           google::protobuf::util::MessageDifferencer{}.CompareWithFields(
+               vm.spec().first_boot(), request.spec().first_boot(), {field}, {field});
+  };
+  auto& numbers = *request.mutable_first_boot();
+  numbers.erase(std::remove_if(numbers.begin(), numbers.end(), is_known), numbers.end());
+  return request;
+}
+
 class vm_setter : command_context {
  public:
   explicit vm_setter(const command_context& w) : command_context(w) {}
 
-  void set(const pb::VmSet& request, pb::Answer& answer);
+  void set(const pb::VmSet& given, pb::Answer& answer);
 
  private:
   [[nodiscard]] bool may_change(const pb::VmSet& request, const pb::Vm& old,
@@ -393,7 +405,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   // address.
   if (network_changed) next.mutable_nics()->MergeFrom(old.nics());
   if (network_changed && !assign_addresses(*this, next, answer)) return false;
-  if (!is_at_rest(old)) defer_until_start(old, next, applied);
+  if (!is_at_rest(old)) defer_until_start(*this, old, next);
   return true;
 }
 
@@ -442,10 +454,11 @@ void vm_setter::record_pending_changes(const pb::Vm& old, pb::Vm& next) const {
   if (!is_unchanged && same_bytes(next.runs_as(), starts)) next.clear_runs_as();
 }
 
-void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
-  const auto tenant = tenant_or_default(request.tenant());
-  const auto old = vms_and_nodes.vm(tenant, request.name());
-  if (!old) return no_such_vm(tables, answer, tenant, request.name());
+void vm_setter::set(const pb::VmSet& given, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(given.tenant());
+  const auto old = vms_and_nodes.vm(tenant, given.name());
+  if (!old) return no_such_vm(tables, answer, tenant, given.name());
+  const auto request = level() >= stacks_level ? without_known_first_boot(given, *old) : given;
   pb::Vm next = *old;
   if (!may_change(request, *old, answer) || !change(request, *old, next, answer) ||
       !change_firmware(*this, request, *old, next, answer) || !choose_cpu(request, next, answer))
@@ -465,9 +478,11 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
   record_pending_changes(*old, next);
   update_job_lifetime(request, now(), next);
   reset_health_if_check_changed(*old, next, now());
-  if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next()))
+  if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next())) {
     emit_event(next, now(),
                level() < events_level ? make_reason(reason::CHANGED) : change_between(*old, next));
+    record_change(*this, next);
+  }
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
 }
@@ -516,7 +531,9 @@ const rule_set& vm_set_rules() {
   using c = pb::Command;
   static const rule_set setting{
       .commands = {{c::kVmSetFieldNumber, 1, proposer::client, size_check::asked, needs::vm_set,
-                    run<&c::vm_set, &vm_setter::set>}}};
+                    run<&c::vm_set, &vm_setter::set>},
+                   {c::kVmRenameFieldNumber, stacks_level, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::vm_rename, rename_vm>}}};
   return setting;
 }
 

@@ -50,6 +50,7 @@ std::optional<std::string> line_of(operation what) {
   static const std::map<operation, std::string> lines{
       {operation::undelete, "vm undelete db --force"},
       {operation::set, "vm set db --label a=b"},
+      {operation::rename, "vm rename db renamed"},
       {operation::set_cd, "vm set db --cdrom installer"},
       {operation::set_hardware, "vm set db --device dongle"},
       {operation::set_firmware, "vm set db --firmware uefi"},

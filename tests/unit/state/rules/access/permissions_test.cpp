@@ -234,6 +234,14 @@ std::vector<permission_case> level_2() {
 
 std::vector<permission_case> level_3() {
   auto rows = level_2();
+  rows.push_back({"vm_rename { tenant: 'shop' name: 'x' new_name: 'y' }", in_shop});
+  rows.push_back({"stack_adopt { object { kind: VM tenant: 'shop' name: 'x' } }", in_shop});
+  rows.push_back(
+      {"stack_adopt { object { kind: GRANT tenant: 'shop' name: 'x' } }", admins_in_shop});
+  rows.push_back({"stack_adopt { object { kind: POLICY name: 'shop-nightly' } }", admins_in_shop});
+  rows.push_back({"stack_adopt { object { kind: NETWORK name: 'default' } }", admins_of_all});
+  rows.push_back(
+      {"stack_adopt { object { kind: QUOTA tenant: 'shop' name: 'shop' } }", admins_of_all});
   rows.push_back({"pool_add { name: 'ssd' directory: '/mnt' }", admins_of_all});
   rows.push_back({"pool_remove { name: 'ssd' }", admins_of_all});
   rows.push_back({"disk_move { tenant: 'shop' name: 'x' }", in_shop});

@@ -1,0 +1,12 @@
+// `vm rename`. Nodes, snapshots and files know a VM by its ids, so a running guest is not affected.
+// What refers to the VM by name is changed with it: start orders, policies and disks that are being
+// attached.
+#pragma once
+
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+void rename_vm(const command_context& w, const pb::VmRename& request, pb::Answer& answer);
+
+}  // namespace blixard::state

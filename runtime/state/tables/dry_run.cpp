@@ -1,0 +1,100 @@
+// See dry_run.hpp.
+#include "runtime/state/tables/dry_run.hpp"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/pools.hpp"
+#include "messages/domain/trash.hpp"
+#include "messages/proto.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Sends the report that the VM's node will send once the guest has ended.
+void report_guest_ended(machine::tables& copy, const pb::Vm& vm, std::int64_t time_ms) {
+  if (vm.node() == 0 || (vm.phase() != pb::PHASE_STOPPING && vm.phase() != pb::PHASE_DELETING))
+    return;
+  pb::Command command;
+  command.set_time_ms(time_ms);
+  command.mutable_vm_report()->set_node(vm.node());
+  auto& report = *command.mutable_vm_report()->add_vms();
+  report.set_vm(vm.id());
+  report.set_generation(vm.generation());
+  report.set_phase(pb::PHASE_STOPPED);
+  report.set_backend(vm.backend());
+  report.set_gone(vm.phase() == pb::PHASE_DELETING);
+  (void)try_command(copy, command);
+}
+
+/// Returns true if the disk is deleted with its VM, and may have been written to.
+bool is_deleted_with_data(const pb::Disk& disk) {
+  return disk.name().empty() && disk.image().empty() && !disk.copies().empty();
+}
+
+/// Finds the deleted VMs whose disks are not in the trash, or which a node would soon evict from
+/// it. The space that they use is not known yet, so their full size is assumed.
+void mark_lost_disks(const machine::tables& copy, const std::map<int, pb::Vm>& deleted,
+                     pb::TrialResults& results) {
+  std::set<std::uint64_t> in_trash;
+  std::map<std::uint64_t, std::uint64_t> added_bytes;  // to the pool "default", by node
+  std::get<trash_table>(copy.all).items().for_each(
+      [&](const trash_table::item& i) { in_trash.insert(i.message->vm().id()); });
+  for (const auto& [at, vm] : deleted)
+    for (const auto& disk : vm.disks())
+      for (const auto& replica : disk.copies())
+        if (is_deleted_with_data(disk) && disk.pool().empty())
+          added_bytes[replica.node()] += disk.bytes();
+  const auto lacks_room = [&](const pb::Disk& disk, const pb::Disk::Copy& replica) {
+    const auto* node = copy.vms_and_nodes.inventory().find(node_id{replica.node()});
+    if (node == nullptr) return false;
+    const auto* pool = pool_on(*node->info, disk.pool());
+    const auto wanted =
+        node->allocated.disk_bytes + trash_bytes_of(*node->info) + added_bytes[replica.node()];
+    return (pool != nullptr && pool->is_filling()) ||
+           (disk.pool().empty() && wanted > node->capacity.disk_bytes);
+  };
+  for (const auto& [at, vm] : deleted)
+    for (const auto& disk : vm.disks())
+      for (const auto& replica : disk.copies())
+        if (is_deleted_with_data(disk) &&
+            (!in_trash.contains(vm.id()) || lacks_room(disk, replica)))
+          results.mutable_items(at)->set_loses_data(true);
+}
+
+}  // namespace
+
+pb::Answer try_command(machine::tables& copy, const pb::Command& command) {
+  applied_result result;
+  copy.apply({.term = copy.applied_term, .index = copy.applied.next(), .data = to_slice(command)},
+             result);
+  return std::move(*result.answer);
+}
+
+pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> commands) {
+  pb::Answer out;
+  auto& results = *out.mutable_trials();
+  std::map<int, pb::Vm> deleted;              // by the position of their result
+  const auto vms = copy.vms_and_nodes.vms();  // some may be stopping, or being deleted, already
+  if (!commands.empty())
+    vms.for_each([&](const vm_item& i) { report_guest_ended(copy, *i.vm, commands[0].time_ms()); });
+  for (const auto& command : commands) {
+    const auto answer = try_command(copy, command);
+    if (answer.error() != 0) {
+      out.set_error(answer.error());
+      out.set_message(answer.message());
+      out.set_hint(answer.hint());
+      out.set_has_other_revision(answer.has_other_revision());
+      return out;
+    }
+    if (answer.vm().desired() == pb::DESIRED_DELETED) deleted[results.items_size()] = answer.vm();
+    results.add_items()->set_node(answer.vm().node());
+    report_guest_ended(copy, answer.vm(), command.time_ms());
+  }
+  mark_lost_disks(copy, deleted, results);
+  return out;
+}
+
+}  // namespace blixard::state

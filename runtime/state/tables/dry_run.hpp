@@ -1,0 +1,17 @@
+// Applies commands to a private copy of the tables, to find out what they would do.
+//
+// No node acts on that copy. So that later commands see what they will see in the cluster, a VM
+// that is told to stop or to go away does so at once.
+#pragma once
+
+#include <span>
+
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+[[nodiscard]] pb::Answer try_command(machine::tables& copy, const pb::Command& command);
+/// Stops at the first command that fails. The answer has its error, and pb::TrialResults.
+[[nodiscard]] pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> commands);
+
+}  // namespace blixard::state
