@@ -192,6 +192,10 @@ spec changed_spec(const spec& before, const pb::VmSet& request, std::uint32_t le
   if (level >= stacks_level && request.replaces_env() && to.has_process())
     to.mutable_process()->clear_env();
   if (level >= set_all_level) change_set_all_fields(to, request);
+  // As for the firmware: the TPM's disk may have been the only one.
+  if (level >= stacks_level && before.tpm() && disk_bytes_of(to) == 0 && !wants_firmware_disk(to) &&
+      from.copies() == 0)
+    to.clear_copies();
   if (level >= identity_level && is_given(spec::kNicsFieldNumber)) preserve_macs(before, to);
   return to;
 }
