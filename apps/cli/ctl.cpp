@@ -48,7 +48,7 @@ constexpr const char* exit_codes =
     "\n"
     "Exit codes: 0 success, 1 failure (nothing changed), 2 invalid usage, 3 not found,\n"
     "4 not permitted, 5 no leader or no reachable node, 6 conflict, 7 outcome unknown,\n"
-    "8 no node can run the VM.\n"
+    "8 no node can run the VM, 9 `diff --exit-code` has found changes.\n"
     "\n";
 
 constexpr std::size_t jsonl_connections_max = 8;
@@ -156,6 +156,7 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   shell::driver_hooks hooks;
   hooks.stop_fd = interrupted.fd();
   hooks.partial = [&](const cli::command_result& r) {
+    if (json && cli::is_preview(r)) return;
     refreshes ? fill_screen(r, shown) : (void)print_result(r, &shown, json);
   };
   hooks.note = [&](const std::string& text) {

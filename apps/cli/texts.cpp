@@ -9,6 +9,7 @@
 #include "apps/version.hpp"
 #include "runtime/api/openapi.hpp"
 #include "runtime/base/config/settings.hpp"
+#include "runtime/cli/commands/stacks/sections.hpp"
 #include "runtime/cli/core/commands.hpp"
 
 namespace blixard::apps {
@@ -134,12 +135,13 @@ int run_texts(const strings& args) {
   if (name == "metrics") text = metrics_reference();
   if (name == "vm-settings") text = vm_settings_reference();
   if (name == "vm-states") text = vm_states_reference();
+  if (name == "schema") text = cli::stack_schema().dump(1) + "\n";
   if (name == "openapi") text = api::openapi_text(version) + "\n";
   if (text.empty())
     return report_error(ctl_exit::usage,
                         "usage: blixard texts "
                         "blixard.1|blixard-node.8|node.toml|commands|settings|metrics|vm-settings|"
-                        "vm-states|openapi");
+                        "vm-states|schema|openapi");
   std::fputs(text.c_str(), stdout);
   return 0;
 }

@@ -24,10 +24,6 @@ using cli::task;
 constexpr std::uint32_t default_timeout_ms = 10'000;
 constexpr std::uint64_t default_wait_ms = 60'000;
 
-bool appends_to_log(const client::request& r) {
-  return r.kind == frame_kind::command || r.kind == frame_kind::planned;
-}
-
 client::request dry_run_of(const client::request& command) {
   pb::Query q;
   q.set_trial(std::string(command.body.text()));
@@ -118,18 +114,19 @@ class call final : public exchange {
     if (s.what == task::step::kind::finish && s.result) task_ended(std::move(*s.result));
   }
 
-  void send(const client::request& r) {
-    const bool is_dry_run = plan_.parsed.dry_run && appends_to_log(r);
-    ask(is_dry_run ? dry_run_of(r) : r,
-        [this, is_dry_run, which = requests_sent_++](const client::reply& answer) {
-          // Stop after the dry-run entry: later steps would see a state in which nothing has
-          // changed.
-          if (is_dry_run && command().spec->act != cli::action::several &&
-              !cli::creates_several(command()))
-            if (auto dry_run_result = result_of(answer); dry_run_result.ok())
-              return end(dry_run_result);
-          perform_step(task_->on_reply(answer, client_.now(), which));
-        });
+  void send(client::request r) {
+    // If-Match is for the command's first log entry, which changes the revision itself.
+    if (cli::build::appends_to_log(r))
+      r = cli::build::with_conditions(std::move(r), std::exchange(command().conditions, {}));
+    const bool is_dry_run = plan_.parsed.dry_run && cli::build::appends_to_log(r);
+    ask(is_dry_run ? dry_run_of(r) : r, [this, is_dry_run,
+                                         which = requests_sent_++](const client::reply& answer) {
+      // Stop after the dry-run entry: later steps would see a state in which nothing has changed.
+      if (is_dry_run && command().spec->act != cli::action::several && !cli::is_vm_batch(command()))
+        if (auto dry_run_result = result_of(answer); dry_run_result.ok())
+          return end(dry_run_result);
+      perform_step(task_->on_reply(answer, client_.now(), which));
+    });
   }
 
   void ask(const client::request& r, client::reply_fn done) {

@@ -6,6 +6,7 @@
 #include "messages/errc.hpp"
 #include "runtime/api/result_schemas.hpp"
 #include "runtime/api/routes.hpp"
+#include "runtime/cli/commands/stacks/stack_file.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
 
 namespace blixard::api {
@@ -28,6 +29,8 @@ constexpr std::string_view document_template = R"json({
       "IdempotencyKey": {"name": "Idempotency-Key", "in": "header",
         "description": "repeating a request with the same key returns the first response",
         "schema": {"type": "string", "minLength": 1, "maxLength": 255}},
+      "IfMatch": {"name": "If-Match", "in": "header",
+        "description": "change the object only if it still has this ETag", "schema": {"type": "string"}},
       "LastEventId": {"name": "Last-Event-ID", "in": "header",
         "description": "resume after this log index", "schema": {"type": "string"}}},
     "responses": {
@@ -48,6 +51,7 @@ json schema_of(const parameter& m) {
   json one{{"type", m.type == parameter::value::toggle   ? "boolean"
                     : m.type == parameter::value::number ? "integer"
                                                          : "string"}};
+  if (m.flag == cli::document_flag) return {{"oneOf", json::array({one, any_object()})}};
   if (m.type == parameter::value::number) one["format"] = "int64";
   if (!m.choices.empty()) one["enum"] = cli::split_choices(m.choices);
   return m.repeated
@@ -123,6 +127,7 @@ json operation_of(const route& r, const result_schemas& results) {
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
                                          : json::array({reference_to("parameters/IdempotencyKey")});
+  if (r.is_single_log_entry) out["parameters"].push_back(reference_to("parameters/IfMatch"));
   if (!r.reads)
     out["requestBody"] =
         uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.parameters);

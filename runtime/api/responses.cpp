@@ -4,7 +4,9 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/resource.hpp"
 
 namespace blixard::api {
 namespace {
@@ -17,6 +19,11 @@ void add_error_headers(const error& e, http_answer& to) {
   if (e.code == errc::overloaded)
     to.headers +=
         "Retry-After: " + std::to_string(std::max(1U, (e.retry_after_ms + 999) / 1000)) + "\r\n";
+}
+
+std::string etag_header(const json& result) {
+  const auto revision = result.find("revision");
+  return revision == result.end() ? std::string{} : "ETag: \"" + revision->dump() + "\"\r\n";
 }
 
 /// Implements `fields`: removes unrequested keys from objects, and records all keys that it sees.
@@ -47,8 +54,15 @@ class field_filter {
   }
 
  private:
+  /// True for the items of a list that has computed only those keys, except for the first.
+  [[nodiscard]] bool has_only_wanted_keys(const json& object) const {
+    return seen_ == wanted_ && object.size() == wanted_.size() &&
+           std::ranges::all_of(object.get_ref<const json::object_t&>(),
+                               [&](const auto& member) { return wanted_.contains(member.first); });
+  }
+
   void filter_keys(json& object) {
-    if (!object.is_object()) return;
+    if (!object.is_object() || has_only_wanted_keys(object)) return;
     auto kept = json::object();
     for (auto it = object.begin(); it != object.end(); ++it) {
       seen_.insert(it.key());
@@ -122,16 +136,18 @@ http_answer failure(const error& e, int status) {
 }
 
 http_answer answer_to(const route& r, const parsed_request& o, const cli::command_result& end) {
-  auto text = cli::render_json(end, &o.command);
-  if (!o.fields.empty() && (end.ok() || end.each)) {
-    auto document = json::parse(text);
-    field_filter chosen(o.fields);
+  auto document = cli::json_of(end, &o.command);
+  const auto etag = end.ok() && !o.dry_run ? etag_header(document["result"]) : std::string{};
+  if (!o.command.fields.empty() && (end.ok() || end.each)) {
+    field_filter chosen(o.command.fields);
     chosen.apply(document["result"], end.each != nullptr);
     if (const auto why = chosen.unknown_field(); why && r.reads) return failure(*why);
-    text = document.dump();
   }
+  auto text = cli::json_text_of(document);
   if (o.dry_run) text.insert(1, "\"dry_run\":true,");
-  auto out = json_answer(status_of(end.failure.code), std::move(text));
+  const bool has_other_revision = end.answer && end.answer->has_other_revision();
+  auto out = json_answer(has_other_revision ? 412 : status_of(end.failure.code), std::move(text));
+  out.headers += etag;
   add_error_headers(end.failure, out);
   return out;
 }

@@ -25,8 +25,8 @@ struct kind_of_result {
 // An item type must come before the list that contains it.
 constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm",
-     "vm show|vm create|vm set|vm migrate|wait vm|disk attach|snapshot restore|vm undelete|"
-     "backup restore"},
+     "vm show|vm create|vm set|vm rename|vm migrate|wait vm|disk attach|snapshot restore|"
+     "vm undelete|backup restore"},
     {"VmList", "vms", "vm list"},
     {"Explanation", "decision", "vm explain"},
     {"Output", "guest_output", "vm exec|wait job"},
@@ -77,6 +77,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"VmFigures", "figures", "vm stats"},
     {"NodeTop", "top", "node top"},
     {"Caches", "caches", "cache stats"},
+    {"Plan", "plan", "diff|apply"},
 });
 
 constexpr std::string_view any_text = "any";  // an object with this key is a map
@@ -133,7 +134,9 @@ json sample_of(const kind_of_result& kind, const cli::invocation& sample_command
   CHECK(field != nullptr);
   auto& result = *pb::Answer::GetReflection()->MutableMessage(answer.get(), field);
   is_full ? fill(result, 0) : add_empty_items(result, 0);
-  return json::parse(cli::render_json({.answer = answer}, &sample_command)).at("result");
+  auto out = json::parse(cli::render_json({.answer = answer}, &sample_command)).at("result");
+  if (sample_command.spec->verb == "show") out.erase("settings");  // list items do not have it
+  return out;
 }
 
 /// Derives a schema from a value in the full sample and in the empty sample. Either pointer is null
@@ -218,6 +221,10 @@ void result_schemas::add_unsampled_keys() {
   const json text{{"type", "string"}};
   const json number{{"type", "integer"}, {"format", "int64"}};
   named_["Vm"]["properties"]["cpu"]["nullable"] = true;  // null for a process VM
+  for (const auto* name : {"Vm", "Disk", "Network", "Service", "Policy", "Quota"})
+    named_[name]["properties"]["settings"] = any_object();
+  named_["Export"] = object_with({{"text", text}});
+  name_by_command_["export"] = "Export";
   json exit_code = number;
   exit_code["nullable"] = true;
   named_["Vm"]["properties"]["job"]["properties"]["exit_code"] = exit_code;
@@ -254,7 +261,7 @@ void result_schemas::refer_to_named(json& schema) const {
 }
 
 json result_schemas::of(const cli::command_spec& command) const {
-  if (!command.args.empty() && command.args.back().several)
+  if (command.group == "vm" && !command.args.empty() && command.args.back().several)
     return {{"anyOf", json::array({reference_to("schemas/Vm"), reference_to("schemas/EachVm")})}};
   const auto found = name_by_command_.find(command.name());
   if (found == name_by_command_.end()) return any_object();

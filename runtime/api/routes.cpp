@@ -3,16 +3,19 @@
 #include <algorithm>
 #include <array>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "messages/check.hpp"
 #include "messages/http.hpp"
 #include "runtime/base/text/json_depth.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/stacks/stack_file.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
 #include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/task.hpp"
+#include "runtime/model/vm_settings.hpp"
 
 namespace blixard::api {
 namespace {
@@ -24,11 +27,11 @@ using cli::build::refuse;
 
 // ---------------------------------------------------------------- building routes
 
-constexpr auto read_only_verbs =
-    std::to_array<std::string_view>({"list", "show", "status", "get", "logs", "explain", "top",
-                                     "plan", "digest", "stats", "whoami", "metrics", "hotpaths"});
+constexpr auto read_only_verbs = std::to_array<std::string_view>(
+    {"list", "show", "status", "get", "logs", "explain", "top", "plan", "digest", "stats", "whoami",
+     "metrics", "hotpaths", "export"});
 constexpr auto terminal_flags = std::to_array<std::string_view>(
-    {"-o", "--yes", "--wide", "--follow", "--once", "--open", "--stdin"});
+    {"-o", "--yes", "--wide", "--follow", "--once", "--open", "--stdin", "--exit-code"});
 /// Flags of `event list` that are not filters.
 constexpr auto paging_flags =
     std::to_array<std::string_view>({"-n", "--since", "--until", "--wait", "--stale", "--timeout"});
@@ -57,22 +60,12 @@ bool is_among(std::span<const std::string_view> all, std::string_view one) {
   return std::ranges::find(all, one) != all.end();
 }
 
-/// Converts "--stop-timeout" to "stop_timeout", and "HOST:PORT" to "host_port".
-std::string parameter_name(std::string_view word) {
-  std::string out(word.substr(word.find_first_not_of('-')));
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-    if ((c < 'a' || c > 'z') && (c < '0' || c > '9')) c = '_';
-  }
-  return out;
-}
-
 bool takes_url(const cli::arg_spec& a) { return a.name.ends_with("|URL"); }
 
 parameter parameter_of(const cli::arg_spec& a) {
   // new names: "job-{1..50}", no array
   const bool is_list = a.several && a.kind != completes::name;
-  return {.name = takes_url(a) ? "url" : parameter_name(a.name),
+  return {.name = takes_url(a) ? "url" : cli::key_of_flag(a.name),
           .to = parameter::target::argument,
           .type = takes_url(a) ? parameter::value::url : parameter::value::text,
           .choices = a.kind == completes::choice ? a.choices : "",
@@ -81,7 +74,7 @@ parameter parameter_of(const cli::arg_spec& a) {
 }
 
 parameter parameter_of(const cli::flag_spec& f) {
-  parameter out{.name = parameter_name(f.name),
+  parameter out{.name = cli::key_of_flag(f.name),
                 .flag = f.name,
                 .help = std::string(f.help),
                 .choices = f.kind == completes::choice ? f.choices : "",
@@ -119,9 +112,20 @@ void add(route& r, parameter m) {
     r.parameters.push_back(std::move(m));
 }
 
+/// Returns the flag of the command that switches off what `flag` switches on, if it has one.
+std::string_view undo_flag_of(const command_spec& c, const cli::flag_spec& flag) {
+  const auto all = model::vm_settings();
+  const auto setting = std::ranges::find(all, flag.name, &model::vm_setting::flag);
+  if (c.group != "vm" || !flag.value.empty() || setting == all.end()) return {};
+  const auto undo = setting->clear.flag;
+  return std::ranges::count(c.flags, undo, &cli::flag_spec::name) != 0 ? undo : "";
+}
+
 void add_flag(route& r, cli::flag_spec flag) {
-  add(r, parameter_of(flag));
-  const auto help = "alias of " + parameter_name(flag.name);
+  auto own = parameter_of(flag);
+  own.undo_flag = undo_flag_of(*r.spec, flag);
+  add(r, std::move(own));
+  const auto help = "alias of " + cli::key_of_flag(flag.name);
   flag.name = cli::alias_of(flag.name);
   flag.help = help;
   if (!flag.name.empty()) add(r, parameter_of(flag));
@@ -238,8 +242,9 @@ tl::unexpected<error> too_many_items(const std::string& what,
 tl::expected<void, error> add_text_value(const parameter& m, std::string text,
                                          std::vector<std::string>& values) {
   if (m.type == parameter::value::toggle) {
-    if (text == "false") return {};
-    if (text != "true" && !text.empty()) return refuse(m.name + " must be true or false");
+    if (text == "false" && m.undo_flag.empty()) return {};
+    if (text != "true" && text != "false" && !text.empty())
+      return refuse(m.name + " must be true or false");
   }
   if (!values.empty() && !m.repeated && m.to != parameter::target::fields)
     return refuse(m.name + " accepts only one value");
@@ -254,6 +259,8 @@ tl::expected<void, error> add_json_value(const parameter& m, const nlohmann::jso
   if (m.type == parameter::value::toggle)
     return value.is_boolean() ? add_text_value(m, value.dump(), values)
                               : refuse(m.name + " must be true or false");
+  if (m.flag == cli::document_flag && value.is_object())
+    return add_text_value(m, value.dump(1), values);
   const auto add_scalar = [&](const nlohmann::json& one) -> tl::expected<void, error> {
     if (one.is_string()) return add_text_value(m, one.get<std::string>(), values);
     if (one.is_number()) return add_text_value(m, one.dump(), values);
@@ -288,11 +295,13 @@ class request_builder {
   tl::expected<parsed_request, error> finish() {
     if (route_.has_file())
       args_.emplace(args_.begin() + static_cast<std::ptrdiff_t>(route_.file_at), body_placeholder);
+    for (const auto flag : switches_) words_.emplace_back(flag);
     words_.emplace_back("--");
     words_.insert(words_.end(), std::move_iterator(args_.begin()), std::move_iterator(args_.end()));
     auto command = cli::parse_command(words_);
     if (!command) return tl::unexpected(std::move(command.error()));
     command->texts = std::move(out_.command.texts);
+    command->fields = std::move(fields_);
     out_.command = std::move(*command);
     return std::move(out_);
   }
@@ -308,15 +317,19 @@ class request_builder {
         args_.push_back(std::move(value));
         break;
       case parameter::target::flag:
+        if (m.type == parameter::value::toggle) {
+          switches_.insert(value == "false" ? m.undo_flag : m.flag);
+          break;
+        }
         words_.emplace_back(m.flag);
         if (m.type == parameter::value::text_of_file) value = store_file_text(std::move(value));
-        if (m.type != parameter::value::toggle) words_.push_back(std::move(value));
+        words_.push_back(std::move(value));
         break;
       case parameter::target::fields:
-        if (out_.fields.size() + static_cast<std::size_t>(std::ranges::count(value, ',')) >=
+        if (fields_.size() + static_cast<std::size_t>(std::ranges::count(value, ',')) >=
             request_items_max)
           return too_many_items(m.name);
-        for (const auto field : http_list(value, ',')) out_.fields.emplace_back(field);
+        for (const auto field : http_list(value, ',')) fields_.emplace_back(field);
         break;
       case parameter::target::wait:
         if (const auto all = cli::split_choices(m.choices); std::ranges::count(all, value) == 0)
@@ -341,7 +354,9 @@ class request_builder {
 
   const route& route_;
   std::vector<std::string> words_;
+  std::set<std::string_view> switches_;  // `tpm: false` and `no_tpm: true` are the same one
   std::vector<std::string> args_;
+  std::vector<std::string> fields_;
   const parameter* omitted_ = nullptr;  // an earlier argument that was omitted
   parsed_request out_;
 };
@@ -419,6 +434,9 @@ tl::expected<parsed_request, error> parse_body_request(const route& r, std::stri
     if (!at) return tl::unexpected(at.error());
     if (auto ok = add_json_value(r.parameters[*at], value, given[*at]); !ok)
       return tl::unexpected(ok.error());
+    // Without names, `label` would select VMs instead of labelling them.
+    if (name == "name" && given[*at].empty() && r.spec->name() == "vm set")
+      return refuse("name is missing");
   }
   return build_request(r, std::move(given));
 }

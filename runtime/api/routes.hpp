@@ -38,6 +38,7 @@ struct parameter {
   std::string_view choices;  // "a|b"; empty allows any value
   bool required = false;
   bool repeated = false;
+  std::string_view undo_flag = {};  // for a switch: the flag that `false` stands for, if any
 };
 
 struct route {
@@ -69,8 +70,7 @@ struct route {
 /// A parsed API request: the command and the API's own parameters.
 struct parsed_request {
   cli::invocation command;
-  std::vector<std::string> fields;  // empty for all
-  std::string wait;                 // the state to wait for; empty for no waiting
+  std::string wait;  // the state to wait for; empty for no waiting
   bool dry_run = false;
 };
 

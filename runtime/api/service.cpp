@@ -64,6 +64,26 @@ tl::expected<void, http_answer> check_method_and_type(const http_request& reques
   return {};
 }
 
+/// Makes the command depend on the revision in If-Match. A proxy that compresses may have made the
+/// tag weak. `*` only requires that the object exists, as every change does.
+tl::expected<void, http_answer> read_if_match(const http_request& request, const route& r,
+                                              cli::invocation& command) {
+  auto tag = request.header("if-match").value_or("*");
+  if (tag == "*" || r.reads) return {};
+  if (!r.is_single_log_entry || cli::is_vm_batch(command))
+    return invalid_request(400, "If-Match works only for a change of one object", "omit it");
+  if (tag.starts_with("W/")) tag.remove_prefix(2);
+  if (tag.size() > 2 && tag.starts_with('"') && tag.ends_with('"'))
+    tag = tag.substr(1, tag.size() - 2);
+  const auto revision = parse_unsigned(tag);
+  if (!revision)
+    return refused(make_error(errc::conflict, "If-Match is not a revision of this object",
+                              "send the ETag of its `show`, such as \"42\""),
+                   412);
+  command.conditions.revision = *revision;
+  return {};
+}
+
 std::string hash_of_parts(std::initializer_list<std::string_view> parts) {
   sha256 hash;
   for (const auto part : parts) {
@@ -203,6 +223,8 @@ service::exchange_or_response service::begin_command(const http_request& request
                     ? parse_query_request(matched_route, request.query)
                     : parse_body_request(matched_route, body);
   if (!parsed) return refused(parsed.error());
+  if (auto ok = read_if_match(request, matched_route, parsed->command); !ok)
+    return tl::unexpected(std::move(ok.error()));
   if (auto accepted =
           cli::is_vm_screen(*matched_route.spec) ? websocket::accept(request) : std::nullopt) {
     auto vm = cli::screen_call_of(parsed->command);
@@ -225,10 +247,7 @@ service::exchange_or_response service::begin_command(const http_request& request
                            "use a UUID, for example");
   const auto session = session_of(a.credentials, *key);
   const auto& command = plan.parsed.command;
-  const bool is_several =
-      cli::creates_several(command) || (matched_route.spec->act == cli::action::several &&
-                                        cli::targets_several_vms(command).value_or(false));
-  if (matched_route.is_single_log_entry && !is_several) {
+  if (matched_route.is_single_log_entry && !cli::is_vm_batch(command)) {
     plan.op = {session, 1};
     return make_call(std::move(plan), node, client);
   }

@@ -1,6 +1,7 @@
 // Renders a command's result as JSON, one object per line. Fields may be added but never removed.
 // Each resource defines the format of its own answers (resource.hpp).
 #include "runtime/cli/commands/cluster/event.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/quantities.hpp"
@@ -55,8 +56,7 @@ json result_json(const command_result& r, const invocation* inv) {
 
 }  // namespace
 
-std::string render_json(const command_result& r, const invocation* inv, std::string_view id) {
-  if (r.ok() && r.answer && inv != nullptr && follows_events(*inv)) return event_lines(r);
+json json_of(const command_result& r, const invocation* inv) {
   json out = json::object();
   out["op"] = op_name(r.failure.code);
   if (!r.ok()) out["error"] = error_json(r.failure, inv);
@@ -72,7 +72,19 @@ std::string render_json(const command_result& r, const invocation* inv, std::str
   if (r.ok() && r.answer && r.answer->has_vm())
     for (auto& warning : model::idle_setting_warnings(r.answer->vm()))
       out["warnings"].push_back(std::move(warning));
-  auto text = out.dump(-1, ' ', false, json::error_handler_t::replace);
+  if (r.ok() && r.answer && inv != nullptr && inv->spec->verb == "show")
+    if (auto shown = changeable_settings_json(*r.answer); !shown.is_null())
+      out["result"]["settings"] = std::move(shown);
+  return out;
+}
+
+std::string json_text_of(const json& value) {
+  return value.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+std::string render_json(const command_result& r, const invocation* inv, std::string_view id) {
+  if (r.ok() && r.answer && inv != nullptr && follows_events(*inv)) return event_lines(r);
+  auto text = json_text_of(json_of(r, inv));
   if (!id.empty()) text.insert(1, "\"id\":" + std::string(id) + ",");
   return text;
 }
@@ -92,7 +104,7 @@ std::vector<std::string> names_of(const command_result& r, const invocation& lis
 
 std::string fatal_event(int exit_code, std::string_view message) {
   const json out{{"event", "fatal"}, {"code", exit_code}, {"error", message}};
-  return out.dump(-1, ' ', false, json::error_handler_t::replace);
+  return json_text_of(out);
 }
 
 }  // namespace blixard::cli

@@ -29,6 +29,7 @@ const resource& backup_resource();
 const resource& backup_store_resource();
 const resource& task_resource();
 const resource& policy_resource();
+const resource& stack_resource();
 const resource& tool_resource();
 
 const std::vector<const resource*>& resources() {
@@ -39,7 +40,7 @@ const std::vector<const resource*>& resources() {
       &rule_resource(),         &service_resource(), &node_resource(),     &cluster_resource(),
       &event_resource(),        &task_resource(),    &notify_resource(),   &kv_resource(),
       &access_resource(),       &token_resource(),   &sso_resource(),      &quota_resource(),
-      &tool_resource()};
+      &stack_resource(),        &tool_resource()};
   return all;
 }
 

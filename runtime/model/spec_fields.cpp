@@ -84,6 +84,32 @@ void put_text(pb::VmSpec& spec, const field_path& path, std::string value) {
     parent.GetReflection()->SetString(&parent, path.field, std::move(value));
 }
 
+std::uint64_t number_at(const pb::VmSpec& spec, const field_path& path) {
+  const auto& parent = *parents_of(spec, path).front();
+  const auto* reflection = parent.GetReflection();
+  const auto type = path.field->cpp_type();
+  if (type == field_descriptor::CPPTYPE_BOOL)
+    return reflection->GetBool(parent, path.field) ? 1 : 0;
+  if (type == field_descriptor::CPPTYPE_ENUM)
+    return static_cast<std::uint64_t>(reflection->GetEnumValue(parent, path.field));
+  return type == field_descriptor::CPPTYPE_UINT32 ? reflection->GetUInt32(parent, path.field)
+                                                  : reflection->GetUInt64(parent, path.field);
+}
+
+std::vector<std::string> texts_at(const pb::VmSpec& spec, const field_path& path) {
+  std::vector<std::string> out;
+  for (const auto* parent : parents_of(spec, path)) {
+    const auto* reflection = parent->GetReflection();
+    if (!path.field->is_repeated()) {
+      if (has_value(*parent, path.field)) out.push_back(reflection->GetString(*parent, path.field));
+      continue;
+    }
+    for (int i = 0; i < reflection->FieldSize(*parent, path.field); ++i)
+      out.push_back(reflection->GetRepeatedString(*parent, path.field, i));
+  }
+  return out;
+}
+
 std::vector<std::string> values_at(const pb::VmSpec& spec, const field_path& path) {
   std::vector<std::string> out;
   const auto add = [&](const Message& parent, int index) {

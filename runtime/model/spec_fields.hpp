@@ -32,6 +32,10 @@ void set_number(pb::VmSpec& spec, const field_path& path, std::uint64_t value);
 /// Sets a string, or appends it to a list of strings.
 void put_text(pb::VmSpec& spec, const field_path& path, std::string value);
 
+/// Returns the value of an integer, a bool or an enum.
+[[nodiscard]] std::uint64_t number_at(const pb::VmSpec& spec, const field_path& path);
+/// Returns the items of a list of strings, or a string unless it is empty.
+[[nodiscard]] std::vector<std::string> texts_at(const pb::VmSpec& spec, const field_path& path);
 /// Returns the field's value, or each item of a list, in a form that is equal for equal values.
 [[nodiscard]] std::vector<std::string> values_at(const pb::VmSpec& spec, const field_path& path);
 

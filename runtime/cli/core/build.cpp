@@ -19,7 +19,8 @@ request_context context_with_timeout(std::uint32_t timeout_ms) {
 }  // namespace
 
 bool changes_state(const invocation& i) {
-  if (i.spec->act == action::several) return true;  // --label gives no name to build a request from
+  // --label gives no name to build a request from.
+  if (i.spec->act == action::several || selects_by_label(i)) return true;
   if (i.spec->build == nullptr) return false;
   const auto r = i.spec->build(i, {});
   return r && r->kind != frame_kind::query && r->kind != frame_kind::local;

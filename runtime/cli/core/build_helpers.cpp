@@ -67,6 +67,21 @@ request propose(frame_kind kind, pb::Command& command, const request_context& c)
   return make_request(kind, command, c);
 }
 
+bool appends_to_log(const request& r) noexcept {
+  return r.kind == frame_kind::command || r.kind == frame_kind::planned;
+}
+
+// Protobuf merges messages that are concatenated.
+request with_conditions(request r, const command_conditions& conditions, std::int64_t now_ms) {
+  pb::Command more;
+  more.set_time_ms(now_ms);
+  more.set_stack(conditions.stack);
+  if (conditions.revision) more.set_if_revision(*conditions.revision);
+  if (appends_to_log(r) && more.ByteSizeLong() != 0)
+    r.body = slice::copy_of(std::string{r.body.text()} + more.SerializeAsString());
+  return r;
+}
+
 std::string quoted(std::string_view text) { return "\"" + excerpt(text) + "\""; }
 
 std::string tenant_of(const invocation& i) {

@@ -27,6 +27,11 @@ using checked = tl::expected<void, error>;
 /// Builds a command for the Raft log, with its operation ID and the proposer's time.
 [[nodiscard]] request propose(frame_kind kind, pb::Command& command, const request_context& c);
 
+[[nodiscard]] bool appends_to_log(const request& r) noexcept;
+/// Adds the conditions to a request that appends to the log. A `now_ms` other than 0 replaces its
+/// time.
+[[nodiscard]] request with_conditions(request r, const command_conditions& conditions,
+                                      std::int64_t now_ms = 0);
 /// Builds a linearizable read or, with --stale, a read of the connected node's local state.
 [[nodiscard]] request read_request(pb::Query& query, const invocation& i, const request_context& c);
 

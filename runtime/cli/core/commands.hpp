@@ -75,6 +75,12 @@ struct command_spec;
 class file_stream;
 class node_names;
 
+/// What a command that changes an object may carry besides its flags (pb::Command).
+struct command_conditions {
+  std::string stack = {};
+  std::optional<std::uint64_t> revision = {};
+};
+
 /// A parsed command line. Its flags and arguments match the table, but their values are not
 /// validated yet.
 struct invocation {
@@ -88,6 +94,10 @@ struct invocation {
   /// Replaces the client-side file that an argument names (file_stream.hpp). Null if there is no
   /// stream.
   file_stream* stream = nullptr;
+  /// The caller adds these to the request (build::with_conditions).
+  command_conditions conditions = {};
+  /// If not empty, the JSON of a long list need only have these keys.
+  std::vector<std::string> fields = {};
 
   [[nodiscard]] bool has(std::string_view flag) const;
   /// Returns the last value of a flag, or nullopt if the flag is not given.
@@ -165,6 +175,13 @@ struct command_spec {
 
 /// Returns the usage line, such as "vm stop NAME [--force] [--tenant T]".
 [[nodiscard]] std::string usage_of(const command_spec& c);
+
+/// Returns true if --label selects the command's VMs, instead of labelling them.
+[[nodiscard]] bool selects_by_label(const invocation& inv);
+
+/// Returns the name that the API and stack files use for a flag or an argument: "stop_timeout" for
+/// "--stop-timeout", and "host_port" for "HOST:PORT".
+[[nodiscard]] std::string key_of_flag(std::string_view word);
 
 /// Returns true for `event follow`, which runs until it is interrupted.
 [[nodiscard]] bool follows_events(const invocation& inv);

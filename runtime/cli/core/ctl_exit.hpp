@@ -17,6 +17,7 @@ inline constexpr int unreached = 5;  // no leader or no reachable node; nothing 
 inline constexpr int conflict = 6;
 inline constexpr int unknown = 7;  // the outcome is unknown
 inline constexpr int unplaceable = 8;
+inline constexpr int differs = 9;  // `diff --exit-code` has found changes
 }  // namespace ctl_exit
 
 /// Maps an answer's error code to an exit code.

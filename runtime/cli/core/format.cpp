@@ -127,8 +127,15 @@ disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view
   if (row.name.empty() && row.image.empty()) row.name = row.vm;
   if (row.image.empty()) row.pool = shown_pool(d.pool());
   row.leaving = d.leaving();
+  row.meta = d.meta();
   row.guest_bytes = d.guest_bytes();
   for (const auto& c : d.copies()) row.replicas.push_back(shown_replica(c));
+  return row;
+}
+
+disk_row shown_disk(const pb::Disk& d, const pb::Vm& vm) {
+  auto row = shown_disk(d, vm.spec().tenant(), vm.spec().name());
+  if (d.name().empty()) row.meta.set_revision(vm.meta().revision());
   return row;
 }
 
@@ -244,6 +251,10 @@ command_result result_of_text(std::string text) {
   command_result out;
   out.text = std::move(text);
   return out;
+}
+
+bool is_preview(const command_result& r) {
+  return r.answer && r.answer->plan().status() == pb::Plan::PREVIEW;
 }
 
 std::string phase_of(const command_result& r) {

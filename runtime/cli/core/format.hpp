@@ -73,6 +73,9 @@ inline constexpr std::size_t any_width = SIZE_MAX;
 /// the command is unknown or changes nothing.
 [[nodiscard]] std::string render_failure(const command_result& r, const invocation* inv);
 
+/// Returns true for a partial result that is only for people: the plan that `apply` begins with.
+[[nodiscard]] bool is_preview(const command_result& r);
+
 /// Returns the phase in a `vm show` answer ("running"), "deleted" for not_found, or else an empty
 /// string.
 [[nodiscard]] std::string phase_of(const command_result& r);

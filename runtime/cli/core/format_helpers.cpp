@@ -49,6 +49,12 @@ void put_bytes(json& to, const std::string& name, const std::string& bytes) {
   if (!is_utf8(bytes)) to[name + "_base64"] = base64_encode(bytes);
 }
 
+json with_meta(json object, const pb::ObjectMeta& meta) {
+  object["revision"] = meta.revision();
+  object["stack"] = meta.stack();
+  return object;
+}
+
 json resources_json(const pb::Resources& r) {
   return {{"vcpus", r.vcpus()},
           {"memory_bytes", r.memory_bytes()},

@@ -24,6 +24,8 @@ namespace blixard::cli {
 /// Sets a field to a key or value, which may be any bytes. If the bytes are not valid UTF-8, also
 /// sets NAME_base64 to their exact value.
 void put_bytes(json& to, const std::string& name, const std::string& bytes);
+/// Adds the keys `revision` and `stack` to an object's JSON.
+[[nodiscard]] json with_meta(json object, const pb::ObjectMeta& meta);
 [[nodiscard]] json resources_json(const pb::Resources& r);
 [[nodiscard]] json labels_json(const google::protobuf::RepeatedPtrField<pb::Label>& labels);
 [[nodiscard]] json rejected_json(

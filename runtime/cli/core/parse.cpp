@@ -225,7 +225,8 @@ class invocation_parser {
     if ((is_separated || is_invalid) && spec().args.back().kind == completes::name)
       return unexpected_word(word);
     after_names_ = position_ + 1;
-    auto names = expand_braces(word);
+    auto names =
+        spec().args.back().kind == completes::file ? std::vector{word} : expand_braces(word);
     if (!names) return tl::unexpected(names.error());
     if (names->size() > 1 && out_.args.size() + names->size() > braces_names_max)
       return parse_error(
@@ -289,7 +290,7 @@ class invocation_parser {
     std::size_t required = 0;
     for (const auto& a : args) required += a.optional ? 0 : 1;
     const bool several = !args.empty() && args.back().several;
-    if (spec().act == action::several && out_.has("--label")) return {};
+    if (selects_by_label(out_)) return {};
     if (out_.args.size() < required)
       return parse_error(spec().name() + " needs " + std::string(args[out_.args.size()].name),
                          short_usage());
@@ -353,6 +354,19 @@ tl::expected<invocation, error> parse_command(std::span<const std::string> words
                  : invocation_parser(*spec, words.subspan(spec->group.empty() ? 1 : 2)).run();
   if (out) return out;
   if (auto hint = typographic_hint(words); !hint.empty()) out.error().hint = std::move(hint);
+  return out;
+}
+
+bool selects_by_label(const invocation& inv) {
+  const bool is_set_without_names =
+      inv.args.empty() && inv.spec->group == "vm" && inv.spec->verb == "set";
+  return inv.has("--label") && (inv.spec->act == action::several || is_set_without_names);
+}
+
+std::string key_of_flag(std::string_view word) {
+  auto out = lower_case(std::string{word.substr(word.find_first_not_of('-'))});
+  for (char& c : out)
+    if ((c < 'a' || c > 'z') && (c < '0' || c > '9')) c = '_';
   return out;
 }
 

@@ -60,8 +60,8 @@ struct procedure_plan {
 /// For `vm start` and similar commands: returns true if the command has several names or --label.
 /// Fails if it has neither names nor --label, or both.
 [[nodiscard]] tl::expected<bool, error> targets_several_vms(const invocation& inv);
-/// Returns true for `vm create` with more than one name.
-[[nodiscard]] bool creates_several(const invocation& inv);
+/// Returns true if the command runs once for each of several names, or of the VMs with a label.
+[[nodiscard]] bool is_vm_batch(const invocation& inv);
 [[nodiscard]] std::unique_ptr<procedure> make_several(const procedure_plan& plan);
 
 /// The time by which a task must finish.

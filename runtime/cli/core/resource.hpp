@@ -44,6 +44,10 @@ struct resource {
   std::vector<view> views;
 };
 
+/// Returns what render_json() prints.
+[[nodiscard]] json json_of(const command_result& r, const invocation* inv);
+[[nodiscard]] std::string json_text_of(const json& value);
+
 /// Returns all resources, in the order in which `help` lists them.
 [[nodiscard]] const std::vector<const resource*>& resources();
 

@@ -60,6 +60,7 @@ struct disk_row {
   bool leaving = false;           // the disk is being detached from its running VM
   std::uint64_t guest_bytes = 0;  // pb::Disk.guest_bytes
   std::string pool = {};          // empty for a leftover and for a user's image file
+  pb::ObjectMeta meta = {};
 };
 struct disk_items {
   std::vector<disk_row> rows;
@@ -75,6 +76,7 @@ struct disk_items {
 [[nodiscard]] disk_row::replica shown_replica(const pb::Disk::Copy& c);
 /// `vm` is the VM to which the disk is attached.
 [[nodiscard]] disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view vm);
+[[nodiscard]] disk_row shown_disk(const pb::Disk& d, const pb::Vm& vm);
 /// Converts a disk from the answer to a `disk` command.
 [[nodiscard]] disk_row shown_disk(const pb::NamedDisk& d);
 /// Returns "2", "2 (out of date since 2026-12-21 10:05:11Z)" or "2 (resyncing, 43 %)".

@@ -7,6 +7,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/quantities.hpp"
@@ -31,8 +32,8 @@ bool may_poll_again(errc code) {
 
 /// Rejects an oversized request, for which a node would return an error or close the connection.
 tl::expected<void, error> check_size(const request& r) {
-  const bool goes_to_log = r.kind == frame_kind::command || r.kind == frame_kind::planned;
-  const auto max_bytes = goes_to_log ? limits::command_max_bytes : limits::frame_max_bytes;
+  const auto max_bytes =
+      build::appends_to_log(r) ? limits::command_max_bytes : limits::frame_max_bytes;
   if (r.body.size() <= max_bytes) return {};
   return tl::unexpected(
       make_error(errc::too_large, "the command has " + std::to_string(r.body.size()) + " bytes",
@@ -136,7 +137,7 @@ void task::select_procedure(const invocation& inv) {
   if (op_.client.empty() || !procedure_) return;
   const auto built = inv.spec->build(inv, {});
   if (built && built->kind == frame_kind::admin) procedure_.reset();  // ask() rejects the command
-  if (act_ == action::several || creates_several(inv))
+  if (act_ == action::several || is_vm_batch(inv))
     flag_error_ = make_error(errc::unsupported,
                              inv.spec->name() + " for several VMs does not accept client and seq",
                              "send a separate command with its own seq for each VM");

@@ -12,9 +12,9 @@ namespace blixard::cli {
 namespace {
 
 bool names_tenant_object(const command_spec& c, const arg_spec& a) {
-  return a.kind == completes::vm || a.choices == "trash" ||
+  return a.kind == completes::vm || a.choices == "trash" || a.choices == "service" ||
          (a.kind == completes::name &&
-          (c.group == "vm" || c.group == "disk" || c.group == "backup"));
+          (c.group == "vm" || c.group == "disk" || c.group == "backup" || c.group == "service"));
 }
 
 /// Returns the words that name VMs or disks, with one list for each argument or flag.
@@ -44,7 +44,8 @@ tl::expected<void, error> resolve_tenant_names(invocation& inv) {
   const auto& flags = inv.spec->flags;
   if (lists.empty() || std::ranges::find(flags, "--tenant", &flag_spec::name) == flags.end())
     return {};
-  const bool is_batch = inv.spec->act == action::several && inv.args.size() > 1;
+  const bool is_batch = inv.args.size() > 1 && inv.spec->args.back().several &&
+                        inv.spec->args.back().kind == completes::vm;
   if (is_batch && !inv.has("--tenant")) return {};
   const std::string first{tenant_in(lists.front().front())};
   const bool is_implied = !inv.has("--tenant") && !first.empty();
@@ -76,8 +77,8 @@ bool names_no_tenant(const invocation& inv) {
     return watched && watched->spec->act != action::watch && names_no_tenant(*watched);
   }
   // Without a name, --tenant would turn `backup restore` into restoring a whole tenant.
-  const bool names_objects =
-      !inv.args.empty() || inv.has("--vm") || inv.spec->act == action::several;
+  const bool names_objects = !inv.args.empty() || inv.has("--vm") ||
+                             inv.spec->act == action::several || selects_by_label(inv);
   return is_tenant_scoped(*inv.spec) && names_objects && !inv.has("--tenant");
 }
 

@@ -338,6 +338,7 @@ class shell {
     driver_hooks hooks;
     hooks.stop_fd = options_.stop_fd;
     hooks.partial = [&](const command_result& r) {
+      if (json && cli::is_preview(r)) return;
       fit_screen_ = watch && out_is_terminal_ && !json_only_;
       if (fit_screen_) std::fputs("\x1b[H\x1b[2J", options_.out);
       show(r, shown, json);

@@ -70,8 +70,8 @@ TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
 }
 
 TEST(routes, each_argument_and_flag_maps_to_one_member) {
-  const std::set<std::string_view> terminal_flags{"--yes", "--wide", "--follow", "--once",
-                                                  "--stdin"};
+  const std::set<std::string_view> terminal_flags{"--yes",  "--wide",  "--follow",
+                                                  "--once", "--stdin", "--exit-code"};
   for (const auto& r : routes()) {
     if (r.type != route::kind::call) continue;
     const auto file = std::ranges::find_if(r.spec->args, [](const cli::arg_spec& a) {
@@ -152,7 +152,7 @@ TEST(request_parsing, a_query_and_a_body_parse_like_the_command_line) {
     ASSERT_TRUE(got) << got.error().message;
     EXPECT_EQ(got->command.args, line->args);
     EXPECT_EQ(got->command.flags, line->flags);
-    EXPECT_THAT(got->fields, ElementsAre("a", "b"));
+    EXPECT_THAT(got->command.fields, ElementsAre("a", "b"));
     EXPECT_FALSE(got->dry_run);
   }
 }

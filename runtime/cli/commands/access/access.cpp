@@ -134,12 +134,6 @@ std::unique_ptr<procedure> make_access_list(const procedure_plan& plan) {
 
 // ---------------------------------------------------------------- answers
 
-std::string role_name(const pb::Access::Grant& grant) {
-  if (grant.audits() && grant.role() == pb::ROLE_VIEWER) return "auditor";
-  const auto number = static_cast<std::size_t>(grant.role());
-  return number < role_names.size() ? std::string{role_names[number]} : std::to_string(number);
-}
-
 /// Returns, for example, "operator in shop, viewer in crm".
 std::string grants_text(const grant_list& grants) {
   std::string out;
@@ -156,7 +150,9 @@ json grants_json(const grant_list& grants) {
 }
 
 json access_json(const pb::Access& row) {
-  return {{"name", row.name()}, {"roles", grants_json(row.grants())}};
+  auto roles = grants_json(row.grants());
+  for (int i = 0; auto& role : roles) role = with_meta(std::move(role), row.grants(i++).meta());
+  return {{"name", row.name()}, {"roles", std::move(roles)}};
 }
 
 bool is_single_user(const pb::AccessItems& rows, const invocation* inv) {
@@ -202,6 +198,12 @@ json caller_json(const pb::Caller& caller) {
 }
 
 }  // namespace
+
+std::string role_name(const pb::Access::Grant& grant) {
+  if (grant.audits() && grant.role() == pb::ROLE_VIEWER) return "auditor";
+  const auto number = static_cast<std::size_t>(grant.role());
+  return number < role_names.size() ? std::string{role_names[number]} : std::to_string(number);
+}
 
 checked check_name_or_star(std::string_view what, std::string_view text) {
   if (text == star || is_dns_label(text)) return {};

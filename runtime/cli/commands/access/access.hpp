@@ -5,6 +5,7 @@
 #include <memory>
 #include <string_view>
 
+#include "messages/schema/access.pb.h"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
@@ -50,5 +51,8 @@ class permissions_procedure : public procedure {
 /// resources.
 [[nodiscard]] command_spec node_invite_command();
 [[nodiscard]] command_spec cluster_rekey_command();
+
+/// Returns the role as `access grant` takes it.
+[[nodiscard]] std::string role_name(const pb::Access::Grant& grant);
 
 }  // namespace blixard::cli

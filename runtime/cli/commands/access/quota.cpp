@@ -170,13 +170,14 @@ json quota_json(const pb::Quota& q) {
     pools.push_back({{"name", shown_pool(pool.name())},
                      {"disk_bytes", pool.bytes()},
                      {"used_bytes", used_in_pool(q, pool.name())}});
-  return {{"tenant", q.tenant()},
-          {"vms", most(q.has_vms(), q.vms())},
-          {"vcpus", most(q.has_vcpus(), q.vcpus())},
-          {"memory_bytes", most(q.has_memory_bytes(), q.memory_bytes())},
-          {"disk_bytes", most(q.has_disk_bytes(), q.disk_bytes())},
-          {"pools", std::move(pools)},
-          {"used", std::move(used)}};
+  return with_meta({{"tenant", q.tenant()},
+                    {"vms", most(q.has_vms(), q.vms())},
+                    {"vcpus", most(q.has_vcpus(), q.vcpus())},
+                    {"memory_bytes", most(q.has_memory_bytes(), q.memory_bytes())},
+                    {"disk_bytes", most(q.has_disk_bytes(), q.disk_bytes())},
+                    {"pools", std::move(pools)},
+                    {"used", std::move(used)}},
+                   q.meta());
 }
 
 }  // namespace

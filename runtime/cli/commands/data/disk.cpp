@@ -2,6 +2,7 @@
 // disks, and leftover files on nodes.
 #include <algorithm>
 
+#include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -113,15 +114,22 @@ result sized_disk_request(const invocation& i, const request_context& c) {
 result disk_set(const invocation& i, const request_context& c) {
   if (!i.has("--iops") && !i.has("--bandwidth"))
     return sized_disk_request<&pb::Command::mutable_disk_set>(i, c);
-  if (i.has("--size"))
-    return refuse("--size cannot be combined with --iops or --bandwidth",
-                  "use two separate commands");
+  const auto bytes = size_flag(i, "--size");
+  if (!bytes) return tl::unexpected(bytes.error());
   pb::Command command;
   auto& set = *command.mutable_disk_set();
+  set.set_bytes(*bytes);
   const auto ok =
       fill_disk_name(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
+}
+
+/// Earlier releases would ignore the limits if the size is given too.
+std::unique_ptr<procedure> make_disk_change(const procedure_plan& plan) {
+  const auto& i = plan.inv;
+  const bool sets_both = i.has("--size") && (i.has("--iops") || i.has("--bandwidth"));
+  return sets_both ? make_level_gated(plan, stacks_level) : nullptr;
 }
 
 result disk_move(const invocation& i, const request_context& c) {
@@ -183,19 +191,20 @@ result disk_delete(const invocation& i, const request_context& c) {
 json disk_row_json(const disk_row& row) {
   json replicas = json::array();
   for (const auto& c : row.replicas) replicas.push_back(replica_json(c));
-  return {{"id", row.id},
-          {"name", row.name},
-          {"what", row.disk ? "disk" : "work folder"},  // released name
-          {"vm", row.vm},
-          {"tenant", row.tenant},
-          {"bytes", row.bytes},
-          {"pool", row.pool},
-          {"format", row.format},
-          {"image", row.image},
-          {"copies", std::move(replicas)},
-          {"waits_for", row.waits_for},
-          {"leaving", row.leaving},
-          {"guest_bytes", row.guest_bytes == 0 ? json{} : json(row.guest_bytes)}};
+  return with_meta({{"id", row.id},
+                    {"name", row.name},
+                    {"what", row.disk ? "disk" : "work folder"},  // released name
+                    {"vm", row.vm},
+                    {"tenant", row.tenant},
+                    {"bytes", row.bytes},
+                    {"pool", row.pool},
+                    {"format", row.format},
+                    {"image", row.image},
+                    {"copies", std::move(replicas)},
+                    {"waits_for", row.waits_for},
+                    {"leaving", row.leaving},
+                    {"guest_bytes", row.guest_bytes == 0 ? json{} : json(row.guest_bytes)}},
+                   row.meta);
 }
 
 std::string disk_state_text(const disk_row& row) {
@@ -305,7 +314,7 @@ const resource& disk_resource() {
                         "disk detach data", action::request, disk_detach},
            command_spec{"disk", "set", disk_arg, set_disk_flags,
                         "enlarge a disk or set its I/O limits", "disk set data --size 100G",
-                        action::request, disk_set},
+                        action::request, disk_set, make_disk_change},
            command_spec{"disk", "move", disk_arg, move_disk_flags,
                         "move a disk to another pool, when no guest uses it",
                         "disk move data --pool ssd", action::request, disk_move, make_pool_gate},

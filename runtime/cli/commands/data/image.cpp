@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/objects.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -192,18 +193,19 @@ json image_json(const pb::Image& image) {
   json files = json::array();
   for (const auto& file : image.files()) files.push_back(file_json(file));
   if (image.has_cd() && !files.empty()) files[0]["format"] = format_of(image);
-  return {{"name", image.name()},
-          {"created_ms", image.created_ms()},
-          {"files", std::move(files)},
-          {"firmware", firmware_id(image)},
-          {"cd", cd_json(image)},
-          {"memory", memory_json(image)},
-          {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
-          {"snapshot_of", image.source().vm()},
-          {"vm_deleted", image.source().vm_deleted()},
-          {"frozen", image.source().frozen()},
-          {"space_bytes", space_of(image)},
-          {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}};
+  return with_meta({{"name", image.name()},
+                    {"created_ms", image.created_ms()},
+                    {"files", std::move(files)},
+                    {"firmware", firmware_id(image)},
+                    {"cd", cd_json(image)},
+                    {"memory", memory_json(image)},
+                    {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
+                    {"snapshot_of", image.source().vm()},
+                    {"vm_deleted", image.source().vm_deleted()},
+                    {"frozen", image.source().frozen()},
+                    {"space_bytes", space_of(image)},
+                    {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}},
+                   meta_of(image));
 }
 
 tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
@@ -229,6 +231,7 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
     return refuse(
         "a URL needs --sha256 or --sha512",
         "the image's publisher lists the checksum; --sums reads it from a file such as SHA512SUMS");
+  out.set_stack(i.conditions.stack);
   if (is_url) out.set_url(std::string{from});
   if (on_node) out.set_path(*on_node);
   return out;

@@ -277,8 +277,7 @@ class disk_list final : public procedure {
   void offer_disks(const pb::Vm& vm) {
     // Firmware disks are hidden, unless one has leftover files that the user may want to delete.
     for (const auto& d : vm.disks())
-      if (!is_firmware(d) || leftovers_.contains(uuid_text(d.id())))
-        offer_disk(shown_disk(d, vm.spec().tenant(), vm.spec().name()));
+      if (!is_firmware(d) || leftovers_.contains(uuid_text(d.id()))) offer_disk(shown_disk(d, vm));
   }
 
   /// Offers a disk, merged with any leftover replicas of it.

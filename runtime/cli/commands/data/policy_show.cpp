@@ -14,6 +14,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/policy.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
 namespace blixard::cli {
@@ -366,41 +367,70 @@ json warnings_json(const std::string& text) {
 
 json policy_json(const P& p) {
   const auto& n = p.counts();
-  return {{"name", p.name()},
-          {"tenant", p.tenant()},
-          {"do", policy_action_name(p.action())},
-          {"labels", json(selector_texts(p))},
-          {"vms", json(std::vector(p.vms().begin(), p.vms().end()))},
-          {"at", time_of_day(p)},
-          {"every_minutes", p.every_minutes()},
-          {"on", days_text(p)},
-          {"zone", p.zone()},
-          {"keep", keep_text(p.keep())},
-          {"to", p.url()},
-          {"limit_upload_bytes", std::uint64_t{p.upload_kib()} * 1024},
-          {"time_limit_seconds", has_retention(p.action()) ? run_limit::seconds_of(p) : 0U},
-          {"freeze_timeout_seconds",
-           has_retention(p.action()) ? freeze_limit::seconds_of(p.freeze_seconds()) : 0U},
-          {"tests", p.tests()},
-          {"expect", p.expect()},
-          {"paused", p.paused()},
-          {"lacks_secrets", p.lacks_secrets()},
-          {"warnings", warnings_json(idle_settings_warning(p))},
-          {"last_ms", p.due_ms()},
-          {"next_ms", p.next_ms()},
-          {"counts",
-           {{"good", n.good()},
-            {"never", n.never()},
-            {"failing", n.failing()},
-            {"late", n.late()},
-            {"failed_tests", n.failed_tests()},
-            {"owed", n.owed()}}},
-          {"with_cluster_state", p.with_state()},
-          {"cluster_state", p.has_state() ? vm_status_json(p.state()) : json(nullptr)},
-          {"covers", vm_statuses_json(p.covers())}};
+  return with_meta(
+      {{"name", p.name()},
+       {"tenant", p.tenant()},
+       {"do", policy_action_name(p.action())},
+       {"labels", json(selector_texts(p))},
+       {"vms", json(std::vector(p.vms().begin(), p.vms().end()))},
+       {"at", time_of_day(p)},
+       {"every_minutes", p.every_minutes()},
+       {"on", days_text(p)},
+       {"zone", p.zone()},
+       {"keep", keep_text(p.keep())},
+       {"to", p.url()},
+       {"limit_upload_bytes", std::uint64_t{p.upload_kib()} * 1024},
+       {"time_limit_seconds", has_retention(p.action()) ? run_limit::seconds_of(p) : 0U},
+       {"freeze_timeout_seconds",
+        has_retention(p.action()) ? freeze_limit::seconds_of(p.freeze_seconds()) : 0U},
+       {"tests", p.tests()},
+       {"expect", p.expect()},
+       {"paused", p.paused()},
+       {"lacks_secrets", p.lacks_secrets()},
+       {"warnings", warnings_json(idle_settings_warning(p))},
+       {"last_ms", p.due_ms()},
+       {"next_ms", p.next_ms()},
+       {"counts",
+        {{"good", n.good()},
+         {"never", n.never()},
+         {"failing", n.failing()},
+         {"late", n.late()},
+         {"failed_tests", n.failed_tests()},
+         {"owed", n.owed()}}},
+       {"with_cluster_state", p.with_state()},
+       {"cluster_state", p.has_state() ? vm_status_json(p.state()) : json(nullptr)},
+       {"covers", vm_statuses_json(p.covers())}},
+      p.meta());
 }
 
 }  // namespace
+
+settings settings_of(const pb::Policy& p) {
+  settings out{{"tenant", {p.tenant()}},
+               {"do", {policy_action_name(p.action())}},
+               {"label", selector_texts(p)},
+               {"vm", {p.vms().begin(), p.vms().end()}},
+               {"at", {time_of_day(p)}},
+               {"on", {days_text(p)}},
+               {"zone", {p.zone()}},
+               {"keep", {keep_text(p.keep())}},
+               {"to", {p.url()}},
+               {"expect", {p.expect()}}};
+  std::ranges::sort(out["label"]);
+  std::ranges::sort(out["vm"]);
+  if (p.labels().empty() && p.vms().empty()) out["all"] = {"true"};
+  if (p.every_minutes() != 0)
+    out["every"] = {seconds_setting(std::uint64_t{p.every_minutes()} * 60)};
+  if (p.upload_kib() != 0)
+    out["limit_upload"] = {size_setting(std::uint64_t{p.upload_kib()} * 1024)};
+  out["time_limit"] = {seconds_setting(run_limit::seconds_of(p))};
+  out["freeze_timeout"] = {seconds_setting(freeze_limit::seconds_of(p.freeze_seconds()))};
+  if (p.action() == P::BACKUP) {
+    out["test"] = {p.tests() ? "on" : "off"};
+    out["cluster_state"] = {p.with_state() ? "on" : "off"};
+  }
+  return without_defaults(pb::ObjectRef::POLICY, std::move(out));
+}
 
 view policies_view() {
   return {pb::Answer::kPoliciesFieldNumber,

@@ -293,25 +293,26 @@ std::string networks_text(const pb::NetworkItems& networks) {
 
 json network_json(const pb::Network& n) {
   const auto list = [](const auto& texts) { return json(std::vector(texts.begin(), texts.end())); };
-  return {{"name", n.name()},
-          {"subnet", n.subnet()},
-          {"bridge", n.bridge()},
-          {"vlan", n.vlan()},
-          {"nat", has_nat(n)},
-          {"dns", list(n.dns())},
-          {"reserved", list(n.reserved())},
-          {"used", n.addresses_used()},
-          {"free", n.addresses_free()},
-          {"created_ms", n.created_ms()},
-          {"tenants", list(n.tenants())},
-          {"subnet6", n.subnet6()},
-          {"gateway", n.gateway()},
-          {"gateway6", n.gateway6()},
-          {"ranges", list(n.ranges())},
-          {"floating", list(n.floating())},
-          {"firewall", has_firewall(n)},
-          {"inbound", policy_name(policy_of(n, false))},
-          {"outbound", policy_name(policy_of(n, true))}};
+  return with_meta({{"name", n.name()},
+                    {"subnet", n.subnet()},
+                    {"bridge", n.bridge()},
+                    {"vlan", n.vlan()},
+                    {"nat", has_nat(n)},
+                    {"dns", list(n.dns())},
+                    {"reserved", list(n.reserved())},
+                    {"used", n.addresses_used()},
+                    {"free", n.addresses_free()},
+                    {"created_ms", n.created_ms()},
+                    {"tenants", list(n.tenants())},
+                    {"subnet6", n.subnet6()},
+                    {"gateway", n.gateway()},
+                    {"gateway6", n.gateway6()},
+                    {"ranges", list(n.ranges())},
+                    {"floating", list(n.floating())},
+                    {"firewall", has_firewall(n)},
+                    {"inbound", policy_name(policy_of(n, false))},
+                    {"outbound", policy_name(policy_of(n, true))}},
+                   n.meta());
 }
 
 }  // namespace

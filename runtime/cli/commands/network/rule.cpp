@@ -222,21 +222,22 @@ std::string rules_text(const pb::RuleItems& rules) {
 json rule_json(const pb::Rule& r) {
   json ports = json::array();
   for (const auto& p : r.ports()) ports.push_back({{"first", p.first()}, {"last", p.last()}});
-  return {{"name", r.name()},
-          {"network", r.network()},
-          {"tenant", r.to_tenant()},
-          {"to", selector_json(r.outbound() ? r.from() : r.to())},
-          {"from_tenant", r.outbound() ? r.to_tenant() : r.from_tenant()},
-          {"from", selector_json(r.outbound() ? r.to() : r.from())},
-          {"from_addresses", r.outbound() ? "" : r.from_addresses()},
-          {"protocol", r.protocol()},
-          {"ports", std::move(ports)},
-          {"deny", r.deny()},
-          {"created_ms", r.created_ms()},
-          {"warning", r.warning()},
-          {"outbound", r.outbound()},
-          {"to_tenant", r.outbound() ? r.from_tenant() : r.to_tenant()},
-          {"to_addresses", r.outbound() ? r.from_addresses() : ""}};
+  return with_meta({{"name", r.name()},
+                    {"network", r.network()},
+                    {"tenant", r.to_tenant()},
+                    {"to", selector_json(r.outbound() ? r.from() : r.to())},
+                    {"from_tenant", r.outbound() ? r.to_tenant() : r.from_tenant()},
+                    {"from", selector_json(r.outbound() ? r.to() : r.from())},
+                    {"from_addresses", r.outbound() ? "" : r.from_addresses()},
+                    {"protocol", r.protocol()},
+                    {"ports", std::move(ports)},
+                    {"deny", r.deny()},
+                    {"created_ms", r.created_ms()},
+                    {"warning", r.warning()},
+                    {"outbound", r.outbound()},
+                    {"to_tenant", r.outbound() ? r.from_tenant() : r.to_tenant()},
+                    {"to_addresses", r.outbound() ? r.from_addresses() : ""}},
+                   r.meta());
 }
 
 }  // namespace

@@ -144,17 +144,18 @@ json service_json(const pb::Service& s) {
                         {"address", b.address()},
                         {"serving", b.why_not().empty()},
                         {"reason", b.why_not()}});
-  return {{"name", s.name()},
-          {"tenant", s.tenant()},
-          {"select", selector_json(s.selector())},
-          {"publish", published_json(s.ports())},
-          {"network", s.network()},
-          {"address", s.address()},
-          {"node", s.node()},
-          {"selected", s.selected()},
-          {"serving", s.serving()},
-          {"backends", std::move(backends)},
-          {"created_ms", s.created_ms()}};
+  return with_meta({{"name", s.name()},
+                    {"tenant", s.tenant()},
+                    {"select", selector_json(s.selector())},
+                    {"publish", published_json(s.ports())},
+                    {"network", s.network()},
+                    {"address", s.address()},
+                    {"node", s.node()},
+                    {"selected", s.selected()},
+                    {"serving", s.serving()},
+                    {"backends", std::move(backends)},
+                    {"created_ms", s.created_ms()}},
+                   s.meta());
 }
 
 }  // namespace

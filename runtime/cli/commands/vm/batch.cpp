@@ -42,15 +42,13 @@ class vm_batch final : public procedure {
     std::unordered_set<std::string_view> seen;
     for (const auto& name : inv_.args)
       if (seen.insert(name).second) names_.push_back(name);
-    // With `vm create`, --label sets labels on the new VMs instead of selecting existing ones.
-    const bool vms_exist = inv_.spec->act == action::several;
-    if (vms_exist && inv_.has("--label")) label_pages_.emplace(label_query(inv_));
-    awaits_vm_ = vms_exist && !label_pages_ && names_.size() == 1;
+    if (selects_by_label(inv_)) label_pages_.emplace(label_query(inv_));
+    awaits_vm_ = inv_.spec->act == action::several && !label_pages_ && names_.size() == 1;
     per_vm_.spec = inv_.spec;
     per_vm_.flags = inv_.flags;
     per_vm_.nodes = inv_.nodes;
     per_vm_.texts = inv_.texts;
-    if (vms_exist) per_vm_.flags.erase("--label");
+    if (label_pages_) per_vm_.flags.erase("--label");
     per_vm_.flags.erase("--timeout");
     // The batch is confirmed once, as a whole.
     if (inv_.spec->verb == "delete") per_vm_.flags["--yes"] = {""};
@@ -264,9 +262,9 @@ tl::expected<bool, error> targets_several_vms(const invocation& inv) {
   return labels || inv.args.size() > 1;
 }
 
-bool creates_several(const invocation& inv) {
-  return inv.spec->act != action::several && inv.args.size() > 1 && !inv.spec->args.empty() &&
-         inv.spec->args.back().several;
+bool is_vm_batch(const invocation& inv) {
+  return selects_by_label(inv) ||
+         (inv.args.size() > 1 && inv.spec->group == "vm" && inv.spec->args.back().several);
 }
 
 std::unique_ptr<procedure> make_several(const procedure_plan& plan) {

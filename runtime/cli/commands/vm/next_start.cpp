@@ -80,6 +80,7 @@ void add_restart_changes(const pb::Vm& vm, changes& to) {
   to.add(!next.nics().empty() && (has_other_addresses || !(has_other_macs || has_other_ipv6)),
          "address ", addresses_text(upcoming), addresses_text(vm));
   to.add(has_other_macs, "MAC address ", given_macs_text(upcoming), given_macs_text(vm));
+  if (next.boot_index() != 0) to.append_change("the changed guest settings");
   if (next.has_screen()) to.append_change(next.screen() ? "a screen" : "no screen");
   const auto& next_boot = next.qemu();
   if (next.has_qemu()) {

@@ -7,6 +7,7 @@
 #include <charconv>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/objects.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -84,6 +85,8 @@ constexpr std::array vm_list_flags{with_label,
                                    limit,
                                    after,
                                    stale};
+constexpr std::array rename_args{vm_arg[0], arg_spec{.name = "NEW_NAME", .kind = completes::name}};
+constexpr std::array rename_flags{tenant};
 constexpr std::array read_vm_flags{tenant, stale};
 constexpr std::array explain_flags{reach, reach_from, reach_ipv6, tenant, stale};
 constexpr std::array logs_flags{
@@ -114,6 +117,19 @@ result act(const invocation& i, const request_context& c) {
   // Earlier releases ignore this field, but they always delete permanently.
   action.set_now(i.has("--now"));
   return propose(frame_kind::command, command, c);
+}
+
+result vm_rename(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  command.mutable_vm_rename()->set_tenant(tenant_of(i));
+  command.mutable_vm_rename()->set_name(i.args[0]);
+  command.mutable_vm_rename()->set_new_name(i.args[1]);
+  return propose(frame_kind::command, command, c);
+}
+
+std::unique_ptr<procedure> make_vm_rename(const procedure_plan& plan) {
+  return make_level_gated(plan, stacks_level);
 }
 
 checked fill_list(const invocation& i, pb::VmList& list) {
@@ -289,9 +305,10 @@ std::vector<view> vm_views() {
            [](const command_result& r, const invocation& inv, std::size_t columns) {
              return vms_text(r.answer->vms(), inv, columns);
            },
-           [](const command_result& r, const invocation*) {
+           [](const command_result& r, const invocation* inv) {
              const auto& items = r.answer->vms();
-             return page_json("vms", items.vms(), vm_json, items.truncated(), items.next());
+             return page_json("vms", items.vms(), vm_renderer(inv), items.truncated(),
+                              items.next());
            }},
           {pb::Answer::kDecisionFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
@@ -329,9 +346,12 @@ const resource& vm_resource() {
                         action::several, act<pb::VM_SUSPEND>},
            command_spec{"vm", "resume", vms_arg, vm_flags, "resume paused or suspended VMs",
                         "vm resume web", action::several, act<pb::VM_RESUME>},
-           command_spec{"vm", "set", vm_arg, set_flags(),
-                        "change a VM's settings; some apply only at its next start",
+           command_spec{"vm", "set", vms_arg, set_flags(),
+                        "change VMs' settings; some apply only at the next start",
                         "vm set db --memory 2G", action::request, vm_set, make_vm_update},
+           command_spec{"vm", "rename", rename_args, rename_flags,
+                        "rename a VM, even while it runs", "vm rename web www", action::request,
+                        vm_rename, make_vm_rename},
            command_spec{"vm", "migrate", vm_arg, migrate_flags,
                         "migrate a VM to another node, live if possible", "vm migrate db --to 2",
                         action::request, vm_migrate, make_migration},
@@ -347,7 +367,8 @@ const resource& vm_resource() {
            command_spec{"vm", "show", vm_arg, read_vm_flags,
                         "show a VM's settings, state and recent events", "vm show web",
                         action::request, vm_show, make_vm_show_with_stats},
-           vm_top_command(), vm_stats_command(),
+           vm_top_command(),
+           vm_stats_command(),
            command_spec{"vm", "logs", vm_arg, logs_flags, "print the last lines of a VM's console",
                         "vm logs web -n 20", action::follow, vm_logs},
            command_spec{"vm", "console", vm_arg, console_flags,

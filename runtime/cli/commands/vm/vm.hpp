@@ -1,6 +1,7 @@
 // The parts of the `vm` commands that other commands use (internal to the CLI).
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -27,6 +28,13 @@ result vm_list(const invocation& i, const request_context& c);
 [[nodiscard]] std::string vms_text(const pb::VmItems& items, const invocation& list,
                                    std::size_t columns);
 [[nodiscard]] json vm_json(const pb::Vm& vm);
+/// Returns a function like vm_json() that computes only the keys in `list->fields`, if it names any
+/// and all of them exist. `list` may be null.
+[[nodiscard]] std::function<json(const pb::Vm&)> vm_renderer(const invocation* list);
+
+/// Returns true for the temporary images that `backup restore` and `vm import` create. Their names
+/// are "backup-" or "import-" followed by 16 hex digits.
+[[nodiscard]] bool is_temporary_image(std::string_view image);
 
 /// Returns the procedure for `vm create`, or null if one request is enough. Several names, --like,
 /// --if-missing and flags that need a feature level check require the procedure (vm_create.cpp).

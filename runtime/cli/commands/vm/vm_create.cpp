@@ -23,14 +23,6 @@ namespace {
 
 using namespace build;
 
-/// Returns true for the temporary images that `backup restore` and `vm import` create. Their names
-/// are "backup-" or "import-" followed by 16 hex digits.
-bool is_temporary_image(std::string_view image) {
-  const std::string_view begin = image.starts_with("import-") ? "import-" : "backup-";
-  return image.starts_with(begin) && image.size() == begin.size() + hex_digits(0).size() &&
-         image.find_first_not_of("0123456789abcdef", begin.size()) == std::string_view::npos;
-}
-
 /// Returns the VM's spec as a template for --like. Omits everything that only one VM can have:
 /// names, addresses, host ports and disk contents.
 pb::VmSpec template_of(pb::Vm vm) {
@@ -98,7 +90,7 @@ class vm_creation final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
-    if (creates_several(inv_))  // Several names reach this procedure only if invalid.
+    if (is_vm_batch(inv_))  // Several names reach this procedure only if invalid.
       if (const auto ok = validate_batch(inv_); !ok) return finish_with(ok.error());
     const auto from_flags = spec_from_flags(inv_, {});  // validate before sending any request
     if (!from_flags) return finish_with(from_flags.error());
@@ -267,13 +259,19 @@ class vm_creation final : public procedure {
 
 }  // namespace
 
+bool is_temporary_image(std::string_view image) {
+  const std::string_view begin = image.starts_with("import-") ? "import-" : "backup-";
+  return image.starts_with(begin) && image.size() == begin.size() + hex_digits(0).size() &&
+         image.find_first_not_of("0123456789abcdef", begin.size()) == std::string_view::npos;
+}
+
 result build::vm_create(const invocation& i, const request_context& c) {
   const auto spec = spec_from_flags(i, {});
   return spec ? create_request(*spec, i, c) : tl::unexpected(spec.error());
 }
 
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
-  if (creates_several(plan.inv))
+  if (is_vm_batch(plan.inv))
     return validate_batch(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
   if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") &&
       level_to_check(plan.inv, spec_kind::new_vm) == 0)

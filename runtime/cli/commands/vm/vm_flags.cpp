@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/objects.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/cli/commands/vm/vm_windows.hpp"
@@ -215,6 +216,7 @@ std::uint32_t level_to_check(const invocation& i, spec_kind what) {
       level = std::max({level, setting.level, is_change ? setting.set_level : 0});
     if (i.has(setting.remove.flag)) level = std::max({level, setting.level, first_checked});
   }
+  if (i.has("--no-environment")) level = stacks_level;
   for (const auto& address : i.values("--ip"))
     if (!parse_ipv4(address) && !address.ends_with("/32")) level = std::max(level, lans_level);
   return level < first_checked ? 0 : level;

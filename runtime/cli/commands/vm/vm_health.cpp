@@ -4,7 +4,6 @@
 #include "runtime/base/text/units.hpp"
 
 namespace blixard::cli {
-namespace {
 
 /// Formats the check in the syntax of --health.
 std::string health_flag_value(const pb::HealthCheck& check) {
@@ -13,8 +12,6 @@ std::string health_flag_value(const pb::HealthCheck& check) {
   return (check.kind() == pb::HealthCheck::TCP ? "tcp:" : "http:") + std::to_string(check.port()) +
          check.path();
 }
-
-}  // namespace
 
 std::string health_label(pb::Health health) {
   if (health == pb::HEALTH_WELL) return "healthy";

@@ -19,4 +19,7 @@ namespace blixard::cli {
 /// Returns null if the VM has no health check.
 [[nodiscard]] json health_json(const pb::Vm& vm);
 
+/// Returns the check as --health takes it.
+[[nodiscard]] std::string health_flag_value(const pb::HealthCheck& check);
+
 }  // namespace blixard::cli

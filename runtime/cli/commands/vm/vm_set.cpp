@@ -7,6 +7,7 @@
 // first checks the cluster's feature level if any such flag is given.
 #include <algorithm>
 
+#include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
@@ -44,6 +45,7 @@ checked mark_changes(const invocation& i, pb::VmSet& set) {
     mark_replaced(model::field_path{setting.field}, set);
     for (const auto& field : setting.reset_fields()) mark_replaced(field, set);
   }
+  set.set_replaces_env(i.has("--no-environment"));
   if (i.has("--restart")) mark_replaced(model::field_path{"restart"}, set);
   // An empty value removes the setting. The placeholder "any" removes whatever value the VM has.
   if (i.value("--kernel") == "") removed.mutable_qemu()->set_kernel("any");
@@ -77,13 +79,7 @@ tl::expected<pb::VmSet, error> build_vm_set(const invocation& i) {
 bool has_changes(const pb::VmSet& set) {
   return set.spec().ByteSizeLong() != 0 || !set.fields().empty() || set.has_without() ||
          set.renew_keys() || set.reset_variables() || !set.placement().empty() ||
-         !set.first_boot().empty();
-}
-
-/// Returns true if the node has not yet reported which changes it could apply to the running VM.
-bool is_being_applied(const pb::Vm& vm) {
-  const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
-  return runs && vm.has_runs_as() && !vm.outgrown() && vm.taken_index() < vm.set_index();
+         !set.first_boot().empty() || set.replaces_env();
 }
 
 class vm_update final : public procedure {
@@ -229,7 +225,13 @@ result build::vm_set(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_vm_update(const procedure_plan& plan) {
-  return std::make_unique<vm_update>(plan);
+  if (!is_vm_batch(plan.inv)) return std::make_unique<vm_update>(plan);
+  // Invalid flags are reported once, and not for every VM.
+  auto one = plan.inv;
+  if (selects_by_label(one)) one.flags.erase("--label");
+  one.args = {"any"};
+  if (vm_set(one, {})) return make_several(plan);
+  return std::make_unique<vm_update>(procedure_plan{one, plan.timeout_ms});
 }
 
 }  // namespace blixard::cli

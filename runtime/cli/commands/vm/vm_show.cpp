@@ -1,4 +1,4 @@
-// Formats VMs as text and JSON, for `vm show`, `vm list` and the one-line output of other `vm`
+// Formats VMs as text, for `vm show`, `vm list` and the one-line output of other `vm`
 // commands.
 #include <algorithm>
 #include <array>
@@ -314,87 +314,6 @@ std::string pending_action_text(const pb::Vm& vm, const node_names& names) {
   return "; " + quoted_command("wait vm", vm.spec()) + " waits until it runs";
 }
 
-json events_json(const google::protobuf::RepeatedPtrField<pb::VmEvent>& events) {
-  json out = json::array();
-  for (const auto& e : events)
-    out.push_back(
-        {{"index", e.index()}, {"time_ms", e.time_ms()}, {"text", e.text()}, {"who", e.who()}});
-  return out;
-}
-
-json ports_json(const google::protobuf::RepeatedPtrField<pb::PortForward>& ports) {
-  json out = json::array();
-  for (const auto& p : ports) out.push_back({{"host", p.host()}, {"guest", p.guest()}});
-  return out;
-}
-
-json runs_as_json(const pb::Vm& vm) {
-  if (!vm.has_runs_as()) return nullptr;
-  const auto& has = vm.runs_as();
-  return {{"vcpus", has.vcpus()},
-          {"memory_bytes", has.memory_bytes()},
-          {"ports", ports_json(has.ports())}};
-}
-
-json qemu_image_json(const pb::QemuImage& image) {
-  const auto& backing = image.backing_images();
-  return {{"kernel", image.kernel()},
-          {"initrd", image.initrd()},
-          {"append", image.append()},
-          {"disk_image", image.disk_image()},
-          {"backing_images", json(std::vector(backing.begin(), backing.end()))}};
-}
-
-json restart_json(const pb::RestartPolicy& p) {
-  return {{"when", restart_name(p.when())},
-          {"max_restarts", p.max_restarts()},
-          {"backoff_seconds", p.backoff_seconds()},
-          {"backoff_max_seconds", p.backoff_max_seconds()}};
-}
-
-json placement_json(const pb::Placement& p) {
-  json require = json::array();
-  for (const auto& c : p.constraints()) require.push_back(constraint_text(c));
-  return {{"strategy", strategy_name(p.strategy())},
-          {"node", p.node()},
-          {"require", std::move(require)},
-          {"anti_affinity", p.anti_affinity_group()},
-          {"max_per_node", max_per_node_of(p)},
-          {"soft", p.soft()},
-          {"spread", p.spread()}};
-}
-
-json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
-  json out = json::array();
-  for (const auto& d : disks) {
-    if (is_firmware(d)) continue;
-    json replicas = json::array();
-    for (const auto& c : d.copies()) replicas.push_back(replica_json(shown_replica(c)));
-    out.push_back({{"id", uuid_text(d.id())},
-                   {"name", d.name()},
-                   {"bytes", d.bytes()},
-                   {"pool", d.image().empty() ? shown_pool(d.pool()) : ""},
-                   {"image", d.image()},
-                   {"format", d.format()},
-                   {"io", limits_json(d.io())},
-                   {"copies", std::move(replicas)},
-                   {"leaving", d.leaving()},
-                   {"guest_bytes", d.guest_bytes() == 0 ? json{} : json(d.guest_bytes())}});
-  }
-  return out;
-}
-
-template <class Repeated>
-json array_of(const Repeated& items) {
-  return std::vector(items.begin(), items.end());
-}
-
-json lan_json(const pb::Vm& vm) {
-  return {{"reported_addresses", array_of(vm.reported_addresses())},
-          {"allow_dhcp_server", vm.spec().allows_dhcp_server()},
-          {"allow_router", vm.spec().allows_router()}};
-}
-
 }  // namespace
 
 std::string vms_text(const pb::VmItems& items, const invocation& list, std::size_t columns) {
@@ -495,78 +414,6 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
   // Only `vm show` warns about a pinned VM, which is not expected to fail over.
   if (vm.spec().placement().node() == 0) out += misplaced_text(vm, names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
-  return out;
-}
-
-json vm_json(const pb::Vm& vm) {
-  const auto& spec = vm.spec();
-  json out{
-      {"name", spec.name()},
-      {"tenant", spec.tenant()},
-      {"id", vm.id()},
-      {"generation", vm.generation()},
-      {"desired", shown_desired(vm)},
-      {"phase", shown_phase(vm)},
-      {"node", vm.node()},
-      {"backend", backend_name(vm.backend() != pb::BACKEND_AUTO ? vm.backend() : spec.backend())},
-      {"pid", vm.pid()},
-      {"reason", vm.reason()},
-      {"accelerator", vm.accelerator()},
-      {"vcpus", spec.vcpus()},
-      {"cpu", cpu_json(vm)},
-      {"firmware", firmware_id(vm)},
-      {"memory_bytes", spec.memory_bytes()},
-      {"disk_bytes", spec.disk_bytes()},
-      {"labels", labels_json(spec.labels())},
-      {"priority", spec.priority()},
-      {"after", array_of(spec.after())},
-      {"preemptible", !spec.not_preemptible()},
-      {"placement", placement_json(spec.placement())},
-      {"restarts", vm.restarts()},
-      {"crashes", vm.crashes()},
-      {"phase_ms", vm.phase_ms()},
-      {"created_index", vm.created_index()},
-      {"created_ms", vm.created_ms()},
-      {"rejected", rejected_json(vm.rejected())},
-      {"fix", vm.fix()},
-      {"gave_up", array_of(vm.gave_up())},
-      {"retry_ms", vm.retry_ms()},
-      {"events", events_json(vm.events())},
-      {"uuid", guest_uuid(vm.spec(), uuid_text(vm.uuid()))},
-      {"ports", ports_json(spec.ports())},
-      {"image", qemu_image_json(spec.qemu())},
-      {"command", array_of(spec.process().argv())},
-      {"env", labels_json(spec.process().env())},
-      {"restart", restart_json(spec.restart())},
-      {"job", job_json(vm)},
-      {"health", health_json(vm)},
-      {"stop_timeout_seconds", stop_timeout_of(spec)},
-      {"screen", has_screen(spec)},
-      {"on_host_stop", host_stop_name(spec.on_host_stop())},
-      {"saved_memory", suspension_json(vm)},
-      {"warm", warm_json(vm)},
-      {"tpm", tpm_name(vm)},
-      {"windows", windows_json(vm)},
-      {"copies", spec.copies()},
-      {"misplaced_replicas", rejected_json(vm.misplaced())},
-      {"copy_lag_seconds", spec.copy_lag_seconds()},
-      {"move_to", vm.move_to()},
-      {"move", migration_json(vm)},
-      {"last_move", last_migration_json(vm)},
-      {"first_boot", first_boot_json(spec)},
-      {"runs_as", runs_as_json(vm)},
-      {"next_start", next_start_json(vm)},
-      {"disks", vm_disks_json(vm.disks())},
-      {"io", limits_json(spec.io())},
-      {"devices", devices_json(vm)},
-      {"traces", array_of(vm.traces())},
-      {"base_image", spec.image()},
-      {"nics", nics_json(vm)},
-      {"publish", published_json(spec.publish())},
-      {"joining", array_of(vm.joining())},
-      {"policies", policies_json(vm)},
-      {"disks_reason", vm.disks_reason()}};
-  out.update(lan_json(vm));
   return out;
 }
 

@@ -65,9 +65,6 @@ class typed_commands : public state::testing::named_disks {
     report(node, std::move(what));
   }
 
- private:
-  void TestBody() override {}
-
   /// Adds the ids that the leader would draw for a new VM.
   pb::Answer run_with_ids(pb::Command& command) {
     const auto next_id = [this] { return std::to_string(1'000'000'000'000'000 + ++ids_); };
@@ -77,6 +74,9 @@ class typed_commands : public state::testing::named_disks {
     }
     return f.run(command);
   }
+
+ private:
+  void TestBody() override {}
 
   void equip(std::uint64_t id) {
     auto node = state::testing::fixture::node_of(id, 16, 32 * GiB);

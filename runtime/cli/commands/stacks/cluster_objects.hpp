@@ -1,0 +1,60 @@
+// Reads all objects that the caller can see, for `diff`, `apply` and `export`. Pure.
+//
+// The lists are read page by page and in parallel, so they are not from one log index. That is safe
+// for a plan, because each of its commands names the revision that the plan has seen.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "runtime/cli/commands/stacks/sections.hpp"
+#include "runtime/cli/core/node_names.hpp"
+#include "runtime/cli/core/procedure.hpp"
+
+namespace blixard::cli {
+
+/// The pointers are valid as long as the cluster_objects exist.
+struct existing_object {
+  pb::ObjectMeta meta;
+  std::function<settings()> values;
+  const pb::Vm* vm = nullptr;  // the VM itself, or the VM that has the disk
+  bool lacks_secrets = false;  // for a policy
+};
+
+class cluster_objects {
+ public:
+  /// These return the next step, or nothing once all objects have been read. `which` counts from
+  /// the first request of start().
+  [[nodiscard]] task::step start(std::uint32_t timeout_ms);
+  [[nodiscard]] std::optional<task::step> on_reply(const reply& r, std::size_t which);
+
+  /// Omits snapshots, and the temporary VMs and images of restores.
+  [[nodiscard]] const std::map<object_id, existing_object>& all() const noexcept { return all_; }
+  /// Returns null if there is no such object.
+  [[nodiscard]] const existing_object* find(const object_id& id) const;
+  /// Finds images and snapshots.
+  [[nodiscard]] const pb::Image* image(const std::string& name) const;
+  [[nodiscard]] const node_names& nodes() const noexcept { return nodes_; }
+  [[nodiscard]] std::uint32_t level() const noexcept { return level_; }
+
+ private:
+  void ask(const pb::Query& query, task::step& out);
+  void add_vm(const pb::Vm& vm);
+  void add_page(const pb::Answer& page);
+  template <class Object>
+  existing_object& add(object_id id, const Object& object);
+
+  std::uint32_t timeout_ms_ = 0;
+  std::vector<pb::Query> queries_;  // by request
+  std::size_t answered_ = 0;
+  std::vector<std::shared_ptr<const pb::Answer>> pages_;
+  std::map<object_id, existing_object> all_;
+  std::map<std::string, const pb::Image*> images_;
+  node_names nodes_;
+  std::uint32_t level_ = 0;
+};
+
+}  // namespace blixard::cli

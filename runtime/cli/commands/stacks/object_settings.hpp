@@ -1,0 +1,36 @@
+// Turns a stored object back into its settings, in one canonical spelling. Pure.
+//
+// `diff` compares these for the existing object and for the one that the file would create, so
+// "2048M" equals "2G", and the order of labels does not matter. `export` and `show` print them. A
+// setting at its default is left out, except for a VM's numbers.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "runtime/cli/commands/stacks/sections.hpp"
+
+namespace blixard::cli {
+
+/// Includes secrets, and the changes that wait for the next start.
+[[nodiscard]] settings settings_of(const pb::Vm& vm);
+[[nodiscard]] settings settings_of(const pb::Disk& disk);
+[[nodiscard]] settings settings_of(const pb::Image& image);
+[[nodiscard]] settings settings_of(const pb::Network& network);
+[[nodiscard]] settings settings_of(const pb::Rule& rule);
+[[nodiscard]] settings settings_of(const pb::Service& service);
+[[nodiscard]] settings settings_of(const pb::Policy& policy);  // in policy_show.cpp
+[[nodiscard]] settings settings_of(const pb::Quota& quota);
+[[nodiscard]] settings settings_of(const pb::Access::Grant& grant);
+
+/// Returns the `settings` of a `show` answer: those that `set` accepts, without secrets. Returns
+/// null for other kinds of objects.
+[[nodiscard]] json changeable_settings_json(const pb::Answer& answer);
+
+/// Removes the settings that are empty or have key_spec::by_default.
+[[nodiscard]] settings without_defaults(object_kind kind, settings all);
+/// Unlike format_size(), this never rounds.
+[[nodiscard]] std::string size_setting(std::uint64_t bytes);
+[[nodiscard]] std::string seconds_setting(std::uint64_t seconds);
+
+}  // namespace blixard::cli

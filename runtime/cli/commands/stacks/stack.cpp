@@ -1,0 +1,344 @@
+// The commands `diff`, `apply` and `export` (README.md).
+//
+//   files ─► read the cluster ─► plan ─► dry run ─► [show ─► ask ─► dry run again ─► carry out]
+#include <algorithm>
+#include <array>
+
+#include "messages/domain/objects.hpp"
+#include "messages/limits.hpp"
+#include "runtime/base/text/text_table.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/stacks/plan_runner.hpp"
+#include "runtime/cli/commands/stacks/stack_views.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
+#include "runtime/cli/core/braces.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
+
+namespace blixard::cli {
+namespace {
+
+constexpr std::array stack_path_arg{
+    arg_spec{.name = "PATH", .kind = completes::file, .optional = true, .several = true}};
+
+constexpr std::array<flag_spec, 8> stack_flags_with(flag_spec last) {
+  return {
+      {{.name = "--prune", .help = "delete the stack's objects that the files no longer declare"},
+       {.name = "--adopt", .help = "take over declared objects that belong to no stack"},
+       {.name = "--adopt-from",
+        .value = "STACK",
+        .help = "take over declared objects that belong to this other stack"},
+       {.name = "--replace",
+        .value = "VM",
+        .help =
+            "create this VM again if it cannot be changed in place; the old one goes to the trash",
+        .repeated = true},
+       {.name = "--delete-data", .help = "also delete disks that the trash cannot keep"},
+       {.name = "--restart",
+        .help = "restart VMs whose changes need it, one VM of an anti-affinity group at a time"},
+       {.name = document_flag,
+        .value = "FILE",
+        .help = "local file with the whole stack, instead of PATH; it cannot refer to other "
+                "files or to variables",
+        .kind = completes::file},
+       last}};
+}
+constexpr auto stack_diff_flags =
+    stack_flags_with({.name = "--exit-code", .help = "exit with code 9 if there are changes"});
+constexpr auto stack_apply_flags = stack_flags_with(yes);
+constexpr std::array stack_export_flags{
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "export only this tenant, with the networks and images that it uses",
+              .kind = completes::name},
+    flag_spec{.name = "--stack",
+              .value = "NAME",
+              .help = "export only this stack, as NAME or TENANT/NAME",
+              .kind = completes::name}};
+
+constexpr std::uint32_t stack_read_timeout_ms = 60'000;
+constexpr std::uint32_t stack_patience_ms = 15 * 60'000;  // without --timeout
+
+tl::expected<stack_definition, error> stack_named_by(const invocation& i) {
+  const auto document = i.value(document_flag);
+  if (i.args.empty() == !document)
+    return build::refuse(i.spec->name() + " needs either a PATH or --document",
+                         "such as " + std::string{i.spec->example});
+  if (!document) return read_local_stack(i.args);
+  const bool is_inline = i.texts.contains(*document);
+  return text_of_file(i, document_flag, *document).and_then([&](std::string text) {
+    return parse_stack(
+        std::array{stack_source{is_inline ? "document" : *document, std::move(text)}}, nullptr);
+  });
+}
+
+tl::expected<plan_options, error> plan_options_of(const invocation& i,
+                                                  const stack_definition& stack) {
+  plan_options out{.prune = i.has("--prune"),
+                   .adopt = i.has("--adopt"),
+                   .adopt_from = i.value("--adopt-from").value_or(""),
+                   .restart = i.has("--restart"),
+                   .deletes_data = i.has("--delete-data")};
+  for (const auto& word : i.values("--replace")) {
+    const auto names = expand_braces(word);
+    if (!names || out.replace.size() > stack_objects_max)
+      return build::refuse("--replace: " + build::quoted(word) + " is not the name of a VM");
+    for (const auto& name : *names) {
+      const std::string own{tenant_in(name)};
+      out.replace.insert({pb::ObjectRef::VM, own.empty() ? stack.tenant : own,
+                          own.empty() ? name : name.substr(own.size() + 1)});
+    }
+  }
+  return out;
+}
+
+/// Runs `diff` and `apply`.
+class stack_procedure final : public procedure {
+ public:
+  explicit stack_procedure(const procedure_plan& plan)
+      : inv_(plan.inv),
+        asks_(plan.who == caller::person && !plan.inv.has("--yes")),
+        read_timeout_ms_(plan.timeout_ms),
+        patience_ms_(plan.inv.has("--timeout") ? plan.timeout_ms : stack_patience_ms) {}
+
+  task::step start(task_clock /*now*/) override {
+    if (asks_ && inv_.spec->verb == "apply" && std::ranges::count(inv_.args, "-") != 0)
+      return finish_with(make_error(errc::invalid_argument,
+                                    "apply cannot ask while it reads standard input", "add --yes"));
+    auto stack = stack_named_by(inv_);
+    auto options = stack.and_then([&](const auto& read) { return plan_options_of(inv_, read); });
+    if (!options) return finish_with(options.error());
+    stack_ = std::move(*stack);
+    options_ = std::move(*options);
+    return counted(cluster_.start(read_timeout_ms_));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    if (runner_) return ended(runner_->on_reply(r, now, which - runner_offset_));
+    if (plan_) return on_dry_run(result_of(r), now);
+    if (auto next = cluster_.on_reply(r, which)) return counted(std::move(*next));
+    if (cluster_.level() < stacks_level) return finish_with(feature_level_error());
+    planner_.emplace(stack_, cluster_, options_);
+    return on_timer(now);
+  }
+
+  task::step on_timer(task_clock now) override {
+    if (runner_) return ended(runner_->on_timer(now));
+    if (plan_ && !asks_) return carry_out(now);
+    if (plan_) {
+      asked_ms_ = now.mono_ms;
+      return {.what = task::step::kind::ask, .question = "Apply these changes?"};
+    }
+    auto made = planner_->proceed();
+    if (!made) return finish_with(made.error());
+    plan_ = std::move(*made);
+    return plan_ ? dry_run() : task::step{.what = task::step::kind::wait};
+  }
+
+  /// If a person has read the plan, another dry run finds what has changed meanwhile, before
+  /// anything is touched.
+  task::step on_confirmation(bool yes_given, task_clock now) override {
+    constexpr std::uint64_t immediate_ms = 20;
+    if (!yes_given) return finish_with(make_error(errc::cancelled, "nothing was changed"));
+    is_confirmed_ = true;
+    return now.mono_ms - asked_ms_ < immediate_ms ? carry_out(now) : dry_run();
+  }
+
+  [[nodiscard]] std::string background_hint() const override {
+    return runner_ ? runner_->background_hint() : std::string{};
+  }
+
+ private:
+  task::step counted(task::step next) {
+    requests_ += next.send.size();
+    return next;
+  }
+
+  /// Even an empty dry run is sent, so that `diff` requires the role that `apply` does.
+  task::step dry_run() {
+    pb::Query query;
+    auto& commands = *query.mutable_trials()->mutable_commands();
+    tried_.clear();
+    for (const auto& [stage, steps] : plan_->stages)
+      for (const auto& step : steps)
+        if (!step.trial.empty()) {
+          *commands.Add() = step.trial;
+          tried_.push_back(&step);
+        }
+    if (constexpr auto bytes_max = limits::frame_max_bytes - limits::MiB;
+        query.ByteSizeLong() > bytes_max)
+      return finish_with(make_error(errc::too_large,
+                                    "the changes have more than " + format_size(bytes_max),
+                                    "apply the stack in parts"));
+    return counted(send_one(
+        build::make_request(frame_kind::query, query,
+                            {.timeout_ms = std::max(read_timeout_ms_, stack_read_timeout_ms)})));
+  }
+
+  [[nodiscard]] std::string outcome_text() const {
+    return running_.stages.empty() ? "; nothing was changed" : "; no VM was changed";
+  }
+
+  [[nodiscard]] error dry_run_error(const command_result& got) const {
+    if (!got.answer || !got.answer->has_trials()) return got.failure;
+    const auto& id = tried_.at(static_cast<std::size_t>(got.answer->trials().items_size()))->about;
+    auto why = got.failure;
+    if (got.answer->has_other_revision())
+      why = make_error(errc::conflict, "it has changed since the plan was made",
+                       "run the command again");
+    why.message = cluster_.nodes().in(why.message) + outcome_text();
+    if (!id.tenant.empty()) why.hint = hint_for_tenant(why.hint, id);
+    const auto declared = std::ranges::find(stack_.objects, id, &declared_object::id);
+    if (declared != stack_.objects.end()) return declared->is->locate(id, std::move(why));
+    why.message.insert(0, printable(id.label()) + ": ");
+    return why;
+  }
+
+  [[nodiscard]] static std::string hint_for_tenant(const std::string& hint, const object_id& id) {
+    const auto about = command_for("vm show", {pb::ObjectRef::VM, id.tenant, id.name}, {});
+    return hint_of(make_error(errc::ok, {}, hint), about ? &*about : nullptr);
+  }
+
+  task::step on_dry_run(const command_result& got, task_clock now) {
+    if (!got.ok()) return finish_with(dry_run_error(got));
+    for (std::size_t i = 0; const auto& result : got.answer->trials().items()) {
+      const auto& step = *tried_.at(i++);
+      auto& change = *plan_->summary.mutable_changes(step.change);
+      if (result.loses_data() && !options_.deletes_data)
+        return finish_with(
+            make_error(errc::invalid_state,
+                       step.about.label() +
+                           ": deleting it would destroy its data, because the trash is off "
+                           "or short of room" +
+                           outcome_text(),
+                       "--delete-data deletes it anyway"));
+      change.set_deletes_data(change.deletes_data() || result.loses_data());
+      if (step.about.kind != pb::ObjectRef::VM ||
+          (change.action() != pb::Plan::CREATE && change.action() != pb::Plan::REPLACE))
+        continue;
+      change.set_node(result.node());
+      change.set_node_name(cluster_.nodes().of(result.node()));
+    }
+    const bool has_changes = !plan_->summary.changes().empty();
+    plan_->summary.set_fails_check(has_changes && inv_.has("--exit-code"));
+    if (inv_.spec->verb == "diff") return finish_with(result_with(pb::Plan::PLANNED));
+    if (is_confirmed_ || !has_changes) return carry_out(now);
+    return {.what = task::step::kind::wait, .result = result_with(pb::Plan::PREVIEW)};
+  }
+
+  /// The size of a new image is known only after its download, so the rest is then tried again.
+  task::step carry_out(task_clock now) {
+    auto& stages = plan_->stages;
+    const auto is_download = [](const plan_step& step) { return step.command.has_value(); };
+    const auto prepare = stages.find({plan_phase::prepare});
+    const bool downloads =
+        prepare != stages.end() && std::ranges::any_of(prepare->second, is_download);
+    running_.stages.clear();
+    while (!stages.empty() && (!downloads || stages.begin()->first.phase <= plan_phase::prepare))
+      running_.stages.insert(stages.extract(stages.begin()));
+    is_confirmed_ = true;
+    runner_offset_ = requests_;
+    runner_.emplace(running_, patience_ms_);
+    return ended(runner_->start(now));
+  }
+
+  task::step ended(task::step next) {
+    if (next.what != task::step::kind::finish) return counted(std::move(next));
+    runner_.reset();
+    if (next.result->ok() && !plan_->stages.empty()) return dry_run();
+    auto end = result_with(next.result->ok() ? pb::Plan::APPLIED : pb::Plan::PLANNED);
+    end.failure = next.result->failure;
+    return finish_with(std::move(end));
+  }
+
+  [[nodiscard]] command_result result_with(pb::Plan::Status status) const {
+    auto answer = std::make_shared<pb::Answer>();
+    *answer->mutable_plan() = plan_->summary;
+    answer->mutable_plan()->set_status(status);
+    return {.answer = std::move(answer)};
+  }
+
+  const invocation inv_;
+  const bool asks_;
+  const std::uint32_t read_timeout_ms_;
+  const std::uint32_t patience_ms_;
+  stack_definition stack_;
+  plan_options options_;
+  cluster_objects cluster_;
+  std::optional<stack_planner> planner_;
+  std::optional<stack_plan> plan_;
+  std::vector<const plan_step*> tried_;  // the steps of the dry run
+  stack_plan running_;                   // the stages that have been handed to the runner
+  std::optional<plan_runner> runner_;
+  std::size_t requests_ = 0;
+  std::size_t runner_offset_ = 0;  // the number of the runner's first request
+  std::uint64_t asked_ms_ = 0;
+  bool is_confirmed_ = false;
+};
+
+class export_procedure final : public procedure {
+ public:
+  explicit export_procedure(const procedure_plan& plan)
+      : filter_{plan.inv.value("--tenant").value_or(""), plan.inv.value("--stack").value_or("")},
+        timeout_ms_(plan.timeout_ms) {
+    if (!filter_.stack.empty() && !filter_.tenant.empty() && tenant_in(filter_.stack).empty())
+      filter_.stack = shown_name(filter_.tenant, filter_.stack);
+  }
+
+  task::step start(task_clock /*now*/) override { return cluster_.start(timeout_ms_); }
+
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
+    if (auto next = cluster_.on_reply(r, which)) return std::move(*next);
+    std::set<std::string> stacks;
+    for (const auto& [id, object] : cluster_.all()) stacks.insert(object.meta.stack());
+    if (filter_.stack.empty() || stacks.contains(filter_.stack))
+      return finish_with(result_of_text(export_text(cluster_, filter_)));
+    name_list known;
+    for (const auto& name : stacks)
+      if (!name.empty()) known.add(name);
+    return finish_with(make_error(errc::not_found,
+                                  "there is no stack " + build::quoted(filter_.stack),
+                                  known.empty() ? "" : "the stacks are " + known.text()));
+  }
+
+ private:
+  export_filter filter_;
+  const std::uint32_t timeout_ms_;
+  cluster_objects cluster_;
+};
+
+template <class Procedure>
+std::unique_ptr<procedure> make_stack_procedure(const procedure_plan& plan) {
+  return std::make_unique<Procedure>(plan);
+}
+
+/// The procedures send the requests. This one only tells whether the command changes anything.
+template <frame_kind Kind>
+build::result stack_request(const invocation& /*i*/, const request_context& c) {
+  pb::Query query;
+  query.mutable_trials();
+  return build::make_request(Kind, query, c);
+}
+
+}  // namespace
+
+const resource& stack_resource() {
+  static const resource all{
+      .commands =
+          {{"", "diff", stack_path_arg, stack_diff_flags,
+            "show what applying the stack's files would change", "diff shop.yaml", action::request,
+            stack_request<frame_kind::query>, make_stack_procedure<stack_procedure>},
+           {"", "apply", stack_path_arg, stack_apply_flags,
+            "make the cluster match the stack's files", "apply shop.yaml --prune", action::request,
+            stack_request<frame_kind::command>, make_stack_procedure<stack_procedure>},
+           {"", "export", no_args, stack_export_flags,
+            "print the cluster's objects as a stack file", "export --tenant shop", action::request,
+            stack_request<frame_kind::query>, make_stack_procedure<export_procedure>}},
+      .views = {
+          plain_view<&pb::Answer::plan, stack_plan_text, plan_json>(pb::Answer::kPlanFieldNumber)}};
+  return all;
+}
+
+}  // namespace blixard::cli

@@ -1,0 +1,339 @@
+// Plans one VM: its creation, its changes, its replacement, its state and its restart.
+#include <algorithm>
+#include <array>
+
+#include "messages/domain/vm_health.hpp"
+#include "messages/domain/vm_job.hpp"
+#include "messages/domain/vm_pending.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "runtime/cli/commands/stacks/object_plan.hpp"
+#include "runtime/cli/commands/vm/next_start.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::cli {
+namespace {
+
+using model::effect;
+
+const key_spec& vm_key_named(std::string_view name) {
+  return *section_of(pb::ObjectRef::VM).key(name);
+}
+
+/// Returns the length of the longest chain of declared VMs that this one starts after. The cluster
+/// refuses a cycle, and a chain as long as the limit.
+int start_depth(plan_context& context, const object_id& vm, int calls = 0) {
+  constexpr int calls_max = 1000;
+  const auto declared = context.declared.find(vm);
+  if (declared == context.declared.end() || calls == calls_max) return -1;
+  const auto [known, is_new] = context.start_depths.try_emplace(vm, 0);
+  const auto after = declared->second->values.find("after");
+  if (is_new && after != declared->second->values.end())
+    for (const auto& name : after->second)
+      known->second =
+          std::max(known->second, 1 + start_depth(context, {vm.kind, vm.tenant, name}, calls + 1));
+  return known->second;
+}
+
+/// Returns the VM's state in the words of the key `state`.
+std::string declared_state_of(const pb::Vm& vm) {
+  if (vm.has_suspension()) return "suspended";
+  if (vm.desired() == pb::DESIRED_PAUSED) return "paused";
+  if (vm.desired() == pb::DESIRED_STOPPED)
+    return vm.why().code() == pb::Why::FINISHED ? "finished" : "stopped";
+  return vm.phase() == pb::PHASE_FAILED ? "failed" : "running";
+}
+
+/// Returns the value with which `vm set` restores the default of a setting that has no undo flag.
+std::string reset_value_of(const key_spec& key) {
+  for (const auto& choice : split_choices(key.of_vm->choices))
+    if (choice.ends_with("=0")) return choice.substr(0, choice.find('='));
+  return key.by_default.empty() ? std::string{key.of_vm->none} : key.by_default;
+}
+
+/// Changing the first key requires or resets the second.
+constexpr auto linked_keys =
+    std::to_array<std::pair<std::string_view, std::string_view>>({{"initrd", "kernel"},
+                                                                  {"kernel", "initrd"},
+                                                                  {"anti_affinity", "max_per_node"},
+                                                                  {"anti_affinity", "soft"},
+                                                                  {"anti_affinity", "spread"},
+                                                                  {"network", "ip"},
+                                                                  {"network", "mac"}});
+
+class vm_planner {
+ public:
+  explicit vm_planner(object_plan& plan) : plan_(plan), context_(plan.context) {
+    const auto given = value_in(plan.declared->values, "state");
+    state_ = given.empty() ? "running" : given;
+    is_state_given_ = !given.empty();
+  }
+
+  build::checked run() {
+    if (const auto choices = vm_key_named("state").flag.choices;
+        std::ranges::count(split_choices(choices), state_) == 0)
+      return plan_.refusal("state: " + build::quoted(state_) + " is not a valid choice",
+                           "one of running, stopped, any", errc::invalid_argument);
+    if (plan_.existing == nullptr) return create(plan_.creation_values());
+    keep_inherited_settings();
+    const auto fixed = unchangeable_settings();
+    // User data and a user's account exclude each other.
+    if (fixed.empty() && omits("user_data") &&
+        (plan_.changes("user") || plan_.changes("password_hash")))
+      return secret_refusal("user_data");
+    if (fixed.empty() && omits("password_hash") && plan_.changes("user_data"))
+      return secret_refusal("password_hash");
+    if (fixed.empty()) return change(*plan_.existing->vm);
+    if (context_.options.replace.contains(plan_.id)) return replace();
+    return plan_.refusal(fixed + " cannot be changed in place",
+                         "--replace " + shown_name(plan_.id.tenant, plan_.id.name) +
+                             " creates the VM again, and moves the old one to the trash");
+  }
+
+ private:
+  /// A clone has settings from its snapshot, and a restored VM no image of its own.
+  void keep_inherited_settings() {
+    const auto& spec = plan_.existing->vm->spec();
+    const auto* image = context_.cluster.image(spec.image());
+    const bool is_clone =
+        spec.image().find('@') != std::string::npos || (image && image->has_source());
+    const auto keep = [&](const char* key) {
+      plan_.wanted.erase(key);
+      if (plan_.current.contains(key)) plan_.wanted[key] = plan_.current[key];
+    };
+    const auto is_omitted = [&](const char* key) { return !plan_.declared->values.contains(key); };
+    for (const char* key : {"kernel", "initrd", "append", "tpm", "os", "hardware", "stop_timeout"})
+      if (is_clone && is_omitted(key)) keep(key);
+    for (const char* key : {"vcpus", "memory", "cpu"})
+      if (image != nullptr && image->has_memory() && is_omitted(key)) keep(key);
+    if (is_temporary_image(spec.image())) keep("image");
+    if (!plan_.current.contains("backend")) keep("backend");  // no node has chosen one yet
+    // The cluster gives a disk two replicas, unless it cannot be replicated.
+    if (is_omitted("replicas") && spec.disk_bytes() != 0 && spec.backend() != pb::BACKEND_PROCESS)
+      plan_.wanted["replicas"] = {"2"};
+    plan_.list_settings();
+  }
+
+  [[nodiscard]] std::string unchangeable_settings() const {
+    const auto& vm = *plan_.existing->vm;
+    std::string out;
+    for (const auto& setting : plan_.change.settings()) {
+      const auto& key = setting.key();
+      const auto when = vm_key_named(key).of_vm->change;
+      const bool is_fixed =
+          (when == effect::never && key != "pool") ||
+          (when == effect::first_boot &&
+           (has_read_seed(vm) || (setting.is_secret() && !plan_.wanted.contains(key)))) ||
+          (key == "command" && setting.before().empty() != setting.after().empty()) ||
+          (key == "disk" &&
+           (vm.spec().disk_bytes() == 0 || bytes_in(plan_.wanted, key) < vm.spec().disk_bytes()));
+      if (is_fixed)
+        out += (out.empty() ? "" : ", ") + key + (key == "disk" ? " (it can only grow)" : "");
+    }
+    return out;
+  }
+
+  build::checked create(settings values) {
+    // An interrupted run may have begun to delete a VM with this name.
+    if (const auto* old = context_.cluster.find(plan_.id); old && plan_.existing == nullptr) {
+      if (auto ok = plan_vm_deletion(plan_); !ok) return ok;
+      plan_.change.set_action(pb::Plan::CREATE);
+    }
+    const bool starts_later = state_ != "stopped" && context_.vms_with_disks.contains(plan_.id);
+    if (state_ == "stopped" || starts_later) values["stopped"] = {"true"};
+    if (is_state_given_) note_state({});
+    auto ok = plan_.run({plan_phase::vms, start_depth(context_, plan_.id), 2}, "vm create", values);
+    if (ok && starts_later) ok = plan_.run({plan_phase::start}, "vm start");
+    if (state_ != "stopped") await_running();
+    return ok;
+  }
+
+  [[nodiscard]] bool omits(const char* key) const {
+    return plan_.current.contains(key) && !plan_.declared->values.contains(key);
+  }
+
+  [[nodiscard]] tl::unexpected<error> secret_refusal(const std::string& key) const {
+    return plan_.refusal("it would lose its " + key + ", which the file omits",
+                         "add the secret, or `" + key + ": \"\"` to do without it");
+  }
+
+  /// The new VM has only what the file says, so that a later run can still create it. Even the
+  /// trash does not keep secrets.
+  build::checked replace() {
+    for (const char* key : {"env", "password_hash", "user_data"})
+      if (omits(key)) return secret_refusal(key);
+    for (const auto& [key, usual] : {std::pair{"disk", ""},
+                                     {"pool", "default"},
+                                     {"firmware", "bios"},
+                                     {"uuid", ""},
+                                     {"ip", ""},
+                                     {"mac", ""}})
+      if (omits(key) && value_in(plan_.current, key) != usual) plan_.wanted.erase(key);
+    plan_.list_settings();
+    for (const auto& disk : plan_.existing->vm->disks())
+      if (const object_id id{pb::ObjectRef::DISK, plan_.id.tenant, disk.name()};
+          context_.cluster.find(id) != nullptr && !context_.declared.contains(id))
+        context_.plan.summary.add_notes(id.label() + " is not declared, and will be detached");
+    if (auto ok = plan_vm_deletion(plan_); !ok) return ok;
+    plan_.change.set_action(pb::Plan::REPLACE);
+    is_state_given_ = false;
+    return create(plan_.creation_values());
+  }
+
+  /// Returns the flags of `vm set`. A list is replaced, and not merged with the VM's.
+  [[nodiscard]] settings set_values() const {
+    settings out;
+    for (const auto& setting : plan_.change.settings()) {
+      const auto& key = vm_key_named(setting.key());
+      if (key.of_vm == nullptr || key.name == "disk" || key.name == "pool") continue;
+      const auto undo = key.of_vm->clear.flag;
+      const auto values = plan_.wanted.find(key.name);
+      const bool is_removed = values == plan_.wanted.end();
+      if (!undo.empty() && (is_removed || key.of_vm->is_merged()))
+        out[key_of_flag(undo)] = {"true"};
+      if (!is_removed) out[key.name] = values->second;
+      if (is_removed && undo.empty()) out[key.name] = {reset_value_of(key)};
+    }
+    for (const auto& [one, other] : linked_keys)
+      if (const auto values = plan_.declared->values.find(other);
+          out.contains(one) && values != plan_.declared->values.end())
+        out[std::string{other}] = values->second;
+    if (out.contains("no_anti_affinity"))
+      for (const char* key : {"max_per_node", "no_soft", "no_spread"}) out.erase(key);
+    if (value_in(out, "kernel").empty()) out.erase("initrd");
+    if (value_in(out, "tpm") == "false") out.erase("no_tpm");
+    return out;
+  }
+
+  /// Marks the settings that the running VM does not get at once, and returns the latest effect.
+  effect mark_restarts() {
+    auto latest = effect::immediately;
+    for (auto& setting : *plan_.change.mutable_settings()) {
+      const auto& key = setting.key();
+      const auto& row = *vm_key_named(key).of_vm;
+      const bool is_first_seed =
+          row.field.starts_with("first_boot.") && !has_read_seed(*plan_.existing->vm);
+      const auto when = key == "pool"   ? effect::next_start
+                        : is_first_seed ? effect::when_stopped
+                                        : row.change;
+      if (when == effect::immediately) continue;
+      setting.set_restart(when == effect::when_possible ? pb::Plan::MAY_NEED_RESTART
+                                                        : pb::Plan::NEEDS_RESTART);
+      latest = std::max(latest, when);
+    }
+    return latest;
+  }
+
+  build::checked set(plan_stage stage) {
+    build::checked ok;
+    if (const auto values = set_values(); !values.empty()) ok = plan_.run(stage, "vm set", values);
+    ++stage.part;
+    // The VM's own disk has the VM's name.
+    if (ok && plan_.changes("pool"))
+      ok = plan_.run(stage, "disk move", {{"pool", plan_.wanted["pool"]}});
+    if (ok && plan_.changes("disk"))
+      ok = plan_.run(stage, "disk set", {{"size", plan_.wanted["disk"]}});
+    return ok;
+  }
+
+  build::checked change(const pb::Vm& vm) {
+    const auto has = declared_state_of(vm);
+    const bool has_changes = !plan_.change.settings().empty();
+    const bool stops = state_ == "stopped" && vm.desired() != pb::DESIRED_STOPPED;
+    // A job that has ended is not run again, unless the file says so.
+    const bool has_ended =
+        has == "finished" || (has == "failed" && vm.spec().restart().when() == pb::RESTART_NEVER);
+    const bool starts = state_ == "running" && has != "running" && (!has_ended || is_state_given_);
+    const bool keeps_running =
+        (!stops && (has == "running" || has == "paused")) || (has == "suspended" && starts);
+    const auto latest = keeps_running ? mark_restarts() : effect::immediately;
+    const bool restarts = context_.options.restart && keeps_running &&
+                          (has == "running" || starts) &&
+                          (latest != effect::immediately || has_pending_changes(vm));
+    // With `any`, the run after an interrupted one would not start the VM again.
+    if (latest >= effect::when_stopped && (!restarts || state_ == "any"))
+      return plan_.refusal("some of its changes are possible only while it is stopped",
+                           "with `state: running`, --restart stops the VM for them");
+    build::checked ok;
+    if (stops)
+      ok = stop({plan_phase::stop});
+    else if (vm.phase() == pb::PHASE_STOPPING && !vm.has_suspension())
+      plan_.await({plan_phase::stop, 0, 1}, plan_.id, vm_goal::stopped);
+    if (ok && latest < effect::when_stopped)
+      ok = set({plan_phase::vms, start_depth(context_, plan_.id)});
+    if (ok && starts)
+      ok = plan_.run({plan_phase::start},
+                     has == "paused" || has == "suspended" ? "vm resume" : "vm start");
+    if (restarts && has == "suspended") {
+      plan_.await({plan_phase::start, 1}, plan_.id, vm_goal::running);
+      plan_.can_be_tried = false;
+    }
+    if (ok && restarts) ok = restart(latest, has_pending_changes(vm));
+    if (stops || starts) note_state(has);
+    const bool will_run = starts || (!stops && has == "running" && state_ == "running");
+    if (will_run && (has_changes || starts || !is_running_healthy(vm))) await_running();
+    if (will_run && !restarts) group().others.push_back(plan_.id);
+    if (keeps_running && !restarts && (latest == effect::next_start || has_pending_changes(vm)))
+      context_.pending.add(shown_name(vm.spec()));
+    return ok;
+  }
+
+  build::checked stop(plan_stage stage) {
+    plan_.await({stage.phase, stage.round, stage.part + 1}, plan_.id, vm_goal::stopped);
+    return plan_.run(stage, "vm stop");
+  }
+
+  /// Round N restarts the Nth VM of each anti-affinity group. VMs of no group are all in the first.
+  build::checked restart(effect latest, bool is_pending) {
+    const int round = plan_.wanted.contains("anti_affinity") ? group().restarted++ : 0;
+    const auto part = [&](int n) { return plan_stage{plan_phase::restart, round, n}; };
+    plan_.change.set_restarts(true);
+    plan_.await(part(6), plan_.id, vm_goal::running);
+    if (latest >= effect::when_stopped)
+      return stop(part(1)).and_then([&] { return set(part(3)); }).and_then([&] {
+        return plan_.run(part(5), "vm start");
+      });
+    plan_.await(part(0), plan_.id, vm_goal::updated);
+    return plan_.run(part(1), "vm restart").map([&] {
+      plan_.last_step().only_if_pending = latest != effect::next_start && !is_pending;
+    });
+  }
+
+  plan_context::vm_group& group() {
+    return context_.groups[{plan_.id.tenant, value_in(plan_.wanted, "anti_affinity")}];
+  }
+
+  void await_running() { plan_.await({plan_phase::await}, plan_.id, vm_goal::running); }
+
+  void note_state(const std::string& before) {
+    auto& setting = *plan_.change.add_settings();
+    setting.set_key("state");
+    if (!before.empty()) setting.add_before(before);
+    setting.add_after(state_);
+  }
+
+  object_plan& plan_;
+  plan_context& context_;
+  std::string state_;
+  bool is_state_given_ = false;
+};
+
+}  // namespace
+
+bool has_pending_changes(const pb::Vm& vm) {
+  return !next_start_text(vm).empty() || std::ranges::any_of(vm.disks(), [](const pb::Disk& disk) {
+    return disk.guest_bytes() != 0 || std::ranges::any_of(disk.copies(), &pb::Disk::Copy::has_move);
+  });
+}
+
+build::checked plan_vm(object_plan& vm) { return vm_planner{vm}.run(); }
+
+build::checked plan_vm_deletion(object_plan& vm) {
+  vm.change.set_action(pb::Plan::DELETE);
+  vm.context.deleted_vms.insert(vm.id);
+  vm.await({plan_phase::delete_vms, 1}, vm.id, vm_goal::deleted);
+  // An interrupted run may have begun the deletion.
+  return vm.existing == nullptr ? build::checked{} : vm.run({plan_phase::delete_vms}, "vm delete");
+}
+
+}  // namespace blixard::cli

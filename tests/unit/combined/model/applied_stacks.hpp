@@ -1,0 +1,103 @@
+// Runs `diff`, `apply` and `export` against a state machine whose nodes do at once what they are
+// told.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "runtime/cli/core/format.hpp"
+#include "runtime/cli/core/task.hpp"
+#include "tests/unit/combined/model/typed_commands.hpp"
+
+namespace blixard::model {
+
+class applied_stacks : public typed_commands {
+ public:
+  using typed_commands::f;
+
+  /// Runs a command, whose --document is `text`. Returns the output or the error for people.
+  std::string stack(const std::string& line, const std::string& text = {}) {
+    auto inv = *cli::parse_command(*cli::split_words(line + (text.empty() ? "" : " --document x")));
+    inv.texts["x"] = text;
+    cli::task work{inv, {}, 1000};
+    std::deque<std::string> answers;
+    std::size_t which = 0;
+    std::string out;
+    for (auto step = work.start(now_);;) {
+      if (step.result) out += step.result->ok() ? cli::render_text(*step.result, inv) : "";
+      if (step.what == cli::task::step::kind::finish)
+        return step.result->ok() ? out : cli::render_failure(*step.result, nullptr);
+      for (const auto& r : step.send) {
+        if (r.kind != frame_kind::query && commands_left-- == 0) return "interrupted";
+        answers.push_back(answer_to(r).SerializeAsString());
+      }
+      if (step.what == cli::task::step::kind::ask) {
+        if (while_asking) while_asking();
+        now_.mono_ms += 1000;
+        step = work.on_confirmation(true, now_);
+      } else if (answers.empty()) {
+        now_.mono_ms += step.wait_ms;
+        settle();
+        step = work.on_timer(now_);
+      } else {
+        step = work.on_reply(std::as_bytes(std::span{answers.front()}), now_, which++);
+        answers.pop_front();
+      }
+    }
+  }
+
+  /// Lets the nodes report that the VMs are as they should be.
+  void settle() {
+    for (const auto& vm : f.sm.vms_after({}, SIZE_MAX)) {
+      const bool starts = vm->phase() == pb::PHASE_SCHEDULED;
+      if (!starts && vm->phase() != pb::PHASE_STOPPING && vm->phase() != pb::PHASE_DELETING &&
+          vm->taken_index() >= vm->set_index())
+        continue;
+      const auto& name = vm->spec().name();
+      const bool runs = vm->desired() == pb::DESIRED_RUNNING;
+      pb::VmReport::One one;
+      one.set_vm(vm->id());
+      one.set_generation(vm->generation());
+      one.set_backend(vm->spec().has_process() ? pb::BACKEND_PROCESS : pb::BACKEND_QEMU);
+      one.set_phase(!runs                    ? pb::PHASE_STOPPED
+                    : failing.contains(name) ? pb::PHASE_FAILED
+                                             : pb::PHASE_RUNNING);
+      one.set_pid(one.phase() == pb::PHASE_RUNNING ? 1 : 0);
+      one.set_gone(vm->desired() == pb::DESIRED_DELETED);
+      one.set_set_index(vm->set_index());
+      one.set_health(pb::HEALTH_WELL);
+      if (starts) one.set_started_index(f.sm.applied_index().value());
+      if (starts) started.back().push_back(name);
+      if (vm->node() != 0) f.report(vm->node(), one);
+    }
+    if (!started.back().empty()) started.emplace_back();
+  }
+
+  std::int64_t commands_left = -1;  // the client is interrupted before the next one
+  std::function<void()> while_asking;
+  std::set<std::string> failing;                      // VMs that do not start
+  std::vector<std::vector<std::string>> started{{}};  // the VMs that were starting together
+
+ private:
+  pb::Answer answer_to(const cli::request& r) {
+    pb::Command command;
+    pb::Query query;
+    if (r.kind != frame_kind::query)
+      return parse(command, r.body) ? run_with_ids(command) : pb::Answer{};
+    EXPECT_TRUE(parse(query, r.body));
+    if (query.has_cluster_status())
+      return from_text<pb::Answer>("status { level: " + std::to_string(limits::level) + " }");
+    if (!query.has_trials()) return f.ask(query);
+    std::vector<pb::Command> all;
+    for (const auto& bytes : query.trials().commands())
+      EXPECT_TRUE(all.emplace_back().ParseFromString(bytes));
+    return f.sm.view().dry_run(all);
+  }
+
+  cli::task_clock now_{1, 1234};
+};
+
+}  // namespace blixard::model
