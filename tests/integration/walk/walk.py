@@ -17,6 +17,7 @@ import typing
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import backup_steps  # noqa: E402,F401  (registers its operations)
+import stack_steps  # noqa: E402,F401
 import steps  # noqa: E402
 from expected import SLOTS, World  # noqa: E402
 from rig import Mismatch, Rig  # noqa: E402

@@ -1,0 +1,44 @@
+"""The operations of the walk that export, apply and rename. See steps.py."""
+import json
+
+from rig import Mismatch
+from step import Refused
+from steps import operation
+
+
+def exported(s):
+    file = s.rig.directory / "stack.yaml"
+    file.write_text(s.rig.read("export")["text"])
+    return str(file)
+
+
+@operation
+def export_and_diff(s):
+    """Whatever has happened to the VMs, their export describes them."""
+    s.settle()
+    if changes := s.attempt("diff", exported(s))["changes"]:
+        raise Mismatch("an export differs from its cluster", json.dumps(changes))
+
+
+@operation
+def apply_label(s):
+    """Changes one label through a file that declares the VM as `vm show` describes it."""
+    if not s.vm or s.world.state_of(s.slot) == "in trash":
+        raise Refused
+    s.settle()
+    shown = s.shown()
+    label = [f"n={s.random.randrange(100)}"]
+    declared = {**shown["settings"], "label": label, "state": "any", "tenant": shown["tenant"]}
+    declared.update({"image": shown["base_image"]} if shown["base_image"] else {})
+    file = s.rig.directory / "stack.json"
+    file.write_text(json.dumps({"vms": {shown["name"]: declared}}))
+    s.attempt("apply", str(file), row="vm set")
+    after = s.shown()["settings"]
+    if after != {**shown["settings"], "label": label}:
+        raise Mismatch("`apply` has changed other settings", f"{shown['settings']} became {after}")
+
+
+@operation
+def rename_and_back(s):
+    s.act("vm rename", "renamed", may=["task in progress"])
+    s.attempt("vm", "rename", "renamed", s.slot.name, "--tenant", s.slot.tenant)
