@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Drives the API with generic tools: Ansible's `uri` module, and a client generated from the OpenAPI description."""
+"""Drives the API with generic tools: Ansible, and a client generated from the OpenAPI description."""
 import json
 import pathlib
 import re
@@ -9,7 +9,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
-from harness import SharedCluster, environment, eventually, full, main, run  # noqa: E402
+from harness import BIN, SharedCluster, environment, eventually, full, main, run  # noqa: E402
 
 GENERATOR = ("oazapfts@6.3.0", "@oazapfts/runtime@1.0.4", "typescript@5.8.3")
 PROGRAM = """
@@ -51,6 +51,20 @@ class Tools(SharedCluster):
         self.assertEqual((changed, network["subnet"], vm["nics"][0]["network"]), ("2", "10.88.0.0/24", "shop"))
         self.assertIn("8080", str(vm["publish"]))
         self.assertEqual(play(), ("0", vm, network))
+
+    def test_the_inventory_groups_running_vms_by_tenant_label_and_node(self):
+        node = self.nodes[0]
+        for name, *flags in (("shop/api", "--label", "app.tier=web", "--label", "note={{ 6 * 7 }}"), ("plain",)):
+            node.ok("vm", "create", name, "--command", "sleep 600", "--memory", "32M", *flags)
+            node.ok("wait", "vm", name)
+        node.ok("vm", "create", "idle", "--stopped")
+        env = {"BLIXARD_BIN": BIN, "BLIXARD_CONNECT": node.address, "HOME": str(self.directory), "LC_ALL": "C.UTF-8"}
+        script = str(HERE.parents[2] / "apps/package/ansible-inventory")
+        found = json.loads(self.run_ok("ansible-inventory", "-i", script, "--list", **env))
+        self.assertEqual([found[group]["hosts"] for group in ("tenant_shop", "label_app_tier_web")], [["api.shop"]] * 2)
+        self.assertEqual(sorted(found["node_1"]["hosts"]), ["api.shop", "plain"])
+        shown = self.run_ok("ansible", "-i", script, "api.shop", "-m", "debug", "-a", "var=blixard_labels.note", **env)
+        self.assertIn("{{ 6 * 7 }}", shown, "a label must not be evaluated")
 
     @full
     def test_a_generated_client_compiles_and_lists_vms(self):
