@@ -252,7 +252,7 @@ lease_value lease_page::read() const noexcept {
   for (int attempt = 0; attempt < 16; ++attempt) {
     const std::uint64_t sequence = load(p->sequence);
     const slot s = load_slot(p->slots[sequence & 1]);
-    if (s.crc != checksum(s)) continue;
+    if (s.crc != checksum(s) || load(p->sequence) != sequence) continue;
     if (s.boot != boot_) return {};
     return {s.incarnation, s.deadline_ns};
   }
