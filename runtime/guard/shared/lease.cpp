@@ -247,8 +247,8 @@ lease_value lease_page::current() const noexcept {
 lease_value lease_page::read() const noexcept {
   const auto* p = static_cast<const page*>(memory_);
   if (load(p->magic) != magic) return {};
-  // A slot is only overwritten by the publication after next, so a retry finds a stable slot unless
-  // the writer publishes continuously. In that case, "no lease" is the safe answer.
+  // A read counts only if nothing was published meanwhile, so a retry succeeds unless the writer
+  // publishes continuously. In that case, "no lease" is the safe answer.
   for (int attempt = 0; attempt < 16; ++attempt) {
     const std::uint64_t sequence = load(p->sequence);
     const slot s = load_slot(p->slots[sequence & 1]);
