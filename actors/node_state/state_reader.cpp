@@ -333,8 +333,8 @@ void state_reader::backup(const origin& from, const pb::Query& q, node_id forwar
 /// If this node has no lease, the answer to a stale read shows its VMs as frozen.
 state::list_options state_reader::list_options_for(const pb::Query& q) const {
   const auto ended = q.stale() ? lease_expired_at_ms() : std::nullopt;
-  const bool names_nodes = q.has_node_list() || q.has_vm_list() || q.has_task_list() ||
-                           q.has_task_show() || q.has_cluster_plan();
+  const bool names_nodes = q.has_node_list() || q.has_vm_list() || q.has_vm_search() ||
+                           q.has_task_list() || q.has_task_show() || q.has_cluster_plan();
   return {.without_lease = ended ? info_.self : node_id{},
           .since_ms = ended.value_or(0),
           .observer = names_nodes ? current_node_view(info_) : state::node_observer{},

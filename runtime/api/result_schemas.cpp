@@ -28,6 +28,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
      "vm show|vm create|vm set|vm rename|vm migrate|wait vm|disk attach|snapshot restore|"
      "vm undelete|backup restore"},
     {"VmList", "vms", "vm list"},
+    {"VmSearch", "vms", "vm search"},
     {"Explanation", "decision", "vm explain"},
     {"Output", "guest_output", "vm exec|wait job"},
     {"Copied", "guest_piece", "vm copy"},
@@ -261,7 +262,8 @@ void result_schemas::refer_to_named(json& schema) const {
 }
 
 json result_schemas::of(const cli::command_spec& command) const {
-  if (command.group == "vm" && !command.args.empty() && command.args.back().several)
+  if (command.group == "vm" && !command.args.empty() && command.args.back().several &&
+      command.verb != "search")
     return {{"anyOf", json::array({reference_to("schemas/Vm"), reference_to("schemas/EachVm")})}};
   const auto found = name_by_command_.find(command.name());
   if (found == name_by_command_.end()) return any_object();

@@ -263,8 +263,8 @@ tl::expected<bool, error> targets_several_vms(const invocation& inv) {
 }
 
 bool is_vm_batch(const invocation& inv) {
-  return selects_by_label(inv) ||
-         (inv.args.size() > 1 && inv.spec->group == "vm" && inv.spec->args.back().several);
+  return selects_by_label(inv) || (inv.args.size() > 1 && inv.spec->group == "vm" &&
+                                   inv.spec->args.back().several && inv.spec->verb != "search");
 }
 
 std::unique_ptr<procedure> make_several(const procedure_plan& plan) {

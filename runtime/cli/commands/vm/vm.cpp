@@ -12,6 +12,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/commands/cluster/stats.hpp"
 #include "runtime/cli/commands/cluster/top.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
@@ -85,6 +86,18 @@ constexpr std::array vm_list_flags{with_label,
                                    limit,
                                    after,
                                    stale};
+constexpr std::size_t search_terms_max = 32;
+constexpr std::string_view search_orders = "name|state|node|size|since";  // as pb::VmSearch::Order
+constexpr std::array search_args{arg_spec{.name = "TERM", .optional = true, .several = true}};
+constexpr std::array search_flags{
+    flag_spec{.name = "--sort",
+              .value = "BY",
+              .help = "property to sort by [name]",
+              .kind = completes::choice,
+              .choices = search_orders},
+    flag_spec{.name = "--reverse", .help = "reverse the order"},
+    flag_spec{.name = "--offset", .value = "N", .help = "skip this many matches [0]"}, limit,
+    stale};
 constexpr std::array rename_args{vm_arg[0], arg_spec{.name = "NEW_NAME", .kind = completes::name}};
 constexpr std::array rename_flags{tenant};
 constexpr std::array read_vm_flags{tenant, stale};
@@ -151,6 +164,28 @@ checked fill_list(const invocation& i, pb::VmList& list) {
   list.set_limit(*limit);
   list.set_after(i.value("--after").value_or(""));
   return {};
+}
+
+result vm_search(const invocation& i, const request_context& c) {
+  if (i.args.size() > search_terms_max)
+    return refuse("a search can have at most " + std::to_string(search_terms_max) + " terms");
+  const auto offset = number_flag(i, "--offset", {0, limits::vms_max}, 0);
+  if (!offset) return tl::unexpected(offset.error());
+  const auto limit = limit_flag(i);
+  if (!limit) return tl::unexpected(limit.error());
+  const auto orders = split_choices(search_orders);
+  const auto order = std::ranges::find(orders, i.value("--sort").value_or("name")) - orders.begin();
+  pb::Query query;
+  auto& search = *query.mutable_vm_search();
+  for (const auto& term : i.args) {
+    if (!is_utf8(term)) return refuse("the term " + build::quoted(term) + " is not UTF-8");
+    search.add_terms(term);
+  }
+  search.set_order(static_cast<pb::VmSearch::Order>(order));
+  search.set_reverse(i.has("--reverse"));
+  search.set_offset(static_cast<std::uint32_t>(*offset));
+  search.set_limit(*limit);
+  return read_request(query, i, c);
 }
 
 result vm_logs(const invocation& i, const request_context& c) {
@@ -247,6 +282,19 @@ json decision_json(const pb::Decision& d, std::string_view name, log_index index
           {"fix", d.fix()}};
 }
 
+json vms_json(const pb::VmItems& items, const invocation* inv) {
+  if (inv == nullptr || inv->spec->verb != "search")
+    return page_json("vms", items.vms(), vm_renderer(inv), items.truncated(), items.next());
+  auto out = list_json("vms", items.vms(), vm_renderer(inv));
+  out["truncated"] = items.truncated();
+  out["matching"] = items.counts().matching();
+  out["states"] = json::array();
+  for (const auto& one : items.counts().states())
+    out["states"].push_back({{"state", one.state()}, {"count", one.count()}});
+  out["degraded"] = items.counts().degraded();
+  return out;
+}
+
 /// For a console, the JSON also contains `next`, the cursor for `vm logs --after`.
 json lines_json(const command_result& r, const invocation* inv) {
   const auto& lines = r.answer->lines();
@@ -306,9 +354,7 @@ std::vector<view> vm_views() {
              return vms_text(r.answer->vms(), inv, columns);
            },
            [](const command_result& r, const invocation* inv) {
-             const auto& items = r.answer->vms();
-             return page_json("vms", items.vms(), vm_renderer(inv), items.truncated(),
-                              items.next());
+             return vms_json(r.answer->vms(), inv);
            }},
           {pb::Answer::kDecisionFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
@@ -364,6 +410,9 @@ const resource& vm_resource() {
            vm_import_command(),
            command_spec{"vm", "list", no_args, vm_list_flags, "list all VMs", "vm list",
                         action::request, vm_list, make_sorted_list},
+           command_spec{"vm", "search", search_args, search_flags,
+                        "find VMs by name, tenant, state, node, label or address",
+                        "vm search web running app=shop", action::request, vm_search},
            command_spec{"vm", "show", vm_arg, read_vm_flags,
                         "show a VM's settings, state and recent events", "vm show web",
                         action::request, vm_show, make_vm_show_with_stats},

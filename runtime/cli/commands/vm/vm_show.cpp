@@ -320,6 +320,11 @@ std::string vms_text(const pb::VmItems& items, const invocation& list, std::size
   if (items.vms().empty()) return "no VMs\n";
   std::vector<const pb::Vm*> rows;
   for (const auto& vm : items.vms()) rows.push_back(&vm);
+  if (items.has_counts())
+    return vm_rows(rows, list.names()).str(columns) +
+           (items.truncated() ? std::to_string(items.counts().matching()) +
+                                    " VMs match; use --offset to see more\n"
+                              : "");
   if (!list.has("--sort"))
     std::ranges::sort(rows, [](const pb::Vm* a, const pb::Vm* b) {
       if (a->spec().tenant() != b->spec().tenant()) return a->spec().tenant() < b->spec().tenant();

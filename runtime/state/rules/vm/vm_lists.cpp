@@ -33,10 +33,8 @@ class vm_listing final : public chunked_listing {
   vm_listing(const fleet& all, pb::VmList q, const list_options& options)
       : chunked_listing(pb::Answer::kVmsFieldNumber, page_size_for(q.limit())),
         names_(all.names()),
-        inventory_(all.publish()),
-        nodes_(names_of(all.inventory())),
-        q_(std::move(q)),
-        options_(options) {
+        presenter_(all, options),
+        q_(std::move(q)) {
     tenant_ = q_.tenant();
     if (!q_.after().empty()) seek_after(q_.after());
   }
@@ -53,7 +51,7 @@ class vm_listing final : public chunked_listing {
         more = true;
         return false;
       }
-      return !options_.caller_permissions.sees(spec.tenant()) || add(vm);
+      return !presenter_.is_visible(*vm) || add(vm);
     });
     return more;
   }
@@ -72,78 +70,28 @@ class vm_listing final : public chunked_listing {
   }
   /// Returns false if the answer is full.
   bool add(const vm_ptr& vm) {
-    const pb::Vm* shown = vm.get();
-    if (options_.without_lease && vm->node() == options_.without_lease.value() &&
-        should_be_up(*vm)) {
-      corrected_ = *vm;
-      show_without_lease(corrected_, options_.since_ms);
-      shown = &corrected_;
-    } else if (is_on_unresponsive_node(*vm)) {
-      corrected_ = *vm;
-      show_unreachable(corrected_, nodes_);
-      shown = &corrected_;
-    }
-    if (!matches_query(*shown)) return true;
-    encode(*shown);
-    if (!has_capacity(encoded_.size())) {
+    const auto& shown = presenter_.shown(*vm);
+    if (!matches_query(shown)) return true;
+    const auto encoded = presenter_.encode(shown);
+    if (!has_capacity(encoded.size())) {
       out().add_varint(pb::VmItems::kTruncatedFieldNumber, 1);
       out().add(pb::VmItems::kNextFieldNumber, last_);
       return false;
     }
-    std::copy(encoded_.begin(), encoded_.end(), add_item(encoded_.size()));
+    std::ranges::copy(encoded, add_item(encoded.size()));
     last_ = vm->spec().tenant() + "/" + vm->spec().name();
     return true;
-  }
-  [[nodiscard]] bool is_on_unresponsive_node(const pb::Vm& vm) const {
-    return options_.observer && vm.node() != 0 && should_be_up(vm) &&
-           !options_.observer(node_id{vm.node()}).answers;
   }
   [[nodiscard]] bool matches_query(const pb::Vm& vm) const {
     if (q_.node() != 0 && vm.node() != q_.node()) return false;
     return is_in_phases(vm, q_) && satisfies(vm.spec().labels(), q_.labels());
   }
-  /// Serializes the VM without its events, which only `vm show` returns. Copies the VM only if it
-  /// has a reason to turn into text, a replica on a removed node, or secrets that the caller may
-  /// not see.
-  void encode(const pb::Vm& vm) {
-    encoded_.clear();
-    const bool hides_secrets =
-        has_secrets(vm) && !options_.caller_permissions.changes(vm.spec().tenant());
-    if (hides_secrets || describe::has_reasons(vm) ||
-        (!vm.disks().empty() && has_removed_replica(*inventory_, vm.disks(0)))) {
-      described_ = vm;
-      show_removed_replicas(*inventory_, described_);
-      if (hides_secrets) redact_secrets(described_);
-      described_.clear_events();
-      describe::annotate(described_, nodes_);
-      described_.AppendToString(&encoded_);
-      return;
-    }
-    if (vm.events().empty()) {
-      vm.AppendToString(&encoded_);
-      return;
-    }
-    serialized_.clear();
-    vm.AppendToString(&serialized_);
-    CodedInputStream in{reinterpret_cast<const std::uint8_t*>(serialized_.data()),
-                        static_cast<int>(serialized_.size())};
-    for (int from = 0; const auto tag = in.ReadTag(); from = in.CurrentPosition()) {
-      CHECK(WireFormatLite::SkipField(&in, tag));
-      if (WireFormatLite::GetTagFieldNumber(tag) == pb::Vm::kEventsFieldNumber) continue;
-      encoded_.append(serialized_, static_cast<std::size_t>(from),
-                      static_cast<std::size_t>(in.CurrentPosition() - from));
-    }
-  }
 
   const vm_name_tree names_;
-  const std::shared_ptr<const inventory> inventory_;
-  const describe::namer nodes_;
+  vm_presenter presenter_;
   const pb::VmList q_;
-  const list_options options_;
   std::string tenant_, name_;  // where the next step begins
   std::string last_;           // "tenant/name" of the last VM in the answer
-  pb::Vm corrected_, described_;
-  std::string serialized_, encoded_;  // scratch buffers
 };
 
 /// Lists the VM names that start with a prefix, scanning that range in one tenant after another.
@@ -188,6 +136,55 @@ class vm_names final : public name_listing {
 };
 
 }  // namespace
+
+vm_presenter::vm_presenter(const fleet& all, list_options options)
+    : inventory_(all.publish()), nodes_(names_of(all.inventory())), options_(std::move(options)) {}
+
+const pb::Vm& vm_presenter::shown(const pb::Vm& vm) {
+  if (vm.node() == 0 || !should_be_up(vm)) return vm;
+  if (vm.node() == options_.without_lease.value()) {
+    corrected_ = vm;
+    show_without_lease(corrected_, options_.since_ms);
+    return corrected_;
+  }
+  if (!options_.observer || options_.observer(node_id{vm.node()}).answers) return vm;
+  corrected_ = vm;
+  show_unreachable(corrected_, nodes_);
+  return corrected_;
+}
+
+// Copies the VM only if it has a reason to turn into text, a replica on a removed node, or secrets
+// that the caller may not see.
+std::string_view vm_presenter::encode(const pb::Vm& vm) {
+  encoded_.clear();
+  const bool hides_secrets =
+      has_secrets(vm) && !options_.caller_permissions.changes(vm.spec().tenant());
+  if (hides_secrets || describe::has_reasons(vm) ||
+      (!vm.disks().empty() && has_removed_replica(*inventory_, vm.disks(0)))) {
+    described_ = vm;
+    show_removed_replicas(*inventory_, described_);
+    if (hides_secrets) redact_secrets(described_);
+    described_.clear_events();
+    describe::annotate(described_, nodes_);
+    described_.AppendToString(&encoded_);
+    return encoded_;
+  }
+  if (vm.events().empty()) {
+    vm.AppendToString(&encoded_);
+    return encoded_;
+  }
+  serialized_.clear();
+  vm.AppendToString(&serialized_);
+  CodedInputStream in{reinterpret_cast<const std::uint8_t*>(serialized_.data()),
+                      static_cast<int>(serialized_.size())};
+  for (int from = 0; const auto tag = in.ReadTag(); from = in.CurrentPosition()) {
+    CHECK(WireFormatLite::SkipField(&in, tag));
+    if (WireFormatLite::GetTagFieldNumber(tag) == pb::Vm::kEventsFieldNumber) continue;
+    encoded_.append(serialized_, static_cast<std::size_t>(from),
+                    static_cast<std::size_t>(in.CurrentPosition() - from));
+  }
+  return encoded_;
+}
 
 std::unique_ptr<listing> list_vms(const machine::tables& t, const pb::Query& query,
                                   const list_options& options) {

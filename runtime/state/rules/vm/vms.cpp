@@ -569,7 +569,8 @@ const rule_set& vm_rules() {
                   {.field = q::kVmExplainFieldNumber,
                    .needs = needs::vm_viewer,
                    .answer = reply<&q::vm_explain, explain_vm>},
-                  {.field = q::kVmListFieldNumber, .needs = needs::any_role, .list = list_vms}},
+                  {.field = q::kVmListFieldNumber, .needs = needs::any_role, .list = list_vms},
+                  {.field = q::kVmSearchFieldNumber, .needs = needs::any_role, .list = search_vms}},
       .names = {{pb::Complete::VMS, list_vm_names}}};
   return vms;
 }

@@ -79,8 +79,8 @@ TEST(vm_operations, both_tables_are_complete_and_in_the_order_of_their_enums) {
 TEST(vm_operations, every_command_that_changes_an_existing_vm_or_its_disks_has_a_row) {
   std::set<std::string> covered{
       // These do not change a VM, or only what is inside its guest.
-      "vm list", "vm show", "vm top", "vm stats", "vm logs", "vm console", "vm explain",
-      "vm screen", "vm exec", "vm copy", "disk show", "disk list", "snapshot list",
+      "vm list", "vm search", "vm show", "vm top", "vm stats", "vm logs", "vm console",
+      "vm explain", "vm screen", "vm exec", "vm copy", "disk show", "disk list", "snapshot list",
       "snapshot delete", "backup list", "backup test", "backup delete", "backup protect",
       "backup unprotect", "backup attach", "backup detach", "trash list",
       // These create a VM, or affect only detached disks.

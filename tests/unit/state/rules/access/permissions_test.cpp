@@ -412,6 +412,10 @@ TEST_F(locked, lists_show_nothing_from_other_tenants_on_any_page) {
   const auto page = query_as("viewer-shop", "vm_list { limit: 1 }").vms();
   ASSERT_EQ(page.vms_size(), 1);
   EXPECT_FALSE(page.truncated());
+  const auto counts = query_as("viewer-shop", "vm_search { terms: 'crm' }").vms().counts();
+  EXPECT_EQ(counts.matching(), 0);
+  ASSERT_EQ(counts.states_size(), 1);
+  EXPECT_EQ(counts.states(0).count(), 1);
   EXPECT_EQ(query_as("viewer-shop", "network_list {}").networks().items_size(), 2);
 }
 
