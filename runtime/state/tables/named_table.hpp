@@ -72,7 +72,9 @@ class named_table {
     void write(record_writer& out) const {
       pb::SnapshotRecord record;
       items.for_each([&](const item& i) {
-        record.GetReflection()->MutableMessage(&record, field())->CopyFrom(*i.message);
+        // The cast avoids a copy by reflection, which is several times slower.
+        *static_cast<Message*>(record.GetReflection()->MutableMessage(&record, field())) =
+            *i.message;
         out.add(record);
       });
     }
