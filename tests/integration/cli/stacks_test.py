@@ -91,6 +91,8 @@ class Stacks(Case):
             self.assertIn(image["url"], exported.read_text())
             self.assertTrue(self.is_valid(exported))
             self.assertEqual(self.blixard("apply", exported), "no changes, 7 unchanged\n")
+        exported.write_text(self.blixard("export", "--vm", "shop/db"))
+        self.assertEqual(self.blixard("diff", exported), "no changes, 1 unchanged\n")
 
     def test_running_vms_get_their_changes_by_a_rolling_restart(self):
         self.start(2)

@@ -49,6 +49,7 @@ constexpr std::array disk_list_flags{
               .value = "NODE",
               .help = "list only disks on this node",
               .kind = completes::node},
+    flag_spec{.name = "--detached", .help = "list only disks that belong to no VM"},
     flag_spec{.name = "--limit", .value = "N", .help = "list at most N disks [100000]"}, after,
     wide};
 constexpr std::array disk_delete_flags{

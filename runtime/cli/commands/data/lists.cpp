@@ -228,7 +228,9 @@ class disk_list final : public procedure {
       cursor_ = disk_of_cursor(*after);
       if (!cursor_) return finish_with(bad_cursor_error("disk list"));
     }
-    return nodes_.ask(now, timeout_ms_);
+    if (!inv_.has("--detached")) return nodes_.ask(now, timeout_ms_);
+    stage_ = stage::detached;
+    return detached_.ask(inv_, now, timeout_ms_);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
@@ -304,7 +306,7 @@ class disk_list final : public procedure {
     items->truncated =
         selected_.more() || vms_.truncated() || nodes_.truncated() || leftovers_truncated_;
     if (selected_.more()) items->next = list_cursor_text(items->rows.back());
-    auto out = vms_.page();
+    auto out = inv_.has("--detached") ? detached_.page() : vms_.page();
     out.disks = std::move(items);
     return out;
   }

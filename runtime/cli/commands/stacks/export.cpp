@@ -117,6 +117,9 @@ class exporter {
   [[nodiscard]] bool is_selected(const object_id& id, const existing_object& object,
                                  const settings& values) const {
     if (id.kind == exported_kind::VM && object.vm->desired() == pb::DESIRED_DELETED) return false;
+    if (!filter_.vm.empty())
+      return id ==
+             object_id{exported_kind::VM, std::string{tenant_or_default(tenant_)}, filter_.vm};
     if (!filter_.stack.empty()) return object.meta.stack() == filter_.stack;
     if (id.kind == exported_kind::NETWORK && id.name == default_network &&
         values == settings{{"subnet", {default_subnet}}})

@@ -56,7 +56,8 @@ constexpr std::array stack_export_flags{
     flag_spec{.name = "--stack",
               .value = "NAME",
               .help = "export only this stack, as NAME or TENANT/NAME",
-              .kind = completes::name}};
+              .kind = completes::name},
+    flag_spec{.name = "--vm", .value = "VM", .help = "export only this VM", .kind = completes::vm}};
 
 constexpr std::uint32_t stack_read_timeout_ms = 60'000;
 constexpr std::uint32_t stack_patience_ms = 15 * 60'000;  // without --timeout
@@ -281,16 +282,25 @@ class stack_procedure final : public procedure {
 class export_procedure final : public procedure {
  public:
   explicit export_procedure(const procedure_plan& plan)
-      : filter_{plan.inv.value("--tenant").value_or(""), plan.inv.value("--stack").value_or("")},
+      : filter_{plan.inv.value("--tenant").value_or(""), plan.inv.value("--stack").value_or(""),
+                plan.inv.value("--vm").value_or("")},
         timeout_ms_(plan.timeout_ms) {
     if (!filter_.stack.empty() && !filter_.tenant.empty() && tenant_in(filter_.stack).empty())
       filter_.stack = shown_name(filter_.tenant, filter_.stack);
   }
 
-  task::step start(task_clock /*now*/) override { return cluster_.start(timeout_ms_); }
+  task::step start(task_clock /*now*/) override {
+    if (!filter_.vm.empty() && !filter_.stack.empty())
+      return finish_with(make_error(errc::invalid_argument, "use either --vm or --stack"));
+    return cluster_.start(timeout_ms_);
+  }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
     if (auto next = cluster_.on_reply(r, which)) return std::move(*next);
+    const std::string tenant_name{tenant_or_default(filter_.tenant)};
+    if (!filter_.vm.empty() && !cluster_.find({pb::ObjectRef::VM, tenant_name, filter_.vm}))
+      return finish_with(make_error(
+          errc::not_found, "there is no VM " + build::quoted(shown_name(tenant_name, filter_.vm))));
     std::set<std::string> stacks;
     for (const auto& [id, object] : cluster_.all()) stacks.insert(object.meta.stack());
     if (filter_.stack.empty() || stacks.contains(filter_.stack))

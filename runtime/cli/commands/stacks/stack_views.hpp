@@ -13,7 +13,8 @@ namespace blixard::cli {
 /// An empty filter selects everything.
 struct export_filter {
   std::string tenant;
-  std::string stack;  // as in pb::ObjectMeta
+  std::string stack;    // as in pb::ObjectMeta
+  std::string vm = {};  // only this VM of `tenant`
 };
 [[nodiscard]] std::string export_text(const cluster_objects& cluster, const export_filter& filter);
 
