@@ -16,6 +16,10 @@ namespace {
 constexpr std::uint32_t event_long_poll_ms = 1'900;  // how long a query waits for events
 constexpr std::uint32_t batch_pause_ms = 50;  // pause between queries, unless more events are ready
 constexpr std::uint32_t page_events = 256;    // a page also includes the rest of its last log entry
+// After a `change`, the client repeats its queries. The more the cluster is writing, the longer the
+// stream therefore waits before it reports the next one.
+constexpr std::uint64_t change_pause_per_entry_ms = 10;
+constexpr std::uint64_t change_pause_max_ms = 5'000;
 
 class event_stream final : public exchange {
  public:
@@ -43,7 +47,7 @@ class event_stream final : public exchange {
     query_.set_stale(true);
     auto& wanted = *query_.mutable_event_list();
     if (plan_.resume) wanted.set_after(*plan_.resume);
-    wanted.set_limit(wanted.has_after() ? page_events : 1);
+    wanted.set_limit(wanted.has_after() && !plan_.coalesce ? page_events : 1);
     request_events();
   }
 
@@ -71,7 +75,7 @@ class event_stream final : public exchange {
     if (!r.ok()) return fail(r.failure);
     const auto& got = r.answer->events();
     auto& wanted = *query_.mutable_event_list();
-    if (wanted.after() != 0 && got.kept_from() != 0)
+    if (wanted.after() != 0 && got.kept_from() != 0 && !plan_.coalesce)
       return fail(make_error(errc::not_found,
                              "the events before index " + std::to_string(got.kept_from()) +
                                  " are no longer stored",
@@ -81,13 +85,35 @@ class event_stream final : public exchange {
       client_.open_stream({.content_type = "text/event-stream",
                            .headers = "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n"
                                       "X-Content-Type-Options: nosniff\r\n"});
-    const bool has_more = wanted.has_after() && got.truncated();
-    if (wanted.has_after() && !got.items().empty()) write_events(r);
-    wanted.set_after(std::max(wanted.after(), got.next()));
-    wanted.set_limit(page_events);
-    wanted.set_wait_ms(event_long_poll_ms);
-    write_pulse(wanted.after());
-    pause(has_more ? 0 : batch_pause_ms);
+    const bool has_events = wanted.has_after() && !got.items().empty();
+    std::uint64_t next = std::max(wanted.after(), got.next());
+    std::uint32_t pause_ms = has_events && got.truncated() ? 0 : batch_pause_ms;
+    if (plan_.coalesce) {
+      next = std::max(next, r.index.value());
+      pause_ms = write_change(has_events, next - wanted.after());
+    } else if (has_events) {
+      write_events(r);
+    }
+    wanted.set_after(next);
+    wanted.set_limit(plan_.coalesce ? 1 : page_events);
+    // The pause and the wait together must not delay the next pulse.
+    wanted.set_wait_ms(event_long_poll_ms + batch_pause_ms - std::max(pause_ms, batch_pause_ms));
+    write_pulse(next);
+    pause(pause_ms);
+  }
+
+  /// Reports a change if one is due. `entries` were applied since the previous query. Returns the
+  /// pause before the next one.
+  std::uint32_t write_change(bool has_events, std::uint64_t entries) {
+    const std::uint64_t now_ms = client_.now().mono_ms;
+    has_change_ = has_change_ || has_events;
+    if (has_change_ && now_ms >= next_change_ms_) {
+      client_.write("event: change\ndata: {}\n\n");
+      has_change_ = false;
+      next_change_ms_ = now_ms + std::min(entries * change_pause_per_entry_ms, change_pause_max_ms);
+    }
+    return static_cast<std::uint32_t>(std::clamp<std::uint64_t>(
+        std::max(next_change_ms_, now_ms) - now_ms, batch_pause_ms, event_long_poll_ms));
   }
 
   /// Only the last event of a log entry gets an ID, so a client that resumes after an ID has the
@@ -130,6 +156,8 @@ class event_stream final : public exchange {
   node_id local_node_;
   std::optional<client::call_id> pending_;
   std::uint64_t next_request_ms_ = 0;
+  std::uint64_t next_change_ms_ = 0;
+  bool has_change_ = false;  // not reported yet
   bool has_begun_ = false;
   bool is_open_ = false;
 };

@@ -20,6 +20,7 @@ struct event_plan {
   cli::invocation list;                 // `event list`, with the filters
   std::optional<std::uint64_t> resume;  // from Last-Event-ID
   std::function<node_id()> leader;      // returns the known leader, or 0
+  bool coalesce = false;                // report only that there were events
 };
 
 /// `node` and `client` must outlive the exchange.

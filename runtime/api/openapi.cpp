@@ -176,7 +176,7 @@ std::string openapi_text(std::string_view version) {
     schemas["Error"]["properties"]["code"]["enum"].push_back(to_string(static_cast<errc>(code)));
   schemas["Failure"] = envelope_of(nullptr);
   schemas.update(results.named());
-  return out.dump(1);
+  return out.dump();
 }
 
 }  // namespace blixard::api

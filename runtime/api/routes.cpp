@@ -29,7 +29,7 @@ using cli::build::refuse;
 
 constexpr auto read_only_verbs = std::to_array<std::string_view>(
     {"list", "show", "status", "get", "logs", "explain", "top", "plan", "digest", "stats", "whoami",
-     "metrics", "hotpaths", "export"});
+     "metrics", "hotpaths", "export", "search"});
 constexpr auto terminal_flags = std::to_array<std::string_view>(
     {"-o", "--yes", "--wide", "--follow", "--once", "--open", "--stdin", "--exit-code"});
 /// Flags of `event list` that are not filters.
@@ -191,6 +191,11 @@ route route_of(const command_spec& c) {
       if (!is_among(terminal_flags, f.name) && !(streams && is_among(paging_flags, f.name)))
         add_flag(r, f);
   if (!streams) add_api_parameters(r);
+  if (r.type == route::kind::events)
+    add(r, {.name = "coalesce",
+            .to = parameter::target::coalesce,
+            .type = parameter::value::toggle,
+            .help = "send one `change` without data in place of any number of events"});
   return r;
 }
 
@@ -339,6 +344,9 @@ class request_builder {
         break;
       case parameter::target::dry_run:
         out_.dry_run = true;
+        break;
+      case parameter::target::coalesce:
+        out_.coalesce = true;
         break;
     }
     return {};

@@ -27,7 +27,7 @@ inline constexpr std::string_view body_placeholder = "the body";
 inline constexpr std::size_t request_items_max = 10'000;
 
 struct parameter {
-  enum class target : std::uint8_t { argument, flag, fields, wait, dry_run };
+  enum class target : std::uint8_t { argument, flag, fields, wait, dry_run, coalesce };
   enum class value : std::uint8_t { text, number, toggle, text_of_file, url };
 
   std::string name;
@@ -72,6 +72,7 @@ struct parsed_request {
   cli::invocation command;
   std::string wait;  // the state to wait for; empty for no waiting
   bool dry_run = false;
+  bool coalesce = false;  // for the event stream
 };
 
 /// Parse a query string or a JSON body. Both fail with invalid_argument, or too_large for a long

@@ -277,7 +277,8 @@ service::exchange_or_response service::begin_stream(const http_request& request,
                              "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n");
     return make_console_socket(std::move(parsed.command), std::move(*accepted), node, client);
   }
-  event_plan plan{.list = std::move(parsed.command), .leader = leader_};
+  event_plan plan{
+      .list = std::move(parsed.command), .leader = leader_, .coalesce = parsed.coalesce};
   if (const auto last = request.header("last-event-id").value_or(""); !last.empty()) {
     const auto index = parse_unsigned(last);
     if (!index)

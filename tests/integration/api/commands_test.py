@@ -244,6 +244,16 @@ class OneNode(SharedCluster):
         self.assertEqual([e["name"] for e in resumed.until(lambda e: True)], ["e3"])
         self.assertEqual(got[0], self.api.ok("event/list", tenant="seen")["events"][0])
 
+    def test_a_coalescing_stream_reports_many_events_as_one_change(self):
+        index = self.api.get("vm/list").body["index"]
+        self.api.ok("vm/create", name="c{1..20}", tenant="quiet", stopped=True, **SMALL)
+        stream = self.close_later(Events(self.api, after=index, tenant="quiet", coalesce="true"))
+        self.assertEqual([stream.next()[0] for _ in range(3)], ["change", "pulse", "pulse"])
+        self.api.ok("vm/set", name="c1", tenant="quiet", label=["a=b"])
+        self.assertIn(("change", {}), (stream.next() for _ in range(TIMEOUT)))
+        found = self.api.ok("vm/search", term=["quiet/c1"], sort="name", reverse="true", offset=1, limit=2)
+        self.assertEqual(([vm["name"] for vm in found["vms"]], found["matching"]), (["c18", "c17"], 11))
+
     def test_a_console_shows_output_and_accepts_input(self):
         self.api.ok("vm/create", name="talk", memory="32M", wait="running",
                     command="sh -c 'echo ready; while read line; do echo got $line; done'")
