@@ -41,6 +41,7 @@ class dialler {
   void set_override(node_id id, const address& where);
   [[nodiscard]] std::optional<peer_status> status(node_id id) const;
   [[nodiscard]] std::vector<peer_status> peers() const;
+  [[nodiscard]] std::size_t peer_count() const noexcept { return peers_.size(); }
 
   /// Returns true between set_peer and remove_peer.
   [[nodiscard]] bool is_member(node_id id) const;

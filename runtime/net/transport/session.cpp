@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include <utility>
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/durations.hpp"
 #include "runtime/net/tls/token.hpp"
@@ -344,7 +345,8 @@ bool session::is_too_slow(std::uint64_t now_ns) {
   return in || out;
 }
 
-void session::tick(std::uint64_t now_ns) {
+void session::tick(std::uint64_t now_ns, bool pings_idle) {
+  const bool is_idle = used_ns_ < std::exchange(ticked_ns_, now_ns);
   if (!open()) return;
   if (info_.role == peer_role::client && owner_.client_refusal())
     return conn_.close(close_reason::refused);
@@ -352,8 +354,8 @@ void session::tick(std::uint64_t now_ns) {
     return conn_.close(close_reason::frame_timeout);
   const std::uint64_t silence_max_ns = config_.ping_timeout_ms * ns_per_ms;
   if (info_.outgoing && info_.chan == channel::main) {
-    if (ping_ns_ == 0) return ping(now_ns);
-    if (now_ns - ping_ns_ > silence_max_ns) conn_.close(close_reason::unresponsive);
+    if (ping_ns_ == 0 && (pings_idle || !is_idle)) ping(now_ns);
+    if (silent_for_ns(now_ns) > silence_max_ns) conn_.close(close_reason::unresponsive);
   } else if (info_.outgoing) {
     const bool idle =
         conn_.queued_bytes() == 0 && now_ns - used_ns_ > config_.bulk_idle_ms * ns_per_ms;

@@ -76,8 +76,9 @@ class session final : public connection_owner {
   /// Sends the queued frames and closes, within the handshake timeout.
   void finish(close_reason reason);
   void flush() { conn_.flush(); }
-  /// Sends pings and checks timeouts. Call once per ping interval.
-  void tick(std::uint64_t now_ns);
+  /// Sends pings and checks timeouts. Call once per ping interval. A connection that has sent
+  /// nothing since the last call is pinged only if `pings_idle` is true.
+  void tick(std::uint64_t now_ns, bool pings_idle);
 
   [[nodiscard]] const connection_info& info() const noexcept { return info_; }
   [[nodiscard]] const connection& conn() const noexcept { return conn_; }
@@ -125,6 +126,7 @@ class session final : public connection_owner {
   std::uint64_t hello_ns_ = 0;     // when our hello was sent (dialler only)
   std::uint64_t received_ns_ = 0;  // when a frame was last received
   std::uint64_t used_ns_ = 0;      // when a frame was last queued (dialler only)
+  std::uint64_t ticked_ns_ = 0;    // when tick() was last called
   std::uint64_t ping_ns_ = 0;      // when the unanswered ping was sent; 0 if none
   round_trip round_trip_;
   std::uint64_t half_closed_ns_ = 0;  // when the remote side ended its stream; 0 if it has not

@@ -189,7 +189,7 @@ void transport::on_expected_by(session& s, cluster_id by) {
   limiter_.refused(s, *why);
   // Disconnect existing clients now instead of at the next tick.
   for_each_session([&](session& other) {
-    if (&other != &s && other.info().role == peer_role::client) other.tick(expected_ns_);
+    if (&other != &s && other.info().role == peer_role::client) other.tick(expected_ns_, false);
   });
 }
 
@@ -325,7 +325,15 @@ void transport::tick() {
   const auto now = loop_.now_ns();
   // Check the TLS files even without new connections, so that an invalid file is reported promptly.
   if (config_.tls) (void)config_.tls->context(now);
-  for_each_session([now](session& s) { s.tick(now); });
+  // Most connections of a large cluster are idle. Pinging them less often keeps their cost from
+  // growing with the square of the cluster's size. A peer closes a connection after twice the ping
+  // timeout without a frame, which limits the interval.
+  constexpr std::size_t idle_pings_per_tick = 16;
+  const std::size_t ticks_max = 8 * config_.ping_timeout_ms / (5 * config_.ping_interval_ms);
+  const bool pings_idle =
+      ++ticks_since_idle_pings_ >= std::min(dialler_.peer_count() / idle_pings_per_tick, ticks_max);
+  if (pings_idle) ticks_since_idle_pings_ = 0;
+  for_each_session([&](session& s) { s.tick(now, pings_idle); });
 }
 
 // Flushes the frames queued in this turn, then reports and deletes the closed sessions. A report

@@ -197,6 +197,7 @@ class transport final : io_handler, turn_hook, session_owner {
   unique_fd listener_;
   bool listening_ = false;  // the loop is watching listener_
   timer_id tick_;
+  std::size_t ticks_since_idle_pings_ = 0;
   timer_id resume_accepting_;
   timer_id linger_;
   std::vector<std::unique_ptr<session>> table_;

@@ -264,6 +264,26 @@ TEST(transport, pings_measure_the_round_trip_and_are_not_passed_to_the_handler) 
   EXPECT_EQ(t.a.seen.calls + t.b.seen.calls, 0);
 }
 
+TEST(transport, with_many_peers_only_a_connection_in_use_is_pinged_at_every_tick) {
+  loop l;
+  node a{l, 1};
+  node used{l, 2};
+  node idle{l, 3};
+  a.net.set_peer(node_id{2}, used.where);
+  a.net.set_peer(node_id{3}, idle.where);
+  const auto unused_address = node{l, 4}.where;
+  for (std::uint64_t id = 4; id < 130; ++id) a.net.set_peer(node_id{id}, unused_address);
+  const auto pings_at = [](const node& n) {
+    return n.net.counters().of(priority::critical).received_frames.get();
+  };
+  ASSERT_TRUE(run_until(l, [&] {
+    (void)a.net.send_to(node_id{2}, channel::main, make_frame(frame_kind::raft, priority::low, ""));
+    return pings_at(idle) >= 5;
+  }));
+  EXPECT_GE(pings_at(used), 3 * pings_at(idle));
+  EXPECT_TRUE(a.net.connected(node_id{3}));
+}
+
 TEST(transport, a_cluster_id_learned_later_is_enforced_from_then_on) {
   loop l;
   auto c = quick_config(node_id{1});
