@@ -1,5 +1,6 @@
 #include "runtime/consensus/raft/codec.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "messages/check.hpp"
@@ -488,23 +489,47 @@ std::size_t encoder::encode(const message& msg, std::vector<slice>& slices) {
   }
   const run here{msg.entries.front().index, msg.entries.back().index, msg.entries.back().term,
                  size.all};
-  if (cached_entries_.empty() || here != cached_run_) {
-    cached_entries_.clear();
-    assembler entries(source_(size.heads), cached_entries_);
-    put_entries(entries, msg.entries);
-    (void)entries.finish();
-    cached_run_ = here;
-    assembled_ += msg.entries.size();
-  }
+  const auto& entries = encoded(here, msg.entries, size.heads);
   assembler small(source_(scalars_size(msg)), slices);
   write_scalars(small.w, msg);
-  slices.reserve(slices.size() + 1 + cached_entries_.size());
+  slices.reserve(slices.size() + 1 + entries.size());
   const std::size_t written = small.finish();
-  slices.insert(slices.end(), cached_entries_.begin(), cached_entries_.end());
+  slices.insert(slices.end(), entries.begin(), entries.end());
   return written + size.all;
 }
 
-void encoder::forget() noexcept { cached_entries_.clear(); }
+const std::vector<slice>& encoder::encoded(const run& r, const std::vector<entry>& entries,
+                                           std::size_t head_bytes) {
+  constexpr std::size_t block_bytes_max = 32 << 20;
+  idle_batches_ = 0;
+  encoded_run* cached = &recent_.at(r.first.value() % learner_block_entries == 0 ? 1 : 0);
+  if (cached == &recent_[1] && entries.size() == learner_block_entries) {
+    const auto found = std::ranges::find(blocks_, r, &encoded_run::of);
+    if (found != blocks_.end()) return found->slices;
+    while (!blocks_.empty() && block_bytes_ + r.bytes > block_bytes_max) forget_oldest_block();
+    block_bytes_ += r.bytes;
+    cached = &blocks_.emplace_back();
+  }
+  if (!cached->slices.empty() && cached->of == r) return cached->slices;
+  cached->of = r;
+  cached->slices.clear();
+  assembler out(source_(head_bytes), cached->slices);
+  put_entries(out, entries);
+  (void)out.finish();
+  assembled_ += entries.size();
+  return cached->slices;
+}
+
+void encoder::forget_oldest_block() noexcept {
+  block_bytes_ -= blocks_.front().of.bytes;
+  blocks_.pop_front();
+}
+
+void encoder::forget() noexcept {
+  constexpr std::uint32_t idle_batches_max = 10'000;
+  for (auto& one : recent_) one.slices.clear();
+  if (!blocks_.empty() && ++idle_batches_ > idle_batches_max) forget_oldest_block();
+}
 
 tl::expected<void, error> decode_into(const slice& body, decoded_message& out) {
   std::vector<entry> entries = std::move(out.msg.entries);

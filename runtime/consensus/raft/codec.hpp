@@ -12,8 +12,10 @@
 // Decoding copies nothing: the data of each entry is a sub-slice of the received body.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <tl/expected.hpp>
 #include <utility>
@@ -26,6 +28,11 @@
 #include "runtime/consensus/raft/types.hpp"
 
 namespace blixard::raft {
+
+/// Appends to learners are split at the multiples of this power of two. Learners that lag by
+/// different amounts therefore get the same blocks of entries, and the leader encodes each block
+/// only once.
+inline constexpr std::uint64_t learner_block_entries = 512;
 
 /// Entry data up to this size is copied into the head buffer.
 inline constexpr std::size_t codec_inline_max_bytes = 512;
@@ -57,7 +64,7 @@ std::size_t encode(const message& m, std::vector<slice>& slices, ref<buffer> hea
 /// Like encode(), but for one chunk of a snapshot message.
 std::size_t encode_chunk(const message& m, const snapshot_chunk& chunk, std::vector<slice>& slices);
 
-/// Encodes a batch of messages to several peers. If consecutive appends carry the same entries, the
+/// Encodes a batch of messages to several peers. If several appends carry the same entries, the
 /// entries are encoded once: the later appends share those bytes, and only their scalar fields are
 /// encoded separately. Two appends carry the same entries if they agree in first index, last index,
 /// last term (Log Matching Property, Raft section 5.3) and total size (a witness receives entries
@@ -71,7 +78,7 @@ class encoder {
 
   /// Behaves like the free function encode().
   std::size_t encode(const message& m, std::vector<slice>& slices);
-  /// Ends the batch and releases the cached entry bytes.
+  /// Ends the batch and releases the cached entry bytes, except those of whole blocks.
   void forget() noexcept;
   /// Returns the number of entries encoded since construction. Shared entries count once.
   [[nodiscard]] std::uint64_t assembled() const noexcept { return assembled_; }
@@ -84,10 +91,21 @@ class encoder {
     friend bool operator==(const run&, const run&) = default;
   };
 
+  struct encoded_run {
+    run of;
+    std::vector<slice> slices;  // empty if nothing is cached
+  };
+
+  [[nodiscard]] const std::vector<slice>& encoded(const run& r, const std::vector<entry>& entries,
+                                                  std::size_t head_bytes);
+  void forget_oldest_block() noexcept;
+
   buffer_source source_;
-  run cached_run_;
-  std::vector<slice>
-      cached_entries_;  // the encoded entries of cached_run_; empty if nothing is cached
+  // A learner's share of a batch is the end of one block, whole blocks, and the start of another.
+  std::array<encoded_run, 2> recent_;
+  std::deque<encoded_run> blocks_;  // oldest first
+  std::size_t block_bytes_ = 0;
+  std::uint32_t idle_batches_ = 0;  // batches since entries were last sent
   std::uint64_t assembled_ = 0;
 };
 

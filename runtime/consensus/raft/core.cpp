@@ -224,7 +224,7 @@ void core::tick_leader() {
   }
   if (++heartbeat_elapsed_ >= config_.heartbeat_ticks) {
     heartbeat_elapsed_ = 0;
-    send_heartbeats();
+    send_heartbeats(true);
   }
 }
 

@@ -296,7 +296,7 @@ class core {
   void extend_lease(progress& p, std::uint64_t since, std::uint64_t promise_us) const noexcept;
   void extend_lease(progress& p, inflights::arrival sent, std::uint64_t promise_us) const noexcept;
   void answer_confirmed_reads();
-  void send_heartbeats();
+  void send_heartbeats(bool to_learners);
   void on_round_acknowledged(progress& p, const message& m);
   void on_read_request(const message& m);
   [[nodiscard]] std::vector<forwarded_read>::const_iterator find_forwarded_read(

@@ -39,7 +39,9 @@ bool core::has_output() const noexcept {
 void core::take_output(output& out) {
   recycle(out);
   if (is_leader()) {
-    if (round_wanted_) send_heartbeats();
+    // No read waits for a learner. Every node's lease renewal starts a round, so including the
+    // learners would make the leader's work grow with the square of the cluster's size.
+    if (round_wanted_) send_heartbeats(config_.learner_ticks == 0 || static_cast<bool>(removal_));
     if (replicate_wanted_) replicate();
   }
   take_writes(out);

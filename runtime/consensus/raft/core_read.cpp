@@ -126,7 +126,7 @@ void core::extend_lease(progress& p, std::uint64_t since, std::uint64_t promise_
   if (ticks != 0) p.lease_until = std::max(p.lease_until, since + ticks - 1);
 }
 
-void core::send_heartbeats() {
+void core::send_heartbeats(bool to_learners) {
   const bool timestamped = uses_leases();
   const bool fresh = round_wanted_ || timestamped || removal_;
   if (fresh) ++round_;
@@ -137,7 +137,7 @@ void core::send_heartbeats() {
   }
   const std::uint64_t context = fresh || !reads_.empty() ? round_ : 0;
   for (progress& p : tracker_.all()) {
-    if (p.id == config_.id) continue;
+    if (p.id == config_.id || (p.learner && !to_learners)) continue;
     message& m = send(message_type::heartbeat, p.id);
     m.commit = injected(bug::heartbeat_commit) ? commit_ : std::min(p.match, commit_);
     m.context = context;

@@ -341,7 +341,9 @@ std::uint64_t core::send_append(progress& p, append_purpose what) {
   p.commit_sent = commit_;
   echo_repair(p, m);
   std::uint64_t bytes = 0;
-  const log_index end = sendable_to(p);
+  log_index end = sendable_to(p);
+  if (p.learner && config_.learner_ticks != 0)
+    end = std::min(end, log_index{p.next.value() | (learner_block_entries - 1)});
   if (what == append_purpose::entries && p.next <= end) {
     m.entries = spare_entries();
     bytes = log_.copy(p.next, end, config_.max_msg_bytes, m.entries);

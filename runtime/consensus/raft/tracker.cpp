@@ -144,15 +144,13 @@ void tracker::reset(log_index next) {
 }
 
 progress* tracker::find(node_id id) noexcept {
-  for (progress& p : peers_)
-    if (p.id == id) return &p;
-  return nullptr;
+  const auto found = std::ranges::lower_bound(peers_, id, {}, &progress::id);
+  return found != peers_.end() && found->id == id ? &*found : nullptr;
 }
 
 const progress* tracker::find(node_id id) const noexcept {
-  for (const progress& p : peers_)
-    if (p.id == id) return &p;
-  return nullptr;
+  const auto found = std::ranges::lower_bound(peers_, id, {}, &progress::id);
+  return found != peers_.end() && found->id == id ? &*found : nullptr;
 }
 
 }  // namespace blixard::raft

@@ -253,6 +253,30 @@ TEST(codec, entries_that_several_followers_need_are_assembled_once) {
   EXPECT_EQ(e.assembled(), 8u);
 }
 
+TEST(codec, an_encoder_keeps_whole_blocks_across_batches_up_to_its_limits) {
+  encoder e;
+  const auto data = slice::copy_of(std::string(8192, 'x'));  // a block has 4 MiB
+  // Returns true if the block had to be encoded.
+  const auto send_block = [&](std::uint64_t number) {
+    message m{message_type::append, node_id{1}, node_id{2}};
+    m.term = m.log_term = term{1};
+    m.log_index = log_index{number * learner_block_entries - 1};
+    for (std::uint64_t i = 1; i <= learner_block_entries; ++i)
+      m.entries.push_back({term{1}, log_index{m.log_index.value() + i}, entry_kind::normal, data});
+    const auto before = e.assembled();
+    std::vector<slice> slices;
+    e.encode(m, slices);
+    EXPECT_EQ(decode(joined(slices))->msg.entries.front().index, m.entries.front().index);
+    e.forget();
+    return e.assembled() != before;
+  };
+  for (std::uint64_t block = 1; block <= 8; ++block) EXPECT_TRUE(send_block(block));
+  for (std::uint64_t block = 2; block <= 8; ++block) EXPECT_FALSE(send_block(block));
+  EXPECT_TRUE(send_block(1)) << "eight blocks exceed 32 MiB";
+  for (int batch = 0; batch < 11'000; ++batch) e.forget();
+  EXPECT_TRUE(send_block(1)) << "an idle encoder releases its blocks";
+}
+
 TEST(codec, an_encoder_produces_the_same_messages_as_encode) {
   codec_rng d(6);
   encoder e;

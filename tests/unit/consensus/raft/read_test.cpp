@@ -44,6 +44,20 @@ TEST(reads, that_wait_together_share_one_round) {
   EXPECT_EQ(c.nodes.at(1).reads.size(), 50u);
 }
 
+TEST(reads, do_not_involve_learners_which_still_follow_the_commit_index) {
+  cluster c({{1, 2, 3}, {4, 5}, [](config& one) { one.learner_ticks = one.heartbeat_ticks; }});
+  c.elect(1);
+  c.settle();
+  ASSERT_TRUE(c.at(1).read_index(1));
+  c.take(1);
+  EXPECT_EQ(c.network.size(), 2u);
+  c.settle();
+  EXPECT_EQ(c.nodes.at(1).reads.size(), 1u);
+  const log_index index = c.propose(1, "x");
+  c.tick_all(20);
+  EXPECT_EQ(c.at(5).commit(), index);
+}
+
 TEST(reads, on_an_isolated_leader_are_never_answered) {
   cluster c(read_options());
   c.elect(1);
