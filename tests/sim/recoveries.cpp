@@ -229,7 +229,7 @@ void world::recover() {
   const auto applied =
       m->process->machine().view().encode({m->where.cluster, m->process->core().configuration()});
   inherited_state left{{}, m->process->machine().applied_index(), clients_->last_writes()};
-  auto some = choose_returning(*m, voters_);
+  auto some = choose_returning(*m, initial_nodes_);
   stop_all();
   m->where.lease_end = 0;  // as in apps/admin/recover.cpp
   m->where.expire(now_);

@@ -22,7 +22,7 @@ world::world(const options& o) : options_(o), dice_(o.seed), probabilities_(draw
   recent_.resize(options_.events);
   choose_parameters();
   bootstrap_cluster();
-  clients_ = std::make_unique<clients>(dice_.next(), client_count, o.ops, voters_);
+  clients_ = std::make_unique<clients>(dice_.next(), client_count, o.ops, initial_nodes_);
   client_wakes_.resize(client_count, 0);
   for (std::uint32_t c = 0; c < client_count; ++c)
     later(dice_.below(500 * ms), [this, c] { run_client(c); });
@@ -81,7 +81,7 @@ void world::choose_parameters() {
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;
-  voters_ = options_.nodes != 0 ? options_.nodes : dice_.one_in(3) ? 5 : 3;
+  initial_nodes_ = options_.nodes != 0 ? options_.nodes : dice_.one_in(3) ? 5 : 3;
 }
 
 // Makes the disks so small that the log alone fills them, and only lack of space triggers a
@@ -116,25 +116,28 @@ void world::choose_snapshot_settings() {
   s.chunks.window_bytes = s.chunks.chunk_bytes * dice_.between(1, 8);
 }
 
-// Every initial voter starts with the same snapshot: an empty state at index 1.
+// Every initial node starts with the same snapshot: an empty state at index 1.
 void world::bootstrap_cluster() {
+  constexpr std::uint64_t initial_voters_max = 9;  // further nodes start as learners
   add_cluster(cluster_id{1}, {}, false);
   state::machine empty;
   empty.apply(entry{.term = term{1}, .index = log_index{1}});
   snapshot first{.index = log_index{1}, .term = term{1}};
-  for (std::uint64_t id = 1; id <= voters_; ++id) first.conf.voters.emplace_back(id);
+  const auto voting = std::min<std::uint64_t>(initial_nodes_, initial_voters_max);
+  for (std::uint64_t id = 1; id <= initial_nodes_; ++id)
+    (id <= voting ? first.conf.voters : first.conf.learners).emplace_back(id);
   first.data = empty.view().encode({cluster_id{1}, first.conf});
   witnesses_ = dice_.chance(probability(fault::witnesses));
   // The last nodes become witnesses. They are a minority, so that (nearly) every majority includes
   // a node with data.
-  const auto without_data = !witnesses_ ? 0 : dice_.between(1, voters_ / 2);
-  for (auto id = voters_ - without_data + 1; id <= voters_; ++id)
+  const auto without_data = !witnesses_ ? 0 : dice_.between(1, voting / 2);
+  for (auto id = voting - without_data + 1; id <= voting; ++id)
     first.conf.witnesses.emplace_back(id);
   const hard_state hard{term{1}, {}, log_index{1}};
   drifts_ = dice_.chance(probability(fault::drift));
   if (drifts_ && settings_.core.reads == raft::read_mode::lease && dice_.one_in(2))
     slowest_ = node_id{1 + dice_.below(2)};  // node 3 does not use lease reads
-  for (std::uint64_t id = 1; id <= voters_; ++id) {
+  for (std::uint64_t id = 1; id <= initial_nodes_; ++id) {
     auto& m = members_.add(node_id{id}, node_id{id}, dice_.next());
     m.where.disk.set_faults(settings_.disk);
     m.where.clock.base = 1'000'000 * ms + dice_.below(1'000'000) * ms;
@@ -157,7 +160,7 @@ void world::bootstrap_cluster() {
     opened->disk.reset();
     start(node_id{id});
   }
-  next_id_ = voters_ + 1;
+  next_id_ = initial_nodes_ + 1;
 }
 
 // Chooses a clock rate, often at the limit of the allowed drift. In some seeds one clock is as slow

@@ -375,7 +375,7 @@ class world final : public host {
   std::map<std::pair<node_id, node_id>, std::uint64_t> bulk_arrival_;
   std::uint64_t bulk_bytes_ = 0;  // snapshot bytes delivered
   std::uint64_t next_id_ = 0;
-  std::uint64_t voters_ = 0;
+  std::uint64_t initial_nodes_ = 0;
   bool drifts_ = false;
   node_id slowest_;  // the one node with a slow clock while all others are fast; 0 if there is none
   bool witnesses_ = false;
