@@ -1,13 +1,14 @@
 // The global keyboard shortcuts, and the dialog that lists them.
-import { openCreate } from './actions/create.js';
+import { openCreate } from './actions/vm_form.js';
 import { focusConsole } from './components/console.js';
 import { hasDialog, openDialog } from './components/dialog.js';
 import { focusDisplay } from './components/display.js';
 import { openPalette } from './components/palette.js';
 import { connection } from './data/connection.js';
 import { isOperator } from './data/permissions.js';
-import { currentRoute, listLink, navigate, updateQuery } from './lib/route.js';
+import { currentRoute, link, listLink, navigate, updateQuery } from './lib/route.js';
 import { h, redraw } from './lib/view.js';
+import { offeredScreens } from './navigation.js';
 import { listKey } from './screens/vms.js';
 
 const searchField = () => document.querySelector('.search').querySelector('input');
@@ -17,15 +18,12 @@ const SHORTCUTS = {
   c: { description: 'create a VM', run: () => isOperator() && openCreate() },
   ':': { description: 'run any command', run: openPalette },
   t: { description: "focus this VM's console or screen", run: () => { focusConsole(); focusDisplay(); } },
-  1: { description: 'go to Overview', run: () => navigate('#/') },
-  2: { description: 'go to VMs', run: () => navigate('#/vms') },
-  3: { description: 'go to Nodes', run: () => navigate('#/nodes') },
-  4: { description: 'go to Activity', run: () => navigate('#/activity') },
-  Escape: { description: 'close a dialog, clear the search or return to the VM list', run: goBack },
+  Escape: { description: 'close a dialog, clear the search or return to the list', run: goBack },
   '?': { description: 'show this list', run: showShortcuts },
 };
 /** Shortcuts that other modules handle. They are listed here for the dialog. */
 const OTHER_SHORTCUTS = [
+  ['1 to 9', 'go to a screen, in the order of the navigation'],
   ['↑ ↓', 'move through the VM list'],
   ['Enter', 'open the highlighted VM'],
   ['x', 'select the highlighted VM'],
@@ -41,6 +39,7 @@ function showShortcuts() {
 function goBack() {
   searchField().blur();
   if (currentRoute().path[0] === 'vm') navigate(listLink());
+  else if (currentRoute().path[0] === 'node') navigate(link(['nodes']));
   else updateQuery({ q: '' });
 }
 
@@ -50,7 +49,10 @@ export function onKey(event) {
   if (!connection.who || hasDialog() || event.defaultPrevented || hasModifier) return;
   const searching = target === searchField();
   if (!searching && target.matches('textarea, select, input:not([type=checkbox])')) return;
-  if (!listKey(event, searching)) {
+  const screen = /^[1-9]$/.test(key) && !searching && offeredScreens()[key - 1];
+  if (screen) {
+    navigate(link([screen.path]));
+  } else if (!listKey(event, searching)) {
     if (!Object.hasOwn(SHORTCUTS, key) || (searching && key !== 'Escape')) return;
     SHORTCUTS[key].run();
   }

@@ -3,7 +3,7 @@ import { closeDialog, dialog } from './components/dialog.js';
 import { openForm } from './components/form.js';
 import { setFormOpener } from './components/message.js';
 import { toasts } from './components/toasts.js';
-import { nodes, vms } from './data/cluster.js';
+import { hasNodeNames } from './data/cluster.js';
 import { commands } from './data/commands.js';
 import { connection, outage, startConnection } from './data/connection.js';
 import { finishSso } from './data/sso.js';
@@ -11,20 +11,40 @@ import { onKey } from './keys.js';
 import { layout } from './layout.js';
 import { currentRoute } from './lib/route.js';
 import { draw, h, redraw } from './lib/view.js';
+import { accessScreen } from './screens/access.js';
 import { activity } from './screens/activity.js';
+import { backupHistory } from './screens/backup_history.js';
+import { backupsScreen } from './screens/backups.js';
+import { networksScreen } from './screens/networks.js';
+import { nodeScreen } from './screens/node.js';
 import { nodesScreen } from './screens/nodes.js';
+import { notificationsScreen } from './screens/notifications.js';
 import { overview } from './screens/overview.js';
 import { signInScreen } from './screens/sign_in.js';
+import { storageScreen } from './screens/storage.js';
 import { vmScreen } from './screens/vm.js';
 import { vmList } from './screens/vms.js';
 
+/** The screens by path. Each * is an argument. */
+const ROUTES = new Map(Object.entries({
+  vms: vmList,
+  'vm/*/*': vmScreen,
+  nodes: nodesScreen,
+  'node/*': nodeScreen,
+  activity,
+  storage: storageScreen,
+  backups: backupsScreen,
+  'backups/*/*': backupHistory,
+  networks: networksScreen,
+  access: accessScreen,
+  notifications: notificationsScreen,
+}));
+
 function screen() {
-  if ([vms(), nodes()].includes(null)) return { title: '', content: null };
+  if (!hasNodeNames()) return { title: '', content: null };
   const [name, ...rest] = currentRoute().path;
-  if (name === 'vm' && rest.length === 2) return vmScreen(rest[0], rest[1]);
-  if (name === 'vms') return vmList();
-  if (name === 'nodes') return nodesScreen();
-  return name === 'activity' ? activity() : overview();
+  const render = ROUTES.get(name + '/*'.repeat(rest.length)) ?? ROUTES.get(name) ?? overview;
+  return render(rest[0], rest[1]);
 }
 
 function page() {

@@ -123,6 +123,20 @@ class Browser:
         """Replaces the contents of a field."""
         self.call(self.find("input, textarea, select", label) + "/value", {"text": CONTROL + "a" + CONTROL + text})
 
+    def value(self, label):
+        return self.call(self.find("input, textarea, select", label) + "/property/value")
+
+    def choose(self, label, value):
+        """Selects an option, once the list has it."""
+        def chosen():
+            options = self.call(self.find("select", label) + "/elements", {"using": "tag name", "value": "option"})
+            for option in ("/element/" + next(iter(one.values())) for one in options):
+                if self.call(option + "/property/value") == value:
+                    return self.call(option + "/click", {}) is None
+            return False
+
+        eventually(f"{label} offers {value!r}", chosen)
+
     def choose_file(self, label, file):
         self.call(self.find("input", label) + "/value", {"text": str(file)})
 

@@ -37,7 +37,7 @@ class DemoCluster:
             self.nodes.ok("access", "grant", name, role, "--tenant", "*")
             self.tokens[name] = self.nodes.ok("token", "create", name)["token"]
         for vm in VMS:
-            self.shell("blixard vm create " + vm)
+            self.shell(f"blixard vm create {vm}" + ("" if "--command" in vm else " --command 'sleep infinity'"))
 
     def add_node(self, *flags):
         n = len(self.nodes.nodes) + 1

@@ -1,26 +1,17 @@
 #!/usr/bin/env python3
-"""Runs typical user tasks against the web UI in a real browser.
-
-    page_test.py --pictures      also regenerates the screenshots in apps/page/pictures
-
-All tests share one cluster and one browser, so each test must restore the cluster's state. After each test, the browser
-console must be free of errors, such as exceptions and violations of the Content Security Policy.
-"""
+"""Runs typical tasks with VMs and nodes against the web UI in a real browser."""
 import pathlib
 import shutil
 import sys
-import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
-from browser import BACKSPACE, CONTROL, DOWN, END, ENTER, ESCAPE, Browser  # noqa: E402
+from browser import BACKSPACE, CONTROL, DOWN, END, ENTER, ESCAPE  # noqa: E402
+from demo_cluster import VMS  # noqa: E402
 from harness import eventually, full, main  # noqa: E402
-from demo_cluster import VMS, DemoCluster  # noqa: E402
+from page_case import DESKTOP, PageCase  # noqa: E402
 
-SAVE_SCREENSHOTS = "--pictures" in sys.argv
-DESKTOP, PHONE = (1280, 800), (390, 800)
 MARKUP = "<img src=x onerror=alert(1)>\"'ü"
 # Makes the first POST request fail in the browser after the node has processed it.
 DROP_FIRST_RESPONSE = """
@@ -31,61 +22,7 @@ DROP_FIRST_RESPONSE = """
 """
 
 
-class WebUiTest(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        directory = cls.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
-        cls.addClassCleanup(shutil.rmtree, directory, ignore_errors=True)
-        cls.demo = DemoCluster(directory)
-        cls.addClassCleanup(cls.demo.nodes.end)
-        cls.demo.start()
-        cls.url = cls.demo.nodes[0].ready["http"]
-        cls.b = Browser(directory)
-        cls.addClassCleanup(cls.b.end)
-        cls.b.go(cls.url)
-
-    def setUp(self):
-        self.b.screen(*DESKTOP)
-        self.sign_in("alice")
-        self.open("")
-
-    def tearDown(self):
-        self.assertEqual(self.b.console_errors(), [])
-        requested = self.b.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
-        self.assertEqual([url for url in requested if not url.startswith(self.url)], [])
-
-    def sign_in(self, name):
-        found = self.b.sees(r"Sign in to|Sign out (\w+)")
-        if found[1] == name:
-            return
-        if found[1]:
-            self.b.click("Sign out " + found[1])
-        self.b.fill("Token", self.demo.tokens[name] + ENTER)
-        self.b.sees("Sign out " + name)
-
-    def open(self, path):
-        self.b.keys(ESCAPE)
-        self.close_toasts()
-        self.b.go(f"{self.url}/#/{path}")
-        self.b.sees(".", "main h1")
-
-    def close_toasts(self):
-        self.b.run("document.querySelectorAll('.toast .close').forEach(button => button.click())")
-
-    def keep_toasts(self):
-        """Keeps success notifications open, so that they cannot time out on a slow machine."""
-        def set_duration(ms):
-            script = """const [ms, done] = arguments;
-                import('/components/toasts.js').then(({ toastSettings }) => done(toastSettings.durationMs = ms));"""
-            self.b.call("/execute/async", {"script": script, "args": [ms]})
-        set_duration(3_600_000)
-        self.addCleanup(set_duration, 8000)
-
-    def screenshot(self, name):
-        if SAVE_SCREENSHOTS:
-            self.close_toasts()
-            self.b.screenshot(ROOT / f"apps/page/pictures/{name}.png")
-
+class WebUiTest(PageCase):
     def test_an_invalid_token_is_rejected_and_scripts_cannot_read_a_valid_one(self):
         b = self.b
         b.click("Sign out alice")
@@ -115,8 +52,8 @@ class WebUiTest(unittest.TestCase):
         self.screenshot("waiting")
         b.click("Edit the VM")
         b.fill("Memory", "1G")
-        b.fill("No require", "ssd")
-        b.sees(r"^blixard vm set reports --memory 1G --no-require ssd$", "dialog .command pre")
+        b.fill("Require", BACKSPACE)
+        b.sees(r"^blixard vm set reports --memory 1G --no-requirements$", "dialog .command pre")
         b.keys(ENTER)
         b.sees("running on host-", ".subtitle")
         self.assertEqual((b.count(".diagnosis"), self.demo.vm("reports")["memory_bytes"]), (0, 1 << 30))
@@ -147,7 +84,8 @@ class WebUiTest(unittest.TestCase):
         b.fill("Label", "app=shop 'note=two words'" + ENTER)
         b.sees(r"No node can take .*needs 64 GiB memory.* Suggested fix: ", "dialog [role=alert]")
         b.fill("Memory", "512M")
-        b.click("More")
+        b.sees(r"^The VM would run on host-\d\.$", ".dry-run")
+        b.click("Start and stop")
         b.click("Stopped")
         line = b.sees(r"^blixard vm create cache .*--stopped$", "dialog .command pre")[0]
         from_shell = self.demo.shell(line.replace("cache", "twin"))
@@ -195,7 +133,7 @@ class WebUiTest(unittest.TestCase):
         b.sees("^blixard vm stop twin$", "dialog .command pre")
         self.assertNotIn("--tenant", b.text("dialog"))
         self.open("vms?q=twin+of=False+running")
-        b.sees("^shop/twin twin$", ".rows .col-name")
+        b.sees("^twin shop/twin$", ".rows .col-name")
         self.keep_toasts()
         b.run(DROP_FIRST_RESPONSE)
         self.addCleanup(b.run, "window.fetch = window.realFetch")
@@ -208,13 +146,52 @@ class WebUiTest(unittest.TestCase):
         events = self.demo.shell("blixard event list --name twin --kind vm.restart")["events"]
         self.assertEqual(sorted(event["tenant"] for event in events), ["default", "shop"])
 
-    def test_a_search_for_a_full_node_name_or_label_does_not_match_longer_ones(self):
-        script = """const [queries, done] = arguments, exact = ['host-12', 'env=production'];
-            import('/lib/search.js').then(({ searchRows }) => done(queries.filter(query =>
-              searchRows(query, [{ exact, text: ['web', ...exact].join(' ') }], ['host-1', 'host-12']).length)));"""
-        matching = ["host-12", "host", "env=production", "env=", "prod"]
-        queries = [*matching, "host-1", "env=prod"]
-        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [queries]}), matching)
+    def test_an_error_is_shown_beside_its_field_even_in_a_closed_group(self):
+        b = self.b
+        b.keys("cdb")
+        b.sees("^VM 'db' exists", "#field-name-help.error")
+        b.fill("Name", "cache")
+        b.click("Health check")
+        b.fill("Health", "sometimes")
+        b.click("Health check")
+        b.click("Create")
+        b.sees("sometimes", "#field-health-help.error")
+        self.assertEqual(b.run("return document.activeElement.getAttribute('aria-invalid')"), "true")
+        b.click("More")
+        self.assertEqual(b.text(".groups > :last-child label"), "Like If missing Succeed if the VM already exists with "
+                         "matching settings Timeout", "a new flag of `vm create` belongs in a group")
+
+    def test_an_edit_sends_only_the_changes_and_is_refused_after_another_change(self):
+        b = self.b
+        self.demo.shell("blixard vm create draft --label a=1 --label b=2 --priority 100 --node host-1 "
+                        "--stop-timeout 1 --command 'sleep 999'")
+        self.addCleanup(self.demo.shell, "blixard vm delete draft --now")
+        self.keep_toasts()
+        self.open("vm/default/draft")
+        b.sees("running", ".subtitle")
+        b.click("Edit")
+        b.fill("Label", "b=2 c=3")
+        b.sees("^The changes take effect immediately", ".dry-run")
+        b.fill("Command", "sleep 1000")
+        b.sees(r"^Needs a restart: Command\.$", ".dry-run")
+        b.click("Placement")
+        b.fill("Priority", BACKSPACE)
+        b.choose("Node", "")
+        self.demo.shell("blixard vm set draft --memory 300M")
+        b.click("Save")
+        b.sees("Somebody else has changed", "dialog [role=alert]")
+        self.assertEqual(self.demo.vm("draft")["priority"], 100)
+        b.click("Load changes")
+        eventually("the form shows the other change", lambda: b.value("Memory") == "300M")
+        self.submit("Save")
+        vm = self.demo.vm("draft")
+        self.assertEqual((vm["labels"], vm["priority"], vm["placement"]["node"], vm["memory_bytes"]),
+                         ({"b": "2", "c": "3"}, 500, 0, 300 << 20))
+        b.sees("draft: updated Restart", ".toasts")
+        b.click("More")
+        b.click("Show as YAML")
+        b.sees(r"^vms: draft: memory: 300M command: \S*sleep 1000.* label: b: .2. c: .3. stop_timeout: 1s$",
+               ".document pre")
 
     def test_bookmarks_that_use_host_for_node_still_work(self):
         b = self.b
@@ -228,16 +205,20 @@ class WebUiTest(unittest.TestCase):
 
     def test_a_node_is_drained_after_a_preview(self):
         b = self.b
-        card = "[aria-label=host-3] "
         self.open("nodes")
-        vm_count = b.sees(r"VMs ([1-9]\d*) VM", card)[1]
-        b.click("Drain", card + "button")
-        b.sees(rf"{vm_count} VMs? migrates? .* to host-[12]", "dialog .notice")
+        b.click("host-3")
+        b.sees(r"CPU \d+ % of", "[aria-label=Statistics]")
+        names = [vm["name"] for vm in self.demo.shell("blixard vm search host-3")["vms"]]
+        b.sees(f"^{' '.join(names)}$", "[aria-label=VMs] [data-title=VM]")
+        self.screenshot("node")
+        b.click("Drain")
+        b.sees(rf"{len(names)} VMs? migrates? .* to host-[12]", "dialog .notice")
         self.screenshot("drain")
         b.click("Drain")
-        b.sees("VMs 0 VMs", card)
+        b.sees("No VMs are on this node", "main")
         self.assertEqual(self.demo.shell("blixard vm list --node host-3")["vms"], [])
-        b.click("Undrain")
+        b.keys(ESCAPE)
+        self.act("host-3", "Undrain")
         b.sees("3 nodes ready", "h1")
         self.open("activity")
         b.sees(r"host-3 [^:]*drain[^:]* alice", ".events")
@@ -248,14 +229,14 @@ class WebUiTest(unittest.TestCase):
         for path, text in (("vm/default/mail", "History"), ("nodes", "leader"), ("vms", "web-1")):
             self.open(path)
             b.sees(text, "main")
-            self.assertNotRegex(b.text("button, summary"), "Stop|Edit|Drain|Add a node|Create VM|Upload")
+            self.assertNotRegex(b.text("button, summary"), "Stop|Edit|Actions|Add a node|Create VM")
         nodes.ok("access", "grant", "dora", "viewer", "--tenant", "*")
         nodes.ok("access", "grant", "dora", "operator", "--tenant", "crm")
         self.demo.tokens["dora"] = nodes.ok("token", "create", "dora")["token"]
         self.sign_in("dora")
         self.open("vm/default/mail")
         b.click("More")
-        b.sees("^Explain placement vm explain Show log vm logs$", ".title .menu button")
+        b.sees("^Explain placement vm explain Show log vm logs Show as YAML export$", ".title .menu button")
         self.open("")
         b.keys(":vm stop" + ENTER)
         b.fill("Name", "mail" + ENTER)
@@ -273,9 +254,9 @@ class WebUiTest(unittest.TestCase):
         node = self.demo.add_node("--backend", "qemu", "--disk", "1G")
         self.addCleanup(node.end)
         self.addCleanup(self.demo.shell, f"blixard cluster remove {node.number} --yes --no-drain")
-        self.open("vms")
+        self.open("storage?tab=images")
         self.keep_toasts()
-        b.click("Upload")
+        b.click("Add to Images")
         b.click("Upload an image")
         b.choose_file("File", disk)
         b.fill("Image", "counter" + ENTER)
@@ -288,24 +269,14 @@ class WebUiTest(unittest.TestCase):
         b.click("Copy a file from the guest")
         b.fill("From", "first:/etc/hostname" + ENTER)
         b.sees("agent", "dialog [role=alert]")
-        for item, button, text in (("List backups", None, "No results"),
-                                   ("Test a backup", "Test", "has no target"),
-                                   ("Restore as a new VM", "Restore", "has no target")):
-            self.open("vm/default/first")
-            b.click("More")
-            b.click(item)
-            if button:
-                b.click(button, "dialog button")
-            b.sees(text, "dialog .outcome")
         self.open("vm/default/first")
         b.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.directory))
         b.click("More")
         b.click("Download a backup")
         b.click("Download")
         eventually("the browser has saved the backup", (self.directory / "first.tar").exists)
-        self.open("vms")
-        b.click("Upload")
-        b.click("Restore a backup")
+        self.open("backups")
+        b.click("Restore from a file")
         b.choose_file("File", self.directory / "first.tar")
         b.click("Stopped")
         b.fill("VM", "second" + ENTER)
@@ -324,14 +295,6 @@ class WebUiTest(unittest.TestCase):
         b.sees("<img src=x>y{1000}", "h1")
         self.assertEqual(b.count("main img"), 0)
         self.assertTrue(b.fits_width())
-
-    def test_every_screen_fits_a_phone(self):
-        self.b.screen(*PHONE, dark=True)
-        for path, text in (("vms", "web-1"), ("vm/default/db", "History"), ("nodes", "leader"), ("activity", "created"),
-                           ("", "Recent events")):
-            self.open(path)
-            self.b.sees(text, "main")
-            self.assertTrue(self.b.fits_width(), path)
 
     def test_any_command_is_run_from_its_form(self):
         b = self.b
@@ -419,5 +382,4 @@ class WebUiTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    sys.argv = [word for word in sys.argv if word != "--pictures"]
     main()

@@ -14,19 +14,10 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 from browser import Browser  # noqa: E402
 from certificates import Certificates, make_server_certificate  # noqa: E402
-from debian_root import CACHE  # noqa: E402
 from harness import BIN, TIMEOUT, Case, environment, eventually, free_port, main, run  # noqa: E402
+from npm import modules_with  # noqa: E402
 
 PROVIDER = "oidc-provider@8.8.1"
-MODULES = CACHE / PROVIDER / "node_modules"
-
-
-def setUpModule():
-    if not shutil.which("npm") or not shutil.which("chromedriver"):
-        raise unittest.SkipTest("npm or chromedriver is not installed")
-    if not (MODULES / ".package-lock.json").exists():
-        subprocess.run(["npm", "install", "--prefix", MODULES.parent, "--ignore-scripts", "--no-audit", "--no-fund",
-                        "--logs-max=0", PROVIDER], check=True, stdout=subprocess.DEVNULL)
 
 
 class SingleSignOn(Case):
@@ -37,7 +28,7 @@ class SingleSignOn(Case):
         eventually("the feature level is 3", lambda: self.node.ok("cluster", "status")["level"] >= 3)
         ca, self.port = make_server_certificate(self.directory), free_port()
         shutil.copy(HERE / "provider.mjs", self.directory)
-        (self.directory / "node_modules").symlink_to(MODULES)
+        (self.directory / "node_modules").symlink_to(modules_with(PROVIDER))
         self.start_provider()
         (self.directory / "secret").write_text("client secret+&=\n")
         self.login_code = self.node.ok(

@@ -1,13 +1,13 @@
 // Actions that upload or download a file: files in guests, backups and images.
+import { action } from '../components/buttons.js';
 import { openForm } from '../components/form.js';
 import { notifyDone } from '../components/run.js';
-import { fullName, vmParams } from '../data/cluster.js';
-import { connection } from '../data/connection.js';
-import { isOperator } from '../data/permissions.js';
+import { fullName, tenantParam, vmParams } from '../data/cluster.js';
+import { homeTenant, isOperator } from '../data/permissions.js';
 import { size } from '../lib/format.js';
 import { navigate, vmLink } from '../lib/route.js';
 
-const inTenantOf = ({ tenant }) => ({ targets: [tenant === 'default' ? {} : { tenant }], without: ['tenant'] });
+const inTenantOf = vm => ({ targets: [tenantParam(vm)], without: ['tenant'] });
 
 export const copyIn = vm => openForm('vm copy (upload)', {
   ...inTenantOf(vm),
@@ -40,27 +40,24 @@ export function notifyRestored(vm, line) {
   navigate(vmLink(vm));
 }
 
-const restore = () => openForm('backup restore (upload)', {
-  title: 'Restore a backup',
+export const uploadBackup = () => action('Restore from a file', 'backup restore (upload)', ['operator'], {
   text: 'Choose a backup that you downloaded from the web UI. The VM keeps its original name unless you enter another.',
-  button: 'Restore',
   first: ['file', 'vm', 'tenant', 'stopped'],
   without: ['as'],
+  values: homeTenant(),
   done: notifyRestored,
 });
 
-/** An image without a tenant is shared by all tenants, so adding one requires the operator role in all of them. */
-const addImage = () => openForm('image add (upload)', {
-  title: 'Upload an image',
-  text: 'Choose a disk image in qcow2 or raw format. You can then create VMs from it.',
-  button: 'Upload',
-  first: ['file', 'image', 'tenant'],
-  values: isOperator('*') ? {} : { tenant: connection.who.roles.find(({ tenant }) => isOperator(tenant))?.tenant },
-  done: ({ name }, line) => notifyDone(`Image ${name}: added`, line),
-});
+const notifyImageAdded = ({ name }, line) => notifyDone(`Image ${name}: added`, line);
 
-/** The items of the "Upload" menu above the VM list. */
-export const UPLOAD_ITEMS = [
-  { title: 'Restore a backup', note: 'backup restore', run: restore },
-  { title: 'Upload an image', note: 'image add', run: addImage },
+/** An image without a tenant is shared by all tenants, so adding one requires the operator role in all of them. */
+export const addImageActions = () => [
+  action('Upload an image', 'image add (upload)', ['operator'], {
+    text: 'Choose an image in qcow2, raw or ISO format. You can then create VMs from it.',
+    first: ['file', 'image', 'tenant'],
+    values: isOperator('*') ? {} : { tenant: 'default', ...homeTenant() },
+    done: notifyImageAdded,
+  }),
+  action('Download from a URL', 'image add', ['operator', '*'],
+    { first: ['image', 'tenant', 'url'], done: notifyImageAdded }),
 ];

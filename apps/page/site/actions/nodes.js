@@ -1,30 +1,68 @@
 // Actions on a node. The drain form previews the result, which the cluster computes with its real placement code.
-import { openForm } from '../components/form.js';
+import { action } from '../components/buttons.js';
 import { messageView } from '../components/message.js';
 import { notifyDone, runNow } from '../components/run.js';
 import { fullName, nodeName } from '../data/cluster.js';
+import { connection } from '../data/connection.js';
 import { forecastText, outcomeText } from '../data/forecast.js';
+import { CLUSTER_ADMIN, CLUSTER_OPERATOR, isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
+import { link, navigate } from '../lib/route.js';
 import { h } from '../lib/view.js';
 
 const LISTED_VMS_MAX = 6;
 
-export const runNodeCommand = (verb, node) => runNow(`node ${verb}`, [{ node: node.name }], `${node.name}: ${verb}ed`);
-
-export const migrateBack = node =>
-  runNow('node undrain', [{ node: node.name, back: true }], `${node.name}: its VMs are migrating back`);
-
-export const invite = () => openForm('node invite', { title: 'Add a node', button: 'Invite', first: [] });
-
-export const drain = node => openForm('node drain', {
-  title: `Drain ${node.name}?`,
-  text: 'Its VMs migrate to other nodes: live if possible, otherwise with a restart. The node accepts no new VMs.',
+const drain = (node, title, text, flags = {}) => action(title, 'node drain', CLUSTER_OPERATOR, {
+  of: node.name,
+  text,
   button: 'Drain',
-  targets: [{ node: node.name }],
+  targets: [{ node: node.name, ...flags }],
   first: [],
-  preview: () => forecast(cachedQuery('cluster plan', { drain: node.id })),
+  preview: ({ keep_replicas }) => forecast(cachedQuery('cluster plan', { drain: node.id, keep_replicas })),
   done: (_, line) => notifyDone(`${node.name}: drain started`, line),
 });
+
+/** Returns all actions on a node. The first one starts or ends a drain. */
+export function nodeActions(node) {
+  const immediate = (title, verb, message, flags = {}) => ({
+    title,
+    note: `node ${verb}`,
+    isAllowed: isOperator('*'),
+    run: () => runNow(`node ${verb}`, [{ node: node.name, ...flags }], `${node.name}: ${message}`),
+  });
+  const targets = [{ node: node.name }];
+  return [
+    ...node.draining ? [immediate('Undrain', 'undrain', 'undrained')] : [
+      drain(node, 'Drain',
+        'Its VMs migrate to other nodes: live if possible, otherwise with a restart. The node accepts no new VMs.'),
+      drain(node, 'Prepare for a reboot', 'Its VMs migrate to their other replicas, and no disk is copied.',
+        { keep_replicas: true }),
+      node.cordoned ? immediate('Uncordon', 'uncordon', 'uncordoned') : immediate('Cordon', 'cordon', 'cordoned'),
+    ],
+    node.drained_vms > 0 && immediate('Migrate VMs back', 'undrain', 'its VMs are migrating back', { back: true }),
+    action('Patch and reboot', 'cluster maintain', CLUSTER_ADMIN, { of: node.name, targets, without: ['no_wait'] }),
+    node.id !== connection.leader && node.member?.role === 'follower' &&
+      action('Make it the leader', 'cluster transfer', CLUSTER_ADMIN, { of: node.name, button: 'Transfer', targets }),
+    action('Remove from the cluster', 'cluster remove', CLUSTER_ADMIN, {
+      of: node.name,
+      targets,
+      danger: true,
+      confirm: node.name,
+      done: (_, line) => {
+        notifyDone(`${node.name}: removed`, line);
+        navigate(link(['nodes']));
+      },
+    }),
+  ];
+}
+
+export const invite = () => action('Add a node', 'node invite', CLUSTER_ADMIN, { button: 'Invite', first: [] });
+
+export const clusterActions = () => [
+  action('Patch all hosts', 'cluster maintain', CLUSTER_ADMIN, { without: ['no_wait'] }),
+  action('Rebalance', 'cluster rebalance', CLUSTER_OPERATOR, { button: 'Run' }),
+  action('Change settings', 'cluster set', CLUSTER_ADMIN, { button: 'Save', text: 'Empty fields keep their values.' }),
+];
 
 const migrationText = ({ to, live, note }) =>
   `to ${nodeName(to)}${live ? ', live' : note && `, with a restart: ${note}`}`;

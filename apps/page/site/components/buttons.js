@@ -1,23 +1,50 @@
-// Buttons and menus for actions that change something. They are shown only to users with the operator role, and are
+// Buttons and menus for actions that change something. They are shown only to users with the required role, and are
 // disabled while the connection is down.
 import { commands } from '../data/commands.js';
 import { outage } from '../data/connection.js';
-import { isOperator } from '../data/permissions.js';
+import { hasRole, isOperator } from '../data/permissions.js';
 import { currentRoute } from '../lib/route.js';
 import { h } from '../lib/view.js';
+import { openEditForm } from './edit_form.js';
+import { openForm } from './form.js';
 import { menu } from './menu.js';
 
-/** A VM's screen requires the role in the VM's tenant, the Nodes screen in all tenants, and other screens in any. */
+/** A VM's screen requires the operator role in the VM's tenant, and other screens in any. */
 function mayChangeHere() {
   const [screen, tenant] = currentRoute().path;
-  return isOperator(screen === 'vm' ? tenant : screen === 'nodes' ? '*' : '');
+  return isOperator(screen === 'vm' ? tenant : '');
 }
 
 export const changeButton = (title, onclick, classes = '', applies = true) => mayChangeHere() &&
   h('button', { key: title, class: classes, disabled: !applies || Boolean(outage()), onclick }, title);
 
+/**
+ * Describes an action that opens the form of a command, for actionButton() and changeMenu().
+ *
+ * @param {string} title the label; its first word is the label of the form's button
+ * @param {string} command
+ * @param {string[]} needs the role, and the tenant in which it is required; by default, any
+ * @param {object} options for the form. `of` names the object in the form's title. With `show`, the form edits the
+ *   settings that this command returns.
+ */
+export function action(title, command, [role, tenant], { of = '', ...options } = {}) {
+  const question = options.danger ? `${title}: ${of}?` : `${title}: ${of}`;
+  const button = options.show ? 'Save' : title.split(' ')[0];
+  const form = { title: of ? question : title, button, ...options };
+  return {
+    title,
+    note: commands.get(command).words,
+    danger: options.danger,
+    isAllowed: hasRole(role, tenant),
+    run: () => options.show ? openEditForm(command, form) : openForm(command, form),
+  };
+}
+
+export const actionButton = ({ title, run, isAllowed }, classes = 'small') =>
+  isAllowed && h('button', { key: title, class: classes, disabled: Boolean(outage()), onclick: run }, title);
+
 /** Each item's `note` is the name of its command. Viewers get only the read-only commands. */
-export function changeMenu(title, items) {
-  const offered = items.filter(item => mayChangeHere() || commands.get(item.note)?.reads);
-  return offered.length > 0 && menu(title, offered.map(item => ({ ...item, disabled: Boolean(outage()) })));
+export function changeMenu(title, items, label = null) {
+  const offered = items.filter(item => item && (item.isAllowed ?? (mayChangeHere() || commands.get(item.note)?.reads)));
+  return offered.length > 0 && menu(title, offered.map(item => ({ ...item, disabled: Boolean(outage()) })), label);
 }

@@ -18,6 +18,6 @@ const keepFlagsTogether = text => [
   text.slice(0, 400).split(/(\S*-\S*)/).map((part, i) => i % 2 ? h('span', part) : part), text.slice(400)];
 
 export const commandBox = text => h('div.command',
-  h('pre', { tabindex: -1 }, keepFlagsTogether(text)),
+  h('pre', { tabindex: 0 }, keepFlagsTogether(text)),
   h('button.plain.small', { type: 'button', onclick: ({ target }) => copy(text, target.previousSibling) },
     copied === text ? 'Copied' : 'Copy'));

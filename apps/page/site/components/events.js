@@ -2,7 +2,7 @@
 import { fullName, nodeName, withNodeNames } from '../data/cluster.js';
 import { GAP_MS, bursts } from '../lib/bursts.js';
 import { clock, plural } from '../lib/format.js';
-import { link, vmLink } from '../lib/route.js';
+import { nodeLink, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { icon } from './icons.js';
 import { messageView } from './message.js';
@@ -56,6 +56,6 @@ const burstSubject = (events, isTruncated) => h('b', isTruncated && 'at least ',
 function subject(event) {
   const resource = resourceOf(event);
   if (resource === 'vm' && event.name) return h('a', { href: vmLink(event) }, fullName(event));
-  if (resource === 'node' && event.node) return h('a', { href: link(['nodes']) }, nodeName(event.node));
+  if (resource === 'node' && event.node) return h('a', { href: nodeLink(nodeName(event.node)) }, nodeName(event.node));
   return withNodeNames(subjectOf(event));
 }

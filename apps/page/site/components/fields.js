@@ -1,17 +1,20 @@
 // Renders a command's argument or flag as a form field, and converts the input to a request parameter.
-import { nodes, vms } from '../data/cluster.js';
-import { cachedQuery } from '../data/query.js';
+import { choicesFor } from '../data/choices.js';
 import { capitalize } from '../lib/format.js';
-import { split } from '../lib/shell.js';
+import { quoted, split } from '../lib/shell.js';
 import { h } from '../lib/view.js';
+import { messageView } from './message.js';
 
-const SUGGESTIONS_MAX = 200;
-const WIDE_FIELDS = ['command', 'append', 'url', 'value'];
+const OPTIONS_MAX = 200;
+const CHIPS_MAX = 8;
+const WIDE_FIELDS = ['command', 'append', 'url', 'value', 'webhook', 'heartbeat', 'issuer'];
 const SPELLING = {
-  vcpus: 'vCPUs', cpu: 'CPU', vm: 'VM', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT',
+  vcpus: 'vCPUs', cpu: 'CPU', vm: 'VM', vms: 'VMs', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT',
+  mac: 'MAC', tpm: 'TPM', os: 'OS', ttl: 'TTL', uuid: 'UUID', iops: 'IOPS', cdrom: 'CD drive', dhcp: 'DHCP',
+  vlan: 'VLAN', smtp: 'SMTP', ca: 'CA', dir: 'Directory', env: 'Environment',
 };
 
-const labelOf = ({ name }) =>
+export const labelOf = ({ name }) =>
   name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');
 
 const usageOf = ({ flag, valueName, repeated }) => `${flag} ${valueName}${repeated ? ' …' : ''}`;
@@ -24,21 +27,35 @@ export function valueOf(field, typed) {
   return field.repeated ? split(typed) : typed.trim();
 }
 
-/** Returns the names of existing objects to suggest for a field, or null. */
-function suggestions({ name }) {
-  const listed = (command, key) => cachedQuery(command, { fields: 'name' }).value?.[key].map(item => item.name);
-  if (['node', 'to', 'fail', 'drain'].includes(name)) return nodes()?.map(node => node.name);
-  if (['vm', 'like'].includes(name)) return [...new Set(vms()?.map(vm => vm.name))];
-  if (name === 'tenant') return [...new Set(vms()?.map(vm => vm.tenant))];
-  if (name === 'image') return listed('image list', 'images');
-  return name === 'network' ? listed('network list', 'networks') : null;
+/** The inverse of valueOf(). */
+export function typedOf(field, value) {
+  if (field.isSwitch || value === undefined) return value;
+  if (!Array.isArray(value)) return String(value);
+  return field.isFile ? value.join('\n') : value.map(item => quoted(String(item))).join(' ');
 }
 
-/** `defaultValue` is the value that applies if the field is left empty. */
-export function fieldView(field, typed, defaultValue, autofocus) {
+/** Returns the field that an error is about: the one whose flag it names, or else the one whose value it names. */
+export function fieldOfFailure({ code, message }, fields, values) {
+  if (!['invalid_argument', 'not_found', 'already_exists', 'permission_denied', 'invalid_state'].includes(code)) {
+    return undefined;
+  }
+  const given = fields.filter(field => field.name in values && !field.isUpload);
+  const flags = message.match(/--[a-z0-9-]+/g) ?? [];
+  const words = message.toLowerCase().split(/['"]/).filter((_, i) => i % 2).concat(message.split(' ').at(-1));
+  const isNamed = field => [values[field.name]].flat().some(value => words.includes(String(value).toLowerCase()));
+  const named = given.filter(isNamed);
+  return flags.map(flag => given.find(field => field.flag === flag)).find(Boolean) ??
+    (code === 'permission_denied' || code === 'invalid_state' ? undefined
+      : named.find(field => message.includes(field.name)) ?? named[0]);
+}
+
+/** `failure` is the error to show beside the field, if any. */
+export function fieldView(field, typed, { autofocus = false, failure = null }) {
   const id = `field-${field.name}`;
-  const help = h('small', { id: `${id}-help` }, capitalize(field.help));
-  const common = { id, autofocus, 'aria-describedby': `${id}-help` };
+  const problem = failure && [failure.message.replace(`${field.flag}: `, ''), failure.hint].filter(Boolean).join('; ');
+  const help = h('small', { id: `${id}-help`, class: failure && 'error', 'aria-live': 'polite' },
+    failure ? messageView(problem) : capitalize(field.help.replaceAll('`', '')));
+  const common = { id, autofocus, 'aria-describedby': `${id}-help`, 'aria-invalid': failure && true };
   if (field.isSwitch) {
     const onchange = ({ target }) => { typed[field.name] = target.checked; };
     return h('label.switch', { key: field.name },
@@ -54,20 +71,37 @@ export function fieldView(field, typed, defaultValue, autofocus) {
   const isWide = field.isFile || field.isUpload || WIDE_FIELDS.includes(field.name);
   return h('div.field', { key: field.name, class: isWide && 'wide' },
     h('p', h('label', { for: id }, labelOf(field)), field.flag && h('code', usageOf(field))),
-    control(field, props, defaultValue), help);
+    control(field, props, typed), help);
 }
 
-function control(field, props, defaultValue) {
+function control(field, props, typed) {
   if (field.isUpload) return h('input', props);
-  if (field.choices && !field.repeated) {
-    return h('select', props, h('option', { value: '' }, defaultValue && `(${defaultValue})`),
-      field.choices.map(choice => h('option', choice)));
-  }
   const text = { ...props, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' };
   if (field.isFile) return h('textarea', { ...text, rows: 2, placeholder: 'Paste the contents of the file' });
-  const names = field.choices ?? suggestions(field);
+  const { names, isOpen } = choicesFor(field, props.value) ?? {};
+  const isClosed = names && !isOpen && names.length <= OPTIONS_MAX;
+  if (isClosed && !field.repeated) {
+    const options = [...new Set([...names, props.value])].filter(Boolean);
+    return h('select', { ...props, onchange: props.oninput },
+      h('option', { value: '' }, field.defaultValue && `(${field.defaultValue})`),
+      options.map(name => h('option', { key: name }, name)));
+  }
   return [
-    h('input', { ...text, placeholder: defaultValue, list: names && `${props.id}-list` }),
-    names && h('datalist', { id: `${props.id}-list` }, names.slice(0, SUGGESTIONS_MAX).map(name => h('option', name))),
+    h('input', { ...text, placeholder: field.defaultValue, list: names && `${props.id}-list` }),
+    names && h('datalist', { id: `${props.id}-list` }, names.slice(0, OPTIONS_MAX).map(name => h('option', name))),
+    isClosed && names.length > 0 && names.length <= CHIPS_MAX && chips(field, names, typed),
   ];
+}
+
+/** Renders a button for each choice of a repeated field, which adds or removes it. */
+function chips({ name: member }, names, typed) {
+  const chosen = split(typed[member] ?? '');
+  return h('div.chips', names.map(name => h('button.small', {
+    type: 'button',
+    'aria-pressed': chosen.includes(name),
+    onclick: () => {
+      const next = chosen.includes(name) ? chosen.filter(other => other !== name) : [...chosen, name];
+      typed[member] = next.map(quoted).join(' ');
+    },
+  }, name)));
 }

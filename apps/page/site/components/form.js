@@ -1,22 +1,25 @@
 // Builds the form for any command from the node's description of it. The form shows the equivalent command line as the
 // user types, and keeps the input if the command fails.
+import { change } from '../data/api.js';
 import { commands } from '../data/commands.js';
 import { outage } from '../data/connection.js';
 import { capitalize } from '../lib/format.js';
-import { quoted } from '../lib/shell.js';
 import { h, redraw } from '../lib/view.js';
 import { commandBox } from './command_box.js';
 import { openDialog } from './dialog.js';
 import { errorNotice } from './error_notice.js';
-import { fieldView, valueOf } from './fields.js';
+import { fieldOfFailure, fieldView, labelOf, typedOf, valueOf } from './fields.js';
 import { icon } from './icons.js';
+import { sentenceView } from './message.js';
 import { hasContent, resultView } from './result.js';
 import { commandLines, notifyDone, notifyFailed, sendAll } from './run.js';
 import { toast } from './toasts.js';
+import { badge } from './widgets.js';
 
 const FIRST_MAX = 6;
+const DRY_RUN_DELAY_MS = 350;
 /** These commands return as soon as their work has started. */
-const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain'];
+const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain', 'cluster maintain', 'policy run'];
 
 /**
  * @typedef {object} Options
@@ -26,12 +29,14 @@ const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain'];
  * @property {string} [dismiss]    the label of the cancel button
  * @property {object[]} [targets]  fixed parameters that get no field; the command is sent once for each entry
  * @property {object} [values]     the initial values of the fields
- * @property {object} [current]    the current settings, shown in empty fields instead of the defaults
- * @property {string[]} [first]    the fields to show first; the others are under "More"
+ * @property {string[]} [first]    the fields to show first; the others are in groups, or under "More"
+ * @property {Object<string, string[]>} [groups]  the title of each group, and its fields
  * @property {string[]} [without]  the fields to omit
  * @property {boolean} [danger]    styles the submit button as destructive
  * @property {string} [confirm]    text that the user must type before submitting
  * @property {(values: object) => any} [preview]  renders a preview of the command's effect
+ * @property {(result: any, values: object) => any} [dryRun]  renders the result of a dry run, made while the user types
+ * @property {object} [editor]     makes the form edit an object; see edit_form.js
  * @property {(result: any, line: string, values: object) => void} [done]  replaces the default notification
  */
 
@@ -41,31 +46,70 @@ export function openForm(name, options = {}) {
   const { targets = [{}], values = {}, without = [] } = options;
   const fields = command.fields.filter(field => !targets.some(target => field.name in target) &&
     !without.includes(field.name));
-  const first = options.first?.flatMap(wanted => fields.filter(field => field.name === wanted)) ??
-    fields.filter((field, i) => !field.isAdvanced && i < FIRST_MAX || field.name in values);
-  const typed = Object.fromEntries(Object.entries(values).map(([member, value]) =>
-    [member, Array.isArray(value) ? value.map(quoted).join(' ') : value]));
+  const named = names => names.flatMap(wanted => fields.filter(field => field.name === wanted));
+  const first = options.first ? named(options.first)
+    : fields.filter((field, i) => !field.isAdvanced && i < FIRST_MAX || field.name in values);
+  const groups = Object.entries(options.groups ?? {})
+    .map(([title, names]) => ({ title, fields: named(names).filter(field => !first.includes(field)) }));
+  const grouped = [...first, ...groups.flatMap(group => group.fields)];
+  groups.push({ title: 'More', fields: fields.filter(field => !grouped.includes(field)) });
   const form = {
-    ...options, command, targets, fields, first, typed, keys: new Map(), confirmed: '', showsAll: false, close: null,
+    ...options,
+    command,
+    targets,
+    fields,
+    first,
+    groups: groups.filter(group => group.fields.length),
+    typed: Object.fromEntries(fields.map(field => [field.name, typedOf(field, values[field.name])])),
+    trial: { request: '' },
+    keys: new Map(),
+    confirmed: '',
+    close: null,
   };
   form.close = openDialog(options.title ?? name, () => formView(form));
   if (command.reads && !fields.some(field => field.required) && !outage()) submit(form);
 }
 
-function valuesOf({ fields, typed }) {
+function valuesOf({ fields, typed, editor }) {
+  if (editor) return editor.changes(fields, typed);
   const entries = fields.map(field => [field.name, valueOf(field, typed[field.name])]);
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
 }
 
 const requestsOf = form => form.targets.map(target => ({ ...target, ...valuesOf(form) }));
 
+/** Returns the field that a failure is about, if any, and opens its group. */
+function locate(form, failure) {
+  const field = fieldOfFailure(failure, form.fields, valuesOf(form));
+  for (const group of form.groups) group.isOpen ||= group.fields.includes(field);
+  return field;
+}
+
+/** Forgets an error once the input has changed, and starts a dry run when the user pauses typing. */
+function watchInput(form) {
+  const [values] = requestsOf(form);
+  const request = JSON.stringify(values);
+  if (request === form.trial.request) return;
+  if (!form.failure?.hasOtherRevision && !form.failure?.mayHaveHappened) form.failure = form.failedField = null;
+  clearTimeout(form.trial.timer);
+  const isComplete = Object.keys(valuesOf(form)).length > 0 &&
+    form.fields.every(field => !field.required || field.name in values);
+  // The previous result stays until the next one arrives, so that the form does not flicker.
+  const trial = form.trial = { request, view: isComplete && form.trial.view, failure: null, field: null, timer: 0 };
+  if (!form.dryRun || !isComplete) return;
+  trial.timer = setTimeout(() => change(form.command.name, { ...values, dry_run: true }).then(
+    result => { trial.view = form.dryRun(result, values); },
+    failure => Object.assign(trial, { view: null, failure, field: trial === form.trial && locate(form, failure) }),
+  ).then(redraw), DRY_RUN_DELAY_MS);
+}
+
 async function submit(form) {
   const { command } = form;
   const requests = requestsOf(form);
   const line = commandLines(command.name, requests);
-  Object.assign(form, { busy: true, failure: null, result: null });
+  Object.assign(form, { busy: true, failure: null, failedField: null, result: null });
   try {
-    const result = await sendAll(command.name, requests, form.keys);
+    const result = await sendAll(command.name, requests, form.keys, form.editor?.revision());
     if (!form.done && (command.reads || hasContent(result))) {
       form.result = result;
       if (form.isClosed && !command.reads) toast(() => [resultView(result), commandBox(line)], { persistent: true });
@@ -75,41 +119,44 @@ async function submit(form) {
       else notifyDone(BACKGROUND_COMMANDS.includes(command.name) ? 'Started' : 'Done', line);
     }
   } catch (failure) {
-    form.failure = failure;
+    Object.assign(form, { failure, failedField: locate(form, failure) });
     if (form.isClosed) notifyFailed(failure, line);
   }
   form.busy = false;
   redraw();
+  if (form.failedField) queueMicrotask(() => document.getElementById(`field-${form.failedField?.name}`)?.focus());
 }
 
+const reveal = element => element.scrollIntoView({ block: 'nearest' });
+
 function formView(form) {
-  const { command, first, typed, current } = form;
-  const others = form.fields.filter(field => !first.includes(field));
+  watchInput(form);
+  const { command, first, typed, trial, failure, failedField } = form;
   const focused = form.confirm ? null : first.find(field => !field.isSwitch);
-  const defaultOf = field => current ? String(current[field.name] ?? '') : field.defaultValue;
-  const view = field => fieldView(field, typed, defaultOf(field), field === focused);
-  const isReady = !form.busy && !outage() && (!form.confirm || form.confirmed.trim() === form.confirm);
+  const view = field => fieldView(field, typed, {
+    autofocus: field === focused,
+    failure: field === failedField ? failure : field === trial.field ? trial.failure : null,
+  });
+  const isReady = !form.busy && !outage() && (!form.confirm || form.confirmed.trim() === form.confirm) &&
+    (!form.editor || Object.keys(valuesOf(form)).length > 0);
   const onsubmit = event => {
     event.preventDefault();
     if (isReady) submit(form);
   };
-  const preview = !form.failure && form.preview?.(requestsOf(form)[0]);
-  const reveal = element => element.scrollIntoView({ block: 'nearest' });
+  const preview = !failure && form.preview?.(requestsOf(form)[0]);
+  const forgetFailure = () => { form.failure = null; };
   return h('form', { onsubmit, mount: () => () => { form.isClosed = true; } },
     h('div.dialog-body', { tabindex: -1 },
       h('p.muted', form.text ?? `${capitalize(command.summary)}.`),
       first.length > 0 ? h('div.fields', first.map(view)) : preview,
-      others.length > 0 && h('button.plain.small.more', {
-        type: 'button',
-        'aria-expanded': form.showsAll,
-        onclick: () => { form.showsAll = !form.showsAll; },
-      }, 'More', icon(form.showsAll ? 'up' : 'down')),
-      form.showsAll && h('div.fields.others', others.map(view)),
+      form.groups.length > 0 && h('div.groups', form.groups.map(group => groupView(group, typed, view))),
       form.confirm && confirmation(form),
       first.length > 0 && preview,
-      form.failure && h('div.outcome', { key: form.failure, mount: reveal }, errorNotice(form.failure)),
+      failure && !failedField && h('div.outcome', { key: failure, mount: reveal }, failure.hasOtherRevision
+        ? form.editor.conflictView(form.fields, typed, forgetFailure) : errorNotice(failure)),
       form.result && h('div.outcome', { key: form.result, mount: reveal }, resultView(form.result))),
     h('footer',
+      form.dryRun && h('div.dry-run', { role: 'status' }, !failure && (trial.view || trialFailure(trial))),
       commandBox(commandLines(command.name, requestsOf(form))),
       h('div.buttons',
         outage() && h('small', `${outage().title}.`),
@@ -121,6 +168,25 @@ function formView(form) {
           'aria-busy': form.busy,
           autofocus: !focused && !form.confirm,
         }, form.busy && icon('spinner'), form.button ?? 'Run'))));
+}
+
+const trialFailure = ({ failure, field }) => failure && badge('warn', 'warning', field
+  ? `Check the field "${labelOf(field)}".` : h('span', sentenceView(failure.message.split('\n')[0])));
+
+/** A closed group shows the values that are set in it. */
+function groupView(group, typed, view) {
+  const summary = group.fields.filter(field => typed[field.name])
+    .map(field => field.isSwitch || field.isFile ? labelOf(field) : `${labelOf(field)} ${typed[field.name]}`);
+  return h('div', { key: group.title },
+    h('button.plain', {
+      type: 'button',
+      'aria-label': group.title,
+      'aria-expanded': Boolean(group.isOpen),
+      onclick: () => Object.assign(group, { isOpen: !group.isOpen, wasClicked: true }),
+    }, icon(group.isOpen ? 'down' : 'right'), h('b', group.title),
+    !group.isOpen && h('small.truncate', summary.join(', '))),
+    group.isOpen && h('div.fields.others', { mount: element => group.wasClicked && reveal(element.parentElement) },
+      group.fields.map(view)));
 }
 
 const confirmation = form => h('div.field',

@@ -3,9 +3,9 @@ import { h } from '../lib/view.js';
 import { icon } from './icons.js';
 
 /** @param {{title: string, run: () => void, danger?: boolean, disabled?: boolean, note?: string}[]} items */
-export function menu(title, items) {
+export function menu(title, items, label = null) {
   return h('details.menu', { onkeydown, ontoggle: reveal, onfocusout: closeIfLeft },
-    h('summary', title, icon('down')),
+    h('summary', { 'aria-label': label }, title, icon('down')),
     h('div', { onmousedown: event => event.preventDefault() }, items.map(item => h('button.plain', {
       key: item.title,
       class: item.danger && 'danger',

@@ -1,5 +1,6 @@
 // Renders the result of a command that has no dedicated screen: text as text, lists as tables, and anything else as
 // JSON.
+import { nodeName } from '../data/cluster.js';
 import { displayTerm } from '../data/terms.js';
 import { clock, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
@@ -10,7 +11,7 @@ const ROWS_MAX = 200;
 const COLUMNS_MAX = 10;
 
 /** Returns true if the result must be shown because it cannot be retrieved later. The JSON key `word` holds a token. */
-export const hasContent = result => ['word', 'invitations', 'exit_code'].some(key => key in (result ?? {}));
+export const hasContent = result => ['word', 'invitations', 'exit_code', 'moves'].some(key => key in (result ?? {}));
 
 const output = text => h('pre.output', { tabindex: 0 }, text);
 
@@ -24,6 +25,8 @@ export function resultView(result) {
     return [output(result.stdout + result.stderr), h('small', `Exit code ${result.exit_code}`)];
   }
   if (result.lines) return output(result.lines.join('\n'));
+  if (result.text) return h('div.document', commandBox(result.text));
+  if (result.moves) return result.moves.length ? table(result.moves) : emptyNote('The nodes are balanced.');
   if (result.backups) {
     return [table(result.backups.length ? result.backups : result.stores), result.notes.map(note => h('small', note))];
   }
@@ -41,6 +44,7 @@ function cell(key, value) {
     return Object.entries(value).filter(([name, one]) => cell(name, one))
       .map(([name, one]) => `${titleOf(name)} ${cell(name, one)}`).join(', ');
   }
+  if (typeof value === 'number' && ['node', 'from', 'to'].includes(key)) return nodeName(value);
   if (typeof value !== 'number') return key === 'state' ? displayTerm(String(value)) : String(value);
   return key.endsWith('_ms') ? clock(value) : key.endsWith('bytes') ? size(value) : String(value);
 }

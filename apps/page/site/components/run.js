@@ -1,7 +1,7 @@
 // Sends commands and reports their results as notifications.
 import { change, download, newIdempotencyKey, read, upload } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
-import { invalidateQueries } from '../data/connection.js';
+import { onCommandSent } from '../data/connection.js';
 import { h } from '../lib/view.js';
 import { commandBox } from './command_box.js';
 import { errorNotice } from './error_notice.js';
@@ -9,19 +9,19 @@ import { toast } from './toasts.js';
 import { badge } from './widgets.js';
 
 /** `keys` stores the idempotency key of each request that was applied, or may have been. */
-async function send(name, values, keys) {
+async function send(name, values, keys, revision) {
   const { reads, file, words } = commands.get(name);
   if (reads) return read(name, values);
-  if (file) return (file === 'upload' ? upload : download)(words, values).finally(invalidateQueries);
+  if (file) return (file === 'upload' ? upload : download)(words, values).finally(onCommandSent);
   const request = JSON.stringify(values);
   if (!keys.has(request)) keys.set(request, newIdempotencyKey());
   try {
-    return await change(name, values, keys.get(request));
+    return await change(name, values, { key: keys.get(request), revision });
   } catch (failure) {
     if (!failure.mayHaveHappened) keys.delete(request);
     throw failure;
   } finally {
-    invalidateQueries();
+    onCommandSent();
   }
 }
 
@@ -29,10 +29,12 @@ async function send(name, values, keys) {
  * Sends the command once for each of `requests`, even if some fail. Throws the first failure, or returns the last
  * result. A retry with the same `keys` does not apply any request twice.
  */
-export async function sendAll(name, requests, keys = new Map()) {
+export async function sendAll(name, requests, keys = new Map(), revision = null) {
   let result;
   let first;
-  for (const values of requests) result = await send(name, values, keys).catch(failure => void (first ??= failure));
+  for (const values of requests) {
+    result = await send(name, values, keys, revision).catch(failure => void (first ??= failure));
+  }
   if (first) throw first;
   keys.clear();
   return result;

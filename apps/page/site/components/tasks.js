@@ -7,7 +7,7 @@ import { h } from '../lib/view.js';
 import { changeButton } from './buttons.js';
 import { openForm } from './form.js';
 import { messageView } from './message.js';
-import { badge, meter } from './widgets.js';
+import { badge, card, meter } from './widgets.js';
 
 const SHOWN_MAX = 20;
 
@@ -19,7 +19,10 @@ const cancel = task => openForm('task cancel', {
   targets: [{ id: task.id }],
 });
 
-export const taskList = tasks => h('ul.tasks',
+/** Renders nothing if there are no tasks. */
+export const taskCard = tasks => tasks?.length > 0 && card('Running tasks', null, taskList(tasks));
+
+const taskList = tasks => h('ul.tasks',
   tasks.slice(0, SHOWN_MAX).map(task => h('li', { key: task.key },
     h('div',
       badge('busy', 'spinner', h('b', capitalize(withNodeNames(task.what)))),

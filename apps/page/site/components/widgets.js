@@ -6,17 +6,21 @@ import { icon } from './icons.js';
 /** The colour and icon of each state. The state's name is always shown too, so colour is never the only cue. */
 const STATE_STYLES = [
   ['good', 'play', 'running'],
-  ['good', 'check', 'ready'],
+  ['good', 'check', 'ready ok'],
   ['busy', 'spinner', 'scheduled starting stopping deleting joining draining leaving recovering'],
   ['warn', 'clock', 'pending'],
-  ['warn', 'blocked', 'cordoned degraded expiring'],
+  ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined'],
   ['idle', 'paused', 'paused suspended'],
-  ['idle', 'stopped', 'stopped left deleted'],
+  ['idle', 'stopped', 'stopped left deleted new unknown'],
 ];
+
+const styleOf = state => STATE_STYLES.find(([, , names]) => names.split(' ').includes(state)) ?? ['bad', 'warning'];
+
+export const isError = state => styleOf(state)[0] === 'bad';
 
 /** Renders a state. Any state that is not listed above is shown as an error: failed, down, unreachable, disk_full. */
 export function stateBadge(name) {
-  const [tone, iconName] = STATE_STYLES.find(([, , names]) => names.split(' ').includes(name)) ?? ['bad', 'warning'];
+  const [tone, iconName] = styleOf(name);
   return badge(tone, iconName, name);
 }
 
@@ -32,6 +36,8 @@ export function meter(name, part, whole, text) {
 
 export const labelTexts = labels => Object.entries(labels ?? {}).map(([key, value]) => `${key}=${value}`);
 
+export const tags = texts => texts.map(text => h('span.label', text));
+
 /** Renders labels as links, each to a search for the VMs with that label. */
 export const labelLinks = (labels, tabindex = 0) =>
   labelTexts(labels).map(text => h('a.label', { href: link(['vms'], { q: text }), tabindex }, text));
@@ -39,6 +45,9 @@ export const labelLinks = (labels, tabindex = 0) =>
 /** `headerItems` are shown to the right of the title. */
 export const card = (title, headerItems, ...content) =>
   h('section.card', { key: title, 'aria-label': title }, h('header', h('h2', title), headerItems), ...content);
+
+/** Renders a value above a smaller explanation. */
+export const withNote = (value, note) => [h('p', value), note && h('small', note)];
 
 export const emptyNote = (...text) => h('p.empty', ...text);
 

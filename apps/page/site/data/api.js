@@ -10,12 +10,13 @@ const CONNECTION_LOST = {
 
 export class Failure extends Error {
   /** Takes a response whose `op` is not "ok". An `op` of "info" means that the outcome is unknown. */
-  constructor({ op, error, result = null }) {
+  constructor({ op, error, result = null }, status = 0) {
     super(error.message);
     this.code = error.code;
     this.hint = error.hint;
     this.result = result;
     this.mayHaveHappened = op === 'info';
+    this.hasOtherRevision = status === 412;
   }
 }
 
@@ -26,8 +27,9 @@ export function apiUrl(command, values = {}) {
 }
 
 async function request(url, options, fallback) {
-  const body = await fetch(url, options).then(response => response.json()).catch(() => fallback);
-  if (body.op !== 'ok') throw new Failure(body);
+  const response = await fetch(url, options).catch(() => null);
+  const body = await response?.json().catch(() => null) ?? fallback;
+  if (body.op !== 'ok') throw new Failure(body, response?.status);
   return body.result;
 }
 
@@ -38,10 +40,17 @@ export function read(command, values = {}) {
   return request(apiUrl(command, values), { signal: controller.signal }, fallback).finally(() => clearTimeout(timer));
 }
 
-/** Sends a write command, without a timeout. A retry with the same idempotency `key` is not applied again. */
-export const change = (command, values, key = '') => request(apiUrl(command), {
+/**
+ * Sends a write command, without a timeout. A retry with the same idempotency `key` is not applied again. With a
+ * `revision`, the command fails if its object has changed since that revision.
+ */
+export const change = (command, values, { key = '', revision = null } = {}) => request(apiUrl(command), {
   method: 'POST',
-  headers: { 'Content-Type': 'application/json', ...key && { 'Idempotency-Key': key } },
+  headers: {
+    'Content-Type': 'application/json',
+    ...key && { 'Idempotency-Key': key },
+    ...revision !== null && { 'If-Match': `"${revision}"` },
+  },
   body: JSON.stringify(values),
 }, CONNECTION_LOST);
 

@@ -1,38 +1,26 @@
-// The data that all screens share: the VMs, the nodes, the cluster status and the tasks. Each accessor returns null
-// until its first response arrives.
-import { naturalCompare } from '../lib/format.js';
-import { read } from './api.js';
+// The data that all screens share: the nodes, the cluster status and the tasks. Each accessor returns null until its
+// first response arrives.
 import { cachedQuery, hasTransientError } from './query.js';
 import { displayTerm } from './terms.js';
 
-const VM_FIELDS = 'id,name,tenant,desired,phase,phase_ms,node,reason,vcpus,memory_bytes,labels,nics,disks,health,' +
-  'reported_addresses';
-const PAGES_MAX = 5;
+/** Most screens need only the names of the nodes, which rarely change. */
+const nodeList = (isCostly = true) => cachedQuery('node list', {}, { everyMs: 10000, isCostly });
 
-async function allPages(command, values) {
-  let page = await read(command, values);
-  let all = page.vms;
-  for (let pages = 1; page.truncated && pages < PAGES_MAX; pages++) {
-    page = await read(command, { ...values, after: page.next });
-    all = all.concat(page.vms);
-  }
-  return { vms: all.sort((a, b) => naturalCompare(fullName(a), fullName(b))), truncated: page.truncated };
-}
-
-const vmList = () => cachedQuery('vm list', { fields: VM_FIELDS }, { get: allPages });
-const nodeList = () => cachedQuery('node list', {}, { everyMs: 10000 });
-
-export const vms = () => vmList().value?.vms ?? null;
-export const hasMoreVms = () => Boolean(vmList().value?.truncated);
+export const hasNodeNames = () => nodeList().value !== null;
 export const status = () => cachedQuery('cluster status', {}, { everyMs: 5000 }).value;
 export const tasks = () => cachedQuery('task list', { limit: 200 }, { everyMs: 3000 }).value?.tasks ?? null;
+export const pools = () => cachedQuery('pool list').value?.pools ?? null;
 
-/** Returns the error that keeps the VM list from being updated, or null. */
-export const listFailure = () => hasTransientError(vmList()) || !vms() ? vmList().failure : null;
+/** Returns the statistics of the nodes that respond, by node id. */
+export const nodeUsage = () => new Map(
+  cachedQuery('node top', {}, { everyMs: 5000, isCostly: true }).value?.nodes.map(node => [node.node, node]));
+
+/** Returns the error with which the cluster currently fails queries, or null. */
+export const queryFailure = () => hasTransientError(nodeList()) || !hasNodeNames() ? nodeList().failure : null;
 
 /** Returns the nodes, combined with their entries in `cluster status`. `state` is worded as in the CLI's tables. */
 export function nodes() {
-  const all = nodeList().value?.nodes;
+  const all = nodeList(false).value?.nodes;
   if (!all) return null;
   const members = new Map(status()?.nodes.map(member => [member.id, member]));
   const forecasts = new Map(status()?.one_host?.nodes.map(forecast => [forecast.node, forecast]));
@@ -40,7 +28,8 @@ export function nodes() {
     const member = members.get(node.id);
     const state = member?.state || node.state;
     const shown = state === 'draining' ? 'leaving' : state === 'cordoned' && node.draining ? 'draining' : state;
-    return { ...node, name: nodeName(node.id), state: shown, member, failureForecast: forecasts.get(node.id) };
+    const failureForecast = forecasts.get(node.id);
+    return { ...node, name: nodeName(node.id), ownName: node.name, state: shown, member, failureForecast };
   });
 }
 
@@ -65,9 +54,10 @@ export const withNodeNames = text => text.replace(/`[^`]*`|\bnode ([\w.-]*\w)/g,
 
 export const fullName = ({ tenant, name }) => tenant && tenant !== 'default' ? `${tenant}/${name}` : name;
 
-/** Returns the request parameters that identify a VM. */
-export const vmParams = ({ tenant, name }, member = 'name') =>
-  ({ [member]: name, ...tenant && tenant !== 'default' && { tenant } });
+export const tenantParam = ({ tenant }) => tenant && tenant !== 'default' ? { tenant } : {};
+
+/** Returns the request parameters that identify a VM, or another object that belongs to a tenant. */
+export const vmParams = (vm, member = 'name') => ({ [member]: vm.name, ...tenantParam(vm) });
 
 /** Returns the VM's phase, or 'unhealthy' if the VM is running but fails its health check. */
 export const vmState = vm =>

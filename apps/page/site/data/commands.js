@@ -6,6 +6,8 @@ import { quoted, split } from '../lib/shell.js';
 const API_ONLY_PARAMS = ['fields', 'wait', 'dry_run'];
 /** Flags that affect how a command runs, not what it does. Forms show them under "More". */
 const ADVANCED_FLAGS = ['timeout', 'stale', 'limit', 'after'];
+/** The end of a flag's description that says when a change takes effect. */
+const EFFECT = / \(([^()]*(?:at the next start|while stopped|before the first boot))\)/;
 /** Routes that are streams or are not commands. */
 const WITHOUT_FORM = ['login', 'logout', 'vm console', 'event follow'];
 
@@ -64,7 +66,9 @@ function fieldOf(member, usage) {
     flag,
     aliasFlag: alias && flagOf(alias),
     valueName: flag && (usage.match(`\\[${flag} ([^\\]]+)`)?.[1] ?? ''),  // for example, HOST:GUEST
-    help: description.replace(/ \[[^\]]*\]/, '').replace(/^the text of a local /, 'the text of a '),
+    help: description.replace(/ \[[^\]]*\]/, '').replace(/^the text of a local /, 'the text of a ')
+      .replace(/; (`-` reads standard input.*|see `[^`]*`)/, ''),
+    effect: description.match(EFFECT)?.[1] ?? '',
     defaultValue: description.match(/ \[([^\]]*)\]/)?.[1] ?? '',
     choices: choices ?? items?.enum,
     required,

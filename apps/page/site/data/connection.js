@@ -9,11 +9,11 @@ import { commands, loadCommands } from './commands.js';
 
 const SILENCE_MS = 6000;     // three pulses
 const LEADERLESS_MS = 3000;  // longer than a normal election
-const DEBOUNCE_MS = 100;     // events within this interval cause only one redraw
 
 export const connection = {
   who: undefined,  // the result of `whoami`; null if signed out; undefined until the first response
   changes: 0,      // incremented whenever cached responses may be out of date
+  commands: 0,     // incremented whenever the user has run a command
   leader: 0,
   node: 0,         // the node that serves the web UI
 };
@@ -25,7 +25,6 @@ let leaderSeenAt = 0;  // the time of the last pulse that reported a leader
 let leaderLostAt = 0;  // the time of the first pulse since then without a leader, or 0
 let aliveUntil = Date.now() + SILENCE_MS;
 let skewMs = 0;
-let isRedrawPending = false;
 
 /** Returns the current time by the node's clock, because the browser's clock may be wrong. */
 export const now = () => Date.now() + skewMs;
@@ -43,14 +42,14 @@ export function outage() {
   return null;
 }
 
-export function invalidateQueries() {
+function invalidateQueries() {
   connection.changes++;
-  if (isRedrawPending) return;
-  isRedrawPending = true;
-  setTimeout(() => {
-    isRedrawPending = false;
-    redraw();
-  }, DEBOUNCE_MS);
+  redraw();
+}
+
+export function onCommandSent() {
+  connection.commands++;
+  invalidateQueries();
 }
 
 function markAlive() {
@@ -83,9 +82,9 @@ async function connect() {
   }
   redraw();
   if (!connection.who || !commands.size || startedAt !== connectStartedAt || document.hidden) return;
-  stream = new EventSource(apiUrl('event follow'));
+  stream = new EventSource(apiUrl('event follow', { coalesce: true }));
   stream.addEventListener('pulse', event => onPulse(JSON.parse(event.data)));
-  stream.addEventListener('event', () => {
+  stream.addEventListener('change', () => {
     markAlive();
     invalidateQueries();
   });

@@ -4,11 +4,21 @@ import { connection } from './connection.js';
 
 const ROLES = ['viewer', 'auditor', 'operator', 'admin'];
 
+/** A role and the tenant in which an action requires it. */
+export const CLUSTER_ADMIN = ['admin', '*'];
+export const CLUSTER_OPERATOR = ['operator', '*'];
+
 /** Returns true if the user has at least this role in `tenant`, or in any tenant if none is given. */
 export const hasRole = (minimumRole, tenant = '') => connection.who.roles.some(grant =>
   ROLES.indexOf(grant.role) >= ROLES.indexOf(minimumRole) && (!tenant || ['*', tenant].includes(grant.tenant)));
 
 export const isOperator = (tenant = '') => hasRole('operator', tenant);
+
+/** Returns the `tenant` parameter for a user who lacks the role in the tenant "default". */
+export function homeTenant(role = 'operator') {
+  const own = connection.who.roles.find(({ tenant }) => hasRole(role, tenant));
+  return hasRole(role, 'default') || !own ? {} : { tenant: own.tenant };
+}
 
 /** Returns true if the command should be offered. All users may create and revoke their own tokens. */
 export const mayRun = ({ reads, words }) => reads || words.startsWith('token ') || isOperator();

@@ -20,15 +20,19 @@ const PERMANENT_ERRORS = ['not_found', 'permission_denied', 'invalid_argument', 
 /** Ordered from the least recently used entry to the most recently used. */
 const cache = new Map();
 
-/** Returns the cache entry, and refreshes it if necessary. `everyMs` polls for data that changes without an event. */
-export function cachedQuery(command, values = {}, { everyMs = 30000, get = read } = {}) {
+/**
+ * Returns the cache entry, and refreshes it if necessary. `everyMs` polls for data that changes without an event.
+ * An `isCostly` query is repeated after the user's own commands, but not after other changes.
+ */
+export function cachedQuery(command, values = {}, { everyMs = 30000, isCostly = false, get = read } = {}) {
   const key = JSON.stringify([command, values]);
-  const entry = cache.get(key) ?? { value: null, failure: null, busy: false, changes: -1, at: 0 };
+  const entry = cache.get(key) ?? { value: null, failure: null, busy: false, changes: -1, commands: -1, at: 0 };
   cache.delete(key);
   cache.set(key, entry);
   if (cache.size > CACHE_MAX_ENTRIES) cache.delete(cache.keys().next().value);
-  const maxAgeMs = hasTransientError(entry) ? RETRY_MS : everyMs;
-  const needsRefresh = entry.changes !== connection.changes || Date.now() - entry.at > maxAgeMs;
+  const maxAgeMs = hasTransientError(entry) && !isCostly ? RETRY_MS : everyMs;
+  const hasChanged = isCostly ? entry.commands !== connection.commands : entry.changes !== connection.changes;
+  const needsRefresh = hasChanged || Date.now() - entry.at > maxAgeMs;
   const problem = outage();
   if (needsRefresh && !entry.busy && !(problem && (problem.silent || entry.value))) {
     const stale = problem && commands.get(command)?.fields.some(field => field.name === 'stale');
@@ -41,7 +45,7 @@ export const hasTransientError = ({ failure }) => failure !== null && !PERMANENT
 
 async function refresh(entry, get) {
   const startedAt = Date.now();
-  Object.assign(entry, { busy: true, changes: connection.changes });
+  Object.assign(entry, { busy: true, changes: connection.changes, commands: connection.commands });
   try {
     Object.assign(entry, { value: await get(), failure: null });
   } catch (failure) {

@@ -15,13 +15,6 @@ export const size = bytes => `${rounded(bytes / 1024 ** exponentOf(bytes))} ${UN
 /** Formats a share of a total size, for example "1.5 of 16 GiB". */
 export const sizeOf = (part, whole) => `${rounded(part / 1024 ** exponentOf(whole))} of ${size(whole)}`;
 
-/** Formats an exact size in the syntax of command-line flags, for example "1536M". */
-export function sizeFlag(bytes) {
-  let exponent = exponentOf(bytes);
-  while (bytes % 1024 ** exponent) exponent--;
-  return `${bytes / 1024 ** exponent}${exponent ? UNITS[exponent][0] : ''}`;
-}
-
 /** Formats a duration in its largest unit: "40 s", "6 min", "3 h" or "12 days". */
 export function duration(ms) {
   const seconds = Math.max(0, Math.floor(ms / 1000));
@@ -31,12 +24,13 @@ export function duration(ms) {
   return `${Math.floor(seconds / 86400)} days`;
 }
 
-/** Formats a timestamp as "13:32:28" if it is from today, and otherwise as "22 Dec 13:32". */
+/** Formats a timestamp as "13:32:28" if it is from today, and otherwise as "22 Dec 13:32". Other years are named. */
 export function clock(ms) {
   const then = new Date(ms);
   const minute = `${twoDigits(then.getHours())}:${twoDigits(then.getMinutes())}`;
   if (then.toDateString() === new Date().toDateString()) return `${minute}:${twoDigits(then.getSeconds())}`;
-  return `${then.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${minute}`;
+  const year = then.getFullYear() === new Date().getFullYear() ? undefined : 'numeric';
+  return `${then.toLocaleDateString('en-GB', { day: 'numeric', month: 'short', year })} ${minute}`;
 }
 
 /** Joins names into a short list, for example "a, b, c and 7 more". */

@@ -30,6 +30,8 @@ export function link(path, query = {}) {
 
 export const vmLink = ({ tenant, name }) => link(['vm', tenant || 'default', name]);
 
+export const nodeLink = name => link(['node', name]);
+
 let lastList = '#/vms';
 
 /** Returns the URL of the VM list as it was last shown, including its search and sort order. */

@@ -1,11 +1,11 @@
 // The Activity screen: running tasks, deleted VMs that can be restored, and the event log.
 import { undelete } from '../actions/vms.js';
-import { changeButton } from '../components/buttons.js';
+import { action, actionButton, changeButton } from '../components/buttons.js';
 import { errorNotice } from '../components/error_notice.js';
 import { eventList, linesOfEvents } from '../components/events.js';
-import { taskList } from '../components/tasks.js';
+import { taskCard } from '../components/tasks.js';
 import { card, emptyNote } from '../components/widgets.js';
-import { fullName, tasks } from '../data/cluster.js';
+import { fullName, tasks, vmParams } from '../data/cluster.js';
 import { isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { clock, plural } from '../lib/format.js';
@@ -25,7 +25,7 @@ export function activity() {
     content: [
       h('header.title',
         h('h1', runningTasks.length ? plural(runningTasks.length, 'running task') : 'No running tasks')),
-      runningTasks.length > 0 && card('Running tasks', null, taskList(runningTasks)),
+      taskCard(runningTasks),
       deleted.length > 0 && trash(deleted),
       events(),
     ],
@@ -37,7 +37,10 @@ const trash = deleted => card('Deleted VMs that can be restored',
   h('ul.items', deleted.slice(0, DELETED_MAX).map(vm => h('li', { key: vm.id },
     h('div', h('a', { href: vmLink(vm) }, fullName(vm)), ' ',
       h('small', `deleted ${clock(vm.deleted_ms)}, kept until ${clock(vm.kept_until_ms)}`)),
-    isOperator(vm.tenant) && changeButton('Undelete', () => undelete(vm), 'small')))));
+    isOperator(vm.tenant) && changeButton('Undelete', () => undelete(vm), 'small'),
+    actionButton(action('Delete permanently', 'trash delete', ['operator', vm.tenant], {
+      of: fullName(vm), targets: [{ ...vmParams(vm), id: vm.id }], without: ['tenant'], danger: true,
+    }), 'small plain')))));
 
 function events() {
   const only = Object.hasOwn(FILTERS, currentRoute().query.only) ? currentRoute().query.only : '';

@@ -1,21 +1,23 @@
 // The screen for a single VM: its state and node, the reason and a fix if it is not running, and its console,
 // statistics and history.
-import { edit, vmMenuItems } from '../actions/vm.js';
+import { vmMenuItems } from '../actions/vm.js';
+import { edit } from '../actions/vm_form.js';
 import { APPLIES, runVmAction, undelete } from '../actions/vms.js';
 import { changeButton, changeMenu } from '../components/buttons.js';
 import { consoleCard } from '../components/console.js';
 import { displayCard } from '../components/display.js';
 import { errorNotice, rejections } from '../components/error_notice.js';
 import { eventList, linesOfEvents } from '../components/events.js';
+import { objectHeading } from '../components/heading.js';
 import { messageView, sentenceView } from '../components/message.js';
 import { statsCard } from '../components/stats.js';
-import { taskList } from '../components/tasks.js';
+import { taskCard } from '../components/tasks.js';
 import { card, stateBadge } from '../components/widgets.js';
 import { fullName, nodeName, tasks, vmParams, vmReason, vmSince, vmState } from '../data/cluster.js';
 import { now } from '../data/connection.js';
 import { cachedQuery } from '../data/query.js';
 import { capitalize, duration } from '../lib/format.js';
-import { link, listLink } from '../lib/route.js';
+import { listLink, nodeLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { vmDetails } from './vm_details.js';
 
@@ -32,14 +34,13 @@ export function vmScreen(tenant, name) {
   const { value: vm, failure } = cachedQuery('vm show', vmParams(wanted), { everyMs: 5000 });
   const title = fullName(wanted);
   if (!vm) return { title, content: [heading(wanted), failure && notFound(wanted, failure)] };
-  const runningTasks = tasks()?.filter(task => task.vm === name && task.tenant === tenant) ?? [];
   const isUp = WITH_CONSOLE.includes(vm.phase);
   return {
     title,
     content: [
       heading(vm, statusLine(vm), buttons(vm)),
       diagnosis(vm),
-      runningTasks.length > 0 && card('Running tasks', null, taskList(runningTasks)),
+      taskCard(tasks()?.filter(task => task.vm === name && task.tenant === tenant)),
       h('div.columns',
         h('div.stack', isUp ? [screenOrConsole(vm), statsCard(vm)] : lastOutput(vm), history(vm)),
         h('div.stack', vmDetails(vm))),
@@ -58,13 +59,13 @@ function screenOrConsole(vm) {
   return isConsole ? consoleCard(vm, switchButton) : displayCard(vm, switchButton);
 }
 
-const heading = (vm, subtitle = null, actions = null) => h('header.title',
-  h('div', h('h1', h('a.muted', { href: listLink() }, 'VMs'), h('span.slash', '/'), fullName(vm)), subtitle), actions);
+const heading = (vm, subtitle = null, actions = null) =>
+  objectHeading({ title: 'VMs', href: listLink() }, fullName(vm), subtitle, actions);
 
 function statusLine(vm) {
   const node = nodeName(vm.node);
   return h('p.subtitle', stateBadge(vmState(vm)),
-    node && h('span', 'on ', h('a', { href: link(['vms'], { q: node }) }, node)),
+    node && h('span', 'on ', h('a', { href: nodeLink(node) }, node)),
     vmSince(vm) > 0 && h('span.muted', `for ${duration(now() - vmSince(vm))}`),
     vm.reason && !PROBLEM_TITLES[vmState(vm)] && h('span.muted', '· ', messageView(vm.reason)));
 }

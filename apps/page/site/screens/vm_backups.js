@@ -1,5 +1,5 @@
 // The card on a VM's screen that shows the policies that cover the VM, and the results of their last runs.
-import { backUp } from '../actions/vm.js';
+import { backUp, backupsLink } from '../actions/vm.js';
 import { changeButton } from '../components/buttons.js';
 import { messageView } from '../components/message.js';
 import { badge, card, emptyNote } from '../components/widgets.js';
@@ -14,14 +14,14 @@ const ACTIONS = {
   stop: 'stops this VM',
 };
 
-function runStatus({ state, good_ms, late_ms }) {
+export function runStatus({ state, good_ms, late_ms }) {
   const last = good_ms ? `last successful run ${clock(good_ms)}` : 'no successful run yet';
   if (state === 'late') return badge('bad', 'warning', `overdue since ${clock(late_ms)}; ${last}`);
   if (state === 'failing') return badge('warn', 'warning', `failing; ${last}`);
   return good_ms ? badge('good', 'check', last) : badge('idle', 'clock', last);
 }
 
-const testStatus = ({ result, time_ms }) => result === 'passed'
+export const testStatus = ({ result, time_ms }) => result === 'passed'
   ? badge('good', 'check', `restore test passed ${clock(time_ms)}`)
   : badge('bad', 'warning', `restore test failed ${clock(time_ms)}`);
 
@@ -41,5 +41,6 @@ export function backups(vm) {
   return (policies.length > 0 || lacksBackup) && card('Backups and policies',
     isBackedUp && changeButton('Back up now', () => backUp(vm), 'plain small'),
     policies.length > 0 && h('ul.items', policies.map(policyRow)),
-    lacksBackup && emptyNote(messageView('No policy backs up this VM. To add one, run `policy create`.')));
+    isBackedUp && emptyNote(h('a', { href: backupsLink(vm) }, 'Show backups')),
+    lacksBackup && emptyNote('No policy backs up this VM. ', h('a', { href: '#/backups?tab=policies' }, 'Policies')));
 }

@@ -1,7 +1,8 @@
 // The side column of a VM's screen: migration, settings, addresses, disks with their replicas, and snapshots.
-import { attach, diskMenuItems, snapshotMenuItems, takeSnapshot } from '../actions/vm.js';
+import { attach, diskActions, imageActions, takeSnapshot } from '../actions/vm.js';
 import { changeButton, changeMenu } from '../components/buttons.js';
 import { messageView } from '../components/message.js';
+import { replicas } from '../components/replicas.js';
 import { badge, card, emptyNote, labelLinks, propertyList } from '../components/widgets.js';
 import { nodeName, vmParams } from '../data/cluster.js';
 import { cachedQuery } from '../data/query.js';
@@ -104,16 +105,6 @@ function addresses(vm) {
   return card('Addresses', null, hasSome ? h('div.addresses', propertyList(rows)) : emptyNote('No addresses.'));
 }
 
-function replicaBadge({ node, state, percent, since_ms }) {
-  if (state === 'sync') return badge('good', 'check', nodeName(node));
-  if (state === 'removed') return badge('warn', 'warning', `${nodeName(node)}: node removed`);
-  if (state === 'resync') return badge('busy', 'spinner', `${nodeName(node)}: resynchronising, ${percent} %`);
-  return badge('warn', 'warning', `${nodeName(node)}: out of date${since_ms ? ` since ${clock(since_ms)}` : ''}`);
-}
-
-const replicas = disk => h('p.replicas',
-  disk.copies.length ? disk.copies.map(replicaBadge) : h('small', 'not created on any node yet'));
-
 const listItem = (key, name, details, items) =>
   h('li', { key }, h('div', h('b', name), details), changeMenu('Actions', items));
 
@@ -129,7 +120,7 @@ function verification(vm) {
 const disks = vm => card('Disks',
   changeButton('Attach', () => attach(vm), 'plain small'),
   !vm.disks.length ? emptyNote('No disks.') : h('ul.items', vm.disks.map(disk => listItem(disk.id, disk.name || vm.name,
-    [' ', h('span.muted', size(disk.bytes)), replicas(disk)], diskMenuItems(vm, disk)))),
+    [' ', h('span.muted', size(disk.bytes)), replicas(disk)], diskActions(vm, disk)))),
   verification(vm),
   vm.disks_reason && emptyNote(messageView(vm.disks_reason)));
 
@@ -142,5 +133,5 @@ function snapshots(vm) {
       listItem(snapshot.name, snapshot.name.split('@').at(-1),
         h('p', h('time', clock(snapshot.created_ms)),
           snapshot.memory && `, with ${size(snapshot.memory.bytes)} of memory`),
-        snapshotMenuItems(vm, snapshot)))));
+        imageActions(snapshot)))));
 }

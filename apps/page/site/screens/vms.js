@@ -1,154 +1,162 @@
-// The VM list, with search, sorting and bulk actions. Only the visible rows are rendered, so it stays fast with
-// thousands of VMs.
-import { UPLOAD_ITEMS } from '../actions/files.js';
+// The VM list, with search, sorting and bulk actions. Only the visible rows are fetched and rendered, so its cost does
+// not grow with the number of VMs.
 import { APPLIES, runVmAction } from '../actions/vms.js';
-import { changeButton, changeMenu } from '../components/buttons.js';
+import { changeButton } from '../components/buttons.js';
+import { errorNotice } from '../components/error_notice.js';
 import { icon } from '../components/icons.js';
-import { emptyNote, labelLinks, labelTexts, stateBadge } from '../components/widgets.js';
-import { fullName, hasMoreVms, nodeName, nodes, vmReason, vmSince, vmState, vms } from '../data/cluster.js';
-import { now } from '../data/connection.js';
-import { outdatedReplicas } from '../data/issues.js';
+import { emptyNote, labelLinks, stateBadge } from '../components/widgets.js';
+import { fullName, nodeName, vmReason, vmSince, vmState } from '../data/cluster.js';
+import { now, outage } from '../data/connection.js';
 import { isOperator } from '../data/permissions.js';
-import { capitalize, duration, naturalCompare, number, plural, size } from '../lib/format.js';
+import { allMatches, searchVms, totalOf } from '../data/vm_search.js';
+import { capitalize, duration, number, plural, size } from '../lib/format.js';
 import { currentRoute, navigate, rememberListLink, updateQuery, vmLink } from '../lib/route.js';
-import { searchRows } from '../lib/search.js';
 import { h, redraw } from '../lib/view.js';
 
 const ROW_PX = 44;  // must match the row height in screens.css
 const SPARE_ROWS = 8;
-const ORDERS = {
-  name: () => 0,  // the VMs are already sorted by name
-  state: (a, b) => naturalCompare(a.state, b.state),
-  node: (a, b) => naturalCompare(a.node, b.node),
-  size: (a, b) => a.vm.memory_bytes - b.vm.memory_bytes || a.vm.vcpus - b.vm.vcpus,
-  labels: null,
-  since: (a, b) => vmSince(b.vm) - vmSince(a.vm),
-};
+const PENDING_KEYS_MAX = 50;
+const WINDOW_STEP = 32;  // scrolling by this many rows fetches the next window
+const COLUMNS = ['name', 'state', 'node', 'size', 'labels', 'since'];
+const ACTION_FIELDS = 'id,name,tenant,desired,phase,backend';
+const ROW_FIELDS = `${ACTION_FIELDS},phase_ms,node,reason,vcpus,memory_bytes,labels,health`;
 
 const selected = new Set();  // the ids of the selected VMs
+let isSelectingAll = false;  // all matches are selected as soon as they have been fetched
 let cursor = 0;
-let indexed = { from: [], rows: [] };
-let listed = { from: [], rows: [] };
+let pendingKeys = [];        // keys that wait for the rows to which they apply
+let search = '';
+/** The latest response, which stays on the screen while the next one loads. */
+let shown = { search: '', offset: 0, vms: [], matching: 0, states: null };
 
-const isSame = (a, b) => a.length === b.length && a.every((one, i) => one === b[i]);
-
-function rowOf(vm) {
-  const [state, node] = [vmState(vm), nodeName(vm.node)];
-  const exact = [state, node, ...labelTexts(vm.labels), outdatedReplicas(vm).length ? 'degraded' : '']
-    .map(one => one.toLowerCase());
-  if (state === 'unhealthy') exact.push(vm.health.state);  // bookmarks may search for the API's name of this state
-  const text = [fullName(vm), ...exact, ...vm.nics.map(nic => nic.address), ...vm.reported_addresses]
-    .join(' ');
-  return { vm, state, node, exact, text };
+function visibleRows() {
+  const top = document.getElementById('rows')?.getBoundingClientRect().top ?? 0;
+  const count = Math.ceil(innerHeight / ROW_PX) + 2 * SPARE_ROWS;
+  return { first: Math.max(0, Math.min(Math.floor(-top / ROW_PX) - SPARE_ROWS, shown.matching - count)), count };
 }
 
-function allRows() {
-  const from = [vms(), nodes().map(node => node.name).join()];
-  if (!isSame(from, indexed.from)) indexed = { from, rows: vms().map(rowOf) };
-  return indexed.rows;
+/** Fetches the window around the visible rows. Returns the error, if there is one. */
+function fetchWindow() {
+  const { q = '', sort = '' } = currentRoute().query;
+  if (q !== search) resetSelection();
+  search = q;
+  const { first, count } = visibleRows();
+  const offset = first - first % WINDOW_STEP;
+  const column = sort.replace('-', '');
+  const order = COLUMNS.includes(column) && column !== 'labels' && { sort: column, reverse: sort !== column };
+  const { value, failure } = searchVms(q, { fields: ROW_FIELDS, offset, limit: count + WINDOW_STEP, ...order });
+  if (value) shown = { ...value, search: q, offset };
+  cursor = Math.max(0, Math.min(cursor, shown.matching - 1));
+  return failure;
 }
 
-/** Returns the rows that match the search, in the selected sort order. */
-function rows() {
-  const { q = '', sort = 'name' } = currentRoute().query;
-  const from = [allRows(), q, sort];
-  if (!isSame(from, listed.from)) {
-    if (q !== listed.from[1]) cursor = 0;
-    const key = sort.replace('-', '');
-    const sorted = searchRows(q, allRows(), nodes().map(node => node.name))
-      .sort(Object.hasOwn(ORDERS, key) && ORDERS[key] || ORDERS.name);
-    listed = { from, rows: sort.startsWith('-') ? sorted.reverse() : sorted };
-    cursor = Math.max(0, Math.min(cursor, sorted.length - 1));
+function resetSelection() {
+  selected.clear();
+  [cursor, isSelectingAll, pendingKeys] = [0, false, []];
+}
+
+/** Returns the selected VMs as they are now, or null while they are loading. */
+function selectedVms() {
+  const isSelected = vm => selected.has(vm.id);
+  const inWindow = shown.vms.filter(isSelected);
+  if (inWindow.length === selected.size && !isSelectingAll) return inWindow;
+  const all = allMatches(search, ACTION_FIELDS);
+  if (all && isSelectingAll) {
+    all.forEach(vm => selected.add(vm.id));
+    isSelectingAll = false;
   }
-  return listed.rows;
+  return all?.filter(isSelected) ?? null;
 }
 
 export function vmList() {
   rememberListLink();
-  const shown = rows();
-  const total = allRows().length;
+  const failure = fetchWindow();
+  runPendingKeys();
+  const problem = failure && !outage() && errorNotice(failure);
+  if (!shown.states) return { title: 'VMs', content: problem };
+  const { matching } = shown;
+  const total = totalOf(shown);
   return {
     title: 'VMs',
     content: [
       h('header.title',
-        h('h1', shown.length === total ? plural(total, 'VM') : `${number(shown.length)} of ${plural(total, 'VM')}`),
-        h('div.buttons', stateFilters(), changeMenu('Upload', UPLOAD_ITEMS))),
-      hasMoreVms() && h('p.muted', 'The list is truncated. Use the command line to see all VMs.'),
-      h('div.card.vms', { key: 'vms' }, head(shown), shown.length ? body(shown)
+        h('h1', matching === total ? plural(total, 'VM') : `${number(matching)} of ${plural(total, 'VM')}`),
+        stateFilters()),
+      problem,
+      h('div.card.vms', { key: 'vms' }, head(), matching ? body()
         : emptyNote(total ? 'No VMs match your search.' : 'There are no VMs yet.')),
     ],
   };
 }
 
 function stateFilters() {
-  const counts = new Map();
-  for (const row of allRows()) counts.set(row.state, (counts.get(row.state) ?? 0) + 1);
-  const words = (currentRoute().query.q ?? '').split(/\s+/).filter(Boolean);
-  const others = words.filter(term => !counts.has(term));
-  return h('div.chips', [...counts].sort().map(([term, n]) => h('button.small', {
-    key: term,
-    'aria-pressed': words.includes(term),
-    onclick: () => updateQuery({ q: (words.includes(term) ? others : [...others, term]).join(' ') }),
-  }, stateBadge(term), h('span.muted', number(n)))));
+  const words = search.split(/\s+/).filter(Boolean);
+  const others = words.filter(term => !shown.states.some(({ state }) => state === term));
+  return h('div.chips', shown.states.map(({ state, count }) => h('button.small', {
+    key: state,
+    'aria-pressed': words.includes(state),
+    onclick: () => updateQuery({ q: (words.includes(state) ? others : [...others, state]).join(' ') }),
+  }, stateBadge(state), h('span.muted', number(count)))));
 }
 
-/** Renders the header row. Bulk actions skip selected VMs that the search currently hides. */
-function head(shown) {
-  const targets = shown.map(row => row.vm).filter(vm => selected.has(vm.id));
-  const isAll = targets.length > 0 && targets.length === shown.length;
+function head() {
+  const targets = selectedVms();
+  const isAll = targets?.length > 0 && targets.length === shown.matching;
   const onchange = () => {
     selected.clear();
-    if (!isAll) shown.forEach(row => selected.add(row.vm.id));
+    isSelectingAll = !isAll;
   };
   const button = verb => {
     const applicable = targets.filter(vm => APPLIES[verb](vm) && isOperator(vm.tenant));
     return changeButton(capitalize(verb), () => runVmAction(verb, applicable),
       `small ${verb === 'delete' ? 'danger' : ''}`, applicable.length > 0);
   };
+  const bulkActions = () => h('div.bulk', h('b', number(targets.length), h('span', ' selected')), Object.keys(APPLIES)
+    .filter(verb => !['pause', 'suspend', 'resume'].includes(verb) || targets.some(APPLIES[verb])).map(button));
   return h('div.row.head',
     h('label', h('input', {
-      type: 'checkbox', 'aria-label': 'Select all', checked: isAll, indeterminate: targets.length > 0 && !isAll,
+      type: 'checkbox', 'aria-label': 'Select all', checked: isAll, indeterminate: targets?.length !== 0 && !isAll,
       onchange,
     })),
-    targets.length ? h('div.bulk', h('b', number(targets.length), h('span', ' selected')), Object.keys(APPLIES)
-      .filter(verb => !['pause', 'suspend', 'resume'].includes(verb) || targets.some(APPLIES[verb])).map(button))
-      : Object.keys(ORDERS).map(columnTitle));
+    !targets ? h('div.bulk', 'Selecting…') : targets.length ? bulkActions() : COLUMNS.map(columnTitle));
 }
 
 function columnTitle(key) {
   const { sort = 'name' } = currentRoute().query;
-  if (!ORDERS[key]) return h('span', { class: `col-${key}` }, capitalize(key));
+  if (key === 'labels') return h('span', { class: `col-${key}` }, capitalize(key));
   const onclick = () => updateQuery({ sort: sort === key ? `-${key}` : key });
   return h('button.plain', { class: `col-${key}`, onclick },
     capitalize(key), sort === key && icon('down'), sort === `-${key}` && icon('up'));
 }
 
-function body(shown) {
-  const top = document.getElementById('rows')?.getBoundingClientRect().top ?? 0;
-  const inView = Math.ceil(innerHeight / ROW_PX) + 2 * SPARE_ROWS;
-  const first = Math.max(0, Math.min(Math.floor(-top / ROW_PX) - SPARE_ROWS, shown.length - inView));
+function body() {
+  const { first, count } = visibleRows();
+  const from = Math.max(first, shown.offset);
+  const vms = shown.vms.slice(from - shown.offset, Math.max(0, first + count - shown.offset));
   return h('div.rows', {
     id: 'rows',
     role: 'grid',
     tabindex: 0,
     'aria-label': 'VMs',
-    'aria-rowcount': shown.length,
+    'aria-rowcount': shown.matching,
     'aria-multiselectable': true,
-    'aria-activedescendant': `vm-${shown[cursor].vm.id}`,
-    style: { height: `${shown.length * ROW_PX}px`, paddingTop: `${first * ROW_PX}px` },
+    'aria-activedescendant': vms[cursor - from] && `vm-${vms[cursor - from].id}`,
+    style: { height: `${shown.matching * ROW_PX}px`, paddingTop: `${Math.min(from, shown.matching) * ROW_PX}px` },
     mount: () => {
       addEventListener('scroll', redraw);
       return () => {
         removeEventListener('scroll', redraw);
         selected.clear();
+        pendingKeys = [];
       };
     },
-  }, shown.slice(first, first + inView).map((one, i) => row(one, first + i)));
+  }, vms.map((vm, i) => row(vm, from + i)));
 }
 
 const toggle = ({ id }) => selected.delete(id) || selected.add(id);
 
-function row({ vm, state, node }, at) {
+function row(vm, at) {
+  const state = vmState(vm);
   const cell = (name, ...content) => h('span.truncate', { role: 'gridcell', class: `col-${name}` }, ...content);
   const onclick = ({ target }) => {
     cursor = at;
@@ -171,30 +179,49 @@ function row({ vm, state, node }, at) {
   })),
   cell('name', h('a', { href: vmLink(vm), tabindex: -1 }, fullName(vm))),
   cell('state', stateBadge(state), state !== 'running' && h('small', { title: vmReason(vm) }, vmReason(vm))),
-  cell('node', node),
+  cell('node', nodeName(vm.node)),
   cell('size', `${plural(vm.vcpus, 'vCPU')}, ${size(vm.memory_bytes)}`),
   cell('labels', labelLinks(vm.labels, -1)),
   cell('since', vmSince(vm) > 0 && duration(now() - vmSince(vm))));
 }
 
+/** Returns the number of rows by which a key moves the cursor, or undefined. */
+function stepOf(key) {
+  const page = Math.floor(innerHeight / ROW_PX) - 5;
+  return { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1, PageDown: page, PageUp: -page, End: 1e9, Home: -1e9 }[key];
+}
+
+function scrollToCursor() {
+  const top = (document.getElementById('rows')?.getBoundingClientRect().top ?? 0) + cursor * ROW_PX;
+  scrollBy(0, Math.min(0, top - 4 * ROW_PX) + Math.max(0, top + 3 * ROW_PX - innerHeight));
+}
+
+function runPendingKeys() {
+  for (; pendingKeys.length && shown.search === search; pendingKeys.shift()) {
+    const [key] = pendingKeys;
+    const vm = shown.vms[cursor - shown.offset];
+    if (stepOf(key)) {
+      cursor = Math.max(0, Math.min(cursor + stepOf(key), shown.matching - 1));
+      queueMicrotask(scrollToCursor);  // after this redraw
+    } else if (vm && key === 'Enter') {
+      document.getElementById('search').blur();
+      navigate(vmLink(vm));
+    } else if (vm) {
+      toggle(vm);
+    } else if (shown.matching) {
+      queueMicrotask(scrollToCursor);  // which fetches the row
+      return;
+    }
+  }
+}
+
 /** Handles a key press for the list, and returns true if it used the key. `searching` is true in the search field. */
 export function listKey({ key, target }, searching) {
+  if (currentRoute().path[0] !== 'vms') return false;
   const list = document.getElementById('rows');
-  if (!list) return false;
-  const page = Math.floor(innerHeight / ROW_PX) - 5;
-  const step = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1, PageDown: page, PageUp: -page, End: 1e9, Home: -1e9 }[key];
-  if (key === 'Enter' && (searching || target === list)) {
-    target.blur();
-    navigate(vmLink(rows()[cursor].vm));
-  } else if (searching ? key === 'ArrowDown' : step) {
-    if (target === list) cursor = Math.max(0, Math.min(cursor + step, rows().length - 1));
-    list.focus({ preventScroll: true });
-    const top = list.getBoundingClientRect().top + cursor * ROW_PX;
-    scrollBy(0, Math.min(0, top - 4 * ROW_PX) + Math.max(0, top + 3 * ROW_PX - innerHeight));
-  } else if (target === list && (key === 'x' || key === ' ')) {
-    toggle(rows()[cursor].vm);
-  } else {
-    return false;
-  }
-  return true;
+  const isMove = searching ? key === 'ArrowDown' : Boolean(stepOf(key));
+  const isForRow = searching ? key === 'Enter' : target === list && ['Enter', 'x', ' '].includes(key);
+  if (isMove) list?.focus({ preventScroll: true });
+  if ((isForRow || (isMove && target === list)) && pendingKeys.length < PENDING_KEYS_MAX) pendingKeys.push(key);
+  return isMove || isForRow;
 }

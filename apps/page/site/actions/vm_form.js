@@ -1,0 +1,89 @@
+// The forms that create and edit a VM. While the user types, a dry run checks the input and shows its effect.
+import { openEditForm } from '../components/edit_form.js';
+import { labelOf } from '../components/fields.js';
+import { openForm } from '../components/form.js';
+import { notifyDone } from '../components/run.js';
+import { badge } from '../components/widgets.js';
+import { fullName, nodeName, nodes, vmParams } from '../data/cluster.js';
+import { commands } from '../data/commands.js';
+import { homeTenant } from '../data/permissions.js';
+import { shortList } from '../lib/format.js';
+import { navigate, vmLink } from '../lib/route.js';
+import { h } from '../lib/view.js';
+import { runVmAction } from './vms.js';
+
+/** A flag that is in no group appears under "More". */
+const GROUPS = {
+  Login: ['ssh_key', 'user', 'password_hash', 'ssh_password', 'hostname', 'user_data', 'network_config'],
+  Disks: ['image', 'disk', 'pool', 'replicas', 'replica_lag', 'cdrom', 'boot', 'iops', 'bandwidth'],
+  Networking: ['network', 'ip', 'mac', 'publish', 'port', 'allow_dhcp_server', 'allow_router'],
+  Hardware: ['cpu', 'firmware', 'os', 'hardware', 'screen', 'device', 'uuid', 'tpm', 'no_tpm', 'new_tpm', 'watchdog',
+    'return_memory', 'renew_keys', 'reset_variables'],
+  Placement: ['node', 'strategy', 'require', 'priority', 'anti_affinity', 'max_per_node', 'spread', 'soft'],
+  'Start and stop': ['stopped', 'cold', 'after', 'restart', 'restarts', 'backoff', 'stop_timeout', 'on_host_stop',
+    'ttl', 'on_exit'],
+  'Health check': ['health', 'health_interval', 'health_timeout', 'health_threshold', 'health_boot'],
+  'Programs and files of the host': ['command', 'env', 'backend', 'kernel', 'initrd', 'append', 'disk_image',
+    'backing_image'],
+};
+/** `no_preempt` has no effect, and the CD drive's field replaces `eject`. */
+const OMITTED = ['no_preempt', 'eject'];
+
+export function openCreate(values = {}) {
+  const hasQemu = nodes()?.some(node => node.backends.includes('qemu')) ?? true;
+  const filled = { ...homeTenant(), ...values };
+  const main = hasQemu ? ['image', 'vcpus', 'memory', 'disk', 'network'] : ['vcpus', 'memory', 'command'];
+  openForm('vm create', {
+    title: 'Create a VM',
+    text: 'Only the name is required.',
+    button: 'Create',
+    values: filled,
+    first: [...new Set(['name', ...main, 'label', 'tenant', ...Object.keys(filled)])],
+    groups: GROUPS,
+    without: OMITTED,
+    dryRun: placement,
+    done: (result, line) => {
+      if (result.vms) return notifyDone(`${result.vms.length} VMs: created`, line);
+      notifyDone(`${fullName(result)}: created`, line);
+      return navigate(vmLink(result));
+    },
+  });
+}
+
+function placement({ node, disks }) {
+  const replicas = disks?.[0]?.copies.map(replica => nodeName(replica.node)) ?? [];
+  const storage = replicas.length ? `, with its disk on ${shortList(replicas)}` : '';
+  return badge('good', 'check', node ? `The VM would run on ${nodeName(node)}${storage}.` : 'The VM can be created.');
+}
+
+export function edit(vm) {
+  const isUp = !['stopped', 'pending', 'failed'].includes(vm.phase);
+  return openEditForm('vm set', {
+    show: 'vm show',
+    title: `Edit ${fullName(vm)}`,
+    text: vm.stack ? `This VM belongs to the stack ${vm.stack}, whose next apply undoes changes made here.`
+      : 'Only the settings that you change are saved.',
+    button: 'Save',
+    targets: [vmParams(vm)],
+    without: ['tenant', ...OMITTED],
+    first: ['vcpus', 'memory', 'label', ...vm.command.length ? ['command'] : ['disk'],
+      ...vm.phase === 'pending' ? ['require', 'node'] : []],
+    groups: GROUPS,
+    dryRun: (_, values) => isUp ? restartNote(values) : badge('good', 'check', 'The VM can be changed.'),
+    done: (_, line, values) => notifyDone(`${fullName(vm)}: updated`, line,
+      isUp && changesAtNextStart(values).length ? { title: 'Restart', run: () => runVmAction('restart', [vm]) } : null),
+  });
+}
+
+/** Returns the changed fields that can have to wait for the next start. An undo switch counts as its setting. */
+const changesAtNextStart = values => commands.get('vm set').fields.filter(field =>
+  field.effect.endsWith('at the next start') && (field.name in values || `no_${field.name}` in values));
+
+function restartNote(values) {
+  const labels = isCertain => changesAtNextStart(values)
+    .filter(field => isCertain === (field.effect === 'at the next start')).map(labelOf);
+  const [certain, possible] = [labels(true), labels(false)];
+  if (!certain.length && !possible.length) return badge('good', 'check', 'The changes take effect immediately.');
+  return badge('warn', 'clock', h('span', certain.length > 0 && `Needs a restart: ${certain.join(', ')}. `,
+    possible.length > 0 && `May need a restart: ${possible.join(', ')}.`));
+}

@@ -1,0 +1,111 @@
+// The Access screen: users and their roles, tokens, quotas and single sign-on.
+import { action, changeMenu } from '../components/buttons.js';
+import { commandBox } from '../components/command_box.js';
+import { issueCard, statusHeading } from '../components/heading.js';
+import { listCard } from '../components/table.js';
+import { card, emptyNote, meter, propertyList, tags, withNote } from '../components/widgets.js';
+import { withNodeNames } from '../data/cluster.js';
+import { connection } from '../data/connection.js';
+import { QUOTA_RESOURCES, accessIssues } from '../data/issues.js';
+import { CLUSTER_ADMIN, hasRole, homeTenant } from '../data/permissions.js';
+import { cachedQuery } from '../data/query.js';
+import { clock, duration, number, size, sizeOf } from '../lib/format.js';
+import { h } from '../lib/view.js';
+
+const roleText = ({ role, tenant }) => `${role} ${tenant === '*' ? 'of all tenants' : `of ${tenant}`}`;
+
+export function accessScreen() {
+  const { name, roles } = connection.who;
+  const issues = accessIssues();
+  return {
+    title: 'Access',
+    content: [
+      statusHeading(issues, 'No access issues', name ? `You are ${name}: ${roles.map(roleText).join(', ')}` : ''),
+      issueCard(issues), users(), tokens(), quotas(), singleSignOn(),
+    ],
+  };
+}
+
+const grant = (title, targets, of = '') => action(title, 'access grant', ['admin'],
+  { of, targets, values: { tenant: hasRole('admin', '*') ? '' : 'default', ...homeTenant('admin') } });
+
+function userActions({ name, roles }) {
+  const isPerson = name !== '*' && !name.startsWith('group:');
+  return [
+    grant('Grant a role', [{ name }], name),
+    isPerson && action('Create a token', 'token create', ['admin'], { of: name, targets: [{ name }] }),
+    ...roles.map(one => action(`Revoke ${roleText(one)}`, 'access revoke', ['admin', one.tenant],
+      { of: name, targets: [{ name, tenant: one.tenant }], danger: true })),
+    name !== '*' && action('Remove', 'access delete', CLUSTER_ADMIN, { of: name, targets: [{ name }], danger: true }),
+  ];
+}
+
+const users = () => listCard({
+  title: 'Users',
+  columns: {
+    User: ({ name }) => name === '*' ? withNote(h('b', '*'), 'everyone who is not listed') : h('b', name),
+    Roles: ({ roles }) => roles.length ? tags(roles.map(roleText)) : 'none',
+  },
+  nameOf: user => user.name,
+  actions: userActions,
+  add: [{ ...grant('Grant a role', [{}]), title: 'Add a user' }],
+}, cachedQuery('access list'), list => list.names);
+
+const tokenKind = ({ id, name, session }) =>
+  [!name && 'joins a host', session && 'session', id === connection.who.token && 'in use here'].filter(Boolean);
+
+const tokens = () => listCard({
+  title: 'Tokens',
+  columns: {
+    Token: token => [h('code', token.id), ' ', tags(tokenKind(token))],
+    User: token => token.name,
+    Created: token => withNote(clock(token.created_ms), token.by && `by ${withNodeNames(token.by)}`),
+    'Last used': token => token.used_ms ? withNote(clock(token.used_ms), token.used_from) : h('span.muted', 'never'),
+    Expires: token => clock(token.ends_ms),
+  },
+  nameOf: token => token.id,
+  actions: ({ id, name }) => [action('Revoke', 'token revoke', [name === connection.who.name ? 'viewer' : 'admin'],
+    { of: `token ${id}`, targets: [{ id }], danger: true })],
+  add: [action('Create a token', 'token create', ['viewer'], { values: { name: connection.who.name } })],
+  empty: 'There are no tokens.',
+}, cachedQuery('token list'), list => list.tokens);
+
+function quotaCell(quota, key) {
+  const [used, limit] = [quota.used[key], quota[key]];
+  const isSize = key.endsWith('_bytes');
+  if (limit === null) return h('small', `${isSize ? size(used) : number(used)}, no limit`);
+  return meter(QUOTA_RESOURCES[key], used, limit, isSize ? sizeOf(used, limit) : `${used} of ${number(limit)}`);
+}
+
+const quotas = () => listCard({
+  title: 'Quotas',
+  columns: {
+    Tenant: ({ tenant, pools }) => withNote(h('b', tenant),
+      pools.map(pool => `pool ${pool.name}: ${sizeOf(pool.used_bytes, pool.disk_bytes)}`).join(', ')),
+    ...Object.fromEntries(Object.entries(QUOTA_RESOURCES).map(([key, title]) => [title, one => quotaCell(one, key)])),
+  },
+  nameOf: quota => quota.tenant,
+  actions: ({ tenant }) => [
+    action('Edit', 'quota set', CLUSTER_ADMIN, { of: tenant, targets: [{ tenant }], show: 'quota show' }),
+    action('Delete', 'quota delete', CLUSTER_ADMIN, { of: tenant, targets: [{ tenant }], danger: true }),
+  ],
+  add: [action('Set a quota', 'quota set', CLUSTER_ADMIN)],
+  empty: 'No tenant has a quota.',
+}, cachedQuery('quota list'), list => list.quotas);
+
+function singleSignOn() {
+  const { value: sso, failure } = cachedQuery('sso show');
+  const values = sso ? { issuer: sso.issuer, client_id: sso.client_id } : {};
+  const menu = changeMenu('Change', [
+    action(sso ? 'Change the provider' : 'Set up a provider', 'sso set', CLUSTER_ADMIN,
+      { button: 'Save', values, first: ['issuer', 'client_id', 'groups_claim', 'secret_file'] }),
+    sso && action('Turn single sign-on off', 'sso delete', CLUSTER_ADMIN, { button: 'Turn off', danger: true }),
+  ]);
+  return (sso || failure) && card('Single sign-on', menu, !sso ? emptyNote('Not set up. Users sign in with tokens.')
+    : propertyList([
+      ['Provider', h('code', sso.issuer)],
+      ['Client ID', sso.client_id],
+      ['Sessions', `last ${duration(1000 * sso.session_seconds)}`],
+      ['In a shell', sso.login_code && commandBox(`blixard login ${sso.login_code}`)],
+    ]));
+}

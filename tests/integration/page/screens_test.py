@@ -1,0 +1,310 @@
+#!/usr/bin/env python3
+"""Drives the screens for storage, backups, networks, access and notifications, and checks how all screens look.
+
+With the environment variable `SHOTS` set to a directory, it saves a screenshot of every screen there.
+"""
+import http.server
+import os
+import pathlib
+import sys
+import threading
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from browser import BACKSPACE, ENTER  # noqa: E402
+from furnished_cluster import FurnishedCluster  # noqa: E402
+from harness import eventually, main  # noqa: E402
+from npm import modules_with  # noqa: E402
+from page_case import DESKTOP, PHONE, PageCase  # noqa: E402
+
+# For each screen, text that a viewer of the tenant "shop" sees once it has loaded.
+SCREENS = {
+    "": "service shop/storefront.*Recent events",
+    "vms": "shop/cart",
+    "vm/shop/orders": "History.*Snapshots",
+    "nodes": "leader",
+    "node/host-1": "% of .* Pools .*default .*History",
+    "activity": "created",
+    "storage": "shop/cart .*shop/uploads",
+    "storage?tab=pools": "host-3",
+    "storage?tab=images": "debian-12",
+    "storage?tab=snapshots": "cart@before-upgrade",
+    "backups": r"shop/cart \d.* nightly .*shop/orders unprotected",
+    "backups?tab=policies": "daily at 02:00 UTC",
+    "backups?tab=targets": "shop/cart .*this",
+    "backups/shop/cart": "Last good backup.* good .*nightly",
+    "networks?from=shop/cart&to=orders&port=5432": r"No .*vm explain.*10\.80\.0\.0/24.*db-in.*storefront",
+    "access": "vera .*Quotas.* 2 of 2",
+    "notifications": "webhook, json|Only admins",
+}
+AXE = """const done = arguments[0];
+    axe.run({ resultTypes: ['violations'] }).then(({ violations }) => done(violations
+      .filter(({ impact }) => ['serious', 'critical'].includes(impact))
+      .map(({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 200)} ${nodes[0].failureSummary}`)));"""
+
+
+class Hook(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.server.bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
+        self.send_response(204)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class Screens(PageCase):
+    cluster_class = FurnishedCluster
+
+    def blixard(self, line):
+        return self.demo.shell("blixard " + line)
+
+    def inspect(self, name):
+        """Checks the layout and the accessibility of what is shown."""
+        b = self.b
+        if not b.run("return 'axe' in window"):
+            b.run((modules_with("axe-core@4.10.2") / "axe-core/axe.min.js").read_text())
+        if "SHOTS" in os.environ:
+            b.screenshot(pathlib.Path(os.environ["SHOTS"]) / f"{name.translate(str.maketrans('/?&', '___'))}.png")
+        self.assertTrue(b.fits_width(), name)
+        self.assertEqual(b.call("/execute/async", {"script": AXE, "args": []}), [], name)
+
+    def visit_all(self, look):
+        for path, text in SCREENS.items():
+            with self.subTest(path):
+                self.open(path)
+                self.b.sees(text, "main")
+                self.b.sees("^(?!.*(Checking|Loading)…)", "main")
+                self.inspect(f"{look}-{path}")
+                yield path
+
+    def test_every_screen_is_accessible_for_an_admin_on_a_desktop(self):
+        b = self.b
+        list(self.visit_all("desktop"))
+        b.keys("cshop-2")
+        b.click("Disks")
+        b.sees("would run", ".dry-run")
+        self.inspect("desktop-create")
+
+    def test_every_screen_fits_a_phone_in_the_dark_theme(self):
+        b = self.b
+        b.screen(*PHONE, dark=True)
+        self.addCleanup(b.screen, *DESKTOP)
+        list(self.visit_all("phone"))
+        b.click("Menu")
+        self.inspect("phone-menu")
+        b.click("Storage")
+        b.sees("Storage is healthy", "h1")
+        b.click("Create VM")
+        b.fill("Name", "no good")
+        b.sees("not a valid name", ".error")
+        self.inspect("phone-create")
+
+    def test_a_viewer_of_one_tenant_sees_nothing_of_others_and_can_change_only_own_tokens(self):
+        b = self.b
+        self.sign_in("vera")
+        for path in self.visit_all("viewer"):
+            self.assertNotRegex(b.text("main"), r"office|grafana|bob|\bops\b", path)
+            self.assertEqual(b.count("main [role=alert]"), 0, path)
+            commands = b.run("return [...document.querySelectorAll('.menu code')].map(code => code.textContent)")
+            self.assertLessEqual(set(commands), {"token revoke", "vm explain", "vm logs", "export", "backup list"}, path)
+            self.assertNotRegex(b.text("main button"), "Add|Create a (?!token)|Set|Restore|Back up|Drain|Take", path)
+        self.assertNotIn("Notifications", b.text("nav"))
+
+    def test_a_disk_is_created_resized_attached_detached_and_deleted(self):
+        b = self.b
+        b.keys("5")
+        b.click("Create a disk")
+        b.fill("Disk", "logs")
+        b.fill("Size", "1G")
+        b.fill("Tenant", "office")
+        self.submit("Create")
+        self.act("office/logs", "Resize or limit")
+        b.fill("Size", "2G")
+        self.submit("Save")
+        self.act("office/logs", "Attach to a VM")
+        b.fill("VM", "files")
+        self.submit("Attach")
+        b.sees("office/files logs 2 GiB", "[aria-label='Disks of VMs']")
+        self.act("office/logs", "Detach")
+        self.submit("Detach")
+        b.sees("office/logs 2 GiB", "[aria-label='Detached disks']")
+        self.act("office/logs", "Delete")
+        self.submit("Delete")
+        self.assertEqual([disk["name"] for disk in self.blixard("disk list --detached")["disks"]], ["uploads"])
+
+    def test_a_long_table_has_a_filter_and_pages(self):
+        b = self.b
+        self.demo.run_batch([f"disk create spare-{n:02} --size 1M" for n in range(25)])
+        self.addCleanup(self.demo.run_batch, [f"disk delete spare-{n:02}" for n in range(25)])
+        self.open("storage")
+        b.click("Next")
+        b.sees("21 to 26 of 26", ".pager")
+        b.fill("Filter Detached disks", "SPARE-1 3")
+        b.sees("^spare-13$", "[aria-label='Detached disks'] [data-title=Disk]")
+
+    def test_an_outdated_replica_comes_first_until_its_node_is_back(self):
+        b = self.b
+        cart = self.blixard("vm show cart --tenant shop")
+        # The page and the guest must stay up.
+        if cart["node"] != 1:
+            self.blixard("vm migrate cart --tenant shop --to host-1")
+        copies = eventually("the disk has two replicas", lambda: (lambda all_: len(all_) == 2 and all_)(
+            self.blixard("disk show cart --tenant shop")["copies"]))
+        [other] = [self.demo.nodes.node(copy["node"]) for copy in copies if copy["node"] != 1]
+        self.open("storage")
+        other.kill()
+        try:
+            b.sees(f"degraded shop/cart the replica on host-{other.number} is out of date", ".issues")
+            b.sees(f"host-{other.number}: out of date", ".replicas")
+            self.screenshot("storage")
+        finally:
+            other.start()
+        b.sees("Storage is healthy", "h1")
+
+    def test_a_vm_is_created_from_a_snapshot_with_the_choices_of_the_cluster(self):
+        b = self.b
+        self.open("storage?tab=snapshots")
+        self.act("shop/cart@before-upgrade", "Create a VM")
+        b.fill("Name", "copy")
+        b.sees("may have 2 VMs", ".dry-run")
+        b.fill("Tenant", "office")
+        b.choose("Image", "debian-12")
+        b.click("office", ".chips button")
+        b.sees(r"would run on host-\d, with its disk on host-\d and host-\d", ".dry-run")
+        self.screenshot("create")
+        b.sees("^blixard vm create copy --image debian-12 --network office --tenant office$", "dialog .command pre")
+
+    def test_a_backup_is_protected_and_restored_as_a_new_vm(self):
+        b = self.b
+        self.blixard("quota set shop --vms 3")
+        self.addCleanup(self.blixard, "quota set shop --vms 2")
+        b.keys("6")
+        b.sees("unprotected 2 VMs", ".issues")
+        self.screenshot("backups")
+        b.click("shop/cart")
+        row = eventually("the backup is listed", lambda: b.run(
+            "return document.querySelector('.actions summary')?.ariaLabel")).removeprefix("Actions for ")
+        self.act(row, "Protect")
+        self.submit("Protect")
+        b.sees("protected", "[data-title=Taken]")
+        self.act(row, "Attach to get files back")
+        b.sees(f"^blixard backup attach cart --of cart --taken {row} --tenant shop$", "dialog .command pre")
+        b.click("Cancel")
+        self.act(row, "Restore as a new VM")
+        b.click("Stopped")
+        self.submit("Restore")
+        self.addCleanup(self.blixard, "wait vm cart-old --tenant shop --for deleted")
+        self.addCleanup(self.blixard, "vm delete cart-old --tenant shop --now --yes")
+        b.sees("shop/cart-old", "h1")
+
+    def test_a_policy_is_created_edited_paused_and_deleted(self):
+        b = self.b
+        self.open("backups?tab=policies")
+        b.click("Create a policy")
+        b.fill("Name", "evening")
+        b.choose("Do", "stop")
+        b.fill("Label", "hours=day")
+        b.fill("At", "25:00" + ENTER)
+        b.sees("25:00", "#field-at-help.error")
+        b.fill("At", "19:30")
+        self.submit("Create")
+        self.act("evening", "Edit")
+        b.fill("At", "20:15")
+        b.sees("^blixard policy set evening --at 20:15$", "dialog .command pre")
+        self.submit("Save")
+        self.act("evening", "Pause")
+        self.submit("Pause")
+        b.sees("evening .*hours=day daily at 20:15 .*paused", "main")
+        self.act("evening", "Delete")
+        self.submit("Delete")
+        self.assertEqual([policy["name"] for policy in self.blixard("policy list")["policies"]], ["nightly"])
+
+    def test_networks_rules_and_services_are_changed_and_reachability_is_explained(self):
+        b = self.b
+        b.keys("7")
+        b.sees("down service shop/storefront no VM serves it", ".issues")
+        b.fill("From", "shop/orders")
+        b.fill("To", "cart")
+        b.fill("Port", "80" + ENTER)
+        b.sees("No VM 'orders' is stopped blixard vm explain shop/orders --reach cart:80", "main [role=status]")
+        b.click("Create a network")
+        b.fill("Name", "lab")
+        b.fill("Subnet", "10.90.0.0/28")
+        b.fill("DNS", "10.90.1.1")
+        self.submit("Create")
+        self.act("lab", "Edit")
+        b.fill("DNS", BACKSPACE)
+        b.choose("Outbound", "deny")
+        self.submit("Save")
+        b.sees("lab .*out: deny", "main [aria-label=Networks]")
+        self.assertEqual(self.blixard("network show lab")["dns"], [])
+        b.click("Create a rule")
+        b.fill("Name", "ssh")
+        b.fill("From address", "192.168.0.0/16")
+        b.fill("Port", "22 8000-8100")
+        self.submit("Create")
+        b.sees("ssh allow 192.168.0.0/16 all VMs tenant default tcp 22, 8000-8100", "[aria-label='Firewall rules']")
+        self.act("shop/storefront", "Edit")
+        b.fill("Select", "tier=db")
+        self.submit("Save")
+        self.addCleanup(self.blixard, "service set storefront --tenant shop --select tier=web")
+        b.sees("tier=db 0 of 1 VM orders", "[aria-label=Services]")
+        for name in ("ssh", "lab"):
+            self.act(name, "Delete")
+            self.submit("Delete")
+        b.sees(r"^(?!.*\b(ssh|lab)\b)", "main")
+
+    def test_a_user_gets_a_role_and_a_token_and_loses_both(self):
+        b = self.b
+        b.keys("8")
+        b.sees("open everyone else .* expiring token .* of vera.* full tenant shop has reached its quota: VMs", ".issues")
+        b.click("Add a user")
+        b.fill("Name", "erin")
+        b.choose("Role", "operator")
+        b.fill("Tenant", "office")
+        self.submit("Grant")
+        self.act("erin", "Create a token")
+        b.click("Create")
+        b.sees("Copy the token now. .* blx1", "dialog .outcome")
+        b.click("Close", "dialog footer button")
+        [token] = [token for token in self.blixard("token list")["tokens"] if token["name"] == "erin"]
+        self.act(token["id"], "Revoke")
+        self.submit("Revoke")
+        self.act("erin", "Revoke operator of office")
+        self.submit("Revoke")
+        b.sees("erin none", "[aria-label=Users]")
+        b.sees("^(?!.*erin)", "[aria-label=Tokens]")
+        self.act("shop", "Edit")
+        b.fill("Memory", BACKSPACE)
+        b.fill("vCPUs", "16")
+        self.submit("Save")
+        self.addCleanup(self.blixard, "quota set shop --vcpus none --memory 8G")
+        b.sees("shop 2 of 2 2 of 16 64 MiB, no limit", "[aria-label=Quotas]")
+
+    def test_a_notification_target_is_added_and_tested(self):
+        b = self.b
+        server = http.server.HTTPServer(("127.0.0.1", 0), Hook)
+        server.bodies = []
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        b.keys("9")
+        b.click("Add to Targets")
+        b.click("Send to a webhook")
+        b.fill("Name", "chat")
+        b.fill("Webhook", f"http://127.0.0.1:{server.server_port}/hook")
+        self.submit("Add")
+        self.act("chat", "Send a test message")
+        self.submit("Send")
+        self.assertIn(b"test", b"".join(server.bodies))
+        b.sees("chat .* delivered", "main")
+        self.act("ops", "Send a test message")
+        b.click("Send")
+        b.sees("refused|connect", "dialog [role=alert]")
+        b.click("Cancel")
+        self.act("chat", "Delete")
+        self.submit("Delete")
+
+
+if __name__ == "__main__":
+    main()
