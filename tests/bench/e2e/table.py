@@ -241,6 +241,10 @@ def http_api_rows(report: Report) -> Iterator[Report]:
     return metric_rows("HTTP API", report)
 
 
+def web_ui_rows(report: Report) -> Iterator[Report]:
+    return metric_rows("web UI", report)
+
+
 def migrations_rows(report: Report) -> Iterator[Report]:
     return metric_rows("live migration", report)
 
@@ -326,8 +330,9 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 
 # ---------------------------------------------------------------- the whole table
 
-# These may be absent: they cannot run on every host, or (large_snapshot) take too long for scripts/bench.
-OPTIONAL = ("large_snapshot", "network", "suspend", "screen", "many_viewers", "imports", "limits", "warm")
+# These may be absent: they cannot run on every host, or (the first two) take too long for scripts/bench.
+OPTIONAL = ("large_snapshot", "cluster_size", "network", "suspend", "screen", "many_viewers", "imports", "limits",
+            "warm", "web_ui")
 
 
 def rows_of(directory: pathlib.Path) -> list[Report]:
@@ -337,7 +342,8 @@ def rows_of(directory: pathlib.Path) -> list[Report]:
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
                        ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
                        ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("migrations", (migrations_rows,)),
-                       ("suspend", (suspend_rows,)), ("warm", (warm_rows,)),
+                       ("suspend", (suspend_rows,)), ("warm", (warm_rows,)), ("web_ui", (web_ui_rows,)),
+                       ("cluster_size", (many_nodes_rows,)),
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
                        ("limits", (paired_rows,)),
                        ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,))):
