@@ -21,6 +21,7 @@ constexpr auto searched_states = std::to_array<std::string_view>(
      "paused", "suspended", "stopped"});
 
 constexpr std::string_view degraded_term = "degraded";
+constexpr std::string_view unhealthy_in_json = "unwell";  // released name
 constexpr std::string_view with_disk_term = "has:disk";
 
 std::size_t index_of_state(std::string_view name) {
@@ -63,7 +64,7 @@ class vm_matcher {
     });
     for (auto term : q.terms()) {
       make_lower_case(term);
-      add(term == "unwell" ? "unhealthy" : term);  // released name
+      add(term == unhealthy_in_json ? "unhealthy" : term);
     }
   }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/limits.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {
@@ -19,11 +20,19 @@ struct vm_search : ::testing::Test {
   testing::fixture f;
 
   void SetUp() override {
-    f.register_node(1);
-    f.register_node(12);
+    for (const std::uint64_t id : {1, 12}) {
+      auto node = testing::fixture::node_of(id);
+      node.set_level(limits::level);
+      node.mutable_capacity()->set_vcpus(1000);
+      node.mutable_capacity()->set_memory_bytes(64 * testing::GiB);
+      f.register_node(node);
+    }
+    f.run(testing::from_text<pb::Command>("cluster_level { level: 1 }"));  // disks need level 1
     add("name: 'web-10' memory_bytes: 33554432 labels { key: 'env' value: 'production' }", 12);
     add("name: 'web-2' memory_bytes: 67108864 labels { key: 'env' value: 'Prod' }", 1);
-    add("name: 'db' tenant: 'shop' disk_bytes: 1048576 labels { key: 'note' value: 'a b' }", 1);
+    add("name: 'db' tenant: 'shop' backend: BACKEND_QEMU disk_bytes: 1048576 "
+        "labels { key: 'note' value: 'a b' }",
+        1);
     f.observe("web-2", pb::PHASE_RUNNING);
   }
   void add(const std::string& spec, std::uint64_t node) {
@@ -71,7 +80,7 @@ TEST_F(vm_search, windows_cover_all_matches_and_the_counts_cover_all_vms) {
   std::vector<std::string> expected;
   for (int i = 0; i < 500; ++i) {
     expected.push_back("job-" + std::to_string(i));
-    add("name: '" + expected.back() + "'", 0);
+    add("name: '" + expected.back() + "' memory_bytes: 16777216", 1);
   }
   std::vector<std::string> found;
   for (int offset = 0; offset < 500; offset += 130) {
@@ -88,7 +97,7 @@ TEST_F(vm_search, windows_cover_all_matches_and_the_counts_cover_all_vms) {
   std::string states;
   for (const auto& one : beyond.counts().states())
     states += one.state() + "=" + std::to_string(one.count()) + " ";
-  EXPECT_EQ(states, "pending=500 scheduled=2 running=1 ");
+  EXPECT_EQ(states, "scheduled=502 running=1 ");
 }
 
 }  // namespace
