@@ -501,9 +501,9 @@ std::size_t encoder::encode(const message& msg, std::vector<slice>& slices) {
 const std::vector<slice>& encoder::encoded(const run& r, const std::vector<entry>& entries,
                                            std::size_t head_bytes) {
   constexpr std::size_t block_bytes_max = 32 << 20;
-  idle_batches_ = 0;
   encoded_run* cached = &recent_.at(r.first.value() % learner_block_entries == 0 ? 1 : 0);
   if (cached == &recent_[1] && entries.size() == learner_block_entries) {
+    idle_batches_ = 0;
     const auto found = std::ranges::find(blocks_, r, &encoded_run::of);
     if (found != blocks_.end()) return found->slices;
     while (!blocks_.empty() && block_bytes_ + r.bytes > block_bytes_max) forget_oldest_block();
