@@ -354,7 +354,10 @@ void session::tick(std::uint64_t now_ns, bool pings_idle) {
     return conn_.close(close_reason::frame_timeout);
   const std::uint64_t silence_max_ns = config_.ping_timeout_ms * ns_per_ms;
   if (info_.outgoing && info_.chan == channel::main) {
-    if (ping_ns_ == 0 && (pings_idle || !is_idle)) ping(now_ns);
+    if (ping_ns_ != 0)
+      used_ns_ = now_ns;  // the next ping follows as soon as this one is answered
+    else if (pings_idle || !is_idle)
+      ping(now_ns);
     if (silent_for_ns(now_ns) > silence_max_ns) conn_.close(close_reason::unresponsive);
   } else if (info_.outgoing) {
     const bool idle =

@@ -327,9 +327,9 @@ void transport::tick() {
   if (config_.tls) (void)config_.tls->context(now);
   // Most connections of a large cluster are idle. Pinging them less often keeps their cost from
   // growing with the square of the cluster's size. A peer closes a connection after twice the ping
-  // timeout without a frame, which limits the interval.
+  // timeout without a frame, so the interval stays within one timeout.
   constexpr std::size_t idle_pings_per_tick = 16;
-  const std::size_t ticks_max = 8 * config_.ping_timeout_ms / (5 * config_.ping_interval_ms);
+  const std::size_t ticks_max = config_.ping_timeout_ms / config_.ping_interval_ms;
   const bool pings_idle =
       ++ticks_since_idle_pings_ >= std::min(dialler_.peer_count() / idle_pings_per_tick, ticks_max);
   if (pings_idle) ticks_since_idle_pings_ = 0;
