@@ -244,12 +244,14 @@ bool set_probability(options& o, std::string_view text) {
   char* end = nullptr;
   const double p = std::strtod(number.c_str(), &end);
   if (number.empty() || *end != '\0' || !(p >= 0 && p <= 1)) return false;
+  const auto name = text.substr(0, eq);
+  bool is_known = false;
   for (std::size_t i = 0; i < fault_count; ++i) {
-    if (fault_defaults[i].name != text.substr(0, eq)) continue;
+    if (name != "all" && name != fault_defaults[i].name) continue;
     o.fixed[i] = static_cast<ppm>(p * 1e6 + 0.5);
-    return true;
+    is_known = true;
   }
-  return false;
+  return is_known;
 }
 
 // Each run enables only some faults, because a history with few kinds of fault explores each more
