@@ -106,7 +106,7 @@ class Screens(PageCase):
             self.assertNotRegex(b.text("main"), r"office|grafana|bob|\bops\b", path)
             self.assertEqual(b.count("main [role=alert]"), 0, path)
             commands = b.run("return [...document.querySelectorAll('.menu code')].map(code => code.textContent)")
-            self.assertLessEqual(set(commands), {"token revoke", "vm explain", "vm logs", "export", "backup list"}, path)
+            self.assertLessEqual(set(commands), {"token revoke", "vm explain", "vm logs", "export", "backup list"})
             self.assertNotRegex(b.text("main button"), "Add|Create a (?!token)|Set|Restore|Back up|Drain|Take", path)
         self.assertNotIn("Notifications", b.text("nav"))
 
@@ -132,6 +132,15 @@ class Screens(PageCase):
         self.submit("Delete")
         self.assertEqual([disk["name"] for disk in self.blixard("disk list --detached")["disks"]], ["uploads"])
 
+    def test_a_list_that_cannot_be_read_is_an_issue(self):
+        b = self.b
+        b.devtools("Network.enable")
+        b.devtools("Network.setBlockedURLs", urls=["*/v1/rule/list*"])
+        self.addCleanup(b.devtools, "Network.setBlockedURLs", urls=[])
+        self.blixard("vm set mail --label changed=yes")
+        b.keys("7")
+        b.sees("unknown rules cannot be checked", ".issues")
+
     def test_a_long_table_has_a_filter_and_pages(self):
         b = self.b
         self.demo.run_batch([f"disk create spare-{n:02} --size 1M" for n in range(25)])
@@ -148,9 +157,12 @@ class Screens(PageCase):
         # The page and the guest must stay up.
         if cart["node"] != 1:
             self.blixard("vm migrate cart --tenant shop --to host-1")
-        copies = eventually("the disk has two replicas", lambda: (lambda all_: len(all_) == 2 and all_)(
-            self.blixard("disk show cart --tenant shop")["copies"]))
-        [other] = [self.demo.nodes.node(copy["node"]) for copy in copies if copy["node"] != 1]
+
+        def replicas():
+            copies = self.blixard("disk show cart --tenant shop")["copies"]
+            return [copy["state"] for copy in copies] == ["sync", "sync"] and [copy["node"] for copy in copies]
+
+        [other] = [self.demo.nodes.node(n) for n in eventually("two replicas are in sync", replicas) if n != 1]
         self.open("storage")
         other.kill()
         try:
@@ -160,6 +172,7 @@ class Screens(PageCase):
         finally:
             other.start()
         b.sees("Storage is healthy", "h1")
+        self.demo.nodes.wait_ready()
 
     def test_a_vm_is_created_from_a_snapshot_with_the_choices_of_the_cluster(self):
         b = self.b
@@ -210,11 +223,14 @@ class Screens(PageCase):
         self.submit("Create")
         self.act("evening", "Edit")
         b.fill("At", "20:15")
-        b.sees("^blixard policy set evening --at 20:15$", "dialog .command pre")
+        b.fill("VM", "mail")
+        b.sees("^blixard policy set evening --label hours=day --vm mail --at 20:15$", "dialog .command pre")
+        b.fill("Label", BACKSPACE)
+        b.sees("^blixard policy set evening --vm mail --at 20:15$", "dialog .command pre")
         self.submit("Save")
         self.act("evening", "Pause")
         self.submit("Pause")
-        b.sees("evening .*hours=day daily at 20:15 .*paused", "main")
+        b.sees("evening stop, tenant default mail daily at 20:15 .*paused", "main")
         self.act("evening", "Delete")
         self.submit("Delete")
         self.assertEqual([policy["name"] for policy in self.blixard("policy list")["policies"]], ["nightly"])
@@ -257,7 +273,7 @@ class Screens(PageCase):
     def test_a_user_gets_a_role_and_a_token_and_loses_both(self):
         b = self.b
         b.keys("8")
-        b.sees("open everyone else .* expiring token .* of vera.* full tenant shop has reached its quota: VMs", ".issues")
+        b.sees("open everyone else .* expiring token .* of vera.* full tenant shop has reached its quota", ".issues")
         b.click("Add a user")
         b.fill("Name", "erin")
         b.choose("Role", "operator")
@@ -274,7 +290,9 @@ class Screens(PageCase):
         self.submit("Revoke")
         b.sees("erin none", "[aria-label=Users]")
         b.sees("^(?!.*erin)", "[aria-label=Tokens]")
+        self.blixard("quota set shop --pool default=100G")
         self.act("shop", "Edit")
+        b.fill("Pool", BACKSPACE)
         b.fill("Memory", BACKSPACE)
         b.fill("vCPUs", "16")
         self.submit("Save")

@@ -50,9 +50,9 @@ export function fieldOfFailure({ code, message }, fields, values) {
 }
 
 /** `failure` is the error to show beside the field, if any. */
-export function fieldView(field, typed, { autofocus = false, failure = null }) {
+export function fieldView(field, typed, { autofocus = false, failure = null, placeholder = field.defaultValue }) {
   const id = `field-${field.name}`;
-  const problem = failure && [failure.message.replace(`${field.flag}: `, ''), failure.hint].filter(Boolean).join('; ');
+  const problem = failure && [failure.message.replace(/^[\w-]+: /, ''), failure.hint].filter(Boolean).join('; ');
   const help = h('small', { id: `${id}-help`, class: failure && 'error', 'aria-live': 'polite' },
     failure ? messageView(problem) : capitalize(field.help.replaceAll('`', '')));
   const common = { id, autofocus, 'aria-describedby': `${id}-help`, 'aria-invalid': failure && true };
@@ -71,10 +71,10 @@ export function fieldView(field, typed, { autofocus = false, failure = null }) {
   const isWide = field.isFile || field.isUpload || WIDE_FIELDS.includes(field.name);
   return h('div.field', { key: field.name, class: isWide && 'wide' },
     h('p', h('label', { for: id }, labelOf(field)), field.flag && h('code', usageOf(field))),
-    control(field, props, typed), help);
+    control(field, props, typed, placeholder), help);
 }
 
-function control(field, props, typed) {
+function control(field, props, typed, placeholder) {
   if (field.isUpload) return h('input', props);
   const text = { ...props, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' };
   if (field.isFile) return h('textarea', { ...text, rows: 2, placeholder: 'Paste the contents of the file' });
@@ -83,11 +83,11 @@ function control(field, props, typed) {
   if (isClosed && !field.repeated) {
     const options = [...new Set([...names, props.value])].filter(Boolean);
     return h('select', { ...props, onchange: props.oninput },
-      h('option', { value: '' }, field.defaultValue && `(${field.defaultValue})`),
+      h('option', { value: '' }, placeholder && `(${placeholder})`),
       options.map(name => h('option', { key: name }, name)));
   }
   return [
-    h('input', { ...text, placeholder: field.defaultValue, list: names && `${props.id}-list` }),
+    h('input', { ...text, placeholder, list: names && `${props.id}-list` }),
     names && h('datalist', { id: `${props.id}-list` }, names.slice(0, OPTIONS_MAX).map(name => h('option', name))),
     isClosed && names.length > 0 && names.length <= CHIPS_MAX && chips(field, names, typed),
   ];

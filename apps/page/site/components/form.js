@@ -135,6 +135,7 @@ function formView(form) {
   const focused = form.confirm ? null : first.find(field => !field.isSwitch);
   const view = field => fieldView(field, typed, {
     autofocus: field === focused,
+    placeholder: form.editor?.placeholder(field),
     failure: field === failedField ? failure : field === trial.field ? trial.failure : null,
   });
   const isReady = !form.busy && !outage() && (!form.confirm || form.confirmed.trim() === form.confirm) &&

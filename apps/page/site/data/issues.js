@@ -3,7 +3,7 @@
 import { clock, plural, shortList, sizeOf } from '../lib/format.js';
 import { link, nodeLink, vmLink } from '../lib/route.js';
 import { fullName, nodeName, nodes, pools, status, vmReason } from './cluster.js';
-import { now } from './connection.js';
+import { now, outage } from './connection.js';
 import { cachedQuery } from './query.js';
 import { searchVms } from './vm_search.js';
 
@@ -28,10 +28,12 @@ const NODE_PROBLEMS = {
  */
 export const allOf = (...lists) => lists.some(list => !list) ? null : lists.flat().filter(Boolean);
 
-/** Applies `issuesOf` to each item of a list command. A list that the user may not read has no issues. */
-function inList(command, key, issuesOf) {
-  const { value, failure } = cachedQuery(command);
-  return value ? value[key].flatMap(issuesOf) : failure && [];
+/** Applies `issuesOf` to each item of a list command. A list that cannot be read is an issue, unless it is denied. */
+function inList(command, key, issuesOf, values = {}) {
+  const { value, failure } = cachedQuery(command, values);
+  if (!failure || outage()) return value?.[key].flatMap(issuesOf);
+  return ['permission_denied', 'unsupported'].includes(failure.code) ? []
+    : [{ state: 'unknown', name: key, text: `cannot be checked: ${failure.message}` }];
 }
 
 const examplesOf = state =>
@@ -42,7 +44,7 @@ export const vmCounts = () => examplesOf('failed');
 
 export const clusterIssues = () => allOf(
   nodesIssues(), ...['failed', 'unhealthy', 'pending'].map(state => vmIssues(state, vmReason)),
-  storageIssues(), policyIssues(), networkIssues(), notificationIssues());
+  urgentStorageIssues(), policyIssues(), networkIssues(), notificationIssues());
 
 /** Returns one issue for each VM in a state, or a single issue that links to the search if there are many. */
 function vmIssues(state, reasonOf) {
@@ -86,7 +88,16 @@ function outdatedReplicaText({ disks }) {
   return `the replica on ${shortList([...new Set(outdated.map(({ node }) => nodeName(node)))])} is out of date`;
 }
 
-export const storageIssues = () => allOf(pools()?.map(poolIssue), vmIssues('degraded', outdatedReplicaText));
+const urgentStorageIssues = () =>
+  allOf(inList('pool list', 'pools', poolIssue), vmIssues('degraded', outdatedReplicaText));
+
+/** Also includes what the overview already reports as a node that is down. */
+export const storageIssues = () => allOf(urgentStorageIssues(),
+  pools()?.map(({ name, node, state }) =>
+    state === 'unknown' && { state, name: `pool ${name}`, text: `on ${nodeName(node)}, which is down` }) ?? [],
+  inList('disk list', 'disks', disk => disk.copies.some(replica => replica.state === 'out') &&
+    { state: 'degraded', name: `disk ${fullName(disk)}`, text: outdatedReplicaText({ disks: [disk] }) },
+  { detached: true }));
 
 export const policyIssues = () => inList('policy list', 'policies', issuesOfPolicy);
 

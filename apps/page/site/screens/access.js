@@ -1,6 +1,7 @@
 // The Access screen: users and their roles, tokens, quotas and single sign-on.
 import { action, changeMenu } from '../components/buttons.js';
 import { commandBox } from '../components/command_box.js';
+import { errorNotice } from '../components/error_notice.js';
 import { issueCard, statusHeading } from '../components/heading.js';
 import { listCard } from '../components/table.js';
 import { card, emptyNote, meter, propertyList, tags, withNote } from '../components/widgets.js';
@@ -95,7 +96,8 @@ const quotas = () => listCard({
 
 function singleSignOn() {
   const { value: sso, failure } = cachedQuery('sso show');
-  const values = sso ? { issuer: sso.issuer, client_id: sso.client_id } : {};
+  if (failure && failure.code !== 'not_found') return card('Single sign-on', null, errorNotice(failure));
+  const values = sso ? { ...sso, session: sso.session_seconds, allow_tokens: sso.allow_tokens ? 'on' : 'off' } : {};
   const menu = changeMenu('Change', [
     action(sso ? 'Change the provider' : 'Set up a provider', 'sso set', CLUSTER_ADMIN,
       { button: 'Save', values, first: ['issuer', 'client_id', 'groups_claim', 'secret_file'] }),

@@ -15,6 +15,7 @@ import { h } from '../lib/view.js';
 import { TARGET_QUERY } from './backups.js';
 
 const CONSISTENCY = { application: 'file systems were frozen', crash: 'as after a crash', stopped: 'VM was stopped' };
+const ADMIN_COMMANDS = ['backup protect', 'backup unprotect', 'backup delete'];
 const OMITTED = ['tenant', 'from', 'secrets', 'all', 'label', 'others_are_off'];
 
 export function backupHistory(tenant, name) {
@@ -56,7 +57,8 @@ export function backupHistory(tenant, name) {
 
 const takenOf = backup => new Date(backup.taken_ms).toISOString().replace(/\.\d+Z$/, 'Z');
 
-const onVm = (vm, title, command, options = {}, flags = {}) => action(title, command, ['operator', vm.tenant],
+const onVm = (vm, title, command, options = {}, flags = {}) => action(title, command,
+  [ADMIN_COMMANDS.includes(command) ? 'admin' : 'operator', vm.tenant],
   { of: fullName(vm), targets: [{ ...vmParams(vm, 'vm'), ...flags }], without: OMITTED, ...options });
 
 function backupActions(vm, backup, isGone) {

@@ -10,7 +10,7 @@ import { badge, emptyNote, stateBadge, tags, withNote } from '../components/widg
 import { read } from '../data/api.js';
 import { fullName, tasks } from '../data/cluster.js';
 import { allOf, policyIssues } from '../data/issues.js';
-import { CLUSTER_ADMIN, homeTenant, isOperator } from '../data/permissions.js';
+import { CLUSTER_ADMIN, hasRole, homeTenant, isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { searchVms } from '../data/vm_search.js';
 import { clock, plural, size } from '../lib/format.js';
@@ -26,6 +26,8 @@ const POLICY_FORM = {
     'Restore tests': ['test', 'expect'],
   },
 };
+/** Only an admin of all tenants may choose a backup target. */
+const deniedFields = () => hasRole('admin', '*') ? [] : ['to', 'secrets', 'init', 'cluster_state'];
 /** Reading a backup target runs restic, which takes seconds. */
 export const TARGET_QUERY = { isCostly: true, everyMs: 60000 };
 
@@ -35,7 +37,9 @@ export function backupsScreen() {
   const current = [...coverage?.values() ?? []].filter(covers => covers.some(({ state }) => state === 'good')).length;
   const uncovered = withDisks - coverage?.size;  // NaN while loading
   const issues = allOf(policyIssues(), !Number.isNaN(uncovered) && [uncovered > 0 &&
-    { state: 'unprotected', name: plural(uncovered, 'VM'), text: 'selected by no backup policy' }]);
+    { state: 'unprotected', name: plural(uncovered, 'VM'), text: 'selected by no backup policy' }],
+  cachedQuery('policy list').value?.policies.map(({ name, do: what, paused }) =>
+    what === 'backup' && paused && { state: 'paused', name: `policy ${name}`, text: 'takes no backups' }) ?? []);
   return {
     title: 'Backups',
     content: [
@@ -106,7 +110,8 @@ function policyActions({ name, tenant, paused }) {
   const toggle = paused ? 'resume' : 'pause';
   return [
     item('Run now', 'policy run'),
-    item('Edit', 'policy set', { ...POLICY_FORM, show: 'policy show', without: ['pause', 'resume'] }),
+    item('Edit', 'policy set',
+      { ...POLICY_FORM, show: 'policy show', without: ['pause', 'resume', ...deniedFields()] }),
     item(paused ? 'Resume' : 'Pause', 'policy set', { first: [] }, { [toggle]: true }),
     item('Delete', 'policy delete', { danger: true }),
   ];
@@ -124,7 +129,13 @@ const policyTable = () => listCard({
   nameOf: policy => policy.name,
   actions: policyActions,
   add: [action('Create a policy', 'policy create', ['admin'], {
-    ...POLICY_FORM, values: { ...homeTenant('admin'), zone: Intl.DateTimeFormat().resolvedOptions().timeZone },
+    ...POLICY_FORM,
+    without: deniedFields(),
+    values: {
+      ...homeTenant('admin'),
+      ...deniedFields().length > 0 && { do: 'snapshot' },
+      zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
+    },
   })],
   empty: 'There are no policies. A policy backs up, snapshots, starts or stops VMs on a schedule.',
 }, cachedQuery('policy list'), list => list.policies);

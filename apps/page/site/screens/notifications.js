@@ -8,7 +8,7 @@ import { status } from '../data/cluster.js';
 import { allOf, notificationIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
-import { clock, duration, plural } from '../lib/format.js';
+import { clock, duration } from '../lib/format.js';
 import { h } from '../lib/view.js';
 
 const FILTERS = ['severity', 'kind', 'tenant'];
@@ -32,7 +32,7 @@ export function notificationsScreen() {
   return {
     title: 'Notifications',
     content: [
-      statusHeading(issues, `Problems are reported to ${plural(targets?.length ?? 0, 'target')}`,
+      statusHeading(issues, 'No delivery has failed',
         delay ? `A problem is reported once it has lasted for ${duration(1000 * delay)}` : ''),
       issueCard(issues),
       listCard({
