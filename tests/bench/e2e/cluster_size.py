@@ -196,7 +196,7 @@ def measure(options: argparse.Namespace, nodes: int, vms: int) -> Report:
         eprint(f"{nodes} nodes are ready")
         create_vms(options.bin, cluster, vms)
         eprint(f"{vms} VMs are created")
-        report = {"nodes": nodes, "vms": vms, **measure_idle(cluster, 2 * options.seconds)}
+        report: Report = {"nodes": nodes, "vms": vms, **measure_idle(cluster, 2 * options.seconds)}
         leader = leader_of(cluster)
         report["vm_list_ms"] = command_ms(options, leader, "vm", "list")
         report["plan_ms"] = command_ms(options, leader, "cluster", "plan", "--fail", str(nodes))

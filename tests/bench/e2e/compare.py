@@ -60,7 +60,7 @@ METRICS = [(RATE, "operations/s", "{:.0f}"), (P50, "p50 us", "{:.0f}"), (P99, "p
 # The target ratio by (load, clients, metric). A positive value is a minimum, and a negative value a maximum.
 TARGETS = {(PUT, 64, RATE): 10.0, (PUT, 256, RATE): 10.0, (PUT, 1, P50): -0.25, (READ, 64, RATE): 20.0,
            (STALE, 64, RATE): 20.0}
-FLOOR_TARGETS = {(PUT, 1, P50): -1.3, (PUT_AT_LEADER, 64, RATE): 0.7}
+FLOOR_TARGETS = {(PUT, 1, P50): -1.3, (PUT_AT_LEADER, 64, RATE): 0.8}
 RSS_TARGET = 0.2
 
 Report = dict[str, Any]  # written as JSON

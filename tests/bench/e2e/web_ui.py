@@ -84,7 +84,7 @@ def replay(node: Node, recording: Recording, seconds: float, phase: float, stop:
     import api
     began = time.monotonic() - phase
     with contextlib.closing(api.Events(api.Api(node.url), coalesce="true")), \
-            contextlib.closing(http.client.HTTPConnection(node.url.removeprefix("http://"))) as connection:
+            contextlib.closing(http.client.HTTPConnection(node.http)) as connection:
         for repeat in itertools.count():
             for at, path in recording:
                 if repeat * seconds + at < phase:
