@@ -46,7 +46,7 @@ if(BLIXARD_PROFILE STREQUAL release)
   endforeach()
   blixard_add_test(sim_seeds_from_201 COMMAND blixard-sim --seed 201 --seeds 800 --ops 500 --quiet FULL)
   blixard_add_test(sim_1000_nodes FULL COMMAND blixard-sim --seed 4 --nodes 1000 --ops 200
-    --fault all=0 --fault loss=0.001 --fault crash=0.001 --fault transfer=0.01)
+    --fault all=0 --fault loss=0.001 --fault crash=0.05 --fault transfer=0.05)
 
   blixard_with_injected_bugs(injected_cluster ${simulated} blixard_replication)
   blixard_with_injected_bugs(injected_sim blixard_sim)
