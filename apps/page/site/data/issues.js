@@ -3,7 +3,7 @@
 import { clock, plural, shortList, sizeOf } from '../lib/format.js';
 import { link, nodeLink, vmLink } from '../lib/route.js';
 import { fullName, nodeName, nodes, pools, status, vmReason } from './cluster.js';
-import { now, outage } from './connection.js';
+import { connection, now, outage } from './connection.js';
 import { cachedQuery } from './query.js';
 import { searchVms } from './vm_search.js';
 
@@ -157,7 +157,8 @@ export const accessIssues = () => allOf(
   inList('access list', 'names', ({ name, roles }) => name === '*' && roles.some(({ role }) => role === 'admin') && {
     state: 'open',
     name: 'everyone else',
-    text: "any client that can connect and is not listed is an admin; to end that, run `access revoke '*'`",
+    text: !connection.who.name ? 'the cluster has no TLS, so nobody signs in and roles do not apply'
+      : "any client that can connect and is not listed is an admin; to end that, run `access revoke '*'`",
   }),
   inList('token list', 'tokens', ({ id, name, session, ends_ms }) =>
     name && !session && ends_ms > now() && ends_ms < now() + TOKEN_WARNING_MS &&
