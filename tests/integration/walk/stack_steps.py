@@ -18,6 +18,16 @@ def export_and_diff(s):
     s.settle()
     if changes := s.attempt("diff", exported(s))["changes"]:
         raise Mismatch("an export differs from its cluster", json.dumps(changes))
+    check_search(s)
+
+
+def check_search(s):
+    """`vm search` finds and counts the VMs of `vm list`, in whatever state they are."""
+    before, found, after = set(s.rig.vms()), s.rig.read("vm", "search"), set(s.rig.vms())
+    names = {(vm["tenant"], vm["name"]) for vm in found["vms"]}
+    counts = {found["matching"], sum(state["count"] for state in found["states"])}
+    if before == after and (names != before or counts != {len(before)}):
+        raise Mismatch("`vm search` differs from `vm list`", f"{sorted(names)}, {counts}; {sorted(before)}")
 
 
 @operation
