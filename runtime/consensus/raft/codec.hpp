@@ -105,7 +105,7 @@ class encoder {
   std::array<encoded_run, 2> recent_;
   std::deque<encoded_run> blocks_;  // oldest first
   std::size_t block_bytes_ = 0;
-  std::uint32_t idle_batches_ = 0;  // batches since entries were last sent
+  std::uint32_t idle_batches_ = 0;  // batches since a whole block was last sent
   std::uint64_t assembled_ = 0;
 };
 

@@ -19,7 +19,7 @@
 // peers) and connection_limiter.hpp (limits on connections and queues).
 //
 // Delivery is at most once. Frames stay in order within one class on one connection, but not across
-// classes. A frame that `send` accepted may still be lost with its connection. A ping every second
+// classes. A frame that `send` accepted may still be lost with its connection. A regular ping
 // measures the round-trip time and detects peers that disappeared without closing.
 //
 // Unless stated otherwise, call only on the loop thread, or from a single thread while the loop is

@@ -14,7 +14,7 @@ const ACTIONS = {
   stop: 'stops this VM',
 };
 
-export function runStatus({ state, good_ms, late_ms }) {
+function runStatus({ state, good_ms, late_ms }) {
   const last = good_ms ? `last successful run ${clock(good_ms)}` : 'no successful run yet';
   if (state === 'late') return badge('bad', 'warning', `overdue since ${clock(late_ms)}; ${last}`);
   if (state === 'failing') return badge('warn', 'warning', `failing; ${last}`);
