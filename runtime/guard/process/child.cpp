@@ -150,7 +150,12 @@ vm_cgroup vm_cgroup::make(const std::string& parent, const std::string& tag, con
   std::snprintf(name.data(), name.size(), "/blixard-%016llx",
                 static_cast<unsigned long long>(hash_text(tag)));
   const std::string path = parent + name.data();
+  // A guard that was killed leaves its group behind, possibly frozen or with a recorded OOM kill.
+  // The group cannot be removed while its last processes are exiting; it is then thawed and reused.
+  kill_cgroup(path);
+  ::rmdir(path.c_str());
   if (::mkdir(path.c_str(), 0755) != 0 && errno != EEXIST) return result;
+  write_control(path + "/cgroup.freeze", "0");
   result.path_ = path;
   result.limits_ = set_limits(path, wanted);
   // On OOM, kill the whole group: a VM that has lost one of its processes is broken.

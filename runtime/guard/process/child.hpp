@@ -33,8 +33,8 @@ class vm_cgroup {
     std::uint32_t vcpus = 0;
     std::uint32_t processes = 0;  // includes threads
   };
-  /// Creates `blixard-<hash of tag>` in `parent` and sets the limits that are available there. If
-  /// the group cannot be created, the result has an empty path.
+  /// Creates `blixard-<hash of tag>` in `parent`, replacing an old group of that name, and sets the
+  /// limits that are available there. If the group cannot be created, the result has an empty path.
   [[nodiscard]] static vm_cgroup make(const std::string& parent, const std::string& tag,
                                       const bounds& wanted);
   vm_cgroup() noexcept = default;

@@ -152,6 +152,7 @@ TEST(limits_of_a_process, cgroup_files_are_written_where_they_exist) {
   EXPECT_EQ(read_file(path + "/memory.oom.group").value(), "1")
       << "the OOM killer must kill the entire VM";
   EXPECT_FALSE(group.out_of_memory());
+  ASSERT_TRUE(write_file(path + "/cgroup.kill", "0", false));
   ASSERT_TRUE(
       write_file(path + "/memory.events", "low 0\nhigh 0\nmax 9\noom 1\noom_kill 0\n", false));
   EXPECT_FALSE(group.out_of_memory());
@@ -160,6 +161,16 @@ TEST(limits_of_a_process, cgroup_files_are_written_where_they_exist) {
   EXPECT_TRUE(group.out_of_memory());
   group.kill();
   EXPECT_EQ(read_file(path + "/cgroup.kill").value(), "1");
+}
+
+TEST(limits_of_a_process, a_frozen_group_of_a_killed_guard_is_emptied_and_thawed) {
+  const temp_dir dir;
+  const auto old = vm_cgroup::make(dir.path(), "tag", {});
+  ASSERT_TRUE(write_file(old.path() + "/cgroup.freeze", "1", false));
+  ASSERT_TRUE(write_file(old.path() + "/cgroup.kill", "0", false));
+  const auto group = vm_cgroup::make(dir.path(), "tag", {});
+  EXPECT_EQ(read_file(group.path() + "/cgroup.kill").value(), "1");
+  EXPECT_EQ(read_file(group.path() + "/cgroup.freeze").value(), "0");
 }
 
 TEST(limits_of_a_vm, include_headroom_for_qemu) {
