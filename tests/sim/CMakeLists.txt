@@ -45,6 +45,8 @@ if(BLIXARD_PROFILE STREQUAL release)
     blixard_add_test(sim_seeds_from_${first} COMMAND blixard-sim --seed ${first} --seeds 1000 --ops 500 --quiet FULL)
   endforeach()
   blixard_add_test(sim_seeds_from_201 COMMAND blixard-sim --seed 201 --seeds 800 --ops 500 --quiet FULL)
+  # A voter and many learners need a snapshot at the same time.
+  blixard_add_test(sim_30_nodes COMMAND blixard-sim --seed 5 --nodes 30 --ops 500 --quiet FULL)
   blixard_add_test(sim_1000_nodes FULL COMMAND blixard-sim --seed 4 --nodes 1000 --ops 200
     --fault all=0 --fault loss=0.001 --fault crash=0.05 --fault transfer=0.05)
 

@@ -126,7 +126,8 @@ log_index snapshots::first_to_keep(log_index taken) {
 void snapshots::send(raft::message& m) {
   const auto to = m.to;
   const auto what = m.snapshot;
-  if (!outgoing_.start(std::move(m), ctx_.env.now_ns())) return;
+  const bool to_voter = ctx_.core.configuration().is_voter(to);
+  if (!outgoing_.start(std::move(m), to_voter, ctx_.env.now_ns())) return;
   ctx_.note(member_event::snapshot_started, to, what->index.value(), what->data.size());
   pump();
 }

@@ -4,7 +4,7 @@
 
 namespace blixard::raft {
 
-bool snapshots_out::start(message m, std::uint64_t now_ns) {
+bool snapshots_out::start(message m, bool to_voter, std::uint64_t now_ns) {
   const auto to = m.to;
   snapshot_sender sender{m.snapshot, now_ns, limits_};
   if (const auto it = transfers_.find(to); it != transfers_.end()) {
@@ -12,7 +12,7 @@ bool snapshots_out::start(message m, std::uint64_t now_ns) {
     transfers_.erase(it);
   }
   m.nonce = sender.name().content;
-  transfers_.emplace(to, transfer{std::move(m), std::move(sender)});
+  transfers_.emplace(to, transfer{std::move(m), std::move(sender), to_voter});
   return true;
 }
 

@@ -29,26 +29,15 @@ class snapshots_out {
   /// Starts a transfer for a snapshot message from the core, replacing any other transfer to that
   /// follower. Returns false if the same snapshot is already being sent. Precondition: m.snapshot
   /// is not null.
-  bool start(message m, std::uint64_t now_ns);
+  bool start(message m, bool to_voter, std::uint64_t now_ns);
   /// Calls send(const message&, const snapshot_chunk&) for each chunk that may be sent now. If the
   /// rate limit does not allow a chunk for every follower, the followers take turns, one whole
-  /// snapshot at a time.
+  /// snapshot at a time. Voters go before learners, because a quorum may depend on them.
   template <class Send>
   void pump(std::uint64_t now_ns, const Send& send) {
-    for (bool any = !transfers_.empty(); any;) {
-      any = false;
-      auto turn = transfers_.upper_bound(completed_last_);
-      for (auto left = transfers_.size(); left != 0; --left, ++turn) {
-        if (turn == transfers_.end()) turn = transfers_.begin();
-        auto& out = turn->second;
-        if (!rate_.allows(now_ns)) continue;
-        const auto chunk = out.sender.next(now_ns);
-        if (!chunk) continue;
-        send(out.head, *chunk);
-        rate_.spend(chunk->data.size(), now_ns);
-        any = true;
+    for (const bool to_voters : {true, false})
+      while (send_one_chunk_each(to_voters, now_ns, send)) {
       }
-    }
   }
   /// Handles the response to a chunk. Returns the transfer if its offset jumps, either back to a
   /// gap or forward past data that the follower received before a restart. Otherwise returns null.
@@ -73,7 +62,27 @@ class snapshots_out {
   struct transfer {
     message head;  // the message that is sent with each chunk
     snapshot_sender sender;
+    bool to_voter;
   };
+
+  /// Returns true if it sent anything.
+  template <class Send>
+  bool send_one_chunk_each(bool to_voters, std::uint64_t now_ns, const Send& send) {
+    bool any = false;
+    auto turn = transfers_.upper_bound(completed_last_);
+    for (auto left = transfers_.size(); left != 0; --left, ++turn) {
+      if (turn == transfers_.end()) turn = transfers_.begin();
+      auto& out = turn->second;
+      if (out.to_voter != to_voters || !rate_.allows(now_ns)) continue;
+      const auto chunk = out.sender.next(now_ns);
+      if (!chunk) continue;
+      send(out.head, *chunk);
+      rate_.spend(chunk->data.size(), now_ns);
+      any = true;
+    }
+    return any;
+  }
+
   chunk_limits limits_;
   byte_rate rate_;
   std::map<node_id, transfer> transfers_;

@@ -258,14 +258,16 @@ TEST(byte_rate, zero_is_no_limit) {
   EXPECT_TRUE(limit.allows(5));
 }
 
-TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot) {
-  snapshots_out out(chunk_bytes);  // one chunk a second
+/// Returns the receivers of the first 12 chunks, at one chunk a second. A snapshot has three
+/// chunks, and a learner needs another snapshot as soon as it has received one.
+std::string order_of_chunks(node_id voter) {
+  snapshots_out out(chunk_bytes);
   std::uint64_t now = 0;
   std::uint64_t index = 7;
   const auto start_transfer = [&](node_id follower) {
     message m{message_type::snapshot, node_id{1}, follower};
     m.snapshot = make_snapshot(3 * chunk_bytes, ++index, 'a');
-    EXPECT_TRUE(out.start(std::move(m), now));
+    EXPECT_TRUE(out.start(std::move(m), follower == voter, now));
   };
   for (const std::uint64_t id : {2, 3, 4}) start_transfer(node_id{id});
   std::string order;
@@ -280,15 +282,22 @@ TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot)
       a.chunk.offset = chunk.offset + chunk.data.size();
     });
     for (const auto& a : answers) out.answered(a, now);
-    // Each follower needs another snapshot as soon as it has received one.
     node_id done;
     out.finish(now, [&](node_id follower, report_kind kind) {
       EXPECT_EQ(kind, report_kind::snapshot_ok);
       done = follower;
     });
-    if (done) start_transfer(done);
+    if (done && done != voter) start_transfer(done);
   }
-  EXPECT_EQ(order, "222333444222");
+  return order;
+}
+
+TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot) {
+  EXPECT_EQ(order_of_chunks({}), "222333444222");
+}
+
+TEST(snapshots_out, a_voter_goes_before_the_learners) {
+  EXPECT_EQ(order_of_chunks(node_id{4}), "444222333222");
 }
 
 }  // namespace
