@@ -7,6 +7,7 @@
 #include "messages/check.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/format.hpp"
+#include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::api {
 namespace {
@@ -262,8 +263,7 @@ void result_schemas::refer_to_named(json& schema) const {
 }
 
 json result_schemas::of(const cli::command_spec& command) const {
-  if (command.group == "vm" && !command.args.empty() && command.args.back().several &&
-      command.verb != "search")
+  if (cli::takes_several_vms(command))
     return {{"anyOf", json::array({reference_to("schemas/Vm"), reference_to("schemas/EachVm")})}};
   const auto found = name_by_command_.find(command.name());
   if (found == name_by_command_.end()) return any_object();

@@ -60,6 +60,8 @@ struct procedure_plan {
 /// For `vm start` and similar commands: returns true if the command has several names or --label.
 /// Fails if it has neither names nor --label, or both.
 [[nodiscard]] tl::expected<bool, error> targets_several_vms(const invocation& inv);
+/// Returns true if the command accepts the names of several VMs, existing or new.
+[[nodiscard]] bool takes_several_vms(const command_spec& command);
 /// Returns true if the command runs once for each of several names, or of the VMs with a label.
 [[nodiscard]] bool is_vm_batch(const invocation& inv);
 [[nodiscard]] std::unique_ptr<procedure> make_several(const procedure_plan& plan);

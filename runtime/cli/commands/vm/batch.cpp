@@ -262,9 +262,14 @@ tl::expected<bool, error> targets_several_vms(const invocation& inv) {
   return labels || inv.args.size() > 1;
 }
 
+bool takes_several_vms(const command_spec& command) {
+  if (command.args.empty() || !command.args.back().several) return false;
+  const auto kind = command.args.back().kind;
+  return kind == completes::vm || kind == completes::name;
+}
+
 bool is_vm_batch(const invocation& inv) {
-  return selects_by_label(inv) || (inv.args.size() > 1 && inv.spec->group == "vm" &&
-                                   inv.spec->args.back().several && inv.spec->verb != "search");
+  return selects_by_label(inv) || (inv.args.size() > 1 && takes_several_vms(*inv.spec));
 }
 
 std::unique_ptr<procedure> make_several(const procedure_plan& plan) {
