@@ -253,6 +253,8 @@ class OneNode(SharedCluster):
         self.assertIn(("change", {}), (stream.next() for _ in range(TIMEOUT)))
         found = self.api.ok("vm/search", term=["quiet/c1"], sort="name", reverse="true", offset=1, limit=2)
         self.assertEqual(([vm["name"] for vm in found["vms"]], found["matching"]), (["c18", "c17"], 11))
+        _, text, _ = run("vm", "search", "quiet/c1", "--offset", "11", "--connect", self.node.address)
+        self.assertEqual(text, "no VMs at this offset; 11 in total\n")
 
     def test_a_console_shows_output_and_accepts_input(self):
         self.api.ok("vm/create", name="talk", memory="32M", wait="running",

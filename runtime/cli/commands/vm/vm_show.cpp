@@ -317,7 +317,9 @@ std::string pending_action_text(const pb::Vm& vm, const node_names& names) {
 }  // namespace
 
 std::string vms_text(const pb::VmItems& items, const invocation& list, std::size_t columns) {
-  if (items.vms().empty()) return "no VMs\n";
+  if (const auto matching = items.counts().matching(); items.vms().empty())
+    return matching == 0 ? "no VMs\n"
+                         : "no VMs at this offset; " + std::to_string(matching) + " in total\n";
   std::vector<const pb::Vm*> rows;
   for (const auto& vm : items.vms()) rows.push_back(&vm);
   if (items.has_counts())
