@@ -138,6 +138,8 @@ class Snapshots(Case):
                    lambda: len(cluster.ok("image", "show", "web@thin")["files"][0]["nodes"]) == 2)
         cluster.ok("vm", "create", "clone", "--image", "web@thin", *SMALL)
         self.assertGreater(self.wait_for_count(cluster, "clone")[0], before)
+        _, refused = cluster.ctl("backup", "create", "web", str(self.directory / "missing/web.qcow2"))
+        self.assertEqual(refused["error"]["message"], f"the directory {self.directory}/missing does not exist")
         cluster.ok("backup", "create", "web", str(self.directory / "web.qcow2"))
 
     def test_a_snapshot_has_the_new_size_of_a_disk_that_has_just_grown(self):

@@ -90,9 +90,14 @@ std::string backup_path_for(const invocation& i, std::int64_t now_ms) {
       .string();
 }
 
-/// Checks that the backup would overwrite only an earlier backup or an empty file.
-checked check_overwrite(const std::string& path) {
+/// Checks that the directory exists, and that the backup would overwrite only an earlier backup or
+/// an empty file.
+checked check_destination(const std::string& path) {
   std::error_code ignored;
+  if (const auto directory = fs::path(path).parent_path();
+      !directory.empty() && fs::status(directory, ignored).type() == fs::file_type::not_found)
+    return refuse("the directory " + directory.string() + " does not exist",
+                  "create it, or name another directory", errc::not_found);
   const bool is_backup = fs::exists(archive::manifest_of(path), ignored);
   if (is_backup || !fs::exists(path, ignored)) return {};
   if (fs::is_regular_file(path, ignored) && fs::file_size(path, ignored) == 0) return {};
@@ -111,7 +116,7 @@ class backup_create final : public backup_download {
   task::step start(task_clock now) override {
     path_ = backup_path_for(inv_, now.wall_ms);
     // Check that the file can be written before the node does any work.
-    if (auto begun = check_overwrite(path_).and_then([&] { return begin_file({}); }); !begun)
+    if (auto begun = check_destination(path_).and_then([&] { return begin_file({}); }); !begun)
       return finish_with(begun.error());
     auto first = backup_download::start(now);
     if (const auto former = archive::read_manifest(path_))
