@@ -29,7 +29,7 @@ export function nodes() {
     const state = member?.state || node.state;
     const shown = state === 'draining' ? 'leaving' : state === 'cordoned' && node.draining ? 'draining' : state;
     const failureForecast = forecasts.get(node.id);
-    return { ...node, name: nodeName(node.id), ownName: node.name, state: shown, member, failureForecast };
+    return { ...node, name: nodeName(node.id), state: shown, member, failureForecast };
   });
 }
 

@@ -77,7 +77,7 @@ const vms = node => vmCard({
   },
   nameOf: fullName,
   empty: 'No VMs are on this node.',
-}, { terms: node.ownName, fields: 'name,tenant,phase,health,vcpus,memory_bytes' });
+}, { terms: `node:${node.id}`, fields: 'name,tenant,phase,health,vcpus,memory_bytes' });
 
 function history({ id }) {
   const result = cachedQuery('event list', { node: id, kind: 'node', n: HISTORY_MAX }).value;

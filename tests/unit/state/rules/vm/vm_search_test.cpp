@@ -62,6 +62,8 @@ TEST_F(vm_search, a_full_node_name_state_or_label_does_not_match_longer_ones) {
   const auto first = f.node(1).name();
   ASSERT_TRUE(f.node(12).name().starts_with(first));
   EXPECT_THAT(names("terms: '" + first + "'"), ElementsAre("web-2", "db"));
+  EXPECT_THAT(names("terms: 'node:1'"), ElementsAre("web-2", "db"));
+  EXPECT_THAT(names("terms: 'node:12'"), ElementsAre("web-10"));
   EXPECT_THAT(names("terms: 'env=prod'"), ElementsAre("web-2"));
   EXPECT_THAT(names("terms: ['note=a', 'b']"), ElementsAre("db"));
   add("name: 'running-late'", 1);
