@@ -7,7 +7,7 @@ import { badge } from '../components/widgets.js';
 import { fullName, nodeName, nodes, vmParams } from '../data/cluster.js';
 import { commands } from '../data/commands.js';
 import { homeTenant } from '../data/permissions.js';
-import { shortList } from '../lib/format.js';
+import { clock, shortList } from '../lib/format.js';
 import { navigate, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { runVmAction } from './vms.js';
@@ -61,8 +61,11 @@ export function edit(vm) {
   return openEditForm('vm set', {
     show: 'vm show',
     title: `Edit ${fullName(vm)}`,
-    text: vm.stack ? `This VM belongs to the stack ${vm.stack}, whose next apply undoes changes made here.`
-      : 'Only the settings that you change are saved.',
+    text: [
+      vm.stack ? `This VM belongs to the stack ${vm.stack}, whose next apply undoes changes made here.`
+        : 'Only the settings that you change are saved.',
+      vm.job?.expires_ms && `The VM expires (${clock(vm.job.expires_ms)}) unless you change its TTL.`,
+    ].filter(Boolean).join(' '),
     button: 'Save',
     targets: [vmParams(vm)],
     without: ['tenant', ...OMITTED],
