@@ -24,7 +24,7 @@ def in_sync(disk):
 
 
 def detached_disks(rig):
-    return [disk for disk in rig.read("disk", "list")["disks"] if disk["name"] and not disk["vm"]]
+    return rig.read("disk", "list", "--detached")["disks"]
 
 
 def is_stranded(rig, shown):

@@ -6,9 +6,9 @@ from step import Refused
 from steps import operation
 
 
-def exported(s):
+def exported(s, *flags):
     file = s.rig.directory / "stack.yaml"
-    file.write_text(s.rig.read("export")["text"])
+    file.write_text(s.rig.read("export", *flags)["text"])
     return str(file)
 
 
@@ -16,8 +16,10 @@ def exported(s):
 def export_and_diff(s):
     """Whatever has happened to the VMs, their export describes them."""
     s.settle()
-    if changes := s.attempt("diff", exported(s))["changes"]:
-        raise Mismatch("an export differs from its cluster", json.dumps(changes))
+    exists = s.vm and s.world.state_of(s.slot) != "in trash"
+    for flags in [(), ("--vm", *s.slot.words)] if exists else [()]:
+        if changes := s.attempt("diff", exported(s, *flags))["changes"]:
+            raise Mismatch("an export differs from its cluster", json.dumps(changes))
     check_search(s)
 
 
