@@ -4,57 +4,21 @@ import base64
 import email
 import email.policy
 import hmac
-import http.server
 import json
 import pathlib
 import shlex
-import subprocess
 import sys
-import threading
 
-LIB = pathlib.Path(__file__).resolve().parents[1] / "lib"
-sys.path.insert(0, str(LIB))
-from certificates import make_server_certificate  # noqa: E402
-from harness import Case, eventually, free_port, main, run  # noqa: E402
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from harness import Case, eventually, main, run  # noqa: E402
+from receiver import Receiver, mail_server  # noqa: E402
 
 HOSTILE = "/no/<!channel> ```grüße =?x?=\r\nBcc: eve@example.org"
 
 
-class Receiver(http.server.ThreadingHTTPServer):
-    """Records the requests by path, and answers with `status`."""
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            body, status = self.rfile.read(int(self.headers["Content-Length"] or 0)), self.server.status
-            self.server.requests.append((self.path, status, self.headers, body))
-            self.send_response(status)
-            self.end_headers()
-
-        do_GET = do_POST
-
-        def log_message(self, *_):
-            pass
-
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), self.Handler)
-        self.requests, self.status = [], 200
-        self.url = f"http://127.0.0.1:{self.server_port}"
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def got(self, path, status=200):
-        return [request[2:] for request in self.requests if request[:2] == (path, status)]
-
-    def alerts(self, status=200):
-        """Returns (message id, kind, node, resolved) for each alert that was posted to /json."""
-        messages = [json.loads(body) for _, body in self.got("/json", status)]
-        return [(m["id"], a["kind"], a["node"], a["resolved"]) for m in messages for a in m["alerts"]]
-
-
 class Notify(Case):
     def start(self, size):
-        self.receiver = Receiver()
-        self.addCleanup(self.receiver.server_close)
-        self.addCleanup(self.receiver.shutdown)
+        self.receiver = self.enterContext(Receiver())
         self.nodes = self.cluster(size, env={"no_proxy": "*"})
         eventually("the feature level is 3", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
         self.nodes.ok("cluster", "set", "--notify-after", "2s")
@@ -66,14 +30,9 @@ class Notify(Case):
         return "--secret-file", str(file)
 
     def start_mail_server(self):
-        ca, port = make_server_certificate(self.directory), free_port()
-        server = subprocess.Popen([LIB / "mail_server.py", self.directory, str(port), "ops", "pass word"],
-                                  stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-        self.addCleanup(server.communicate)
-        self.addCleanup(server.kill)
-        self.assertEqual(server.stdout.readline(), b"ready\n")
-        return ("--smtp", f"smtp://127.0.0.1:{port}", "--to", "a@example.org", "--to", "b@example.org", "--user",
-                "ops"), ("--ca-file", str(ca))
+        url, ca = self.enterContext(mail_server(self.directory, "ops", "pass word"))
+        recipients = ("--to", "a@example.org", "--to", "b@example.org")
+        return ("--smtp", url, *recipients, "--user", "ops"), ("--ca-file", str(ca))
 
     def mails(self):
         return [email.message_from_bytes(file.read_bytes(), policy=email.policy.default)

@@ -4,6 +4,7 @@ All tests of a class share one cluster and one browser, so each test must restor
 the browser console must be free of errors, such as exceptions and violations of the Content Security Policy.
 
 With the environment variable `PICTURES` set, the tests also regenerate the screenshots in apps/page/pictures.
+With `SHOTS` set to a directory, they save a screenshot of every inspected screen there.
 """
 import os
 import pathlib
@@ -13,9 +14,14 @@ import unittest
 
 from browser import ENTER, ESCAPE, Browser
 from demo_cluster import DemoCluster
+from npm import modules_with
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 DESKTOP, PHONE = (1280, 800), (390, 800)
+AXE = """const done = arguments[0];
+    axe.run({ resultTypes: ['violations'] }).then(({ violations }) => done(violations
+      .filter(({ impact }) => ['serious', 'critical'].includes(impact))
+      .map(({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 200)} ${nodes[0].failureSummary}`)));"""
 
 
 class PageCase(unittest.TestCase):
@@ -74,6 +80,19 @@ class PageCase(unittest.TestCase):
         if "PICTURES" in os.environ:
             self.close_toasts()
             self.b.screenshot(ROOT / f"apps/page/pictures/{name}.png")
+
+    def blixard(self, line):
+        return self.demo.shell("blixard " + line)
+
+    def inspect(self, name):
+        """Checks the layout and the accessibility of what is shown."""
+        b = self.b
+        if not b.run("return 'axe' in window"):
+            b.run((modules_with("axe-core@4.10.2") / "axe-core/axe.min.js").read_text())
+        if "SHOTS" in os.environ:
+            b.screenshot(pathlib.Path(os.environ["SHOTS"]) / f"{name.translate(str.maketrans('/?&', '___'))}.png")
+        self.assertTrue(b.fits_width(), name)
+        self.assertEqual(b.call("/execute/async", {"script": AXE, "args": []}), [], name)
 
     def act(self, row, item):
         """Chooses an item from the menu of a table row."""

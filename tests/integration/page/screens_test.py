@@ -1,20 +1,14 @@
 #!/usr/bin/env python3
-"""Drives the screens for storage, backups, networks, access and notifications, and checks how all screens look.
-
-With the environment variable `SHOTS` set to a directory, it saves a screenshot of every screen there.
-"""
-import http.server
-import os
+"""Drives the screens for storage, backups, networks, access and notifications, and checks how all screens look."""
 import pathlib
 import sys
-import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from browser import BACKSPACE, ENTER  # noqa: E402
 from furnished_cluster import FurnishedCluster  # noqa: E402
 from harness import eventually, main  # noqa: E402
-from npm import modules_with  # noqa: E402
 from page_case import DESKTOP, PHONE, PageCase  # noqa: E402
+from receiver import Receiver  # noqa: E402
 
 # For each screen, text that a viewer of the tenant "shop" sees once it has loaded.
 SCREENS = {
@@ -36,37 +30,10 @@ SCREENS = {
     "access": "vera .*Quotas.* 2 of 2",
     "notifications": "webhook, json|Only admins",
 }
-AXE = """const done = arguments[0];
-    axe.run({ resultTypes: ['violations'] }).then(({ violations }) => done(violations
-      .filter(({ impact }) => ['serious', 'critical'].includes(impact))
-      .map(({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 200)} ${nodes[0].failureSummary}`)));"""
-
-
-class Hook(http.server.BaseHTTPRequestHandler):
-    def do_POST(self):
-        self.server.bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
-        self.send_response(204)
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
 
 
 class Screens(PageCase):
     cluster_class = FurnishedCluster
-
-    def blixard(self, line):
-        return self.demo.shell("blixard " + line)
-
-    def inspect(self, name):
-        """Checks the layout and the accessibility of what is shown."""
-        b = self.b
-        if not b.run("return 'axe' in window"):
-            b.run((modules_with("axe-core@4.10.2") / "axe-core/axe.min.js").read_text())
-        if "SHOTS" in os.environ:
-            b.screenshot(pathlib.Path(os.environ["SHOTS"]) / f"{name.translate(str.maketrans('/?&', '___'))}.png")
-        self.assertTrue(b.fits_width(), name)
-        self.assertEqual(b.call("/execute/async", {"script": AXE, "args": []}), [], name)
 
     def visit_all(self, look):
         for path, text in SCREENS.items():
@@ -301,20 +268,16 @@ class Screens(PageCase):
 
     def test_a_notification_target_is_added_and_tested(self):
         b = self.b
-        server = http.server.HTTPServer(("127.0.0.1", 0), Hook)
-        server.bodies = []
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.server_close)
-        self.addCleanup(server.shutdown)
+        receiver = self.enterContext(Receiver())
         b.keys("9")
         b.click("Add to Targets")
         b.click("Send to a webhook")
         b.fill("Name", "chat")
-        b.fill("Webhook", f"http://127.0.0.1:{server.server_port}/hook")
+        b.fill("Webhook", receiver.url + "/hook")
         self.submit("Add")
         self.act("chat", "Send a test message")
         self.submit("Send")
-        self.assertIn(b"test", b"".join(server.bodies))
+        self.assertIn(b"test", b"".join(body for _, body in receiver.got("/hook")))
         b.sees("chat .* delivered", "main")
         self.act("ops", "Send a test message")
         b.click("Send")

@@ -2,15 +2,11 @@
 """Tests `cluster maintain` and `cluster rebalance` with real nodes. Threads stand in for each host's systemd;
 host/maintenance_test.py uses the real one.
 """
-import os
 import pathlib
-import re
 import shutil
 import socket
 import subprocess
 import sys
-import threading
-import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
@@ -20,6 +16,7 @@ import recording_disk  # noqa: E402
 import writing_guest  # noqa: E402
 from harness import BIN, Case, environment, eventually, full, main, run  # noqa: E402
 from live_migration_test import ECHO  # noqa: E402
+from rebooting_host import RebootingHost  # noqa: E402
 
 SECONDS = 900
 BLOCK = 65536
@@ -34,58 +31,11 @@ done
 """
 
 
-class Host(threading.Thread):
-    """Gives a node its own root directory for maintenance, serves its requests as the path unit does, and reboots."""
-
-    def __init__(self, node):
-        super().__init__(daemon=True)
-        self.node, self.root = node, node.data.with_name(f"host{node.number}")
-        self.requests = self.root / "var/lib/blixard-maintenance/requests"
-        self.requests.mkdir(parents=True)
-        self.ends, self.reboots, self.earlier_traffic = threading.Event(), 0, 0
-        self.write("bin/systemctl", f"#!/bin/sh\ntouch {self.root}/run/$1")
-        self.set_hook("touch run/reboot-required")
-        node.env = {**node.env, "BLIXARD_MAINTENANCE_ROOT": str(self.root)}
-        self.reboot()
-        self.start()
-
-    def write(self, name, text):
-        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-        (self.root / name).write_text(text + "\n")
-        (self.root / name).chmod(0o755)
-
-    def set_hook(self, command):
-        self.write("etc/blixard/maintenance-hook", f"#!/bin/sh\ncd {self.root}\n{command}")
-
-    def traffic(self):
-        """Returns the bytes that the node has written: its log, and the replicas of VMs that run on other nodes."""
-        counters = pathlib.Path(f"/proc/{self.node.pid}/io").read_text()
-        return self.earlier_traffic + int(re.search(r"wchar: (\d+)", counters)[1])
-
-    def reboot(self):
-        self.earlier_traffic = self.traffic()
-        self.node.terminate()
-        self.node.end()  # kills any guest that is still here
-        shutil.rmtree(self.root / "run", ignore_errors=True)
-        (self.root / "run").mkdir()
-        self.write("proc/sys/kernel/random/boot_id", str(uuid.uuid4()))
-        self.node.start()
-
-    def run(self):
-        while not self.ends.wait(0.1):
-            if any((self.requests / name).exists() for name in ("hook", "reboot")):
-                subprocess.run([hosts.ROOT / "apps/package/maintain"], check=True, env={
-                    "PATH": f"{self.root}/bin:{os.environ['PATH']}", "BLIXARD_MAINTENANCE_ROOT": str(self.root)})
-            if (self.root / "run/reboot").exists():
-                self.reboots += 1
-                self.reboot()
-
-
 class MaintainCase(Case):
     def prepare(self, cluster):
         self.nodes, self.hosts = cluster, []
         for node in cluster:
-            self.hosts.append(Host(node))
+            self.hosts.append(RebootingHost(node))
             self.addCleanup(self.hosts[-1].join)
             self.addCleanup(self.hosts[-1].ends.set)
             cluster.wait_ready().wait_voters()

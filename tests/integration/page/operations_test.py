@@ -1,0 +1,260 @@
+#!/usr/bin/env python3
+"""Drives the rarer and slower tasks of the web UI, and opens it on a witness and beside a node of an older release."""
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from browser import ENTER  # noqa: E402
+from demo_cluster import DemoCluster  # noqa: E402
+from furnished_cluster import FurnishedCluster  # noqa: E402
+from harness import eventually, free_port, main  # noqa: E402
+from page_case import PageCase  # noqa: E402
+from rebooting_host import RebootingHost  # noqa: E402
+from receiver import Receiver, mail_server  # noqa: E402
+from released import SHARED, needs_release  # noqa: E402
+
+ALL_SCREENS = ("", "vms", "vm/default/db", "nodes", "node/host-1", "activity", "storage", "storage?tab=pools",
+               "backups", "networks", "access", "notifications")
+
+
+class NetworkedCluster(FurnishedCluster):
+    def __init__(self, directory):
+        super().__init__(directory)
+        self.nodes.flags[self.nodes.flags.index("--network") + 1] = "nat"
+        self.nodes.env = {"no_proxy": "*"}
+
+
+class Operations(PageCase):
+    cluster_class = NetworkedCluster
+
+    def newest_backup(self):
+        """Opens the backups of shop/cart, and returns the name of the first row."""
+        self.open("backups/shop/cart")
+        return eventually("a backup is listed", lambda: self.b.run(
+            "return document.querySelector('.actions summary')?.ariaLabel")).removeprefix("Actions for ")
+
+    def test_a_pool_is_added_takes_a_disk_and_is_removed(self):
+        b = self.b
+        (self.directory / "ssd").mkdir()
+        self.open("storage?tab=pools")
+        b.click("Add a pool")
+        b.fill("Pool", "ssd")
+        b.fill("Directory", str(self.directory / "ssd"))
+        self.submit("Add")
+        b.sees("(ssd.*){3}", "[aria-label=Pools] [data-title=Pool]")
+        for pool in ("ssd", "default"):
+            self.open("storage")
+            self.act("shop/cart", "Move to another pool")
+            b.choose("Pool", pool)
+            self.submit("Move")
+            b.sees(f"shop/cart system disk [^/]* {pool} ", "[aria-label='Disks of VMs']")
+            eventually("the move has ended", lambda: not self.blixard("task list")["tasks"])
+        self.open("storage?tab=pools")
+        for node in (1, 2, 3):
+            self.act(f"ssd on host-{node}", "Remove")
+            self.submit("Remove")
+        b.sees("^(?!.*ssd)", "[aria-label=Pools]")
+
+    def test_a_backup_is_tested_attached_and_replaces_the_disks_of_its_vm(self):
+        b = self.b
+        self.keep_toasts()
+        row = self.newest_backup()
+        self.act(row, "Test")
+        b.fill("Expect", "done 0")
+        self.submit("Test")
+        b.sees("The backup test passed", ".toast")
+        self.act(row, "Attach to get files back")
+        self.submit("Attach")
+        b.sees("Attached as", ".toast")
+        self.inspect("backup-attached")
+        b.click("Detach the backup")
+        self.submit("Detach")
+        self.act(row, "Replace the VM's disks")
+        b.click("Replace", "dialog .primary")
+        b.sees("stop", "dialog [role=alert]")
+        self.blixard("vm stop cart --tenant shop")
+        self.blixard("wait vm cart --tenant shop --for stopped")
+        self.submit("Replace")
+        b.sees("shop/cart", "h1")
+        self.assertEqual(len(self.blixard("snapshot list --tenant shop")["snapshots"]), 2)
+        self.blixard("vm start cart --tenant shop")
+        self.blixard("wait vm cart --tenant shop")
+
+    def test_a_vm_is_restored_as_a_missing_one_and_an_older_backup_is_deleted(self):
+        b = self.b
+        oldest = self.newest_backup()
+        b.click("Back up now")
+        self.submit("Back up")
+        b.sees("good.* good", "[aria-label=Backups] [data-title=State]")
+        self.act(oldest, "Delete")
+        self.submit("Delete")
+        b.sees("^good$", "[aria-label=Backups] [data-title=State]")
+        self.blixard("vm delete cart --tenant shop --now --yes")
+        self.blixard("wait vm cart --tenant shop --for deleted")
+        self.open("backups?tab=targets")
+        b.click("Restore missing VMs")
+        b.click("Restore", "dialog .primary")
+        b.sees("cart.*restored", "dialog .outcome")
+        self.inspect("restored-missing")
+        self.blixard("wait vm cart --tenant shop")
+
+    def test_a_vm_with_a_ttl_is_renamed_and_then_deleted_from_the_trash(self):
+        b = self.b
+        self.blixard("vm set staging --ttl 30d")
+        self.open("vm/default/staging")
+        b.click("Edit")
+        b.sees("The VM expires .* unless you change its TTL", "dialog")
+        b.click("Cancel")
+        b.click("More")
+        b.click("Rename")
+        b.fill("New name", "qa")
+        self.submit("Rename")
+        b.sees("^qa$", "h1")
+        self.blixard("vm set qa --ttl never")
+        self.blixard("vm delete qa --yes")
+        self.open("activity")
+        b.click("Delete permanently")
+        self.submit("Delete")
+        eventually("the trash is empty", lambda: not self.blixard("trash list")["vms"])
+
+    def test_reachability_is_confirmed_and_a_lan_is_listed(self):
+        b = self.b
+        port = self.blixard("service show storefront --tenant shop")["publish"][0]["host"]
+        self.blixard("network create lan --bridge br0 --subnet 192.0.2.0/24 --gateway 192.0.2.1 "
+                     "--range 192.0.2.100-192.0.2.199")
+        self.addCleanup(self.blixard, "network delete lan")
+        self.open("networks")
+        b.fill("From", "shop/cart")
+        b.fill("To", "198.51.100.7")
+        b.fill("Port", str(port) + ENTER)
+        b.sees("^Yes", "main [role=status]")
+        b.sees("lan .*br0", "main [aria-label=Networks]")
+        self.inspect("reachable")
+
+    def test_mail_and_heartbeat_targets_deliver(self):
+        b = self.b
+        receiver = self.enterContext(Receiver())
+        url, ca = self.enterContext(mail_server(self.directory, "ops", "pass word"))
+        self.open("notifications")
+        b.click("Add to Targets")
+        b.click("Send by mail")
+        for label, text in (("Name", "mail"), ("SMTP", url), ("To", "a@example.org"), ("User", "ops"),
+                            ("Secret file", "pass word")):
+            b.fill(label, text)
+        b.click("More")
+        b.fill("CA file", ca.read_text())
+        self.inspect("mail-target")
+        self.submit("Add")
+        self.act("mail", "Send a test message")
+        self.submit("Send")
+        self.assertTrue(list(self.directory.glob("mail/new/*")))
+        b.click("Add to Targets")
+        b.click("Send a heartbeat")
+        b.fill("Name", "alive")
+        b.fill("Heartbeat", receiver.url + "/alive")
+        self.submit("Add")
+        eventually("a heartbeat arrives", lambda: receiver.got("/alive"))
+        b.sees("alive heartbeat .* every 1 ?m", "main")
+        for name in ("mail", "alive"):
+            self.blixard("notify delete " + name)
+
+    def test_single_sign_on_is_set_up_changed_and_turned_off(self):
+        b = self.b
+        self.open("access")
+        b.click("Change")
+        b.click("Set up a provider")
+        b.fill("Issuer", f"https://127.0.0.1:{free_port()}")
+        b.fill("Client ID", "blixard")
+        b.click("Save")
+        b.sees("Client ID blixard Sessions last 8 ?h", "[aria-label='Single sign-on']")
+        self.open("access")
+        b.click("Change")
+        b.click("Change the provider")
+        b.fill("Session", "2h")
+        b.click("Save")
+        b.sees("Client ID blixard Sessions last 2 ?h", "[aria-label='Single sign-on']")
+        self.open("access")
+        b.click("Change")
+        b.click("Turn single sign-on off")
+        self.submit("Turn off")
+        b.sees("Not set up", "[aria-label='Single sign-on']")
+
+
+class Nodes(PageCase):
+    def test_a_node_is_patched_and_removed(self):
+        b = self.b
+        host = RebootingHost(self.demo.add_node())
+        self.addCleanup(host.join)
+        self.addCleanup(host.ends.set)
+        self.demo.nodes.wait_ready()
+        name = f"host-{host.node.number}"
+        self.open(f"node/{name}")
+        b.sees("a hook is installed", "main")
+        b.click("More")
+        b.click("Patch and reboot")
+        b.click("Patch", "dialog .primary")
+        eventually("the host has rebooted", lambda: host.reboots == 1)
+        eventually("the maintenance has ended", lambda: not self.blixard("task list")["tasks"])
+        self.inspect("patched")
+        self.open(f"node/{name}")
+        b.click("More")
+        b.click("Remove from the cluster")
+        b.fill(f"Type {name} to confirm", name)
+        self.submit("Remove")
+        b.sees("3 nodes ready", "h1")
+
+
+class Unusual(PageCase):
+    """The base class for a cluster with one unusual node."""
+
+    def visit_all(self, prefix):
+        """Returns the error notices of all screens."""
+        errors = {}
+        for path in ALL_SCREENS:
+            self.open(path)
+            self.b.sees("^(?!.*(Checking|Loading)…)", "main")
+            self.inspect(f"{prefix}-{path}")
+            errors[path] = self.b.text("main [role=alert]")
+        self.open("vms")
+        self.b.sees("grafana", "main")
+        return {path: text for path, text in errors.items() if text}
+
+
+class OnAWitness(Unusual):
+    def test_every_screen_loads(self):
+        nodes = self.demo.nodes
+        nodes.flags = [flag for flag in nodes.flags if flag not in ("--vcpus", "24", "--backend", "process")]
+        witness = nodes.add("--witness", *self.demo.certs.flags("node-4"))
+        nodes.wait_ready()
+        self.url = witness.ready["http"]
+        self.b.go(self.url)
+        self.sign_in("alice")
+        self.assertEqual(self.visit_all("witness"), {})
+
+
+class UpdatingCluster(DemoCluster):
+    """Only node 1 has been updated, and an older node leads."""
+
+    def add_node(self, *flags):
+        self.nodes.program = str(SHARED / "compat/blixard-343664e")
+        return super().add_node(*flags)
+
+    def start(self):
+        updated = self.nodes.program
+        super().start()
+        self.nodes[0].terminate()
+        self.nodes[0].program = updated
+        self.nodes[0].start()
+        self.nodes.wait_ready().make_leader(self.nodes[1])
+
+
+@needs_release
+class DuringAnUpdate(Unusual):
+    cluster_class = UpdatingCluster
+
+    def test_every_screen_loads(self):
+        self.assertEqual(self.visit_all("updating"), {})
+
+
+if __name__ == "__main__":
+    main()
