@@ -261,8 +261,7 @@ class planner {
     const vlan lan{network.bridge(), network.vlan()};
     const auto tap = vm::tap_name(generated_mac_of(nic));
     if (is_guarded(nic, network)) out_.guarded_taps.insert(tap);
-    const auto set = set_tap(tap, vm) + " address " +
-                     hex_encode("\xfe\xbb" + generated_mac_of(nic).substr(2), ":");
+    const auto set = set_tap(tap, vm) + " address fe:ff:ff:ff:ff:ff";  // the highest unicast one
     if (network.firewall() && !here_.has_bridge_firewall)
       return add("1 " + tap, {.make = set + " down", .link = tap, .master = {}});
     const auto known = here_.bridges.find(lan.parent);

@@ -106,7 +106,9 @@ class Hosts(Cluster):
         sh("ip", "netns", "add", name)
         sh("ip", "-batch", "-", input=f"link add p{number} type veth peer name eth0 netns {name}\n"
            f"link set p{number} master lan up\n")
+        # The bridge adopts the lowest MAC address of its ports. With this high one, a tap that changes it is noticed.
         sh("ip", "-n", name, "-batch", "-", input="link set lo up\nlink add br0 type bridge\n"
+           f"link set eth0 address fe:ff:ff:ff:00:{number:02x}\n"
            f"link set eth0 master br0 up\nlink set br0 up\naddr add {lan.PREFIX}{number}/24 dev br0\n"
            f"route add default via {lan.TEST}\n")
         mounts = f"mount --bind /dev/null {shutil.which('wg')}" if number in self.without_wireguard else "true"

@@ -519,8 +519,9 @@ TEST_F(host_plan, a_bridge_of_the_host_keeps_its_mtu_and_hardware_address) {
   f.create(spec, 1);
   const auto here = plan_for(all(), {.self = node_id{1}, .bridges = {{"br0", 9000}}});
   ASSERT_EQ(here.taps.size(), 1U);
-  EXPECT_THAT(here.steps.at("1 " + *here.taps.begin()).make,
-              AllOf(HasSubstr(" address fe:bb:"), HasSubstr(" mtu 9000 master br0 up")));
+  EXPECT_THAT(
+      here.steps.at("1 " + *here.taps.begin()).make,
+      AllOf(HasSubstr(" address fe:ff:ff:ff:ff:ff "), HasSubstr(" mtu 9000 master br0 up")));
   EXPECT_THAT(here.bridge_filter, HasSubstr("\"" + *here.taps.begin() + "\" . " +
                                             hex_encode(f.vm("web").nics(0).mac(), ":")))
       << "the VM may use only its own MAC address";
