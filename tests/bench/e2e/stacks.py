@@ -26,8 +26,6 @@ from on_cluster import parser_of, run
 if TYPE_CHECKING:
     from harness import Cluster
 
-TARGETS = {"apply / vm create": 1.5, "seconds for diff": 1.0, "three fields / whole list": 0.2}
-
 
 def seconds_of(work: Callable[[], object]) -> float:
     started = time.perf_counter()
@@ -85,15 +83,17 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
         listing("fields", "fields=name,phase,node")
     apply("apply more")
     median = {name: statistics.median(all_times) for name, all_times in times.items()}
-    return {"seconds": times, "apply / vm create": median["apply"] / median["create"],
-            "seconds for diff": median["diff"], "three fields / whole list": median["fields"] / median["whole"]}
+    return {"seconds": times, "results": [
+        ("apply / vm create", median["apply"] / median["create"], "<= 1.5"),
+        ("diff (s)", median["diff"], "<= 1"),
+        ("three fields / whole list", median["fields"] / median["whole"], "<= 0.2")]}
 
 
 def print_report(report: Report) -> None:
     for name, all_times in report["seconds"].items():
         print(f"{name:10}", *(f"{seconds:6.3f}" for seconds in all_times), "s")
-    for name, target in TARGETS.items():
-        print(f"{name}: {report[name]:.2f} (target {target})")
+    for name, value, target in report["results"]:
+        print(f"{name}: {value:.2f} (target {target})")
 
 
 if __name__ == "__main__":

@@ -245,6 +245,10 @@ def web_ui_rows(report: Report) -> Iterator[Report]:
     return metric_rows("web UI", report)
 
 
+def stacks_rows(report: Report) -> Iterator[Report]:
+    return metric_rows("stacks", report)
+
+
 def migrations_rows(report: Report) -> Iterator[Report]:
     return metric_rows("live migration", report)
 
@@ -332,7 +336,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 
 # These may be absent: they cannot run on every host, or (the first two) take too long for scripts/bench.
 OPTIONAL = ("large_snapshot", "cluster_size", "network", "suspend", "screen", "many_viewers", "imports", "limits",
-            "warm", "web_ui")
+            "warm", "web_ui", "stacks")
 
 
 def rows_of(directory: pathlib.Path) -> list[Report]:
@@ -343,7 +347,7 @@ def rows_of(directory: pathlib.Path) -> list[Report]:
                        ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
                        ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("migrations", (migrations_rows,)),
                        ("suspend", (suspend_rows,)), ("warm", (warm_rows,)), ("web_ui", (web_ui_rows,)),
-                       ("cluster_size", (many_nodes_rows,)),
+                       ("cluster_size", (many_nodes_rows,)), ("stacks", (stacks_rows,)),
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
                        ("limits", (paired_rows,)),
                        ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,))):
