@@ -48,4 +48,5 @@ set_tests_properties(readme/readme_test package/package_test package/distributio
 set_tests_properties(host/kernel_test host/kvm_test host/maintenance_test PROPERTIES TIMEOUT 7200 COST 2000)
 # Start the longest tests first, so that the run does not end by waiting for one of them.
 set_tests_properties(vm/cloud_init_test vm/guest_test package/package_test PROPERTIES COST 1000)
-set_tests_properties(page/page_test readme/readme_test vm/firmware_test vm/nat_test PROPERTIES COST 100)
+set_tests_properties(page/page_test page/screens_test readme/readme_test vm/firmware_test vm/nat_test vm/network_test
+  PROPERTIES COST 100)

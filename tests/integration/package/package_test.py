@@ -38,6 +38,7 @@ def pack(*flags, **env):
 
 
 class File(unittest.TestCase):
+    @full
     def test_lintian_finds_nothing(self):
         strict = ["--fail-on=error,warning", "--tag-display-limit=0", "--allow-root"]
         output = subprocess.run(["lintian", *strict, package()],

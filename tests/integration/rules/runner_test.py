@@ -10,7 +10,7 @@ import textwrap
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from suite import main  # noqa: E402
+from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 PROJECT = """cmake_minimum_required(VERSION 3.25)
@@ -87,6 +87,7 @@ class Runner(unittest.TestCase):
     def test_a_skip_does_not_hide_a_failure(self):
         self.check(SKIPS + "def test_fails(self): self.fail()\n", 1, "Failed:\n  one (dev)", "there is no widget")
 
+    @full
     def test_a_skip_is_listed_and_fails_ci_unless_it_is_allowed(self):
         self.check(SKIPS, 0, "one (dev): there is no widget\n      One.test_skips")
         self.check(SKIPS, 1, "does not list this skip: there is no widget", CI="true")
@@ -100,6 +101,7 @@ class Runner(unittest.TestCase):
         first, second = self.tries()
         self.assertEqual(first, second)
 
+    @full
     def test_a_second_timeout_fails(self):
         self.check("def test_slow(self): is_first_try(); eventually('a leader', lambda: False, 0)\n", 1,
                    "Retried after a timeout:\n  one (dev) One.test_slow")
@@ -109,10 +111,12 @@ class Runner(unittest.TestCase):
         self.check("def test_wrong(self): self.assertFalse(is_first_try())\n", 1)
         self.assertEqual(len(self.tries()), 1)
 
+    @full
     def test_a_timeout_together_with_a_wrong_result_is_not_retried(self):
         self.check(IS_SLOW_ONCE + "def test_wrong(self): self.fail()\n", 1)
         self.assertEqual(len(self.tries()), 1)
 
+    @full
     def test_a_timeout_after_a_crash_or_a_sanitizer_report_is_not_retried(self):
         for ending in ("kill -SEGV $$", "echo 'ERROR: AddressSanitizer: heap-use-after-free' >&2"):
             with self.subTest(ending):
@@ -124,30 +128,37 @@ class Runner(unittest.TestCase):
     def test_a_crash_fails_a_case_that_passes_otherwise(self):
         self.check(STARTS_A_NODE + PASSES, 1, "node 1 died of SIGSEGV")
 
+    @full
     def test_a_unit_test_is_not_retried(self):
         self.write("tests/unit/CMakeLists.txt", 'blixard_add_test(unit COMMAND sh -c "! mkdir tried")\n')
         self.check(PASSES, 1, "Failed:\n  unit (dev)")
 
+    @full
     def test_a_missing_program_is_a_failure_and_not_a_skip(self):
         self.write("tests/unit/CMakeLists.txt", "blixard_add_test(unit COMMAND ${CMAKE_SOURCE_DIR}/gone)\n")
         self.check(PASSES, 1, "Failed:\n  unit (dev)")
 
+    @full
     def test_a_renamed_directory_fails(self):
         (self.root / "tests/actors").rename(self.root / "tests/agents")
         self.check(PASSES, 1, "tests/actors/all", "Failed:\n  the dev build")
 
+    @full
     def test_a_test_in_a_directory_that_no_tier_runs_fails(self):
         self.write("tests/raft/CMakeLists.txt", "blixard_add_test(raft COMMAND true)\n")
         self.check(PASSES, 1, "raft is in a directory that no tier of scripts/test runs")
 
+    @full
     def test_a_test_file_that_nothing_declares_fails(self):
         self.write("tests/unit/moved/log_test.cpp", "")
         self.check(PASSES, 1, "No CMakeLists.txt declares these tests", "log_test.cpp")
 
+    @full
     def test_a_test_or_a_selection_that_runs_nothing_fails(self):
         self.check("pass\n", 1, "one (dev): it ran no case")
         self.check(PASSES, 1, "no test was selected", flags=("-R", "nothing"))
 
+    @full
     def test_only_the_full_tier_runs_what_is_marked_for_it(self):
         cases = PASSES + "@full\ndef test_long(self): self.fail()\n"
         self.write("tests/bench/CMakeLists.txt", "blixard_add_test(bench COMMAND true FULL)\n")

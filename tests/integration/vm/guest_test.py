@@ -17,6 +17,7 @@ import hosts  # noqa: E402
 import lan  # noqa: E402
 from api import Api, schema_errors, tls_context  # noqa: E402
 from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, free_port, main  # noqa: E402
+from suite import IS_QUICK, full  # noqa: E402
 
 QUICK = ("--health-interval", "1", "--health-threshold", "2", "--backoff", "1")
 # Drops -no-reboot, so that the guest reboots within the same QEMU process, as a guest that boots from disk does.
@@ -99,11 +100,13 @@ class Guest(Case):
         self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boot_flags,
                       "--health", "exec:test -e /tmp/www/index.html", *QUICK, "--health-timeout", "60")
         self.nodes.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
-        for part in (self.commands, self.standard_input, self.background_process, self.files,
-                     self.files_over_http, self.health, self.reboot, self.without_agent):
+        slow = () if IS_QUICK else (self.background_process, self.reboot)
+        for part in (self.commands, self.standard_input, self.files, self.files_over_http, self.health, *slow,
+                     self.without_agent):
             with self.subTest(part.__name__):
                 part()
 
+    @full
     def test_a_guest_that_has_put_itself_to_sleep_is_woken_up_to_shut_down(self):
         cluster = self.cluster(1, "--backend", "qemu")
         cluster.ok("vm", "create", "db", "--memory", "128M", "--stop-timeout", "1h", *self.boot_flags)
