@@ -13,6 +13,7 @@
 #include <cstdio>
 #include <future>
 
+#include "apps/admin/setup.hpp"
 #include "apps/cli/commands.hpp"
 #include "messages/generation.hpp"
 #include "messages/proto.hpp"
@@ -295,6 +296,7 @@ int recover_cluster(const recover_flags& flags) {
               .value_or(nullptr);
   storage::posix_file_system fs;
   const auto& dir = flags.data_dir;
+  if (const auto owned = become_owner_of(dir); !owned) return report_error(owned.error());
   auto found = examine_directory(fs, dir);
   if (!found) return failed(dir, found.error());
   if (found->corrupt && !found->corrupt->repairable)

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "apps/admin/restore_source.hpp"
+#include "apps/admin/setup.hpp"
 #include "apps/cli/commands.hpp"
 #include "runtime/base/config/flags.hpp"
 #include "runtime/base/os/entropy.hpp"
@@ -132,6 +133,7 @@ bool had_own_authority(const state::machine& machine) {
 
 int create_cluster(const restore_flags& flags, storage::file_system& fs, consensus::backup from) {
   const auto& dir = flags.data_dir;
+  if (const auto owned = become_owner_of(dir); !owned) return report_error(owned.error());
   const auto former = from.cluster;
   const auto size = from.machine.size();
   const bool signs = had_own_authority(from.machine);

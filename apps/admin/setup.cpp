@@ -296,12 +296,9 @@ or_error<void> host_setup::prepare() const {
 }
 
 or_error<void> host_setup::as_owner(const std::function<or_error<void>()>& work) const {
-  struct stat directory {};
-  if (::geteuid() != 0 || ::stat(data_dir.c_str(), &directory) != 0) return work();
+  if (::geteuid() != 0) return work();
   const auto group = ::getegid();
-  auto done = ::setegid(directory.st_gid) == 0 && ::seteuid(directory.st_uid) == 0
-                  ? work()
-                  : tl::unexpected(system_error("cannot act as the owner of " + data_dir));
+  auto done = become_owner_of(data_dir).and_then(work);
   CHECK(::seteuid(0) == 0 && ::setegid(group) == 0);
   return done;
 }
@@ -345,6 +342,13 @@ or_error<pb::Answer> ask_once(client::options options, frame_kind kind, const pb
   while (client.outstanding() > 0) client.poll(1000);
   if (!out || out->error() == 0) return out;
   return tl::unexpected(make_error(static_cast<errc>(out->error()), out->message(), out->hint()));
+}
+
+or_error<void> become_owner_of(const std::string& data_dir) {
+  struct stat directory {};
+  if (::geteuid() != 0 || ::stat(data_dir.c_str(), &directory) != 0) return {};
+  if (::setegid(directory.st_gid) == 0 && ::seteuid(directory.st_uid) == 0) return {};
+  return tl::unexpected(system_error("cannot act as the owner of " + data_dir));
 }
 
 int report_error(const error& why) {

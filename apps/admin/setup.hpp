@@ -60,8 +60,7 @@ class host_setup {
   /// Creates the data directory and the directory of the settings file, and checks that both are
   /// writable.
   [[nodiscard]] or_error<void> prepare() const;
-  /// Runs `work` as the owner of the data directory. The node must be able to read the resulting
-  /// files, and root must not follow symlinks that the node's user has created.
+  /// Runs `work` as the owner of the data directory; see become_owner_of().
   [[nodiscard]] or_error<void> as_owner(const std::function<or_error<void>()>& work) const;
   [[nodiscard]] or_error<void> save() const;
   /// Returns true if the file already had these settings when the command started.
@@ -91,6 +90,9 @@ class host_setup {
 /// Sends one query. An answer that holds an error is returned as that error.
 [[nodiscard]] or_error<pb::Answer> ask_once(client::options options, frame_kind kind,
                                             const pb::Query& q);
+/// If root calls this and the directory exists, the process continues as its owner. The node must
+/// be able to read the files that it creates, and root must not follow that user's symlinks.
+[[nodiscard]] or_error<void> become_owner_of(const std::string& data_dir);
 /// Prints the error and returns the exit code that `blixard ctl` would use for it.
 int report_error(const error& why);
 /// Prints the usage and returns true if the arguments contain --help or -h.

@@ -11,6 +11,7 @@ import pty
 import shutil
 import subprocess
 import sys
+import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BIN, TIMEOUT, Case, Exited, environment, is_executing, eventually, full, main, run  # noqa: E402
@@ -253,6 +254,23 @@ class Recover(Case):
         self.assertEqual(self.recover(survivor)[0], 0)
         survivor.start()
         self.assertEqual(survivor.ok("kv", "get", "k")["value"], "v")
+
+    @unittest.skipIf(os.geteuid() != 0, "needs root")
+    def test_root_recovers_and_restores_as_the_owner_of_the_directory(self):
+        cluster = self.cluster(3)
+        backup, restored, nobody = self.directory / "state.blx", self.directory / "restored", 65534
+        cluster_id = cluster.ok("cluster", "status")["cluster_id"]
+        cluster.ok("cluster", "backup", str(backup))
+        for node in cluster:
+            node.end()
+        restored.mkdir()
+        backup.chmod(0o600)
+        self.directory.chmod(0o755)
+        subprocess.run(["chown", "-R", f"{nobody}:{nobody}", cluster[0].data, restored], check=True)
+        self.assertEqual(self.recover(cluster[0], "--cluster-id", cluster_id)[0], 0)
+        self.assertEqual(run("restore", str(backup), "--data-dir", str(restored))[0], 0)
+        for directory in (cluster[0].data, restored):
+            self.assertEqual({path.lstat().st_uid for path in directory.rglob("*")}, {nobody})
 
     # ------------------------------------------------------------------ rejected recoveries
 
