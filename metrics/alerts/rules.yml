@@ -138,7 +138,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the cluster's memory is allocated to VMs"
           description: >-
-            If a node fails, there may be no capacity for its VMs. Add a node, or stop unused VMs.
+            If a node fails, there may be no capacity for its VMs. Add a node, or delete unused VMs.
       - alert: BlixardPoolFillsUp
         expr: max by (cluster, instance) (blixard_pools_filling) > 0
         for: 1m

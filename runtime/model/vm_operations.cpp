@@ -67,7 +67,7 @@ constexpr operation_row operation_rows[] = {
   {op::set_cd,             "y y y y y y y y y - - - - -", "vm set --cdrom",
    "its CDs cannot be changed"},
   {op::set_hardware,       "y y y - - - - - - - - - - -",
-   "vm set --tpm|vm set --os|vm set --device|vm set --hostname",
+   "vm set --tpm|vm set --os|vm set --device|vm set --user",
    "its TPM, --os, host devices and first-boot settings cannot be changed"},
   {op::set_firmware,       "y y - - - - - - - - - - - -", "vm set --firmware",
    "its firmware cannot be changed"},
