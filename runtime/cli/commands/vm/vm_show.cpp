@@ -317,15 +317,15 @@ std::string pending_action_text(const pb::Vm& vm, const node_names& names) {
 }  // namespace
 
 std::string vms_text(const pb::VmItems& items, const invocation& list, std::size_t columns) {
-  if (const auto matching = items.counts().matching(); items.vms().empty())
+  const auto matching = items.counts().matching();
+  if (items.vms().empty())
     return matching == 0 ? "no VMs\n"
                          : "no VMs at this offset; " + std::to_string(matching) + " in total\n";
   std::vector<const pb::Vm*> rows;
   for (const auto& vm : items.vms()) rows.push_back(&vm);
   if (items.has_counts())
     return vm_rows(rows, list.names()).str(columns) +
-           (items.truncated() ? std::to_string(items.counts().matching()) +
-                                    " VMs match; use --offset to see more\n"
+           (items.truncated() ? std::to_string(matching) + " VMs match; use --offset to see more\n"
                               : "");
   if (!list.has("--sort"))
     std::ranges::sort(rows, [](const pb::Vm* a, const pb::Vm* b) {
