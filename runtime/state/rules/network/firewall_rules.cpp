@@ -27,8 +27,6 @@ constexpr int rule_list_items_max = 16;  // limit for each list of labels or por
 constexpr std::string_view any = "any";
 constexpr std::array protocols{any, tcp, udp, std::string_view{"icmp"}};
 
-constexpr std::string_view user_mode_network = "nat";  // as pb::Node.network
-
 const rule_table& rules_in(const machine::tables& t) { return std::get<rule_table>(t.all); }
 
 bool is_valid_peer_range(const command_context& w, const std::string& text) {

@@ -16,6 +16,9 @@
 
 namespace blixard::state {
 
+/// The value of pb::Node.network for a node that runs with --network nat.
+inline constexpr std::string_view user_mode_network = "nat";
+
 /// Returns true if the rule protects this NIC of the VM, provided that its network has a firewall.
 [[nodiscard]] bool is_protected(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic);
 /// Returns true if this NIC of the VM is a peer. Always false if the rule's peers are addresses.

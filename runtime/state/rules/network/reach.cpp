@@ -66,8 +66,13 @@ class reach_explainer {
   }
 
   void to_address(const pb::Vm& from, const ip_address& address) {
-    if (!is_up(from)) return;
     const auto network = network_with(t_, address);
+    if ((!network || is_lan(*network)) && runs_with_user_mode_nat(from)) {
+      add_line("node " + std::to_string(from.node()) +
+               " runs with --network nat, which lets all traffic out");
+      return lines_.set_allowed(true);
+    }
+    if (!is_up(from)) return;
     const auto nic =
         std::ranges::find(from.nics(), network ? network->name() : "", &pb::Nic::network);
     const auto source = end_of(from, nic == from.nics().end() ? from.nics(0) : *nic);
@@ -384,6 +389,12 @@ class reach_explainer {
       add_line(network_label(c.from.network.name()) + " has no NAT, so replies need a route to it");
     add_node_problems(c.from.vm->node());
     return true;
+  }
+
+  [[nodiscard]] bool runs_with_user_mode_nat(const pb::Vm& vm) const {
+    const auto node = t_.vms_and_nodes.node(node_id{vm.node()});
+    return node && node->network() == user_mode_network && vm.phase() == pb::PHASE_RUNNING &&
+           !vm.nics().empty();
   }
 
   bool is_up(const pb::Vm& vm) {
