@@ -1,5 +1,6 @@
 // The entry point of the web UI. Selects the screen for the current URL and renders it inside the layout.
 import { closeDialog, dialog } from './components/dialog.js';
+import { errorNotice } from './components/error_notice.js';
 import { openForm } from './components/form.js';
 import { setFormOpener } from './components/message.js';
 import { toasts } from './components/toasts.js';
@@ -49,7 +50,10 @@ function screen() {
 
 function page() {
   if (connection.who === null) return signInScreen();
-  if (!commands.size) return outage() && h('main.sign-in', h('p.notice.bad', `${outage().title}. Retrying…`));
+  if (!commands.size) {
+    const failure = connection.failure ?? { message: 'This node is not responding' };
+    return outage() && h('main.sign-in', errorNotice(failure));
+  }
   const { title, content } = screen();
   const fullTitle = [title, 'Blixard'].filter(Boolean).join(' · ');
   if (document.title !== fullTitle) document.title = fullTitle;

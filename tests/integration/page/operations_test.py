@@ -4,7 +4,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from browser import ENTER  # noqa: E402
+import counting_disk  # noqa: E402
 from demo_cluster import DemoCluster  # noqa: E402
 from furnished_cluster import FurnishedCluster  # noqa: E402
 from harness import eventually, free_port, main  # noqa: E402
@@ -13,19 +13,13 @@ from rebooting_host import RebootingHost  # noqa: E402
 from receiver import Receiver, mail_server  # noqa: E402
 from released import SHARED, needs_release  # noqa: E402
 
+SMALL = "--backend qemu --memory 32M --stop-timeout 1"
 ALL_SCREENS = ("", "vms", "vm/default/db", "nodes", "node/host-1", "activity", "storage", "storage?tab=pools",
                "backups", "networks", "access", "notifications")
 
 
-class NetworkedCluster(FurnishedCluster):
-    def __init__(self, directory):
-        super().__init__(directory)
-        self.nodes.flags[self.nodes.flags.index("--network") + 1] = "nat"
-        self.nodes.env = {"no_proxy": "*"}
-
-
 class Operations(PageCase):
-    cluster_class = NetworkedCluster
+    cluster_class = FurnishedCluster
 
     def newest_backup(self):
         """Opens the backups of shop/cart, and returns the name of the first row."""
@@ -58,6 +52,8 @@ class Operations(PageCase):
     def test_a_backup_is_tested_attached_and_replaces_the_disks_of_its_vm(self):
         b = self.b
         self.keep_toasts()
+        self.blixard("quota set shop --vms 3")  # the test boots a VM
+        self.addCleanup(self.blixard, "quota set shop --vms 2")
         row = self.newest_backup()
         self.act(row, "Test")
         b.fill("Expect", "done 0")
@@ -93,9 +89,7 @@ class Operations(PageCase):
         self.blixard("wait vm cart --tenant shop --for deleted")
         self.open("backups?tab=targets")
         b.click("Restore missing VMs")
-        b.click("Restore", "dialog .primary")
-        b.sees("cart.*restored", "dialog .outcome")
-        self.inspect("restored-missing")
+        self.submit("Restore")
         self.blixard("wait vm cart --tenant shop")
 
     def test_a_vm_with_a_ttl_is_renamed_and_then_deleted_from_the_trash(self):
@@ -109,7 +103,7 @@ class Operations(PageCase):
         b.click("Rename")
         b.fill("New name", "qa")
         self.submit("Rename")
-        b.sees("^qa$", "h1")
+        b.sees("/ qa$", "h1")
         self.blixard("vm set qa --ttl never")
         self.blixard("vm delete qa --yes")
         self.open("activity")
@@ -117,19 +111,13 @@ class Operations(PageCase):
         self.submit("Delete")
         eventually("the trash is empty", lambda: not self.blixard("trash list")["vms"])
 
-    def test_reachability_is_confirmed_and_a_lan_is_listed(self):
-        b = self.b
-        port = self.blixard("service show storefront --tenant shop")["publish"][0]["host"]
+    def test_a_lan_is_listed(self):
         self.blixard("network create lan --bridge br0 --subnet 192.0.2.0/24 --gateway 192.0.2.1 "
                      "--range 192.0.2.100-192.0.2.199")
         self.addCleanup(self.blixard, "network delete lan")
         self.open("networks")
-        b.fill("From", "shop/cart")
-        b.fill("To", "198.51.100.7")
-        b.fill("Port", str(port) + ENTER)
-        b.sees("^Yes", "main [role=status]")
-        b.sees("lan .*br0", "main [aria-label=Networks]")
-        self.inspect("reachable")
+        self.b.sees("lan .*br0", "main [aria-label=Networks]")
+        self.inspect("lan")
 
     def test_mail_and_heartbeat_targets_deliver(self):
         b = self.b
@@ -170,6 +158,7 @@ class Operations(PageCase):
         self.open("access")
         b.click("Change")
         b.click("Change the provider")
+        b.click("More")
         b.fill("Session", "2h")
         b.click("Save")
         b.sees("Client ID blixard Sessions last 2 ?h", "[aria-label='Single sign-on']")
@@ -203,33 +192,31 @@ class Nodes(PageCase):
         self.submit("Remove")
         b.sees("3 nodes ready", "h1")
 
-
-class Unusual(PageCase):
-    """The base class for a cluster with one unusual node."""
-
-    def visit_all(self, prefix):
-        """Returns the error notices of all screens."""
-        errors = {}
-        for path in ALL_SCREENS:
-            self.open(path)
-            self.b.sees("^(?!.*(Checking|Loading)…)", "main")
-            self.inspect(f"{prefix}-{path}")
-            errors[path] = self.b.text("main [role=alert]")
-        self.open("vms")
-        self.b.sees("grafana", "main")
-        return {path: text for path, text in errors.items() if text}
+    def test_a_vm_on_a_node_with_nat_can_reach_the_outside(self):
+        node = self.demo.add_node("--backend", "qemu", "--network", "nat")
+        self.addCleanup(self.blixard, f"cluster remove {node.number} --yes")
+        self.demo.nodes.wait_ready()
+        image = self.directory / "counter.raw"
+        image.write_bytes(counting_disk.image())
+        self.blixard(f"vm create guest --disk-image {image} --node {node.number} {SMALL}")
+        self.addCleanup(self.blixard, "wait vm guest --for deleted")
+        self.addCleanup(self.blixard, "vm delete guest --now --yes")
+        self.blixard("wait vm guest")
+        self.open("networks?from=guest&to=198.51.100.7&port=443")
+        self.b.sees("^Yes", "main [role=status]")
+        self.inspect("reachable")
 
 
-class OnAWitness(Unusual):
-    def test_every_screen_loads(self):
+class OnAWitness(PageCase):
+    def test_it_says_why_nobody_can_sign_in(self):
         nodes = self.demo.nodes
         nodes.flags = [flag for flag in nodes.flags if flag not in ("--vcpus", "24", "--backend", "process")]
         witness = nodes.add("--witness", *self.demo.certs.flags("node-4"))
         nodes.wait_ready()
         self.url = witness.ready["http"]
         self.b.go(self.url)
-        self.sign_in("alice")
-        self.assertEqual(self.visit_all("witness"), {})
+        self.b.sees("is a witness and cannot verify tokens.*another node")
+        self.inspect("witness")
 
 
 class UpdatingCluster(DemoCluster):
@@ -249,11 +236,19 @@ class UpdatingCluster(DemoCluster):
 
 
 @needs_release
-class DuringAnUpdate(Unusual):
+class DuringAnUpdate(PageCase):
     cluster_class = UpdatingCluster
 
     def test_every_screen_loads(self):
-        self.assertEqual(self.visit_all("updating"), {})
+        errors = {}
+        for path in ALL_SCREENS:
+            self.open(path)
+            self.b.sees("^(?!.*(Checking|Loading)…)", "main")
+            self.inspect(f"updating-{path}")
+            errors[path] = self.b.text("main [role=alert]")
+        self.assertEqual({path: text for path, text in errors.items() if text}, {})
+        self.open("vms")
+        self.b.sees("grafana", "main")
 
 
 if __name__ == "__main__":

@@ -54,6 +54,8 @@ function attach(element, vm) {
 function run({ createTerminal }, element, vm, signal) {
   const { terminal, fittingSize, onData, setOption } = createTerminal(OPTIONS);
   terminal.open(element);
+  // Debian 12's xterm.js gives the rows the role "listitem", but their parent none.
+  element.querySelector('.xterm-accessibility-tree')?.setAttribute('role', 'list');
   const resizeObserver = new ResizeObserver(() => {
     const { cols, rows } = fittingSize() ?? {};
     if (cols > 1 && rows > 1) terminal.resize(cols, rows);

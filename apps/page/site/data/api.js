@@ -40,6 +40,10 @@ export function read(command, values = {}) {
   return request(apiUrl(command, values), { signal: controller.signal }, fallback).finally(() => clearTimeout(timer));
 }
 
+/** Prefers the state of the serving node, which spares the leader and needs no majority. A witness has no state. */
+export const readLocally = (command, values = {}) => read(command, { ...values, stale: true })
+  .catch(failure => failure.code === 'invalid_state' ? read(command, values) : Promise.reject(failure));
+
 /**
  * Sends a write command, without a timeout. A retry with the same idempotency `key` is not applied again. With a
  * `revision`, the command fails if its object has changed since that revision.

@@ -4,7 +4,7 @@
 // connection. The web UI never applies events to its data; it only repeats its queries (query.js). A stream can
 // therefore simply be reopened after an interruption of any length.
 import { redraw } from '../lib/view.js';
-import { apiUrl, change, read } from './api.js';
+import { apiUrl, change, readLocally } from './api.js';
 import { commands, loadCommands } from './commands.js';
 
 const SILENCE_MS = 6000;     // three pulses
@@ -12,6 +12,7 @@ const LEADERLESS_MS = 3000;  // longer than a normal election
 
 export const connection = {
   who: undefined,  // the result of `whoami`; null if signed out; undefined until the first response
+  failure: null,   // why the last attempt to connect failed
   changes: 0,      // incremented whenever cached responses may be out of date
   commands: 0,     // incremented whenever the user has run a command
   leader: 0,
@@ -75,9 +76,10 @@ async function connect() {
   disconnect();
   const startedAt = connectStartedAt = Date.now();
   try {
-    connection.who = await read('whoami', { stale: true });
+    connection.who = await readLocally('whoami');
     await loadCommands();
   } catch (failure) {
+    connection.failure = failure;
     if (failure.code === 'unauthenticated') signedOut();
   }
   redraw();

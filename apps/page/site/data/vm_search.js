@@ -1,26 +1,22 @@
 // Searches for VMs. The node filters, sorts and counts, so the web UI never holds more than it shows.
-import { read } from './api.js';
+import { readLocally } from './api.js';
 import { cachedQuery } from './query.js';
 
 const TERMS_MAX = 32;
 const PAGE_MAX = 10000;
 const ALL_MAX = 100000;
 
-/** Prefers the state of the serving node, which spares the leader. A witness has no state. */
-const search = (command, values) => read(command, { ...values, stale: true })
-  .catch(failure => failure.code === 'invalid_state' ? read(command, values) : Promise.reject(failure));
-
 /** Braces are removed, because the command would expand them. */
 const termsOf = text => text.replace(/[{}]/g, ' ').split(/\s+/).filter(Boolean).slice(0, TERMS_MAX);
 
 /** Returns the cache entry of `vm search`. `values` are its other parameters. */
 export const searchVms = (text, values, options = {}) =>
-  cachedQuery('vm search', { term: termsOf(text), ...values }, { get: search, ...options });
+  cachedQuery('vm search', { term: termsOf(text), ...values }, { get: readLocally, ...options });
 
 async function allPages(command, values) {
   let vms = [];
   for (let isTruncated = true; isTruncated && vms.length < ALL_MAX;) {
-    const page = await search(command, { ...values, offset: vms.length, limit: PAGE_MAX });
+    const page = await readLocally(command, { ...values, offset: vms.length, limit: PAGE_MAX });
     vms = vms.concat(page.vms);
     isTruncated = page.truncated;
   }

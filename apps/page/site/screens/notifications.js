@@ -19,15 +19,17 @@ const TARGET_FIELDS = {
   'Send a heartbeat': ['heartbeat', 'every'],
 };
 const NO_TARGET = { state: 'unprotected', name: 'no target', text: 'nobody is told when a node, VM or backup fails' };
+const UNREADABLE = { state: 'unknown', name: 'targets', text: 'cannot be checked' };
+
+const unavailable = text =>
+  ({ title: 'Notifications', content: [h('header.title', h('h1', 'Notifications')), h('p.notice.idle', text)] });
 
 export function notificationsScreen() {
-  if (!hasRole('admin', '*')) {
-    const text = 'Only admins of all tenants can see the notification targets.';
-    return { title: 'Notifications', content: [h('header.title', h('h1', 'Notifications')), h('p.notice.idle', text)] };
-  }
+  if (!hasRole('admin', '*')) return unavailable('Only admins of all tenants can see the notification targets.');
   const entry = cachedQuery('notify list', {}, { everyMs: 5000 });
+  if (entry.failure?.code === 'unsupported') return unavailable('Update all nodes to use notifications.');
   const targets = entry.value?.targets.filter(target => target.type !== 'heartbeat');
-  const issues = allOf(notificationIssues(), targets && [!targets.length && NO_TARGET]);
+  const issues = allOf(notificationIssues(), entry.failure ? [UNREADABLE] : targets && [!targets.length && NO_TARGET]);
   const delay = status()?.settings?.notify_after_seconds;
   return {
     title: 'Notifications',
