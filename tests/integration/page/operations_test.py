@@ -72,7 +72,7 @@ class Operations(PageCase):
         self.blixard("wait vm cart --tenant shop --for stopped")
         self.submit("Replace")
         b.sees("shop/cart", "h1")
-        self.assertEqual(len(self.blixard("snapshot list --tenant shop")["snapshots"]), 2)
+        self.assertEqual(len(self.blixard("snapshot list")["snapshots"]), 2)
         self.blixard("vm start cart --tenant shop")
         self.blixard("wait vm cart --tenant shop")
 
