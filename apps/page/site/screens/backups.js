@@ -4,6 +4,7 @@ import { backUp, backupsLink } from '../actions/vm.js';
 import { action, actionButton } from '../components/buttons.js';
 import { issueCard, statusHeading, tabs } from '../components/heading.js';
 import { messageView } from '../components/message.js';
+import { notifyDone } from '../components/run.js';
 import { listCard, vmCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { badge, emptyNote, stateBadge, tags, withNote } from '../components/widgets.js';
@@ -13,7 +14,7 @@ import { allOf, policyIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole, homeTenant, isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { searchVms } from '../data/vm_search.js';
-import { clock, plural, size } from '../lib/format.js';
+import { clock, plural, shortList, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { testStatus } from './vm_backups.js';
 
@@ -158,6 +159,8 @@ function stores() {
       targets: [{ all: true }],
       first: ['stopped'],
       without: ['vm', 'as', 'ip', 'port', 'replace'],
+      done: ({ vms = [] }, line) =>
+        notifyDone(vms.length ? `Restored ${shortList(vms.map(vm => vm.name))}` : 'No VM was missing', line),
     })],
     empty: 'No target has backups. Those of deleted VMs would be listed here too.',
   }, entry, list => list.stores), entry.value?.notes.map(note => emptyNote(messageView(note)))];
