@@ -30,6 +30,9 @@ def check_search(s):
     counts = {found["matching"], sum(state["count"] for state in found["states"])}
     if before == after and (names != before or counts != {len(before)}):
         raise Mismatch("`vm search` differs from `vm list`", f"{sorted(names)}, {counts}; {sorted(before)}")
+    for node in {vm["node"] for vm in found["vms"]} - {0}:
+        if others := [vm["name"] for vm in s.rig.read("vm", "search", f"node:{node}")["vms"] if vm["node"] != node]:
+            raise Mismatch("`vm search node:ID` finds VMs of other nodes", f"node {node}: {others}")
 
 
 @operation
