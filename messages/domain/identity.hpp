@@ -24,7 +24,7 @@ inline constexpr std::size_t mac_bytes = 6;
   if ((mac[0] & 1) != 0) return "is a multicast address";
   if (mac.find_first_not_of('\0') == std::string_view::npos)
     return "is not a valid address for a network interface";
-  // Reserved for MACs derived from IP addresses, and for the host side of interfaces on a LAN.
+  // Reserved for MACs derived from IP addresses, and for the taps that older nodes put on a LAN.
   const bool is_ours = mac.starts_with("\x02\xbb") || mac.starts_with("\xfe\xbb");
   return is_ours ? "is in a range that the cluster reserves" : "";
 }
