@@ -46,7 +46,8 @@ endif()
 set_tests_properties(readme/readme_test package/package_test package/distribution_test host/kvm_test
   host/maintenance_test PROPERTIES RESOURCE_LOCK build_folder)
 set_tests_properties(host/kernel_test host/kvm_test host/maintenance_test PROPERTIES TIMEOUT 7200 COST 2000)
+set_tests_properties(stores/incremental_test vm/lan_test PROPERTIES TIMEOUT 3600)
 # Start the longest tests first, so that the run does not end by waiting for one of them.
-set_tests_properties(vm/cloud_init_test vm/guest_test package/package_test PROPERTIES COST 1000)
+set_tests_properties(vm/cloud_init_test vm/guest_test vm/lan_test package/package_test PROPERTIES COST 1000)
 set_tests_properties(page/page_test page/screens_test readme/readme_test vm/firmware_test vm/nat_test vm/network_test
   PROPERTIES COST 100)
