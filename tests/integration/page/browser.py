@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import subprocess
+import tempfile
 import urllib.error
 import urllib.request
 
@@ -44,10 +45,12 @@ def unless_navigating(read):
 class Browser:
     def __init__(self, directory):
         address = f"127.0.0.1:{free_port()}"
+        # Not in `directory`, whose path may be too long for Chromium's socket.
+        self.temporary = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
+        homes = dict.fromkeys(("HOME", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"), str(directory))
         self.driver = subprocess.Popen(
             ["chromedriver", "--port=" + address.split(":")[1]], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-            env={**os.environ, **dict.fromkeys(("HOME", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"), str(directory))},
-            start_new_session=True)
+            env={**os.environ, **homes, "TMPDIR": self.temporary.name}, start_new_session=True)
         self.url = f"http://{address}"
         flags = [*FLAGS, f"--user-data-dir={directory}/profile"] + ["--no-sandbox"] * (os.geteuid() == 0)
         options = {"goog:chromeOptions": {"args": flags, "binary": shutil.which("chromium")},
@@ -62,6 +65,7 @@ class Browser:
     def end(self):
         os.killpg(self.driver.pid, signal.SIGKILL)
         self.driver.wait()
+        self.temporary.cleanup()
 
     def call(self, path, body=None):
         data = None if body is None else json.dumps(body).encode()
