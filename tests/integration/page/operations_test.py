@@ -7,7 +7,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 from demo_cluster import DemoCluster  # noqa: E402
 from furnished_cluster import FurnishedCluster  # noqa: E402
-from harness import eventually, free_port, main  # noqa: E402
+from harness import Cluster, eventually, free_port, main  # noqa: E402
 from page_case import PageCase  # noqa: E402
 from rebooting_host import RebootingHost  # noqa: E402
 from receiver import Receiver, mail_server  # noqa: E402
@@ -77,6 +77,7 @@ class Operations(PageCase):
         self.blixard("wait vm cart --tenant shop")
 
     def test_a_vm_is_restored_as_a_missing_one_and_an_older_backup_is_deleted(self):
+        self.keep_toasts()
         b = self.b
         oldest = self.newest_backup()
         b.click("Back up now")
@@ -209,6 +210,10 @@ class Nodes(PageCase):
 
 
 class OnAWitness(PageCase):
+    def setUp(self):
+        self.b.go(self.url)  # the previous case ended on a witness
+        super().setUp()
+
     def test_it_says_why_nobody_can_sign_in(self):
         nodes = self.demo.nodes
         nodes.flags = [flag for flag in nodes.flags if flag not in ("--vcpus", "24", "--backend", "process")]
@@ -218,6 +223,20 @@ class OnAWitness(PageCase):
         self.b.go(self.url)
         self.b.sees("is a witness and cannot verify tokens.*another node")
         self.inspect("witness")
+
+    def test_without_tls_it_shows_the_cluster(self):
+        (self.directory / "plain").mkdir()
+        nodes = Cluster(self.directory / "plain", ["--http", "127.0.0.1:0"])
+        self.addCleanup(nodes.end)
+        for _ in range(2):
+            nodes.add("--backend", "process")
+        self.url = nodes.add("--witness").ready["http"]
+        nodes.wait_ready()
+        nodes.ok("vm", "create", "web", "--backend", "process", "--command", "sleep 600")
+        for path, text in (("", "1 VM"), ("vms", "web"), ("vm/default/web", "sleep 600"), ("nodes", "witness")):
+            self.open(path)
+            self.b.sees(text, "main")
+            self.assertEqual(self.b.text("main [role=alert]"), "")
 
 
 class UpdatingCluster(DemoCluster):

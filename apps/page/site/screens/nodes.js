@@ -20,7 +20,10 @@ export function allocation({ allocated, capacity }, title, key) {
 }
 
 export const NODE_COLUMNS = {
-  Node: ({ id, name }) => [h('a', { href: nodeLink(name) }, name), id === connection.leader && [' ', tags(['leader'])]],
+  Node: ({ id, name, member }) => {
+    const role = id === connection.leader ? 'leader' : member?.role === 'witness' && 'witness';
+    return [h('a', { href: nodeLink(name) }, name), role && [' ', tags([role])]];
+  },
   State: node => stateBadge(node.state),
   vCPUs: node => allocation(node, 'vCPUs', 'vcpus'),
   Memory: node => allocation(node, 'Memory', 'memory_bytes'),
