@@ -15,10 +15,12 @@ blixard_use_precompiled(blixard-sim)
 blixard_link_hot_first(blixard-sim ${simulated} blixard_messages blixard_proto)
 
 # blixard_sim_test(NAME QUICK ALL command...): adds the test NAME, which runs the command with QUICK seeds, and the
-# full-tier test NAME_long, which runs it with ALL seeds.
+# full-tier test NAME_long, which runs it with ALL seeds. The sanitizers are up to 50 times slower, and run only NAME.
 function(blixard_sim_test name quick all)
   blixard_add_test(${name} COMMAND ${ARGN} --seeds ${quick} --quiet)
-  blixard_add_test(${name}_long COMMAND ${ARGN} --seeds ${all} --quiet FULL)
+  if(NOT BLIXARD_SANITIZE)
+    blixard_add_test(${name}_long COMMAND ${ARGN} --seeds ${all} --quiet FULL)
+  endif()
 endfunction()
 blixard_sim_test(sim_smoke 40 200 blixard-sim --ops 500)
 # Checks that a seed gives the same history in every process.

@@ -1,6 +1,6 @@
 // Lets a test check which tier it runs in. Searches over many seeds or bits run the same code
-// repeatedly, so the quick tier runs only a sample. `scripts/test --full` runs them completely,
-// including under the sanitizers, and so does starting a test by hand.
+// repeatedly, so the quick tier runs only a sample. `scripts/test --full` runs them completely on
+// the release build, and so does starting a test by hand.
 #pragma once
 
 #include <cstdlib>
