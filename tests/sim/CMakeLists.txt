@@ -72,22 +72,20 @@ if(BLIXARD_PROFILE STREQUAL release)
   # messages between nodes redistributes the faults. A seed runs 200 operations; NAME:OPS sets another number. Bugs that
   # only show in a rare situation get --fault options that make the situation common.
   foreach(bug
-      vote_request_not_gated vote_not_gated two_votes_per_term election_restriction
-      term_not_persisted damaged_node_votes campaign_guard vote_by_one_side
-      old_term_committed commit_by_one_side own_log_not_gated heartbeat_commit
-      stale_append_truncates persist_aba change_while_pending read_without_quorum read_before_commit
-      read_by_old_answers lease_without_drift lease_after_transfer vote_not_synced
-      snapshot_without_dir_sync refused_segment_forgotten:1000 sessions_lost applied_twice leases_forgotten long_lease_forgotten
-      lowered_lease_forgotten condemned_gets_lease other_disk_takes_over
-      lease_despite_unknown_vms stay_keeps_its_number:1000 chunk_of_another:500 chunk_behind_a_gap
-      incoming_unchecked leader_unknown repair_forgotten repair_by_old_append copy_is_original
-      majority_of_copies witness_has_data
-      witness_leads gate_ignored ack_before_sync ack_newest_sequence hard_state_not_written
-      restart_forgets_vote restart_loses_tail ack_before_commit fail_when_unknown
-      retry_without_session skip_after_install reorder_applied lease_without_margin
-      lease_without_quorum everybody_votes removal_reported_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
-      absent_know_all task_begun_twice image_without_task drain_ends_early drain_without_bound drain_asks_once
-      placed_by_id capacity_given_twice trash_keeps_nothing trash_outlives_files gone_too_early
+      vote_request_not_gated vote_not_gated two_votes_per_term election_restriction term_not_persisted
+      damaged_node_votes campaign_guard vote_by_one_side old_term_committed commit_by_one_side own_log_not_gated
+      heartbeat_commit stale_append_truncates persist_aba change_while_pending read_without_quorum read_before_commit
+      read_by_old_answers lease_without_drift lease_after_transfer vote_not_synced snapshot_without_dir_sync
+      refused_segment_forgotten:1000 sessions_lost applied_twice leases_forgotten long_lease_forgotten
+      lowered_lease_forgotten condemned_gets_lease other_disk_takes_over lease_despite_unknown_vms
+      stay_keeps_its_number:1000 chunk_of_another:500 chunk_behind_a_gap incoming_unchecked leader_unknown
+      repair_forgotten repair_by_old_append copy_is_original majority_of_copies witness_has_data witness_leads
+      gate_ignored ack_before_sync ack_newest_sequence hard_state_not_written restart_forgets_vote restart_loses_tail
+      ack_before_commit fail_when_unknown retry_without_session skip_after_install reorder_applied lease_without_margin
+      lease_without_quorum everybody_votes removal_reported_by_one lease_from_arrival empty_disk_votes removed_id_is_new
+      disk_binds_nobody lost_disk_comes_back moved_peer_unheard absent_know_all task_begun_twice image_without_task
+      drain_ends_early drain_without_bound drain_asks_once placed_by_id capacity_given_twice trash_keeps_nothing
+      trash_outlives_files gone_too_early
       ${recovery_bugs} ${access_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})
