@@ -288,6 +288,7 @@ void guard::queue_qemu_command(task what) {
 
 void guard::dial(node_id to) {
   auto c = std::make_shared<connection>();
+  world_.connections.push_back(c);
   c->from = &host_;
   c->to = &world_.at(to);
   c->sender = number_;

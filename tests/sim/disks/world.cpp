@@ -40,7 +40,11 @@ world::world(const options& opt, bool keeps_log)
   }
 }
 
-world::~world() = default;
+world::~world() {
+  // Messages in flight own their connection, which owns them.
+  for (const auto& one : connections)
+    if (const auto c = one.lock()) drop(*c);
+}
 
 // --- time
 

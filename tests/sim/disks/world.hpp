@@ -15,6 +15,7 @@
 #include "tests/sim/disks/cluster.hpp"
 #include "tests/sim/disks/memory.hpp"
 #include "tests/sim/disks/options.hpp"
+#include "tests/sim/disks/wire.hpp"
 
 namespace blixard::sim::disks {
 
@@ -58,6 +59,7 @@ class world {
   us takes(us usual);
 
   // Simulated state
+  std::vector<std::weak_ptr<connection>> connections;
   const options& o;
   std::vector<std::unique_ptr<host>> hosts;
   cluster state;
