@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints all benchmark results as one table: table.py DIRECTORY [--json FILE]
+"""Prints all benchmark results as one table: table.py DIRECTORY [--json FILE] [--partial]
 
 Reads the JSON files that the benchmarks wrote to DIRECTORY (compare.json, NAME_bench.json and so on). Each result is
 shown next to its baseline from the same run: the ordinary implementation, etcd or the floor. RATIO compares the two,
@@ -398,8 +398,11 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("directory", type=pathlib.Path)
     parser.add_argument("--json", type=pathlib.Path, default=None, help="write the rows here")
+    parser.add_argument("--partial", action="store_true", help="leave out the benchmarks that were not run")
     options = parser.parse_args(arguments)
     rows = rows_of(options.directory)
+    if options.partial:
+        rows = [row for row in rows if row.get("ours") is not None or row.get("ratio") is not None]
     print_table(rows)
     write_details(options.directory)
     for path in sorted(options.directory.glob("*.json")):
