@@ -160,7 +160,7 @@ function stores() {
       first: ['stopped'],
       without: ['vm', 'as', 'ip', 'port', 'replace'],
       done: ({ vms = [] }, line) =>
-        notifyDone(vms.length ? `Restored ${shortList(vms.map(vm => vm.name))}` : 'No VM was missing', line),
+        notifyDone(vms.length ? `Restored ${shortList(vms.map(vm => vm.name))}` : 'Nothing to restore', line),
     })],
     empty: 'No target has backups. Those of deleted VMs would be listed here too.',
   }, entry, list => list.stores), entry.value?.notes.map(note => emptyNote(messageView(note)))];
