@@ -30,9 +30,15 @@ def check_search(s):
     counts = {found["matching"], sum(state["count"] for state in found["states"])}
     if before == after and (names != before or counts != {len(before)}):
         raise Mismatch("`vm search` differs from `vm list`", f"{sorted(names)}, {counts}; {sorted(before)}")
-    for node in {vm["node"] for vm in found["vms"]} - {0}:
-        if others := [vm["name"] for vm in s.rig.read("vm", "search", f"node:{node}")["vms"] if vm["node"] != node]:
-            raise Mismatch("`vm search node:ID` finds VMs of other nodes", f"node {node}: {others}")
+    placed = placements(found)
+    by_node = {(tenant, name, node) for node in {node for _, _, node in placed}
+               for tenant, name, _ in placements(s.rig.read("vm", "search", f"node:{node}"))}
+    if by_node != placed and placed == placements(s.rig.read("vm", "search")):
+        raise Mismatch("`vm search node:ID` differs from `vm search`", f"{sorted(by_node)}; {sorted(placed)}")
+
+
+def placements(found):
+    return {(vm["tenant"], vm["name"], vm["node"]) for vm in found["vms"] if vm["node"]}
 
 
 @operation
