@@ -90,8 +90,8 @@ json envelope_of(const json& result) {
            {"term", number},
            {"node", number},
            {"dry_run", {{"type", "boolean"}}},
-           {"result", failed ? any_object() : result}};
-  if (!failed) all["warnings"] = {{"type", "array"}, {"items", {{"type", "string"}}}};
+           {"result", failed ? any_object() : result},
+           {"warnings", {{"type", "array"}, {"items", {{"type", "string"}}}}}};
   if (failed) all["error"] = reference_to("schemas/Error");
   return {{"type", "object"},
           {"required", json::array({"op", failed ? "error" : "result"})},

@@ -67,6 +67,7 @@ json json_of(const command_result& r, const invocation* inv) {
   const bool has_result =
       r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
   if (r.ok() || has_result) out["result"] = result_json(r, inv);
+  if (!r.warnings.empty()) out["warnings"] = r.warnings;
   if (r.ok() && inv != nullptr)
     for (auto& warning : unit_warnings(*inv)) out["warnings"].push_back(std::move(warning));
   if (r.ok() && r.answer && r.answer->has_vm())

@@ -34,6 +34,8 @@ struct command_result {
   // results is the VM's name.
   std::shared_ptr<const std::vector<command_result>> each;
   std::string about;
+  // What the command left undone. Only for JSON: people have already seen these as notes.
+  std::vector<std::string> warnings;
 
   [[nodiscard]] bool ok() const noexcept { return failure.code == errc::ok; }
 };

@@ -81,7 +81,10 @@ class Site(BackedUp):
         for name in ("db", "web"):
             site.ok("vm", "delete", name, "--now")
             site.ok("wait", "vm", name, "--for=deleted", timeout=TIMEOUT)
-        self.assertEqual(self.restore(site, "--all"), ["db", "web"])
+        _, answer = site[0].ctl("backup", "restore", "--all")
+        self.assertEqual([vm["name"] for vm in answer["result"]["vms"]], ["db", "web"])
+        (warning,) = answer["warnings"]
+        self.assertRegex(warning, "^db: restored .* not started, because its rule to-db was not restored")
         self.assertEqual(site.ok("rule", "list")["rules"], [])
         self.assertEqual([self.desired(site)[name] for name in ("db", "web")], ["stopped", "running"])
 

@@ -166,11 +166,17 @@ class site_restore final : public procedure {
     requests_sent_ += next.send.size();
     if (!notes_.empty())
       next.note = std::exchange(notes_, {}) + (next.note.empty() ? "" : "\n" + next.note);
+    if (next.result) next.result->warnings = warnings_;
     return next;
   }
 
   void add_note(const std::string& text) {
     notes_ += (notes_.empty() ? "" : "\n") + printable(text);
+  }
+
+  void add_warning(const std::string& text) {
+    add_note(text);
+    warnings_.push_back(text);
   }
 
   task::step take_reply(const reply& r, task_clock now, std::size_t which) {
@@ -240,7 +246,7 @@ class site_restore final : public procedure {
 
   task::step on_stores(const command_result& got, task_clock now) {
     if (!got.ok()) return finish_with(got);
-    for (const auto& note : got.answer->store_report().notes()) add_note(note);
+    for (const auto& note : got.answer->store_report().notes()) add_warning(note);
     std::set<std::string> seen;
     name_list kept;
     name_list lost;
@@ -261,8 +267,8 @@ class site_restore final : public procedure {
           make_error(errc::not_found, "there are no backups of VMs", "see `backup list`"));
     if (!kept.empty()) add_note("skipped, because they exist: " + kept.text());
     if (!lost.empty())
-      add_note("skipped, although no node with their disks is up: " + lost.text() +
-               "; --replace --accept-loss restores them");
+      add_warning("skipped, although no node with their disks is up: " + lost.text() +
+                  "; --replace --accept-loss restores them");
     stage_ = stage::manifests;
     return next_round(now);
   }
@@ -318,8 +324,8 @@ class site_restore final : public procedure {
                                        known->subnet() == default_subnet))
           settings_.emplace_back("network " + network.name(), network_command_of(network));
         else
-          add_note("network " + network.name() +
-                   " exists with other addresses or policies than in the backups");
+          add_warning("network " + network.name() +
+                      " exists with other addresses or policies than in the backups");
       }
     stage_ = stage::rules;
     return rule_pages_.ask(now, timeout_ms_);
@@ -355,7 +361,7 @@ class site_restore final : public procedure {
         const auto what = "service " + shown_name(service.tenant(), service.name());
         if (std::ranges::any_of(existing_, is_affected)) continue;
         if (!service.address().empty() && may_run_elsewhere(vm))
-          add_note(printable(what) + " is not restored: another cluster may hold its address");
+          add_warning(what + " is not restored: another cluster may hold its address");
         else
           *settings_.emplace_back(what, pb::Command{}).second.mutable_service_create() = service;
       }
@@ -389,8 +395,7 @@ class site_restore final : public procedure {
     const bool is_service = settings_.front().second.has_service_create();
     settings_.pop_front();
     if (got.ok()) add_note("restored " + what);
-    if (!got.ok() && is_service)
-      add_note(printable(what + " is not restored: " + got.failure.message));
+    if (!got.ok() && is_service) add_warning(what + " is not restored: " + got.failure.message);
     if (got.ok() || is_service || got.failure.code == errc::already_exists)
       return next_setting(now);
     got.failure.message = "cannot restore " + printable(what) + ": " + got.failure.message;
@@ -498,9 +503,14 @@ class site_restore final : public procedure {
 
   void note_restore(const site_vm& vm, const pb::BackupFetched& fetched) {
     const auto why = vm.manifest.was_running && !inv_.has("--stopped") ? why_stopped(vm) : "";
-    add_note(vm.shown() + ": restored from the backup of " + format_utc(fetched.taken_ms()) +
-             (fetched.note().empty() ? "" : "; " + fetched.note()) +
-             (why.empty() ? "" : "; not started, because " + why));
+    const auto remarks = (fetched.note().empty() ? "" : "; " + fetched.note()) +
+                         (why.empty() ? "" : "; not started, because " + why);
+    const auto text =
+        vm.shown() + ": restored from the backup of " + format_utc(fetched.taken_ms()) + remarks;
+    if (remarks.empty())
+      add_note(text);
+    else
+      add_warning(text);
     last_progress_.clear();
   }
 
@@ -539,7 +549,8 @@ class site_restore final : public procedure {
   std::size_t requests_sent_ = 0;
   std::size_t round_begin_ = 0;  // the number of the round's first request
   std::size_t round_replies_left_ = 0;
-  std::string notes_;
+  std::string notes_;  // not yet shown
+  std::vector<std::string> warnings_;
   std::string last_progress_;
 };
 
