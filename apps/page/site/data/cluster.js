@@ -8,8 +8,13 @@ const nodeList = (isCostly = true) => cachedQuery('node list', {}, { everyMs: 10
 
 export const hasNodeNames = () => nodeList().value !== null;
 export const status = () => cachedQuery('cluster status', {}, { everyMs: 5000 }).value;
-export const tasks = () => cachedQuery('task list', { limit: 200 }, { everyMs: 3000 }).value?.tasks ?? null;
 export const pools = () => cachedQuery('pool list').value?.pools ?? null;
+
+/** Listing tasks scans all VMs, so it is polled often only while there is progress to show. */
+export function tasks() {
+  const polled = everyMs => cachedQuery('task list', { limit: 200 }, { everyMs }).value?.tasks ?? null;
+  return polled(polled(10000)?.length ? 3000 : 10000);
+}
 
 /** Returns the statistics of the nodes that respond, by node id. */
 export const nodeUsage = () => new Map(
