@@ -161,6 +161,17 @@ class WebUiTest(PageCase):
         self.assertEqual(b.text(".groups > :last-child label"), "Like If missing Succeed if the VM already exists with "
                          "matching settings Timeout", "a new flag of `vm create` belongs in a group")
 
+    def test_a_warning_about_a_change_is_shown(self):
+        b = self.b
+        self.demo.shell("blixard vm create idle --stopped --iops 100")
+        self.addCleanup(self.demo.shell, "blixard vm delete idle --now")
+        self.open("vm/default/idle")
+        b.click("Edit")
+        b.fill("Label", "a=1")
+        self.submit("Save")
+        b.sees(r"1 warning\s+--iops and --bandwidth have no effect, because the VM has no disk", ".toasts")
+        self.inspect("warning")
+
     def test_an_edit_sends_only_the_changes_and_is_refused_after_another_change(self):
         b = self.b
         self.demo.shell("blixard vm create draft --label a=1 --label b=2 --priority 100 --node host-1 "

@@ -2,9 +2,11 @@
 import { change, download, newIdempotencyKey, read, upload } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
 import { onCommandSent } from '../data/connection.js';
+import { plural } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { commandBox } from './command_box.js';
 import { errorNotice } from './error_notice.js';
+import { messageView } from './message.js';
 import { toast } from './toasts.js';
 import { badge } from './widgets.js';
 
@@ -16,7 +18,7 @@ async function send(name, values, keys, revision) {
   const request = JSON.stringify(values);
   if (!keys.has(request)) keys.set(request, newIdempotencyKey());
   try {
-    return await change(name, values, { key: keys.get(request), revision });
+    return await change(name, values, { key: keys.get(request), revision, onWarnings: notifyWarnings });
   } catch (failure) {
     if (!failure.mayHaveHappened) keys.delete(request);
     throw failure;
@@ -50,6 +52,11 @@ export const notifyDone = (text, line, next) => toast(close => [
 
 export const notifyFailed = (failure, line) =>
   toast(() => [errorNotice(failure), commandBox(line)], { persistent: true });
+
+const notifyWarnings = warnings => toast(() => [
+  h('p', badge('warn', 'warning', h('b', plural(warnings.length, 'warning')))),
+  h('div.notice', warnings.map(warning => h('p', messageView(warning)))),
+], { persistent: true });
 
 /** Runs a command without a form. Use it for harmless commands that need no input. */
 export function runNow(name, requests, doneText) {

@@ -1,4 +1,5 @@
-// Notifications about recent commands. A success disappears after a few seconds; an error stays until it is closed.
+// Notifications about recent commands. A success disappears after a few seconds; errors and warnings stay until
+// they are closed.
 import { h, redraw } from '../lib/view.js';
 import { icon } from './icons.js';
 

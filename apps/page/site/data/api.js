@@ -26,9 +26,10 @@ export function apiUrl(command, values = {}) {
   return `/v1/${command.replaceAll(' ', '/')}${String(query) && `?${query}`}`;
 }
 
-async function request(url, options, fallback) {
+async function request(url, options, fallback, onWarnings = null) {
   const response = await fetch(url, options).catch(() => null);
   const body = await response?.json().catch(() => null) ?? fallback;
+  if (body.warnings) onWarnings?.(body.warnings);
   if (body.op !== 'ok') throw new Failure(body, response?.status);
   return body.result;
 }
@@ -48,15 +49,15 @@ export const readLocally = (command, values = {}) => read(command, { ...values, 
  * Sends a write command, without a timeout. A retry with the same idempotency `key` is not applied again. With a
  * `revision`, the command fails if its object has changed since that revision.
  */
-export const change = (command, values, { key = '', revision = null } = {}) => request(apiUrl(command), {
-  method: 'POST',
-  headers: {
+export function change(command, values, { key = '', revision = null, onWarnings = null } = {}) {
+  const headers = {
     'Content-Type': 'application/json',
     ...key && { 'Idempotency-Key': key },
     ...revision !== null && { 'If-Match': `"${revision}"` },
-  },
-  body: JSON.stringify(values),
-}, CONNECTION_LOST);
+  };
+  const options = { method: 'POST', headers, body: JSON.stringify(values) };
+  return request(apiUrl(command), options, CONNECTION_LOST, onWarnings);
+}
 
 export const upload = (command, { file, ...values }) =>
   request(apiUrl(command, values), { method: 'PUT', body: file }, CONNECTION_LOST);
