@@ -4,6 +4,7 @@
 The tests run in the order of their names. They boot the guest from scripts/guest under emulation.
 """
 import functools
+import json
 import os
 import pathlib
 import re
@@ -120,6 +121,20 @@ class Service(unittest.TestCase):
         self.assertEqual(capabilities(self.run_inside("cat", f"/proc/{self.main_pid()}/status")),
                          ["0000000000003400"] * 3)
         self.assertEqual(capabilities(pathlib.Path(f"/proc/{vm}/status").read_text()), ["0" * 16] * 3)
+
+    def test_3_the_token_from_the_tutorial_signs_in_to_the_web_ui(self):
+        def curl(path, *words):
+            inside = ["nsenter", "--net", f"--target={self.machine.leader}"]  # the container has no curl
+            return subprocess.check_output([*inside, "curl", "--silent", "--insecure", "--noproxy", "*", *words,
+                                            f"https://127.0.0.1:7080{path}"], text=True)
+
+        self.run_inside("blixard", "access", "grant", "alice", "admin", "--tenant", "*")
+        token = re.search(r"blx\S+", self.run_inside("blixard", "token", "create", "alice"))[0]
+        cookies = self.root / "root/cookies"
+        self.assertIn("<title>Blixard", curl("/"))
+        self.assertEqual(json.loads(curl("/v1/vm/list"))["op"], "fail")
+        curl("/v1/login", "--json", json.dumps({"token": token}), "--cookie-jar", cookies)
+        self.assertIn('"web"', curl("/v1/vm/list", "--cookie", cookies))
 
     def test_3_the_node_can_query_whether_the_host_is_shutting_down(self):
         asked = ["setpriv", "--reuid=blixard", "--regid=blixard", "--clear-groups", "systemctl", "is-system-running"]
