@@ -18,6 +18,7 @@ import argparse
 import contextlib
 import http.client
 import itertools
+import math
 import pathlib
 import statistics
 import subprocess
@@ -27,7 +28,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from compare import LIBRARY, Failed, Report
+from compare import LIBRARY, Failed, Report, eprint
 from on_cluster import bench, parser_of, result_of, run
 
 if TYPE_CHECKING:
@@ -37,6 +38,7 @@ Metric = tuple[str, float, str]  # name, value, target
 Recording = list[tuple[float, str]]  # seconds since its start, and the path of a request
 PAGES = 20
 LOAD_SECONDS = 2
+CONNECT_SECONDS = 0.4  # the pages open their 40 connections before the load starts
 NOTE_FIRST_ROW = """new MutationObserver(() => {
     if (document.querySelector('.rows .row')) window.usableMs ??= performance.now();
 }).observe(document, { childList: true, subtree: true });"""
@@ -128,6 +130,7 @@ def cost_of_pages(node: Node, recordings: list[Recording], options: argparse.Nam
 
     def rate(pages: int) -> float:
         with in_threads(*map(page, range(pages))):
+            time.sleep(CONNECT_SECONDS)
             return float(result_of(bench(options.bin, [node], 64, LOAD_SECONDS))["ops_per_second"])
 
     ratios = []
@@ -135,6 +138,10 @@ def cost_of_pages(node: Node, recordings: list[Recording], options: argparse.Nam
         rates = {pages: rate(pages) for pages in (0, PAGES)[:: -1 if number % 2 else 1]}
         ratios.append(rates[PAGES] / rates[0])
     requests = PAGES / 2 * sum(map(len, recordings)) / options.seconds
+    # Single pairs vary by more than the target allows, so the median needs a confidence interval.
+    outside = max(0, int(len(ratios) / 2 - math.sqrt(len(ratios))) - 1)
+    ratios.sort()
+    eprint(f"95 % confidence interval of the median: {ratios[outside]:.3f} to {ratios[-1 - outside]:.3f}")
     return [(f"puts with {PAGES} pages ({requests:.0f} requests/s) / without", statistics.median(ratios), ">= 0.95")]
 
 
