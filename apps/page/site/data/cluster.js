@@ -12,8 +12,9 @@ export const pools = () => cachedQuery('pool list').value?.pools ?? null;
 
 /** Listing tasks scans all VMs, so it is polled often only while there is progress to show. */
 export function tasks() {
-  const polled = everyMs => cachedQuery('task list', { limit: 200 }, { everyMs }).value?.tasks ?? null;
-  return polled(polled(10000)?.length ? 3000 : 10000);
+  const pollEvery = everyMs => cachedQuery('task list', { limit: 200 }, { everyMs }).value?.tasks ?? null;
+  const known = pollEvery(10000);
+  return known?.length ? pollEvery(3000) : known;
 }
 
 /** Returns the statistics of the nodes that respond, by node id. */
