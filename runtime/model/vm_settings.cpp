@@ -21,6 +21,15 @@ bool is_never_listed(const field_descriptor* field) {
 
 }  // namespace
 
+const field_path& vm_setting::path() const {
+  static const auto paths = [] {
+    std::vector<field_path> out;
+    for (const auto& setting : vm_settings()) out.emplace_back(setting.field);
+    return out;
+  }();
+  return paths.at(static_cast<std::size_t>(this - vm_settings().data()));
+}
+
 std::string vm_setting::api_name() const {
   std::string out{flag.substr(2)};
   std::ranges::replace(out, '-', '_');
@@ -47,16 +56,16 @@ bool vm_setting::is_merged() const noexcept { return !remove.value.empty(); }
 
 bool vm_setting::is_replaced_by_number() const {
   if (change == effect::never || is_merged() || parser == syntax::health_check) return false;
-  const field_path path{field};
-  if (!path.is_nested()) return set_level >= 2 && !is_never_listed(path.outer);
-  return path.outer->number() == pb::VmSpec::kPlacementFieldNumber ||
-         path.outer->number() == pb::VmSpec::kFirstBootFieldNumber;
+  const auto* outer = path().outer;
+  if (!path().is_nested()) return set_level >= 2 && !is_never_listed(outer);
+  return outer->number() == pb::VmSpec::kPlacementFieldNumber ||
+         outer->number() == pb::VmSpec::kFirstBootFieldNumber;
 }
 
 void fill_setting_defaults(pb::VmSpec& spec, std::uint32_t level) {
   for (const auto& setting : vm_settings()) {
     if (setting.default_value == 0 || level < setting.level) continue;
-    const field_path path{setting.field};
+    const auto& path = setting.path();
     const bool is_unused =
         path.outer->number() == pb::VmSpec::kHealthFieldNumber && !spec.has_health();
     if (!is_unused && !is_set(spec, path)) set_number(spec, path, setting.default_value);
@@ -66,7 +75,7 @@ void fill_setting_defaults(pb::VmSpec& spec, std::uint32_t level) {
 bool may_be_replaced(std::uint32_t field, std::uint32_t level) {
   return std::ranges::any_of(vm_settings(), [&](const vm_setting& setting) {
     if (setting.change == effect::never || level < setting.set_level) return false;
-    const auto* outer = field_path{setting.field}.outer;
+    const auto* outer = setting.path().outer;
     return static_cast<std::uint32_t>(outer->number()) == field && !is_never_listed(outer);
   });
 }

@@ -122,6 +122,8 @@ struct vm_setting {
   undo_flag clear = {};   // resets the field
   undo_flag remove = {};  // removes items from the list
 
+  /// Returns `field`, which is looked up only once. Valid only for a row of `vm_settings()`.
+  [[nodiscard]] const field_path& path() const;
   /// Returns the parameter's name in the HTTP API.
   [[nodiscard]] std::string api_name() const;
   /// Returns the default as a user would type it, or its description. Empty if there is none.

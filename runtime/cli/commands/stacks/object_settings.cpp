@@ -92,9 +92,9 @@ setting_values number_values(const model::vm_setting& setting, std::uint64_t num
   return {std::to_string(number)};
 }
 
-setting_values vm_values(const model::vm_setting& setting, const model::field_path& path,
-                         const pb::VmSpec& spec) {
+setting_values vm_values(const model::vm_setting& setting, const pb::VmSpec& spec) {
   using model::syntax;
+  const auto& path = setting.path();
   switch (setting.parser) {
     case syntax::toggle:
     case syntax::number:
@@ -204,20 +204,16 @@ settings settings_of(const pb::Vm& vm) {
     apply_pending_settings(next);
     return settings_of(next);
   }
-  static const auto paths = [] {
-    std::vector<std::pair<const key_spec*, model::field_path>> out;
-    for (const auto& key : section_of(pb::ObjectRef::VM).keys)
-      if (key.of_vm != nullptr) out.emplace_back(&key, model::field_path{key.of_vm->field});
-    return out;
-  }();
   auto spec = vm.spec();
   if (spec.os() == pb::OS_WINDOWS && spec.stop_timeout_seconds() == 0)
     spec.set_stop_timeout_seconds(windows_stop_seconds);
   model::fill_setting_defaults(spec, limits::level);
   settings out;
-  for (const auto& [key, path] : paths)
-    if (auto values = vm_values(*key->of_vm, path, spec); !values.empty())
-      out.emplace(key->name, std::move(values));
+  for (const auto& key : section_of(pb::ObjectRef::VM).keys) {
+    if (key.of_vm == nullptr) continue;
+    if (auto values = vm_values(*key.of_vm, spec); !values.empty())
+      out.emplace(key.name, std::move(values));
+  }
   adjust_vm_settings(vm, out);
   return without_defaults(pb::ObjectRef::VM, std::move(out));
 }

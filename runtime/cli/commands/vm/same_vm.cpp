@@ -54,7 +54,7 @@ bool has_addresses(pb::VmSpec requested, const pb::Vm& vm) {
 
 bool has_setting(const model::vm_setting& setting, const pb::VmSpec& requested, const pb::Vm& vm) {
   const auto& existing = vm.spec();
-  const model::field_path path{setting.field};
+  const auto& path = setting.path();
   switch (path.field == path.outer ? path.field->number() : 0) {
     case pb::VmSpec::kDiskBytesFieldNumber:  // the disk may have been enlarged since
       return requested.disk_bytes() <= existing.disk_bytes();
@@ -94,8 +94,7 @@ std::vector<std::string_view> flags_that_differ(const invocation& i, const pb::V
         existing.backend() != pb::BACKEND_AUTO ? existing.backend() : requested.backend());
   std::vector<std::string_view> out;
   for (const auto& setting : model::vm_settings()) {
-    const bool is_requested =
-        i.has(setting.flag) || model::is_set(requested, model::field_path{setting.field});
+    const bool is_requested = i.has(setting.flag) || model::is_set(requested, setting.path());
     if (is_requested && !has_setting(setting, requested, existing)) out.push_back(setting.flag);
   }
   return out;

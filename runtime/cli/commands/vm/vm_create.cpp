@@ -35,8 +35,7 @@ pb::VmSpec template_of(pb::Vm vm) {
   // This restart policy was implied by --on-exit.
   if (is_deleted_on_exit(out)) out.mutable_restart()->clear_when();
   for (const auto& setting : model::vm_settings())
-    if (setting.like != model::copying::copied)
-      model::clear_field(out, model::field_path{setting.field});
+    if (setting.like != model::copying::copied) model::clear_field(out, setting.path());
   for (auto& nic : *out.mutable_nics()) nic.clear_address6();
   return out;
 }

@@ -231,7 +231,7 @@ checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_kind what) 
       spec.add_nics();
   for (const auto& setting : model::vm_settings()) {
     if (auto ok = check_flags_of(i, setting); !ok) return ok;
-    if (i.has(setting.clear.flag)) model::clear_field(spec, model::field_path{setting.field});
+    if (i.has(setting.clear.flag)) model::clear_field(spec, setting.path());
     if (!i.has(setting.flag)) continue;
     for (const auto& field : setting.reset_fields()) model::clear_field(spec, field);
     if (auto ok = parse_setting(i, setting, spec); !ok) return ok;

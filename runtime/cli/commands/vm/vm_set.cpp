@@ -42,7 +42,7 @@ checked mark_changes(const invocation& i, pb::VmSet& set) {
     if (auto ok = parse_removals(i, setting, removed); !ok) return ok;
     if (!i.has(setting.clear.flag) && !(i.has(setting.flag) && setting.is_replaced_by_number()))
       continue;
-    mark_replaced(model::field_path{setting.field}, set);
+    mark_replaced(setting.path(), set);
     for (const auto& field : setting.reset_fields()) mark_replaced(field, set);
   }
   set.set_replaces_env(i.has("--no-environment"));

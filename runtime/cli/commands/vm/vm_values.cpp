@@ -108,7 +108,7 @@ tl::expected<std::string, error> text_of_value(const invocation& i, const vm_set
 }
 
 checked put_texts(const invocation& i, const vm_setting& setting, pb::VmSpec& spec) {
-  const model::field_path path{setting.field};
+  const auto& path = setting.path();
   model::clear_field(spec, path);
   std::unordered_set<std::string_view> vms;
   for (const auto& value : i.values(setting.flag)) {
@@ -157,8 +157,8 @@ checked put_health_check(std::string_view text, pb::HealthCheck& check) {
 // ---------------------------------------------------------------- labels
 
 label_pairs& pairs_of(const vm_setting& setting, pb::VmSpec& spec) {
-  return model::field_path{setting.field}.is_nested() ? *spec.mutable_process()->mutable_env()
-                                                      : *spec.mutable_labels();
+  return setting.path().is_nested() ? *spec.mutable_process()->mutable_env()
+                                    : *spec.mutable_labels();
 }
 
 /// Parses KEY=VALUE values into `to`, overwriting entries that have the same key.
@@ -295,7 +295,7 @@ checked build::parse_setting(const invocation& i, const vm_setting& setting, pb:
     case syntax::choice:
     case syntax::node:
       return number_of(i, setting).map([&](std::uint64_t n) {
-        model::set_number(spec, model::field_path{setting.field}, n);
+        model::set_number(spec, setting.path(), n);
       });
     case syntax::text:
     case syntax::name:

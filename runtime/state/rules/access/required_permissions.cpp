@@ -130,7 +130,7 @@ void authorize_settings(const pb::VmSpec& spec, permission_check& j) {
       if (needs.role != role) continue;
       if (needs.applies != nullptr && needs.applies(spec))
         j.require(role, everywhere, std::string{setting.flag} + " " + std::string{needs.condition});
-      if (needs.applies == nullptr && model::is_set(spec, model::field_path{setting.field}))
+      if (needs.applies == nullptr && model::is_set(spec, setting.path()))
         j.require(role, everywhere, setting.flag);
     }
 }

@@ -116,7 +116,7 @@ void change_command(spec& to, const pb::VmSet& request) {
 /// Replaces the fields of the spec itself that the request lists.
 void replace_listed(spec& to, const pb::VmSet& request) {
   for (const auto& setting : model::vm_settings()) {
-    const model::field_path path{setting.field};
+    const auto& path = setting.path();
     if (!path.is_nested() && has_field(request.fields(), path.field->number()) &&
         setting.is_replaced_by_number())
       model::copy_field(to, request.spec(), path.field);

@@ -21,7 +21,7 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 
 std::vector<std::string> values_of(const vm_setting& s, const pb::VmSpec& spec) {
-  return values_at(spec, field_path{s.field});
+  return values_at(spec, s.path());
 }
 
 TEST(vm_settings, every_field_of_the_spec_has_a_row) {
