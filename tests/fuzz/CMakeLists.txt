@@ -1,5 +1,6 @@
 # Fuzz targets (libFuzzer), one per decoder; README.md lists what each one checks. They are built only in the asan
-# profile, because they need clang and a fuzzer finds little without sanitizers.
+# profile, because they need clang and a fuzzer finds little without sanitizers. In the other profiles, their sources
+# form a library that is not built by default, so that scripts/tidy checks them.
 set(fuzzable OFF)
 if(BLIXARD_PROFILE STREQUAL asan)
   set(fuzzable ON)
@@ -8,6 +9,9 @@ endif()
 if(fuzzable)
   add_library(blixard_fuzz STATIC fuzz.cpp)
   blixard_precompile(blixard_fuzz_pch OPTIONS -fsanitize=fuzzer-no-link)
+else()
+  add_library(blixard_fuzz OBJECT EXCLUDE_FROM_ALL fuzz.cpp)
+  blixard_use_precompiled(blixard_fuzz)
 endif()
 
 # blixard_fuzz(NAME DECODER PATTERN ... [ALONE FILE ...] LINK lib ... RUNS n) builds NAME_fuzz.cpp. The decoder's
@@ -33,6 +37,8 @@ function(blixard_fuzz name)
   endforeach()
   blixard_claim(target ${name}_fuzz.cpp)
   if(NOT fuzzable)
+    target_sources(blixard_fuzz PRIVATE ${target})
+    target_link_libraries(blixard_fuzz PRIVATE ${arg_LINK})
     return()
   endif()
   file(CONFIGURE OUTPUT with_${name}.cpp CONTENT "${decoder}" @ONLY)
