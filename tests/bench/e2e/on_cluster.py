@@ -16,12 +16,15 @@ if TYPE_CHECKING:
     from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 
+def absolute(path: str) -> str:
+    return str(pathlib.Path(path).resolve())
+
+
 def parser_of(doc: str, smoke: str, quick: str | None = None) -> argparse.ArgumentParser:
     """Returns a parser with the common flags. `smoke` and `quick` describe what those flags reduce the benchmark to."""
     parser = argparse.ArgumentParser(description=doc.splitlines()[0])
-    parser.add_argument("--bin", required=True, help="the program blixard",
-                        type=lambda path: str(pathlib.Path(path).resolve()))
-    parser.add_argument("--dir", default=None, help="directory for temporary data [$TMPDIR, /tmp]")
+    parser.add_argument("--bin", required=True, type=absolute, help="the program blixard")
+    parser.add_argument("--dir", default=None, type=absolute, help="directory for temporary data [$TMPDIR, /tmp]")
     if quick:
         parser.add_argument("--quick", action="store_true", help=quick)
     parser.add_argument("--smoke", action="store_true", help=f"only check that the benchmark works: {smoke}")
