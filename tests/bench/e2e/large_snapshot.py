@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
-"""Measures whether sending a 1 GiB snapshot to a new member delays the leader's heartbeats.
+"""Measures whether sending a snapshot of the largest state to a new member delays the leader's heartbeats.
 
     large_snapshot.py --bin BLIXARD [--mebibytes N] [--smoke] [--json FILE]
 
-Two nodes store N values of 1 MiB (random letters, which zstd compresses to about 60 %). A third node then joins and
-receives a snapshot. There is no other load, so followers receive only heartbeats (every 50 ms) and the snapshot. The
-result is blixard_raft_heartbeat_gap_seconds during the transfer, on the existing follower and on the receiver. The
-histogram has two buckets per doubling, and the bucket's upper bound is reported. At full size the benchmark takes
-several minutes and about 12 GiB of memory, so scripts/bench does not run it.
+Two nodes store up to N values of 1 MiB (random letters, which zstd compresses to about 60 %); by default they reach
+the state's limit of 1 GiB. A third node then joins and receives a snapshot. There is no other load, so followers
+receive only heartbeats (every 50 ms) and the snapshot. The result is blixard_raft_heartbeat_gap_seconds during the
+transfer, on the existing follower and on the receiver. The histogram has two buckets per doubling, and the bucket's
+upper bound is reported. At full size the benchmark takes several minutes and much memory, so scripts/bench does not run
+it.
 
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
@@ -97,7 +98,7 @@ def print_report(report: Report) -> None:
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "20 MiB")
     parser.add_argument("--mebibytes", type=int, default=1950,
-                        help="size of the values; the snapshot is a little over half as large [1950]")
+                        help="total size of the values, of which at most 1 GiB is stored [1950]")
     options = parser.parse_args(arguments)
     options.mebibytes = 20 if options.smoke else options.mebibytes
     return options
