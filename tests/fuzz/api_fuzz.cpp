@@ -43,11 +43,8 @@ std::vector<std::string> examples() {
   const std::string vm_create(1, '\0');
   return {vm_create + R"({"name":"a","vcpus":2,"label":["a=b"],"ssh_key":"x","dry_run":true})",
           vm_create + "name=a&label=a%3Db&user_data=%23!&fields=a,b&wait=running",
-          "\x02{\"name\":[\"a\",\"b\"],\"force\":true}",
-          "\x01"
-          "a=b; __Host-blixard=blx1aaaa",
-          "\x01\x82\x83"
-          "maskabc"};
+          "\x02{\"name\":[\"a\",\"b\"],\"force\":true}", "\001a=b; __Host-blixard=blx1aaaa",
+          "\x01\x82\x83maskabc"};
 }
 
 }  // namespace blixard::fuzz

@@ -74,13 +74,17 @@ std::vector<std::string> examples() {
       "\n"
       R"({"op":"report","node":1,"peer":2,"what":"unreachable"})"
       "\n";
+  const std::string committed =
+      R"({"op":"unit","fn":"committed","cfg":[1,2,3],"acked":{"1":12,"2":5}})"
+      "\n";
+  const std::string conf =
+      R"({"op":"unit","fn":"conf","kind":"enter","conf":{"voters":[1,2]},"changes":[]})"
+      "\n";
   return {start + lead,
           start + follow,
           start + lead + changes,
-          R"({"op":"unit","fn":"committed","cfg":[1,2,3],"acked":{"1":12,"2":5}})"
-          "\n",
-          R"({"op":"unit","fn":"conf","kind":"enter","conf":{"voters":[1,2]},"changes":[]})"
-          "\n",
+          committed,
+          conf,
           start + R"({"op":"step","node":1,"msg":{"type":"snapshot","from":2,"to":1,"term":3,)"
                   R"("snapshot":{"index":9,"term":2,"conf":{"voters":[1,2]},"data":"S"}}})"
                   "\n"};

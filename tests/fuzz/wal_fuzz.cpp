@@ -116,7 +116,7 @@ std::vector<std::string> examples() {
   // The third example has two valid records, with indexes 1 and 2 in term 1.
   const std::string record = "\x04\1data\0\1\1"s;
   return {"\0\1\0\0\x40\2"s, "\0\1\3\1\0\2\0\1"s,
-          "\1\0\0\0\0\0"s + record + "\1\1\0\0\0" + record + "\2\1\0\0\0"};
+          "\1\0\0\0\0\0"s + record + "\1\1\0\0\0"s + record + "\2\1\0\0\0"s};
 }
 
 }  // namespace blixard::fuzz
