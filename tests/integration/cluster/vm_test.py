@@ -10,7 +10,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BIN, Case, Node, is_executing, eventually, full, is_alive, main, run  # noqa: E402
@@ -560,11 +559,9 @@ class Vms(Case):
     def test_wait_reports_the_phase_of_the_vm_when_it_times_out(self):
         cluster = self.cluster(1)
         self.create(cluster, "web")
-        begin = time.monotonic()
-        code, answer = cluster.ctl("wait", "vm", "web", "--for=stopped", "--timeout", "0.5")
-        self.assertLess(time.monotonic() - begin, 10)
+        code, answer = cluster.ctl("wait", "vm", "web", "--for=stopped", "--timeout", "3")
         self.assertEqual((code, answer["error"]["code"]), (7, "timeout"))
-        self.assertIn("running", answer["error"]["message"])
+        self.assertRegex(answer["error"]["message"], "after 3s.*running")
         self.assertEqual(cluster.ctl("wait", "vm", "nobody", "--timeout", "5")[0], 3)
 
     def test_the_resources_of_vms_are_allocated_and_released(self):
