@@ -122,7 +122,7 @@ struct vm_setting {
   undo_flag clear = {};   // resets the field
   undo_flag remove = {};  // removes items from the list
 
-  /// Returns `field`, which is looked up only once. Valid only for a row of `vm_settings()`.
+  /// Returns the resolved path of `field`. Call it on a row of `vm_settings()`, not on a copy.
   [[nodiscard]] const field_path& path() const;
   /// Returns the parameter's name in the HTTP API.
   [[nodiscard]] std::string api_name() const;
