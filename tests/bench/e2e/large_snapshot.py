@@ -50,7 +50,7 @@ def p999(before: dict[float, float], after: dict[float, float]) -> tuple[float, 
 
 
 def fill(options: argparse.Namespace, cluster: Cluster) -> None:
-    """Writes random keys until about 90 % of them have a value."""
+    """Writes random keys until about 90 % of them have a value, or the state is full."""
     leader = cluster.leader()
     written, writes = 0, options.mebibytes * 5 // 2
     while written < writes:
@@ -98,7 +98,7 @@ def print_report(report: Report) -> None:
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "20 MiB")
     parser.add_argument("--mebibytes", type=int, default=1950,
-                        help="total size of the values, of which at most 1 GiB is stored [1950]")
+                        help="total size of the values; the default is more than the state holds [1950]")
     options = parser.parse_args(arguments)
     options.mebibytes = 20 if options.smoke else options.mebibytes
     return options
