@@ -7,8 +7,8 @@ Two nodes store up to N values of 1 MiB (random letters, which zstd compresses t
 the state's limit of 1 GiB. A third node then joins and receives a snapshot. There is no other load, so followers
 receive only heartbeats (every 50 ms) and the snapshot. The result is blixard_raft_heartbeat_gap_seconds during the
 transfer, on the existing follower and on the receiver. The histogram has two buckets per doubling, and the bucket's
-upper bound is reported. At full size the benchmark takes several minutes and much memory, so scripts/bench does not run
-it.
+upper bound is reported. At full size the benchmark takes several minutes, and each node holds the whole state in
+memory, so scripts/bench does not run it.
 
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
