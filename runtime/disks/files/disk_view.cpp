@@ -1,4 +1,4 @@
-// The NBD client sends one read at a time:
+// The NBD client uses simple replies:
 // https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md
 #include "runtime/disks/files/disk_view.hpp"
 
@@ -26,6 +26,8 @@ namespace {
 using view_result = tl::expected<void, error>;
 
 constexpr std::uint64_t view_range_bytes = replication::range_bytes;
+/// The unit in which QEMU's copy-before-write filter saves old data.
+constexpr std::uint64_t export_cluster_bytes = 64 * std::uint64_t{1024};
 /// A clone blocks the guest's I/O on the file, so it is made in steps of 16 MiB.
 constexpr std::uint32_t clone_step_ranges = 256;
 constexpr int cancel_check_ms = 100;
@@ -44,6 +46,13 @@ tl::unexpected<error> view_cancelled() {
 
 tl::unexpected<error> export_closed() {
   return tl::unexpected(make_error(errc::connection_lost, "its QEMU has exited"));
+}
+
+tl::unexpected<error> old_data_lost() {
+  return tl::unexpected(make_error(
+      errc::internal,
+      "the snapshot was not copied: the disk cannot be read, or its old data could not be saved "
+      "before the guest overwrote it"));
 }
 
 }  // namespace
@@ -152,22 +161,36 @@ view_result disk_view::receive(std::span<std::byte> into) {
   return {};
 }
 
+/// Sends one request for each range. QEMU 7.2 answers from the live disk if a read begins in an
+/// overwritten cluster and continues into an untouched one, because its hbitmap_status() reports
+/// such a run as clean. Its block status has the same fault, so that must not be used either.
 view_result disk_view::read_export(std::uint64_t offset, std::span<std::byte> into) {
   constexpr std::uint64_t request_magic = 0x25609513;
   constexpr std::uint64_t reply_magic = 0x67446698;
-  // The flags, the command (read) and the handle are all zero.
-  const auto request = in_network_order(request_magic, 4) + std::string(12, '\0') +
-                       in_network_order(offset, 8) + in_network_order(into.size(), 4);
-  const auto success = in_network_order(reply_magic, 4) + std::string(12, '\0');
-  std::array<std::byte, 16> reply{};
-  auto replied =
-      connect().and_then([&] { return send(request); }).and_then([&] { return receive(reply); });
-  if (!replied) return replied;
-  if (std::memcmp(reply.data(), success.data(), reply.size()) == 0) return receive(into);
-  return tl::unexpected(make_error(
-      errc::internal,
-      "the snapshot was not copied: the disk cannot be read, or its old data could not be saved "
-      "before the guest overwrote it"));
+  static_assert(view_range_bytes == export_cluster_bytes && read_max_ranges <= UINT8_MAX);
+  std::string requests;
+  std::array<std::span<std::byte>, read_max_ranges> awaited{};  // by handle
+  std::size_t count = 0;
+  for (std::size_t at = 0; at < into.size(); at += view_range_bytes, ++count) {
+    awaited.at(count) = into.subspan(at, std::min(view_range_bytes, into.size() - at));
+    // The flags and the command (read) are zero.
+    requests += in_network_order(request_magic, 4) + in_network_order(0, 4) +
+                in_network_order(count, 8) + in_network_order(offset + at, 8) +
+                in_network_order(awaited.at(count).size(), 4);
+  }
+  // All but the last byte, which is the handle. The replies arrive in any order.
+  const auto success = in_network_order(reply_magic, 4) + std::string(11, '\0');
+  auto done = connect().and_then([&] { return send(requests); });
+  for (std::array<std::byte, 16> reply{}; done && count != 0; --count)
+    done = receive(reply).and_then([&]() -> view_result {
+      const auto handle = std::to_integer<std::size_t>(reply.back());
+      if (std::memcmp(reply.data(), success.data(), success.size()) != 0 ||
+          handle >= awaited.size() || awaited[handle].empty())
+        return old_data_lost();
+      return receive(std::exchange(awaited[handle], {}));
+    });
+  if (!done) export_.reset();  // a later read must not get the outstanding replies
+  return done;
 }
 
 tl::expected<std::span<const std::byte>, error> disk_view::read(replication::range_run ranges) {

@@ -58,7 +58,8 @@ struct scripted_qemu {
   std::string& drive_of(const json& a) { return drives.at(a["path"] == "/disk/1" ? 1 : 0); }
 };
 
-/// QEMU's NBD server. Every view consists of the letter v, so a copy shows what it has read.
+/// QEMU's NBD server. Every view consists of the letter v, so a copy shows what it has read. Like
+/// QEMU 7.2, it answers a read of several clusters with other data, and reorders its replies.
 class fake_views {
  public:
   explicit fake_views(const std::string& directory)
@@ -81,12 +82,17 @@ class fake_views {
     send(std::string(18, 'g'));
     if (::recv(client.get(), in.data(), in.size(), 0) <= 0) return;
     send(std::string(10, 's'));
-    while (::recv(client.get(), in.data(), 28, MSG_WAITALL) == 28) {
+    for (std::string replies; ::recv(client.get(), in.data(), 28, MSG_WAITALL) == 28;) {
       std::uint32_t length = 0;
       std::memcpy(&length, &in[24], sizeof length);
-      auto reply = "\x67\x44\x66\x98" + std::string(12, '\0');
+      length = be32toh(length);
+      auto reply = "\x67\x44\x66\x98" + std::string(4, '\0') + std::string(&in[8], 8);
       reply[7] = is_broken ? 1 : 0;
-      send(is_broken ? reply : reply + std::string(be32toh(length), 'v'));
+      if (!is_broken) reply.append(length, length > 64 * limits::KiB ? 'n' : 'v');
+      if (!is_broken) reply.back() = in[21];  // the number of the cluster
+      replies.insert(0, reply);
+      if (pollfd more{client.get(), POLLIN, 0}; ::poll(&more, 1, 0) == 0)
+        send(std::exchange(replies, {}));
     }
   }
   unique_fd listener_;
@@ -368,6 +374,21 @@ TEST_F(snapshots, read_only_the_extents_that_hold_data_or_that_the_guest_has_fre
   ASSERT_EQ(::stat(file.c_str(), &info), 0);
   EXPECT_EQ(static_cast<std::uint64_t>(info.st_size), disk_bytes);
   EXPECT_LT(info.st_blocks * 512, 1 << 20);
+}
+
+TEST_F(snapshots, read_each_cluster_separately_and_put_every_reply_in_its_place) {
+  constexpr std::uint64_t cluster = 64 * limits::KiB;
+  disk_bytes = 20 * cluster + 512;
+  for (std::uint64_t at = 0; at < disk_bytes; at += cluster) write_byte(vm_dir / "data", at);
+  const auto s = make(1);
+  start(*s);
+  run_until_result(*s);
+  ASSERT_TRUE(copy());
+  for (std::uint64_t at = 0; at < disk_bytes; at += cluster) {
+    EXPECT_EQ(byte_at(vm_dir / "copy", at), 'v');
+    EXPECT_EQ(byte_at(vm_dir / "copy", std::min(at + cluster, disk_bytes) - 1),
+              static_cast<char>(at / cluster));
+  }
 }
 
 TEST_F(snapshots, a_copy_fails_if_qemu_cannot_read_the_old_data) {
