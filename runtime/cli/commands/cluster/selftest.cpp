@@ -13,6 +13,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/hotpaths.hpp"
+#include "runtime/cli/commands/cluster/selftest_writer.hpp"
 #include "runtime/cli/core/node_names.hpp"
 
 namespace blixard::cli {
@@ -68,7 +69,7 @@ struct verdict {
 
 struct tested_node {
   pb::Node info;
-  std::string vm = {};  // empty until the test has tried to create it
+  std::string vm = {};  // empty unless it was created
   std::string address = {};
   std::string boot_id = {};  // empty unless the guest has booted
   bool has_kvm = false;
@@ -146,10 +147,10 @@ class selftest {
     return ask(std::move(line), how);
   }
 
-  /// Runs a shell script in the node's guest, and returns its output.
-  tl::expected<std::string, error> in_guest(const tested_node& node, const char* script,
+  /// Runs a shell script in the VM's guest, and returns its output.
+  tl::expected<std::string, error> in_guest(const std::string& vm, const char* script,
                                             const words& arguments = {}) {
-    words line{"vm", "exec", node.vm, "--", "sh", "-c", script};
+    words line{"vm", "exec", vm, "--", "sh", "-c", script};
     line.insert(line.end(), arguments.begin(), arguments.end());
     const auto got = act(std::move(line));
     if (!got) return tl::unexpected(got.error());
@@ -212,6 +213,20 @@ class selftest {
                            "install qemu-system-x86, and restart the node");
   }
 
+  answer create(const tested_node& node, const std::string& vm, const words& flags) {
+    auto line = split_words("vm create " + vm + " --node " + node.id() +
+                            " --backend qemu --memory 192M --disk 16M --append quiet --priority 0 "
+                            "--restart never --ttl " +
+                            std::to_string(15 + 2 * nodes_.size()) + "m")
+                    .value();
+    if (const auto network = inv_.value("--network"))
+      line.insert(line.end(), {"--network", *network});
+    line.insert(line.end(), flags.begin(), flags.end());
+    auto created = act(std::move(line), mode::to_the_end);
+    if (created || outcome_of(created.error().code) != outcome::fail) vms_.push_back(vm);
+    return created;
+  }
+
   void create_vm(tested_node& node) {
     current_ = node.info.id();
     if (const auto obstacle = obstacle_to_booting(node)) {
@@ -219,41 +234,42 @@ class selftest {
       return;
     }
     if (runner_.is_interrupted()) return;
-    node.vm = prefix_ + node.id();
-    auto line = split_words("vm create " + node.vm + " --node " + node.id() +
-                            " --backend qemu --memory 192M --disk 16M --append quiet --priority 0 "
-                            "--restart never --ttl " +
-                            std::to_string(15 + 2 * nodes_.size()) + "m")
-                    .value();
-    if (const auto network = inv_.value("--network"))
-      line.insert(line.end(), {"--network", *network});
-    auto created = act(std::move(line), mode::to_the_end);
-    if (created) return;
+    auto created = create(node, prefix_ + node.id(), {});
+    if (created) {
+      node.vm = prefix_ + node.id();
+      return;
+    }
     auto& why = created.error();
-    if (outcome_of(why.code) == outcome::fail) node.vm.clear();
     if (why.code == errc::permission_denied)
       why.hint = "name a tenant of which you are an operator with --tenant";
     node.checks.emplace_back("boot", failure_of(node, why));
   }
 
+  /// Deletes the VMs from vms_[first] on, and forgets them if that succeeds.
+  tl::expected<void, error> delete_vms(std::size_t first) {
+    tl::expected<void, error> out;
+    for (auto i = first; i < vms_.size(); ++i) remove({"vm", "delete", vms_[i], "--now"}, out);
+    for (auto i = first; i < vms_.size() && out; ++i)
+      remove({"wait", "vm", vms_[i], "--for", "deleted"}, out);
+    if (out) vms_.resize(first);
+    return out;
+  }
+
+  void remove(words line, tl::expected<void, error>& outcome) {
+    const auto got = act(std::move(line), mode::to_the_end);
+    if (!got && got.error().code != errc::not_found) outcome = tl::unexpected(got.error());
+  }
+
   /// Also deletes the snapshots that a killed test has left; they have no TTL.
   tl::expected<void, error> clean_up() {
     runner_.show_progress("deleting the test VMs");
-    tl::expected<void, error> out;
-    const auto remove = [&](words line) {
-      const auto got = act(std::move(line), mode::to_the_end);
-      if (!got && got.error().code != errc::not_found) out = tl::unexpected(got.error());
-    };
-    for (const auto& node : nodes_)
-      if (!node.vm.empty()) remove({"vm", "delete", node.vm, "--now"});
-    for (const auto& node : nodes_)
-      if (!node.vm.empty() && out) remove({"wait", "vm", node.vm, "--for", "deleted"});
+    auto out = delete_vms(0);
     const auto listed = ask({"snapshot", "list"}, mode::to_the_end).value_or(pb::Answer{});
     for (const auto& image : listed.images().items())
       if (const auto& of = image.source(); of.tenant() == tenant_ && of.vm_deleted() &&
                                            of.vm().starts_with(test_vm_prefix) &&
                                            image.name().ends_with("@selftest"))
-        remove({"snapshot", "delete", of.vm() + "@selftest"});
+        remove({"snapshot", "delete", of.vm() + "@selftest"}, out);
     return out;
   }
 
@@ -331,7 +347,7 @@ class selftest {
   verdict boot(tested_node& node) {
     const auto output = act({"wait", "vm", node.vm}).and_then([&](const pb::Answer& shown) {
       node.has_kvm = shown.vm().accelerator() == "kvm";
-      return in_guest(node, setup_script).map([&](std::string id) {
+      return in_guest(node.vm, setup_script).map([&](std::string id) {
         node.address = shown.vm().nics().empty() ? "none" : shown.vm().nics(0).address();
         return id;
       });
@@ -355,7 +371,7 @@ class selftest {
     words arguments{header_bytes};
     for (const auto& other : nodes_)
       if (&other != &node && !other.address.empty()) arguments.push_back(other.address);
-    const auto silent = in_guest(node, ping_script, arguments);
+    const auto silent = in_guest(node.vm, ping_script, arguments);
     if (!silent) return failure_of(node, silent.error());
     name_list names;
     for (const auto& other : nodes_)
@@ -386,7 +402,9 @@ class selftest {
   tl::expected<bool, error> resolves(const tested_node& node, const std::string& name) {
     constexpr const char* script =
         R"(nslookup -type=a "$0" 2>&1 | grep -A1 ^Name: | grep ^Address; true)";
-    return in_guest(node, script, {name}).map([](const std::string& out) { return !out.empty(); });
+    return in_guest(node.vm, script, {name}).map([](const std::string& out) {
+      return !out.empty();
+    });
   }
 
   verdict dns(tested_node& node) {
@@ -410,7 +428,7 @@ class selftest {
   verdict speed(tested_node& node) {
     if (!has_passed(node, "mtu")) return verdict::skipped("this needs a test VM within reach");
     const auto& other = *next_after(node);
-    const auto output = in_guest(node, speed_script, {other.address});
+    const auto output = in_guest(node.vm, speed_script, {other.address});
     if (!output) return failure_of(node, output.error());
     std::array<double, 2> seconds{};
     std::array<double, 2> bytes{};
@@ -443,18 +461,68 @@ class selftest {
     return compared ? verdict{} : failure_of(node, compared.error());
   }
 
+  /// Takes a snapshot while the guest writes, and reads it in a clone. `flags` select the pool.
+  /// Returns what is wrong with the snapshot's content, or an empty string.
+  tl::expected<std::string, error> fault_of_snapshot(const tested_node& node, const std::string& vm,
+                                                     words flags) {
+    const auto before = in_guest(vm, selftest_writer::start_script);
+    if (!before) return before;
+    const auto name = vm + "@selftest";
+    const auto clone = vm + "-clone";
+    const auto taken = act({"snapshot", "create", name}, mode::to_the_end);
+    const auto stopped = in_guest(vm, selftest_writer::stop_script);
+    if (!taken) return tl::unexpected(taken.error());
+    flags.insert(flags.end(), {"--image", name, "--replicas", "1"});
+    const auto others = vms_.size();
+    auto after =
+        stopped.and_then([&](const auto&) { return create(node, clone, flags); })
+            .and_then([&](const auto&) {
+              return act({"wait", "vm", clone});
+            })
+            .and_then([&](const auto&) { return in_guest(clone, selftest_writer::read_script); });
+    auto deleted = delete_vms(others);
+    if (deleted) remove({"snapshot", "delete", name}, deleted);
+    if (after && !deleted) return tl::unexpected(deleted.error());
+    return after.map(
+        [&](const std::string& read) { return selftest_writer::fault_in(*before, read); });
+  }
+
+  /// Any pool but the default one gets a VM of its own.
+  verdict snapshot_in_pool(const tested_node& node, const std::string& pool, int number) {
+    const bool is_default = pool.empty();
+    const auto vm = is_default ? node.vm : node.vm + "-pool" + std::to_string(number);
+    const auto flags = is_default ? words{} : words{"--pool", pool};
+    const auto others = vms_.size();
+    const auto booted = is_default ? answer{} : create(node, vm, flags).and_then([&](const auto&) {
+      return act({"wait", "vm", vm});
+    });
+    const auto fault =
+        booted.and_then([&](const auto&) { return fault_of_snapshot(node, vm, flags); });
+    (void)delete_vms(others);  // clean_up() tries again, and reports a failure
+    if (fault && fault->empty()) return {};
+    auto out = !fault
+                   ? failure_of(node, fault.error())
+                   : verdict::failed(
+                         "a snapshot of a writing guest " + *fault,
+                         "update Blixard on node " + node.id() +
+                             "; until this check passes, stop its VMs for snapshots and backups");
+    if (!is_default) out.detail = "pool " + pool + ": " + out.detail;
+    return out;
+  }
+
   verdict snapshot(tested_node& node) {
-    const auto taken = act({"snapshot", "create", node.vm + "@selftest"}, mode::to_the_end);
-    if (!taken) return failure_of(node, taken.error());
-    const auto deleted = act({"snapshot", "delete", node.vm + "@selftest"}, mode::to_the_end);
-    return deleted ? verdict{} : failure_of(node, deleted.error());
+    auto out = snapshot_in_pool(node, {}, 0);
+    for (int number = 0; const auto& pool : node.info.pools())
+      if (out.is_passed() && !pool.name().empty())
+        out = snapshot_in_pool(node, pool.name(), ++number);
+    return out;
   }
 
   /// Runs the commands, and checks that the guest has kept its memory and its disk.
   verdict guest_survives(tested_node& node, std::initializer_list<words> commands) {
     for (const auto& line : commands)
       if (const auto done = act(line); !done) return failure_of(node, done.error());
-    const auto id = in_guest(node, identity_script);
+    const auto id = in_guest(node.vm, identity_script);
     if (!id) return failure_of(node, id.error());
     if (*id == node.boot_id) return {};
     const bool has_rebooted = !id->ends_with(node.boot_id);
@@ -553,6 +621,7 @@ class selftest {
   const std::string timeout_ = inv_.value("--timeout").value_or("120");
   std::int64_t timeout_ms_ = 0;
   std::vector<tested_node> nodes_;
+  words vms_;                  // that may exist
   std::size_t vm_nodes_ = 0;   // how many nodes of the whole cluster accept guests
   std::uint64_t current_ = 0;  // the node that is being tested
 };

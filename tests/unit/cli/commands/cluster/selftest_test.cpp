@@ -32,8 +32,8 @@ class selftest_cluster final : public command_runner {
     ++commands;
     const auto topic = topic_of(command);
     const std::string name{command.arg(0)};
-    const bool is_second = name.ends_with("-2") || name.ends_with("-2@selftest") ||
-                           command.value("--node") == "2" || name.empty();
+    const bool is_second =
+        name.find("-2") != std::string::npos || command.value("--node") == "2" || name.empty();
     pb::Answer answer;
     const auto text =
         is_second && faults.contains(topic) ? faults[topic] : healthy(topic, is_second);
@@ -63,6 +63,10 @@ class selftest_cluster final : public command_runner {
     };
     if (has("ping")) return command.args[4] == "0" ? "small ping" : "large ping";
     if (has("nslookup")) return command.args[4] == "example.org" ? "outside name" : "VM name";
+    if (has("put 30720")) return "writer";
+    if (has("skip=30720"))
+      return command.args[0].ends_with("pool1-clone") ? "pool's clone" : "clone";
+    if (has("touch")) return "stop writer";
     return has("rx_bytes") ? "transfer" : has("of=/dev/vda") ? "setup" : "identity";
   }
 
@@ -70,12 +74,16 @@ class selftest_cluster final : public command_runner {
     const std::string node = "state: NODE_READY incarnation: 1 backends: BACKEND_QEMU";
     const std::string replica = "copies { state: COPY_IN_SYNC }";
     const std::map<std::string, std::string> answers{
-        {"node list", "nodes { nodes { id: 1 " + node + " } nodes { id: 2 " + node + " } }"},
+        {"node list", "nodes { nodes { id: 1 " + node + " } nodes { id: 2 " + node +
+                          " pools {} pools { name: 'ssd' } } }"},
         {"wait vm", std::string{"vm { accelerator: 'kvm' nics { address: '10.77.0."} +
                         (is_second ? "2" : "1") + "' } }"},
         {"vm show", "vm { disks { " + replica + replica + " } }"},
         {"setup", "guest_output { out: 'id' }"},
         {"identity", "guest_output { out: 'id' }"},
+        {"writer", "guest_output { out: '1 1 sum -' }"},
+        {"clone", "guest_output { out: '8 7 sum -' }"},
+        {"pool's clone", "guest_output { out: '7 7 sum -' }"},
         {"VM name", "guest_output { out: 'Address' }"},
         {"outside name", "guest_output { out: 'Address' }"},
         {"transfer", "guest_output { out: '5.0 0 7.0 209715200' }"},
@@ -146,6 +154,14 @@ TEST(selftest, each_fault_fails_its_check_and_no_other) {
             "replica: the disk's replica did not get in sync"},
            {"disk verify", refused, "replica: refused"},
            {"snapshot create", refused, "snapshot: refused"},
+           {"clone", "guest_output { out: '9 7 sum -' }",
+            "snapshot: a snapshot of a writing guest mixes data from different moments"},
+           {"pool's clone", "guest_output { out: '6 7 sum -' }",
+            "snapshot: pool ssd: a snapshot of a writing guest mixes data from different moments"},
+           {"clone", "guest_output { out: '7 7 other -' }",
+            "snapshot: a snapshot of a writing guest lacks data that the guest had written before"},
+           {"clone", "guest_output { out: '0 0 sum -' }",
+            "snapshot: a snapshot of a writing guest lacks data that the guest had written before"},
            {"vm suspend", refused, "resume: refused"},
            {"identity", "guest_output { out: 'new' }", "resume: the guest lost its memory"},
            {"identity", "guest_output { out: 'lost its disk id' }",
