@@ -89,12 +89,18 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
   if (!service->set_current_run(run->id(), policies.is_cancelled(*run))) return;
   blixard::backups::assignment work;
   work.run = *run;
+  machine.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
+    const auto& version = n.info->version();
+    work.has_other_versions = !n.info->removed() && !version.empty() && version != self->version();
+    return !work.has_other_versions;
+  });
   if (const auto* target = policies.target(run->url())) work.target = *target;
   if (const auto vm = machine.vm(vm_id{run->vm_id()})) {
     work.vm = *vm;
     work.networks = policies.networks_of(*vm);
     work.rules = policies.rules_of(*vm);
     work.services = policies.services_of(*vm);
+    work.test = policies.last_test(vm->id(), run->url());
   }
   if (run->vm_id() == 0)
     work.save_state = [view = std::make_shared<state::snapshot_view>(machine.view()), &info](
@@ -122,8 +128,11 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
   };
   if (const auto vm = request.has_list()      ? find_vm(request.list())
                       : request.has_protect() ? find_vm(request.protect())
-                                              : find_vm(request.remove()))
+                                              : find_vm(request.remove())) {
     known.vm_id = vm->id();
+    for (const auto& target : machine.policies().targets())
+      known.tests[target.url()] = machine.policies().last_test(vm->id(), target.url());
+  }
   auto report =
       info.backup_service == nullptr
           ? tl::unexpected(make_error(errc::unsupported, "this node does not run backups"))

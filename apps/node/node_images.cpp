@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "actors/host/images.hpp"
+#include "apps/version.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard::apps {
@@ -16,6 +17,7 @@ std::unique_ptr<images::image_store> make_image_store(const node_config& config,
                                                       images::image_store::settings s) {
   s.data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string();
   s.self = config.id;
+  s.version = version;
   s.propose = [&to](pb::Command c, std::function<void(const pb::Answer&)> done) {
     caf::anon_send(
         to.images,

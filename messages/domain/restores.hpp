@@ -29,6 +29,16 @@ inline constexpr std::size_t expect_bytes = 200;
          options.expect().size() <= test_limits::expect_bytes;
 }
 
+/// Returns true if the test could not read its backup, and no backup has followed that verdict.
+/// `newest` is the last good backup in the repository. A guest that does not boot has a reason code
+/// of its own, and says nothing about the repository.
+[[nodiscard]] inline bool has_damage_since(const pb::BackupTest& test,
+                                           const pb::StoredBackup& newest) noexcept {
+  return test.verdict() == pb::BackupTest::FAILED && test.why().code() == pb::Why::SAID &&
+         test.taken_ms() != 0 && newest.good() &&
+         (test.taken_ms() == newest.taken_ms() || test.time_ms() >= newest.taken_ms());
+}
+
 /// Returns the name of the VM that gets the backup.
 [[nodiscard]] inline const std::string& target_vm_of(const pb::BackupFetch& fetch) noexcept {
   if (fetch.has_attach()) return fetch.attach().vm();

@@ -34,6 +34,7 @@ struct dated {
   std::uint32_t date = 0;  // YYYYMMDD
   std::int64_t taken_ms = 0;
   bool is_asked = false;
+  bool is_suspect = false;  // messages/domain/provenance.hpp
 };
 
 [[nodiscard]] constexpr std::chrono::year_month_day day_of(std::uint32_t date) noexcept {
@@ -128,6 +129,26 @@ class retention_filter {
     if (good.size() - i <= rules.last()) stays[i] = true;
   }
   std::erase_if(out, [&](std::size_t i) { return stays[i]; });
+  return out;
+}
+
+/// Like to_expire(), but suspect backups displace only each other. The newest backup and the newest
+/// one that is not suspect always stay.
+[[nodiscard]] inline std::vector<std::size_t> backups_to_expire(std::span<const dated> good,
+                                                                const pb::KeepRules& rules,
+                                                                std::uint32_t today) {
+  std::vector<dated> trusted;
+  std::vector<std::size_t> places;  // of `trusted` in `good`
+  std::vector<bool> may_go(good.size());
+  for (std::size_t i = 0; i < good.size(); ++i) {
+    may_go[i] = good[i].is_suspect && i + 1 < good.size();
+    if (good[i].is_suspect) continue;
+    trusted.push_back(good[i]);
+    places.push_back(i);
+  }
+  for (const auto i : to_expire(trusted, rules, today)) may_go[places[i]] = i + 1 < trusted.size();
+  auto out = to_expire(good, rules, today);
+  std::erase_if(out, [&](std::size_t i) { return !may_go[i]; });
   return out;
 }
 

@@ -253,6 +253,7 @@ void result_schemas::add_unsampled_keys() {
                                                  {"op", text},
                                                  {"error", reference_to("schemas/Error")},
                                                  {"index", number},
+                                                 {"warnings", array_of(text)},
                                                  {"result", reference_to("schemas/Vm")}}))}});
 }
 

@@ -31,6 +31,11 @@ json error_json(const error& e, const invocation* inv) {
   return out;
 }
 
+void add_node_warnings(const command_result& r, json& to) {
+  if (r.answer)
+    for (const auto& warning : r.answer->warnings()) to["warnings"].push_back(warning);
+}
+
 /// Renders a command on several VMs: for each VM, its name and the answer that a command on that VM
 /// alone would give.
 json each_json(const std::vector<command_result>& each, const invocation* inv) {
@@ -40,6 +45,7 @@ json each_json(const std::vector<command_result>& each, const invocation* inv) {
     if (!r.ok()) one["error"] = error_json(r.failure, inv);
     if (r.index) one["index"] = r.index.value();
     if (r.answer && r.answer->has_vm()) one["result"] = vm_json(r.answer->vm());
+    add_node_warnings(r, one);
     out.push_back(std::move(one));
   }
   return {{"vms", std::move(out)}};
@@ -68,6 +74,7 @@ json json_of(const command_result& r, const invocation* inv) {
       r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
   if (r.ok() || has_result) out["result"] = result_json(r, inv);
   if (!r.warnings.empty()) out["warnings"] = r.warnings;
+  add_node_warnings(r, out);
   if (r.ok() && inv != nullptr)
     for (auto& warning : unit_warnings(*inv)) out["warnings"].push_back(std::move(warning));
   if (r.ok() && r.answer && r.answer->has_vm())

@@ -11,11 +11,20 @@ namespace blixard::cli {
 namespace {
 
 /// Lists the VMs for which a command on several VMs succeeded.
+std::string node_warnings_text(const command_result& r) {
+  std::string out;
+  if (r.answer)
+    for (const auto& warning : r.answer->warnings()) out += "warning: " + printable(warning) + "\n";
+  return out;
+}
+
 std::string each_text(const std::vector<command_result>& each, const node_names& names) {
   std::string out;
   for (const auto& r : each)
     if (r.ok())
-      out += r.answer && r.answer->has_vm() ? vm_line(r.answer->vm(), names) : r.about + ": ok\n";
+      out +=
+          (r.answer && r.answer->has_vm() ? vm_line(r.answer->vm(), names) : r.about + ": ok\n") +
+          node_warnings_text(r);
   return out.empty() && each.empty() ? "no VM has these labels\n" : out;
 }
 
@@ -64,7 +73,8 @@ std::string render_text(const command_result& r, const invocation& inv, std::siz
   if (r.disks) return disks_text(*r.disks, inv, columns);
   if (!r.answer) return r.text;
   const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);
-  return shown == nullptr ? done_text(r, inv) : shown->text(r, inv, columns);
+  return (shown == nullptr ? done_text(r, inv) : shown->text(r, inv, columns)) +
+         node_warnings_text(r);
 }
 
 }  // namespace blixard::cli

@@ -125,7 +125,8 @@ image_store::image_store(settings s)
              .targets = settings_.targets,
              .cluster = [this] { return cluster_.value(); },
              .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_),
-             .attach = settings_.attach},
+             .attach = settings_.attach,
+             .version = settings_.version},
             settings_.timeout) {}
 
 image_store::~image_store() { stop(); }

@@ -50,6 +50,7 @@ class image_store {
     std::function<void(const char* level, const std::string&)> log;
     targets_fn targets = {};
     attach_fn attach = {};
+    std::string version = {};  // of this program
     /// Makes replication release a local replica (vm::supervisor_options::claim_disk).
     std::function<tl::expected<unique_fd, error>(const std::string& disk)> claim_disk = {};
     std::chrono::seconds forget_after{600};  // delay before deleting a file that no image uses

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
 #include "runtime/backups/restore/disk_server.hpp"
@@ -270,6 +271,8 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
     add_note("the backup is from an earlier VM with the same name");
   if (backups::is_future_dated(*found, unix_time_ms()))
     add_note("that time is in the future, so a clock is or was wrong: " + see);
+  if (is_suspect(*found)) add_note(suspect_warning("the backup"));
+  if (found->damaged()) add_note("damage was found in the backup's repository");
   backup_ = std::move(*found);
   out_.set_taken_ms(backup_.taken_ms());
   return {};

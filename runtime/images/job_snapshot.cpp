@@ -153,7 +153,9 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
     };
     info->view = std::move(*view);
   }
-  if (info && info->view.is_stopped) mark_stopped_disks(files_.data_dir(), mark, info->view);
+  if (!info) return info;
+  info->view.blixard_version = services_.version;
+  if (info->view.is_stopped) mark_stopped_disks(files_.data_dir(), mark, info->view);
   return info;
 }
 
@@ -183,7 +185,9 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTak
   source.set_vm(what.vm());
   source.set_vm_id(info->view.vm);
   source.set_frozen(info->view.is_frozen);
-  source.set_stopped(info->view.is_stopped && level_ >= file_ids_level);
+  source.set_stopped(info->view.is_stopped);
+  source.mutable_provenance()->set_blixard(info->view.blixard_version);
+  source.mutable_provenance()->set_qemu(info->view.qemu_version);
 
   checked done;
   std::vector<disk_copy> copies;

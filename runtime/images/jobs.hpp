@@ -71,6 +71,7 @@ class jobs {
     std::function<std::uint64_t()> cluster = {};                      // returns the cluster id
     std::function<void(const std::string& hash)> mark_verified = {};  // marks a file as just hashed
     attach_fn attach = {};
+    std::string version = {};  // of this program
   };
   /// A client that has not polled for `timeout` is considered disconnected.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)

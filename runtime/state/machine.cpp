@@ -1,6 +1,7 @@
 // The entry points of the state machine: applies entries, dispatches commands and queries to their
 // rules, and computes the digest. See machine.hpp.
 #include "runtime/state/tables/machine.hpp"
+#include "runtime/state/rules/data/images.hpp"
 
 #include <algorithm>
 #include <array>
@@ -133,6 +134,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
   } else {
     execute(e, out);
     add_derived_text(vms_and_nodes.inventory(), *out.answer);
+    if (out.answer->has_vm()) warn_of_suspect_base(*this, caller_permissions, *out.answer);
     if (out.answer->has_rules() && !out.duplicate)
       for (auto& rule : *out.answer->mutable_rules()->mutable_items())
         show_rule_warning(*this, caller_permissions, rule);

@@ -184,6 +184,9 @@ std::string text_of(const manifest& m) {
   json out{{"backup", m.has_layers ? 2 : 1},  {"vm", m.spec.name()},
            {"taken", format_utc(m.taken_ms)}, {"frozen", m.frozen},
            {"uuid", uuid_text(m.had.uuid())}, {"nics", json::array()}};
+  out["stopped"] = m.stopped;
+  out["blixard"] = m.provenance.blixard();
+  out["qemu"] = m.provenance.qemu();
   for (const auto& nic : m.had.nics()) out["nics"].push_back(manifest_json(nic));
   out.update(manifest_json(m.files.front()));
   out["attached"] = json::array();
@@ -220,6 +223,9 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   out.taken_ms = parse_utc(text_at(j, "taken")).value_or(0);
   out.has_layers = number_at(j, "backup") == 2;
   out.was_running = !j.contains("running") || j["running"] != false;
+  out.stopped = j.contains("stopped") && j["stopped"] == true;
+  out.provenance.set_blixard(text_at(j, "blixard"));
+  out.provenance.set_qemu(text_at(j, "qemu"));
   out.had = parse_identity(j);
   out.files.push_back(parse_file(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {

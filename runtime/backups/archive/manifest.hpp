@@ -31,7 +31,9 @@ struct manifest {
     std::string sha256;  // 32 bytes
   };
   std::int64_t taken_ms = 0;
-  bool frozen = false;  // the guest agent froze the file systems
+  bool frozen = false;   // the guest agent froze the file systems
+  bool stopped = false;  // no guest was running; earlier releases did not record this
+  pb::Provenance provenance;
   pb::VmSpec spec;
   // For a backup on a target. With layers, each file is a directory (layers/layer.hpp).
   bool has_layers = false;

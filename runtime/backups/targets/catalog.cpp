@@ -53,6 +53,15 @@ std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target
   return out;
 }
 
+/// A run abandons a damaged repository, VM.ID or VM.ID-N, for one with a higher number.
+bool is_abandoned(const pb::BackupStore& which, const std::vector<pb::BackupStore>& all) {
+  const auto& path = which.path();
+  const auto stem = path.substr(0, path.find('-', path.find('.'))) + "-";
+  return std::ranges::any_of(all, [&](const pb::BackupStore& other) {
+    return other.path().starts_with(stem) && other.path() > path;
+  });
+}
+
 /// `with_emptied` includes the repositories whose last backup was deleted.
 tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_target& target,
                                                               bool with_emptied,
@@ -126,7 +135,9 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
         return tl::unexpected(found.error());
       continue;
     }
+    const bool is_damaged = is_abandoned(one, *stores);
     for (auto& backup : *found) {
+      backup.set_damaged(is_damaged);
       *backup.mutable_store() = one;
       out.push_back(std::move(backup));
     }

@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/provenance.hpp"
+#include "messages/domain/restores.hpp"
 #include "messages/domain/retention.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/backups/archive/manifest.hpp"
@@ -205,6 +207,8 @@ class backup_run {
     backup_.set_taken_ms(unix_time_ms());
     backup_.set_frozen(view->is_frozen);
     backup_.set_stopped(view->is_stopped);
+    backup_.mutable_provenance()->set_blixard(view->blixard_version);
+    backup_.mutable_provenance()->set_qemu(view->qemu_version);
     backup_.set_has_layers(run_.writes_layers());
     return create_directory(disks::pool_of_disk(environment_.data_dir, view->disks.front().id))
         .map([&] { return std::move(*view); });
@@ -217,6 +221,8 @@ class backup_run {
     about.has_layers = backup_.has_layers();
     about.taken_ms = backup_.taken_ms();
     about.frozen = backup_.frozen();
+    about.stopped = backup_.stopped();
+    about.provenance = backup_.provenance();
     about.was_running = vm.desired() != pb::DESIRED_STOPPED;
     about.spec = vm.spec();
     about.had.set_uuid(vm.uuid());
@@ -245,7 +251,8 @@ class backup_run {
             return write_manifest(std::move(files));
           });
     });
-    return packed ? to.add(directory_, run_.vm(), backup_, {}) : local_failure(packed.error());
+    return packed ? to.add(directory_, run_.vm(), backup_, {}, work_.has_other_versions)
+                  : local_failure(packed.error());
   }
 
   /// Returns an empty index, and records why, if the backup cannot be based on the last good one.
@@ -256,6 +263,7 @@ class backup_run {
     };
     if (parent_.id().empty()) return start_over("it is the first backup in its repository");
     if (!parent_.has_layers()) return start_over("the previous backup has an earlier format");
+    if (is_suspect(parent_)) return start_over("the previous backup is suspect");
     if (is_parent_unusable_)
       return start_over("the repository lacks a part of the previous backup");
     const auto bytes = from.read(parent_, index_file);
@@ -270,7 +278,8 @@ class backup_run {
   /// the placeholder and then reports a failure. A backup in which a placeholder was read for any
   /// reason must never be marked good.
   upload_result add_batch(const store& to, const std::string& parent, std::uint64_t placeholders) {
-    auto added = to.add(directory_, run_.vm(), backup_, placeholders == 0 ? std::string{} : parent);
+    auto added = to.add(directory_, run_.vm(), backup_, placeholders == 0 ? std::string{} : parent,
+                        work_.has_other_versions);
     if (added && added->unread != placeholders)
       added =
           local_failure(make_error(errc::invalid_state, "restic did not reuse the earlier layers"));
@@ -346,11 +355,14 @@ class backup_run {
     if (!added) return tl::unexpected(added.error());
     result_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
-    auto done = to.check(run_.subset(), check_subsets);
+    const auto check = [&] {
+      return has_damage_since(work_.test, parent_) ? to.check(1, 1)
+                                                   : to.check(run_.subset(), check_subsets);
+    };
+    auto done = check();
     // Check again, because restic also reports damage if the target temporarily fails to deliver a
     // file.
-    if (!done && done.error().cause == problem::damaged)
-      done = to.check(run_.subset(), check_subsets);
+    if (!done && done.error().cause == problem::damaged) done = check();
     return done.and_then([&] { return to.mark_good(added->id); });
   }
 
@@ -367,14 +379,16 @@ class backup_run {
   /// Returns the existing backups that no rule keeps. `with_new` counts this run's backup too.
   [[nodiscard]] std::vector<pb::StoredBackup> expired_backups(const pb::KeepRules& rules,
                                                               bool with_new) const {
-    const auto own = own_backups();
+    auto own = own_backups();
+    // Without a new backup that has passed its check, any of these may be the last sound one.
+    if (!with_new && has_damage_since(work_.test, parent_)) return {};
+    if (with_new) own.push_back(backup_);
     std::vector<dated> dates;
-    dates.reserve(own.size() + 1);
-    for (const auto& one : own) dates.push_back({one.date(), std::ssize(dates), one.asked()});
-    if (with_new) dates.push_back({backup_.date(), std::ssize(dates), backup_.asked()});
+    dates.reserve(own.size());
+    for (const auto& one : own)
+      dates.push_back({one.date(), std::ssize(dates), one.asked(), is_suspect(one)});
     std::vector<pb::StoredBackup> out;
-    for (const auto i : to_expire(dates, rules, run_.date()))
-      if (i + 1 < dates.size()) out.push_back(own[i]);  // never the newest
+    for (const auto i : backups_to_expire(dates, rules, run_.date())) out.push_back(own[i]);
     return out;
   }
 

@@ -9,7 +9,7 @@
 //
 // restic trusts a repository's index, so new backups would inherit existing damage. A repository
 // that fails its check twice is therefore never written again, and the run starts the next one,
-// VM.ID-2.
+// VM.ID-2. After a restore test has found damage, the check reads the whole repository.
 #pragma once
 
 #include <chrono>
@@ -41,6 +41,8 @@ struct assignment {
   std::vector<pb::Network> networks;  // those of the VM and of its services
   std::vector<pb::Rule> rules;        // those of its tenant, on these networks
   std::vector<pb::Service> services;  // those that select the VM
+  pb::BackupTest test;                // the VM's last restore test on this target
+  bool has_other_versions = false;    // some node runs another version of Blixard
   /// For a run without a VM: writes the same file as `cluster backup`.
   std::function<checked(const std::string& path, const std::function<bool()>& should_continue)>
       save_state;

@@ -40,7 +40,8 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   pb::StoredBackup out;
   out.set_id(snapshot.id);
   out.set_taken_ms(static_cast<std::int64_t>(snapshot.number("taken")));
-  if (const auto policy = snapshot.value("policy"); is_dns_label(policy)) out.set_policy(policy);
+  for (const auto* tag : {"policy", "owner"})
+    if (const auto policy = snapshot.value(tag); is_dns_label(policy)) out.set_policy(policy);
   out.set_date(static_cast<std::uint32_t>(snapshot.number("date")));
   out.set_bytes(snapshot.number("bytes"));
   out.set_run(snapshot.number("run"));
@@ -50,15 +51,22 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   out.set_has_layers(snapshot.has("layers"));
   out.set_is_protected(snapshot.has("protected"));
   out.set_stopped(snapshot.has("stopped"));
+  out.mutable_provenance()->set_blixard(snapshot.value("blixard"));
+  out.mutable_provenance()->set_qemu(snapshot.value("qemu"));
   return out;
 }
 
-std::string tags_of(const pb::StoredBackup& b) {
+std::string tags_of(const pb::StoredBackup& b, bool hides_policy) {
+  const auto if_known = [](const char* tag, const std::string& value) {
+    return value.empty() ? value : tag + value;
+  };
   return "taken=" + std::to_string(b.taken_ms()) + ",run=" + std::to_string(b.run()) +
-         ",policy=" + b.policy() + ",date=" + std::to_string(b.date()) +
-         ",bytes=" + std::to_string(b.bytes()) + (b.frozen() ? ",frozen" : "") +
-         (b.asked() ? ",asked" : "") + (b.has_layers() ? ",layers" : "") +
-         (b.stopped() ? ",stopped" : "");
+         (hides_policy ? ",owner=" : ",policy=") + b.policy() +
+         ",date=" + std::to_string(b.date()) + ",bytes=" + std::to_string(b.bytes()) +
+         (b.frozen() ? ",frozen" : "") + (b.asked() ? ",asked" : "") +
+         (b.has_layers() ? ",layers" : "") + (b.stopped() ? ",stopped" : "") +
+         if_known(",blixard=", b.provenance().blixard()) +
+         if_known(",qemu=", b.provenance().qemu());
 }
 
 }  // namespace
@@ -237,13 +245,13 @@ store::done store::create() const { return change({{"init"}}); }
 tl::expected<store::added, failure> store::add(const std::string& directory,
                                                const std::string& host,
                                                const pb::StoredBackup& about,
-                                               const std::string& parent) const {
+                                               const std::string& parent, bool hides_policy) const {
   restic_call call{.words = {"backup", "--json"}, .timeout = long_timeout, .directory = directory};
   if (parent.empty())
     call.words.emplace_back("--force");
   else
     call.words.insert(call.words.end(), {"--parent", parent, "--ignore-inode", "--ignore-ctime"});
-  call.words.insert(call.words.end(), {"--host", host, "--tag", tags_of(about), "."});
+  call.words.insert(call.words.end(), {"--host", host, "--tag", tags_of(about, hides_policy), "."});
   const auto output = write(call);
   if (!output) return tl::unexpected(output.error());
   const auto at = std::min(output->rfind(R"({"message_type":"summary")"), output->size());

@@ -4,6 +4,8 @@
 #include <optional>
 #include <utility>
 
+#include "messages/domain/provenance.hpp"
+#include "messages/domain/restores.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/base/os/capabilities.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -82,6 +84,19 @@ class request_runner {
     *report_.add_backups() = std::move(backup);
   }
 
+  /// Backups share their data, so the verdict holds for the repository until a run has read it all.
+  void mark_failed_test(const backup_target& target, std::vector<pb::StoredBackup>& all) const {
+    const auto test = info_.tests.find(target.url);
+    const auto newest = std::find_if(all.rbegin(), all.rend(), [this](const auto& b) {
+      return b.good() && is_in_use(b.store());
+    });
+    if (test == info_.tests.end() || newest == all.rend() ||
+        !has_damage_since(test->second, *newest))
+      return;
+    for (auto& one : all)
+      if (one.store().path() == newest->store().path()) one.set_damaged(true);
+  }
+
   void explain(const std::vector<pb::StoredBackup>& listed) {
     for (const auto& one : listed)
       if (is_of_earlier_vm(one.store()))
@@ -97,7 +112,8 @@ class request_runner {
   store::done list(const backup_target& target, const pb::StoreErrand::Listing& wanted) {
     if (!wanted.vm().empty())
       return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_)
-          .map([this](const std::vector<pb::StoredBackup>& all) {
+          .map([&](std::vector<pb::StoredBackup> all) {
+            mark_failed_test(target, all);
             for (const auto& one : all) add(one);
             explain(all);
           });
@@ -171,6 +187,9 @@ class request_runner {
     const auto last_good = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
       return b.good() && is_in_use(b.store());
     });
+    const auto last_trusted = std::find_if(last_good, all->rend(), [this](const auto& b) {
+      return b.good() && !b.damaged() && !is_suspect(b) && is_in_use(b.store());
+    });
     std::map<std::string, std::vector<pb::StoredBackup>> to_delete;  // by repository
     for (const auto& one : *all) {
       if (!wanted.all() && (wanted.taken().empty() || !was_taken(one, wanted.taken()))) continue;
@@ -187,6 +206,8 @@ class request_runner {
         add_note("protected backups are kept: see `help backup unprotect`");
       else if (is_newest)
         add_note("the newest good backup is kept as long as the VM exists");
+      else if (wanted.all() && last_trusted != all->rend() && &one == &*last_trusted)
+        add_note("the newest backup that is not suspect is kept: to delete it, specify --taken");
       else
         to_delete[one.store().path()].push_back(one);
     }

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
-#include "messages/schema/backup_stores.pb.h"
+#include "messages/schema/restores.pb.h"
 
 namespace blixard::backups {
 
@@ -27,6 +27,7 @@ struct target_request_info {
   std::uint64_t cluster = 0;
   std::vector<pb::BackupTarget> targets;
   std::uint64_t vm_id = 0;  // id of the existing VM with the requested name; 0 if there is none
+  std::map<std::string, pb::BackupTest> tests;  // that VM's last restore tests, by target URL
   /// Returns true if the caller may see the tenant. An empty name stands for objects without a
   /// tenant.
   std::function<bool(std::string_view tenant)> sees;

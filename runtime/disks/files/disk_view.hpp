@@ -61,6 +61,8 @@ struct vm_view {
   std::vector<view_source> disks = {};  // the VM's own disk comes first
   bool is_frozen = false;               // the guest agent had frozen the file systems
   bool is_stopped = false;              // no guest was running
+  std::string blixard_version = {};     // as in pb::Provenance
+  std::string qemu_version = {};
   std::shared_ptr<view_lease> lease = {};
   /// Call this after the last read. Fails if what was read may not be from the point in time.
   std::function<tl::expected<void, error>()> confirm = {};

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/machine_shape.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -153,7 +154,12 @@ void disk_snapshot::start(snapshot_request order, snapshot_info info) {
       finish();
       return enter(stage::ended, 0);
     }
-  run(cleanup_steps(), 0, false, [this] { run(filter_steps(), 0, true, [this] { freeze(); }); });
+  // The installed QEMU may be newer than the one that runs the guest.
+  guest_.execute({"query-version", {}}, [this](const auto& a) {
+    if (!a) return fail(a.error());
+    info_.view.qemu_version = qemu_version_in(*a);
+    run(cleanup_steps(), 0, false, [this] { run(filter_steps(), 0, true, [this] { freeze(); }); });
+  });
 }
 
 /// A cancelled job of an earlier release keeps its block nodes for a moment, so the removal is

@@ -23,7 +23,7 @@ export function backupHistory(tenant, name) {
   const entry = cachedQuery('backup list', { ...vmParams(vm, 'vm'), timeout: 60 }, TARGET_QUERY);
   const existing = cachedQuery('vm show', { ...vmParams(vm), fields: 'policies' });
   const isGone = existing.failure?.code === 'not_found';
-  const newest = entry.value?.backups.findLast(backup => backup.good);
+  const newest = entry.value?.backups.findLast(backup => backup.good && !backup.suspect);
   const buttons = [
     existing.value?.policies.some(policy => policy.do === 'backup') && actionButton(onVm(vm, 'Back up now',
       'backup run', { button: 'Back up' }), ''),
@@ -41,7 +41,7 @@ export function backupHistory(tenant, name) {
         title: 'Backups',
         columns: {
           Taken: backup => [h('b', clock(backup.taken_ms)), backup.protected && [' ', tags(['protected'])]],
-          State: ({ good }) => good ? badge('good', 'check', 'good') : badge('warn', 'warning', 'not verified'),
+          State: backupState,
           Size: backup => size(backup.bytes),
           Consistency: backup => CONSISTENCY[backup.consistency],
           Policy: backup => backup.policy,
@@ -53,6 +53,11 @@ export function backupHistory(tenant, name) {
       entry.value?.notes.map(note => emptyNote(messageView(note))),
     ],
   };
+}
+
+function backupState({ good, suspect, damaged }) {
+  if (good && !suspect) return badge('good', 'check', 'good');
+  return badge('warn', 'warning', damaged ? 'damaged' : good ? 'suspect' : 'not verified');
 }
 
 const takenOf = backup => new Date(backup.taken_ms).toISOString().replace(/\.\d+Z$/, 'Z');

@@ -128,8 +128,9 @@ const images = () => listCard({
 const snapshots = () => listCard({
   title: 'Snapshots',
   columns: {
-    Snapshot: ({ name, memory, vm_deleted }) =>
-      withNote(h('b', name), [memory && 'with memory', vm_deleted && 'its VM is deleted'].filter(Boolean).join(', ')),
+    Snapshot: ({ name, memory, vm_deleted, suspect }) => withNote(h('b', name), [
+      memory && 'with memory', vm_deleted && 'its VM is deleted', suspect && 'suspect: may be corrupt',
+    ].filter(Boolean).join(', ')),
     ...IMAGE_COLUMNS,
   },
   nameOf: snapshot => snapshot.name,

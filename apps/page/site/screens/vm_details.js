@@ -132,6 +132,7 @@ function snapshots(vm) {
     !own.length ? emptyNote('No snapshots.') : h('ul.items', own.map(snapshot =>
       listItem(snapshot.name, snapshot.name.split('@').at(-1),
         h('p', h('time', clock(snapshot.created_ms)),
-          snapshot.memory && `, with ${size(snapshot.memory.bytes)} of memory`),
+          snapshot.memory && `, with ${size(snapshot.memory.bytes)} of memory`,
+          snapshot.suspect && ', suspect: may be corrupt'),
         imageActions(snapshot)))));
 }

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "messages/domain/provenance.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -51,10 +52,15 @@ task::step backup_download::on_reply(const reply& r, task_clock now, std::size_t
     if (!end_.ok()) return finish_with(std::move(end_));
     image_ = end_.answer->images().items(0);
     manifest_.frozen = image_.source().frozen();
+    manifest_.stopped = image_.source().stopped();
+    manifest_.provenance = image_.source().provenance();
     snapshot_node_ = end_.node;
     stage_ = stage::copy;
     paid_until_us_ = now.mono_ms * 1000;
-    return paced(begin_copy(which + 1), now);
+    auto first = paced(begin_copy(which + 1), now);
+    if (is_suspect(image_.source()))
+      first.note = end_.warnings.emplace_back(suspect_warning("this backup"));
+    return first;
   }
   if (--pending_releases_ > 0) return {.what = task::step::kind::send};
   if (!end_.ok()) return finish_with(std::move(end_));

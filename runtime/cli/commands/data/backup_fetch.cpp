@@ -92,7 +92,10 @@ class backup_fetch final : public procedure {
       case stage::vm:
         break;
     }
-    return finish_with(result_of(r));
+    auto shown = result_of(r);
+    if (const auto& note = job_.end().answer->job().fetched().note(); !note.empty())
+      shown.warnings.push_back(note);
+    return finish_with(std::move(shown));
   }
 
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }

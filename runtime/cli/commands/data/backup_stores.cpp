@@ -11,6 +11,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -273,16 +274,36 @@ const char* consistency_of(const pb::StoredBackup& b) {
   return b.stopped() ? "stopped" : b.frozen() ? "application" : "crash";
 }
 
+std::string backup_state_of(const pb::StoredBackup& b) {
+  if (!b.good()) return "unchecked";
+  const std::string doubt = b.damaged() ? "damaged" : is_suspect(b) ? "suspect" : "";
+  if (doubt.empty()) return b.is_protected() ? "protected" : "good";
+  return doubt + (b.is_protected() ? ",protected" : "");
+}
+
+/// Returns the node's notes, and explains the states that need attention.
+std::vector<std::string> notes_of(const pb::StoreReport& report, const invocation* inv) {
+  std::vector<std::string> out(report.notes().begin(), report.notes().end());
+  if (inv != nullptr && inv->spec->verb == "delete") return out;
+  const auto is_only_suspect = [](const auto& b) {
+    return b.good() && !b.damaged() && is_suspect(b);
+  };
+  if (std::ranges::any_of(report.backups(), is_only_suspect))
+    out.push_back(
+        suspect_warning(report.backups_size() == 1 ? "the backup" : "each marked backup"));
+  if (std::ranges::any_of(report.backups(), &pb::StoredBackup::damaged))
+    out.emplace_back(
+        "a check or a test has found damage in the repository of the damaged backups, so they may "
+        "not be restorable");
+  return out;
+}
+
 std::string backups_text(const pb::StoreReport& report) {
   text_table table({"TAKEN", "STATE", ">SIZE", "CONSISTENCY", "POLICY", "CLUSTER", "STORE"});
   for (const auto& b : report.backups())
-    table.add({format_utc(b.taken_ms()),
-               b.is_protected() ? "protected"
-               : b.good()       ? "good"
-                                : "unchecked",
-               format_size(b.bytes()), consistency_of(b),
-               dash_if(b.policy().empty(), printable(b.policy())), store_cluster_text(b.store()),
-               printable(store_location(b.store()))});
+    table.add({format_utc(b.taken_ms()), backup_state_of(b), format_size(b.bytes()),
+               consistency_of(b), dash_if(b.policy().empty(), printable(b.policy())),
+               store_cluster_text(b.store()), printable(store_location(b.store()))});
   return table.str();
 }
 
@@ -301,7 +322,7 @@ std::string store_report_text(const command_result& r, const invocation& inv,
     out = backups_text(report);
   else
     out = report.stores().empty() ? "no backups\n" : stores_text(report);
-  for (const auto& note : report.notes()) out += printable(note) + "\n";
+  for (const auto& note : notes_of(report, &inv)) out += printable(note) + "\n";
   return out;
 }
 
@@ -316,23 +337,25 @@ json store_json(const pb::BackupStore& s) {
 }
 
 json stored_backup_json(const pb::StoredBackup& b) {
-  return {{"taken_ms", b.taken_ms()},
-          {"good", b.good()},
-          {"bytes", b.bytes()},
-          {"frozen", b.frozen()},
-          {"policy", b.policy()},
-          {"id", b.id()},
-          {"store", store_json(b.store())},
-          {"consistency", consistency_of(b)},
-          {"protected", b.is_protected()},
-          {"incremental", b.has_layers()}};
+  return with_provenance({{"taken_ms", b.taken_ms()},
+                          {"good", b.good() && !b.damaged()},
+                          {"bytes", b.bytes()},
+                          {"frozen", b.frozen()},
+                          {"policy", b.policy()},
+                          {"id", b.id()},
+                          {"store", store_json(b.store())},
+                          {"consistency", consistency_of(b)},
+                          {"protected", b.is_protected()},
+                          {"incremental", b.has_layers()},
+                          {"damaged", b.damaged()}},
+                         b);
 }
 
-json store_report_json(const command_result& r, const invocation* /*inv*/) {
+json store_report_json(const command_result& r, const invocation* inv) {
   const auto& report = r.answer->store_report();
   auto out = list_json("stores", report.stores(), store_json);
   out.update(list_json("backups", report.backups(), stored_backup_json));
-  out["notes"] = std::vector(report.notes().begin(), report.notes().end());
+  out["notes"] = notes_of(report, inv);
   return out;
 }
 

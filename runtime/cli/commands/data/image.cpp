@@ -132,6 +132,16 @@ std::string source_text(const pb::Image& image, const node_names& names) {
                                   : ", crash-consistent: no guest agent froze the file systems\n");
 }
 
+std::string provenance_text(const pb::SnapshotSource& source) {
+  if (is_suspect(source)) return "warning: " + suspect_warning("the snapshot") + "\n";
+  const auto& made_by = source.provenance();
+  if (made_by.blixard().empty()) return {};
+  return printable(
+             "made by Blixard " + made_by.blixard() +
+             (source.stopped() ? " while the VM was stopped" : " with QEMU " + made_by.qemu())) +
+         "\n";
+}
+
 std::string images_text(const pb::ImageItems& images, const node_names& names) {
   if (images.items().empty()) return "no images\n";
   const bool has_tenants =
@@ -157,7 +167,7 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
   if (images.items_size() == 1)
     out += images.items(0).has_cd() ? cd_text(images.items(0)) : firmware_text(images.items(0));
   if (images.items_size() == 1 && images.items(0).has_source())
-    out += source_text(images.items(0), names);
+    out += source_text(images.items(0), names) + provenance_text(images.items(0).source());
   if (images.items_size() == 1 && !images.items(0).used_by().empty()) {
     out += "used by";
     for (const auto& vm : images.items(0).used_by()) out += " " + vm;
@@ -193,19 +203,21 @@ json image_json(const pb::Image& image) {
   json files = json::array();
   for (const auto& file : image.files()) files.push_back(file_json(file));
   if (image.has_cd() && !files.empty()) files[0]["format"] = format_of(image);
-  return with_meta({{"name", image.name()},
-                    {"created_ms", image.created_ms()},
-                    {"files", std::move(files)},
-                    {"firmware", firmware_id(image)},
-                    {"cd", cd_json(image)},
-                    {"memory", memory_json(image)},
-                    {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
-                    {"snapshot_of", image.source().vm()},
-                    {"vm_deleted", image.source().vm_deleted()},
-                    {"frozen", image.source().frozen()},
-                    {"space_bytes", space_of(image)},
-                    {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}},
-                   meta_of(image));
+  auto out =
+      with_meta({{"name", image.name()},
+                 {"created_ms", image.created_ms()},
+                 {"files", std::move(files)},
+                 {"firmware", firmware_id(image)},
+                 {"cd", cd_json(image)},
+                 {"memory", memory_json(image)},
+                 {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
+                 {"snapshot_of", image.source().vm()},
+                 {"vm_deleted", image.source().vm_deleted()},
+                 {"frozen", image.source().frozen()},
+                 {"space_bytes", space_of(image)},
+                 {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}},
+                meta_of(image));
+  return image.has_source() ? with_provenance(std::move(out), image.source()) : out;
 }
 
 tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {

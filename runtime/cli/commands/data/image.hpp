@@ -8,6 +8,7 @@
 #include <string_view>
 #include <tl/expected.hpp>
 
+#include "messages/domain/provenance.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
 #include "runtime/cli/core/procedure.hpp"
@@ -29,5 +30,15 @@ namespace blixard::cli {
 
 /// Returns the space that deleting the image would free on its first node.
 [[nodiscard]] std::uint64_t space_of(const pb::Image& image);
+
+/// Adds what made a snapshot or a backup to its JSON. `Copy` is as for is_suspect().
+template <class Copy>
+[[nodiscard]] json with_provenance(json out, const Copy& copy) {
+  out["blixard_version"] = copy.provenance().blixard();
+  out["qemu_version"] = copy.provenance().qemu();
+  out["vm_stopped"] = copy.stopped();
+  out["suspect"] = is_suspect(copy);
+  return out;
+}
 
 }  // namespace blixard::cli

@@ -213,12 +213,15 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
   std::vector<std::string> titles{"SNAPSHOT", "VM", "TAKEN", ">DISK", ">SPACE", "FROZEN", "NODES"};
   if (any_memory) titles.insert(titles.begin() + memory_column, ">MEMORY");
   text_table table(std::move(titles));
+  std::string warning;
   for (const auto& one : snapshots) {
+    if (is_suspect(one.source()))
+      warning = "warning: " + suspect_warning("each marked snapshot") + "\n";
     std::vector<std::string> cells{
         one.name(),
         shown_name(one.source().tenant(), one.source().vm()) +
             (one.source().vm_deleted() ? " (deleted)" : ""),
-        format_utc(one.created_ms()),
+        format_utc(one.created_ms()) + (is_suspect(one.source()) ? " (suspect)" : ""),
         format_size(one.files(0).disk_bytes()),
         format_size(space_of(one)),
         dash_if(one.has_memory(), one.source().frozen() ? "yes" : "no"),
@@ -228,7 +231,7 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
                    dash_if(!one.has_memory(), format_size(one.memory().memory_bytes())));
     table.add(std::move(cells));
   }
-  return table.str() + truncation_note(images.truncated(), images.next());
+  return table.str() + warning + truncation_note(images.truncated(), images.next());
 }
 
 std::string rolled_back_text(const command_result& r, const invocation& inv,

@@ -131,6 +131,8 @@ task::step vm_from_files::on_vm_created(command_result got, task_clock now) {
   if (!got.ok()) return roll_back(std::move(got), now);
   auto end = finish_with(std::move(got));
   end.note = last_note(job_->notes());
+  if (const auto text = warning(); !text.empty())
+    end.note += (end.note.empty() ? "" : "; ") + end.result->warnings.emplace_back(text);
   return end;
 }
 

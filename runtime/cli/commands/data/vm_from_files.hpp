@@ -48,6 +48,8 @@ class vm_from_files : public procedure {
   /// this returns an error, the image is deleted.
   [[nodiscard]] virtual tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
                                                                        node_id on) const = 0;
+  /// Returns a warning for the user, in text and JSON, once the VM is created; empty if none.
+  [[nodiscard]] virtual std::string warning() const { return {}; }
   /// Returns a note to print once the VM is created. `found` is pb::Job.notes.
   [[nodiscard]] virtual std::string last_note(const std::vector<std::string>& found) const;
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "messages/domain/provenance.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
 #include "runtime/base/os/home.hpp"
@@ -102,6 +103,10 @@ class restore_from_file final : public vm_from_files {
     next.note = archive::describe_differences(manifest_, create_, image_,
                                               got.ok() ? &got.answer->vm() : nullptr);
     return next;
+  }
+
+  [[nodiscard]] std::string warning() const override {
+    return is_suspect(manifest_.provenance, manifest_.stopped) ? suspect_warning("the backup") : "";
   }
 
   [[nodiscard]] pb::ImageImport image_to_add() const override {

@@ -13,6 +13,7 @@
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/provenance.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
@@ -357,6 +358,25 @@ const pb::Image* find_visible_image(const machine::tables& t, std::string_view n
                                     const permissions& caller) {
   const auto* image = images(t).find(name);
   return image != nullptr && sees(caller, *image) ? image : nullptr;
+}
+
+void warn_of_suspect_base(const machine::tables& t, const permissions& caller, pb::Answer& answer) {
+  if (answer.vm().disks().empty()) return;
+  const auto& disk = answer.vm().disks(0);
+  if (disk.base().empty() || !disk.format().empty()) return;
+  const auto is_base = [&](const pb::Image& image) {
+    return image.files(0).hash() == disk.base() && sees(caller, image);
+  };
+  const auto* base = images(t).find(answer.vm().spec().image());
+  if (base == nullptr || !is_base(*base)) {  // a rollback does not change the spec
+    base = nullptr;
+    images(t).items().for_each([&](const image_table::item& i) {
+      if (is_base(*i.message) && (base == nullptr || is_suspect(base->source())))
+        base = i.message.get();
+    });
+  }
+  if (base != nullptr && base->has_source() && is_suspect(base->source()))
+    answer.add_warnings(suspect_warning(image_label(*base)));
 }
 
 std::string image_label(const pb::Image& image) {

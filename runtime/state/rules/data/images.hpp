@@ -22,6 +22,9 @@ namespace blixard::state {
 /// Returns null if the image does not exist or the caller may not see it.
 [[nodiscard]] const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
                                                   const permissions& caller);
+/// Adds a warning if the disks of the answer's VM have yet to be created from a suspect snapshot
+/// (messages/domain/provenance.hpp). Takes O(images) for a VM that awaits a rollback.
+void warn_of_suspect_base(const machine::tables& t, const permissions& caller, pb::Answer& answer);
 /// Returns "image 'NAME'" or "snapshot 'NAME'".
 [[nodiscard]] std::string image_label(const pb::Image& image);
 /// A fetched backup is not copied, so only the VM that was restored may use its image. Returns

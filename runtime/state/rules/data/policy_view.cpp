@@ -5,6 +5,7 @@
 
 #include "messages/domain/labels.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -72,6 +73,16 @@ std::vector<pb::Service> policy_view::services_of(const pb::Vm& vm) const {
     out.push_back(*i.message);
     out.back().clear_node();
     out.back().clear_release_index();
+  });
+  return out;
+}
+
+pb::BackupTest policy_view::last_test(std::uint64_t vm, std::string_view url) const {
+  pb::BackupTest out;
+  std::get<policy_table>(t_.all).items().for_each([&](const policy_table::item& i) {
+    if (i.message->url() != url) return;
+    const auto* row = std::get<coverage_table>(t_.all).find(cover_key(i.message->name(), vm));
+    if (row != nullptr && row->test().time_ms() > out.time_ms()) out = row->test();
   });
   return out;
 }

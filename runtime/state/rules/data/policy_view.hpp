@@ -35,6 +35,9 @@ class policy_view {
   /// Returns the services that select the VM, without the node that holds their address.
   [[nodiscard]] std::vector<pb::Service> services_of(const pb::Vm& vm) const;
 
+  /// Returns the VM's last restore test on the target; an empty one if there was none.
+  [[nodiscard]] pb::BackupTest last_test(std::uint64_t vm, std::string_view url) const;
+
   /// Returns the tables, for calling the functions in policies.hpp.
   [[nodiscard]] const machine::tables& tables() const noexcept { return t_; }
 

@@ -36,6 +36,15 @@ bool eventually(F holds) {
   return holds();
 }
 
+pb::BackupTest failed_test(std::int64_t taken_ms) {
+  pb::BackupTest test;
+  test.set_verdict(pb::BackupTest::FAILED);
+  test.mutable_why()->set_code(pb::Why::SAID);
+  test.set_taken_ms(taken_ms);
+  test.set_time_ms(taken_ms + 1);
+  return test;
+}
+
 class runs : public testing::Test {
  protected:
   runs() {
@@ -196,6 +205,41 @@ TEST_F(runs, on_a_full_target_keeping_fewer_backups_makes_room) {
   EXPECT_THAT(calls(),
               testing::EndsWith(" tag --add good ee\n snapshots --json --no-lock\n forget a2\n"));
   EXPECT_THAT(end.expired().taken_ms(), testing::ElementsAre(1, 2));
+}
+
+TEST_F(runs, a_full_target_never_costs_the_last_backup_that_can_be_trusted) {
+  work.run.mutable_keep()->Clear();
+  work.run.mutable_keep()->set_last(1);
+  const auto forgotten = [this](const std::string& tags_of_newer) {
+    const auto one = [](const std::string& n, const std::string& more) {
+      return R"({"id":"a)" + n + R"(","tags":["good","policy=nightly","date=20261226","taken=)" +
+             n + "\",\"" + more + "\"]}";
+    };
+    EXPECT_TRUE(write_file(directory / "listed",
+                           "[" + one("1", "stopped") + "," + one("2", tags_of_newer) + "]", false));
+    restic(R"(" backup"*) fail "no space left on device" ;;)");
+    return run().expired().count();
+  };
+  EXPECT_EQ(forgotten("blixard=1"), 1U);
+  EXPECT_EQ(forgotten("frozen"), 0U) << "the newer one is suspect";
+  work.test = failed_test(2);
+  EXPECT_EQ(forgotten("blixard=1"), 0U) << "the newer one is damaged";
+}
+
+TEST_F(runs, read_the_whole_repository_once_after_a_test_could_not_read_a_backup) {
+  has_old_backups();
+  work.run.set_subset(7);
+  const auto check_after = [this](const pb::BackupTest& test) {
+    work.test = test;
+    restic("");
+    EXPECT_EQ(run().said(), "");
+    return calls();
+  };
+  EXPECT_THAT(check_after(failed_test(4)), HasSubstr(" check --read-data-subset=1/1\n"));
+  EXPECT_THAT(check_after(failed_test(2)), HasSubstr("subset=7/30")) << "a backup has followed it";
+  auto no_boot = failed_test(4);
+  no_boot.mutable_why()->set_code(pb::Why::NO_SIGN_OF_LIFE);
+  EXPECT_THAT(check_after(no_boot), HasSubstr("subset=7/30"));
 }
 
 TEST_F(runs, list_a_limited_number_of_deleted_backups_and_free_their_space) {
@@ -403,15 +447,17 @@ class vm_runs : public runs {
     here.free_bytes = [this](const std::string&) { return free_bytes; };
     here.open_view = [this](const auto&, const disks::mark_request& mark, const auto&...) {
       const auto replica = disks::directory_of(directory.path(), "d");
-      disks::vm_view view{
-          .vm = 7, .is_stopped = true, .lease = std::make_shared<disks::view_lease>()};
+      disks::vm_view view{.vm = 7,
+                          .is_stopped = true,
+                          .blixard_version = "1.2+3",
+                          .lease = std::make_shared<disks::view_lease>()};
       view.disks.push_back({.id = "d", .bytes = disk_bytes, .file = replica + "/data"});
       disks::mark_idle_replica(replica, mark, view.disks[0]);
       return view;
     };
     restic_with("");
     ASSERT_EQ(run().why_full(), "it is the first backup in its repository");
-    lists(R"("good","layers","taken=3")");
+    lists(R"("good","layers","stopped","taken=3")");
   }
   void write_to_disk(std::uint64_t offset) const {
     const auto file = disks::replica_file::open(directory.path(), "d", disk_bytes, "{}").value();
@@ -465,10 +511,19 @@ TEST_F(vm_runs, say_why_they_have_read_everything) {
   EXPECT_THAT(why_full(), HasSubstr("were not all tracked"));
   ASSERT_TRUE(write_file(directory / "index", "junk", false));
   EXPECT_THAT(why_full(), HasSubstr("is damaged"));
+  lists(R"("good","layers","taken=3")");
+  EXPECT_EQ(why_full(), "the previous backup is suspect");
   lists(R"("good","taken=3")");
   EXPECT_THAT(why_full(), HasSubstr("an earlier format"));
   lists(R"("layers","taken=3")");
   EXPECT_THAT(why_full(), HasSubstr("the first backup"));
+}
+
+TEST_F(vm_runs, record_the_version_and_build_on_a_backup_that_has_one) {
+  lists(R"("good","layers","blixard=1.2+3","taken=3")");
+  restic_with(summary("ee", 1));
+  EXPECT_EQ(run().why_full(), "");
+  EXPECT_THAT(calls(), HasSubstr(",stopped,blixard=1.2+3 .\n"));
 }
 
 TEST_F(vm_runs, write_qcow2_files_while_some_nodes_cannot_read_layers) {
@@ -500,7 +555,7 @@ TEST_F(vm_runs, check_the_free_space_first_and_store_one_batch_at_a_time) {
 TEST_F(vm_runs, store_everything_again_if_restic_may_have_read_a_placeholder) {
   const auto vm_store = path_of_vm(0, "", "", 7).substr(1);
   for (const auto& does : {std::string{"fail 'a file could not be read' 3"}, summary("dd", 0)}) {
-    lists(R"("good","layers","taken=3")");
+    lists(R"("good","layers","stopped","taken=3")");
     restic_with(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
     EXPECT_EQ(run().why_full(), "the repository lacks a part of the previous backup");
     EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 0\n[^ ]* D\n"));

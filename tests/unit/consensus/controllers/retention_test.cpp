@@ -29,6 +29,27 @@ std::vector<std::uint32_t> kept_dates(const std::vector<dated>& all, const std::
   return out;
 }
 
+TEST(retention, suspect_backups_displace_only_each_other) {
+  /// `backups` has one letter a day, oldest first: t for trusted, s for suspect.
+  const auto kept = [](std::string backups, const std::string& rules) {
+    std::vector<dated> all;
+    all.reserve(backups.size());
+    for (std::uint32_t day = 20270101; const char kind : backups)
+      all.push_back({day++, std::ssize(all), false, kind == 's'});
+    for (const auto i : backups_to_expire(all, from_text<pb::KeepRules>(rules), all.back().date))
+      backups[i] = '-';
+    return backups;
+  };
+  for (const auto* rules : {"last: 2", "days: 2"}) {
+    EXPECT_EQ(kept("tttt", rules), "--tt");
+    EXPECT_EQ(kept("ssss", rules), "--ss");
+    EXPECT_EQ(kept("tsss", rules), "t-ss");
+    EXPECT_EQ(kept("ttsst", rules), "-t-st");
+    EXPECT_EQ(kept("tsstt", rules), "---tt");
+  }
+  EXPECT_EQ(kept("tss", "last: 1"), "t-s");
+}
+
 TEST(retention, a_year_of_nights_leaves_the_last_of_each_day_week_and_month) {
   const auto rules = from_text<pb::KeepRules>("days: 3 weeks: 3 months: 3");
   std::vector<dated> all;

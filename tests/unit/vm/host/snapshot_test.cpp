@@ -42,6 +42,7 @@ struct scripted_qemu {
     done(answer(command, json::parse(arguments, nullptr, false)));
   }
   std::string answer(const std::string& command, const json& a) {
+    if (command == "query-version") return R"({"qemu":{"major":7,"minor":2,"micro":22}})";
     if (command == "query-named-block-nodes") return nodes;
     if (command == "query-chardev")
       return json::array({{{"label", "agent"}, {"frontend-open", has_agent}}}).dump();
@@ -383,6 +384,7 @@ TEST_F(snapshots, read_each_cluster_separately_and_put_every_reply_in_its_place)
   const auto s = make(1);
   start(*s);
   run_until_result(*s);
+  EXPECT_EQ((*result)->view.qemu_version, "7.2.22");
   ASSERT_TRUE(copy());
   for (std::uint64_t at = 0; at < disk_bytes; at += cluster) {
     EXPECT_EQ(byte_at(vm_dir / "copy", at), 'v');

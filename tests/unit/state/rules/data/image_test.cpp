@@ -109,6 +109,29 @@ TEST_F(images, a_snapshot_name_may_refer_only_to_its_source_vm) {
       << "the name refers to another tenant";
 }
 
+TEST_F(images, a_clone_or_rollback_warns_only_if_its_snapshot_is_suspect) {
+  const auto add_snapshot = [&](const std::string& name, const std::string& source) {
+    const auto file =
+        "files { hash: '" + std::string(32, name[0]) + "' disk_bytes: 4096 format: 'raw' }";
+    return code_of(
+        f.run(testing::from_text<pb::Command>("image_add { node: 1 image { name: '" + name + "' " +
+                                              file + " source { vm: 'db' " + source + " } } }")));
+  };
+  ASSERT_EQ(add_snapshot("old", ""), errc::ok);
+  ASSERT_EQ(add_snapshot("stopped", "stopped: true"), errc::ok);
+  ASSERT_EQ(add_snapshot("new", "provenance { blixard: '1' }"), errc::ok);
+  const auto warning = ElementsAre(HasSubstr("snapshot 'old' is suspect"));
+  EXPECT_THAT(create("old", 2 * GiB).warnings(), warning);
+  for (const auto* sound : {"stopped", "new", "debian"}) {
+    const auto restored = restore("web", sound);
+    EXPECT_EQ(restored.message(), "");
+    EXPECT_THAT(restored.warnings(), IsEmpty()) << sound;
+  }
+  f.delete_now("web");
+  EXPECT_THAT(create("debian").warnings(), IsEmpty());
+  EXPECT_THAT(restore("web", "old").warnings(), warning);
+}
+
 TEST_F(images, a_vm_from_an_image_gets_a_first_boot_seed_by_default) {
   EXPECT_EQ(create("debian").vm().spec().has_first_boot(), testing::tested_level() >= seed_level);
   auto spec = fixture::spec_of("plain");
