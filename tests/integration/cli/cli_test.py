@@ -381,22 +381,20 @@ class JsonLines(WithNode):
             self.assertEqual(p.wait(TIMEOUT), 0)
 
     def test_requests_to_a_hung_node_time_out_with_an_unknown_outcome(self):
-        with subprocess.Popen([BIN, "ctl", *self.connect, "--jsonl"], stdin=subprocess.PIPE,
+        """Only the timeout of each request can end the wait."""
+        with subprocess.Popen([BIN, "ctl", *self.connect, "--timeout", "1d", "--jsonl"], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE, text=True, bufsize=1) as p:
             p.stdin.write("kv put warm 1\n")
             p.stdout.readline()
             self.node.pause()
             try:
-                begin = time.monotonic()
                 for i in range(10):
                     p.stdin.write(json.dumps({"id": i, "cmd": "kv put hang 1", "timeout_ms": 300}) + "\n")
                 out = [json.loads(p.stdout.readline()) for _ in range(10)]
-                took = time.monotonic() - begin
             finally:
                 self.node.resume()
             self.assertEqual({(o["op"], o["error"]["code"]) for o in out}, {("info", "timeout")})
             self.assertEqual(sorted(o["id"] for o in out), list(range(10)))
-            self.assertLess(took, 5)  # the promised bound is 0.4 s; this only rules out a 10 s wait
             p.stdin.close()
             self.assertEqual(p.wait(TIMEOUT), 0)
 

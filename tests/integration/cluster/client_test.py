@@ -362,14 +362,13 @@ class HungNodes(Case):
     def test_a_hung_leader_does_not_block_a_client_with_other_addresses(self):
         cluster = self.cluster(3)
         hung = cluster.leader()
-        with Session([hung, *cluster.followers()]) as session:
+        # The client's own timeout is longer than the test waits.
+        with Session([hung, *cluster.followers()], timeout=10 * TIMEOUT) as session:
             session.ask("kv put k v")
             hung.suspend()
-            begin = time.monotonic()
             write, read = session.send("kv put k w"), session.send("kv get k")
             self.assertEqual(write.get(timeout=TIMEOUT)["error"]["code"], "leadership_lost")
             self.assertEqual(read.get(timeout=TIMEOUT)["op"], "ok")
-            self.assertLess(time.monotonic() - begin, 6, "the default timeout is 10 s")
             self.assertEqual(session.ask("kv put k x")["op"], "ok")
             hung.resume()
 

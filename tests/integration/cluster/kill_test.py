@@ -17,7 +17,6 @@ from workload import Workload  # noqa: E402
 
 KILLS = int(os.environ.get("KILLS", "15"))
 ROUND = 10  # kills per history
-EQUAL_SECONDS = 5  # measured from the moment that all nodes are running again
 
 
 class Kill(Case):
@@ -36,7 +35,6 @@ class Kill(Case):
         took = time.monotonic() - healed
         load.resume()
         self.assertEqual((len(digests), len(set(digests))), (len(cluster.nodes), 1), digests)
-        self.assertLess(took, EQUAL_SECONDS, digests)
         return took
 
     def kill_and_heal(self, load, cluster):

@@ -14,6 +14,7 @@ from harness import Case, eventually, main, run  # noqa: E402
 from receiver import Receiver, mail_server  # noqa: E402
 
 HOSTILE = "/no/<!channel> ```grüße =?x?=\r\nBcc: eve@example.org"
+ONLY_VMS = ("--kind", "vm")  # this machine's disk may be nearly full, which would be another alert
 
 
 class Notify(Case):
@@ -46,10 +47,10 @@ class Notify(Case):
     def test_each_kind_of_target_gets_a_failure_as_plain_text(self):
         self.start(1)
         smtp, ca = self.start_mail_server()
-        self.nodes.ok("notify", "create", "mail", *smtp, *ca, *self.secret("pass word"))
+        self.nodes.ok("notify", "create", "mail", *smtp, *ca, *self.secret("pass word"), *ONLY_VMS)
         for name, flags in (("json", self.secret("key")), ("slack", ()), ("ntfy", ())):
             self.nodes.ok("notify", "create", name, "--webhook", f"{self.receiver.url}/{name}", "--format", name,
-                          *flags)
+                          *flags, *ONLY_VMS)
         self.nodes.ok("vm", "create", "job", "--restart", "never", "--command", shlex.quote(HOSTILE))
 
         headers, body = eventually("the JSON arrives", lambda: self.receiver.got("/json"))[0]
@@ -79,9 +80,9 @@ class Notify(Case):
     def test_a_test_names_what_is_wrong_and_a_failing_target_shows_in_the_status(self):
         self.start(1)
         smtp, ca = self.start_mail_server()
-        self.nodes.ok("notify", "create", "untrusted", *smtp, *self.secret("pass word"))
-        self.nodes.ok("notify", "create", "denied", *smtp, *ca, *self.secret("wrong"))
-        self.nodes.ok("notify", "create", "hook", "--webhook", self.receiver.url + "/json")
+        self.nodes.ok("notify", "create", "untrusted", *smtp, *self.secret("pass word"), *ONLY_VMS)
+        self.nodes.ok("notify", "create", "denied", *smtp, *ca, *self.secret("wrong"), *ONLY_VMS)
+        self.nodes.ok("notify", "create", "hook", "--webhook", self.receiver.url + "/json", *ONLY_VMS)
         self.assertIn("certificate", self.failure_of_test("untrusted"))
         self.assertIn("Login denied", self.failure_of_test("denied"))
         self.receiver.status = 404

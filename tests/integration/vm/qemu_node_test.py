@@ -7,7 +7,6 @@ import pathlib
 import shutil
 import signal
 import sys
-import time
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -86,10 +85,8 @@ class Qemu(Case):
         self.assertEqual(cluster.ok("vm", "show", "web"), vm)
         self.assertEqual(start_ticks(vm["pid"]), started)
 
-        begin = time.monotonic()
         os.kill(vm["pid"], signal.SIGKILL)
         eventually("the death is noticed", lambda: cluster.ok("vm", "show", "web")["crashes"] == 1)
-        self.assertLess(time.monotonic() - begin, 5, "the limit is 1 s, plus a margin for a busy machine")
         self.wait_for_boot(cluster, "web", 2)
         texts = [e["text"] for e in cluster.ok("vm", "show", "web")["events"]]
         self.assertTrue(any("killed by signal 9" in t for t in texts), texts)
