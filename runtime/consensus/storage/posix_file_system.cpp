@@ -310,10 +310,11 @@ result<void> posix_file_system::make_dir(const std::string& path) {
     if (end != path.size() && path[end] != '/') continue;
     const std::string part = path.substr(0, end);
     const bool made = ::mkdir(part.c_str(), 0750) == 0;
+    const int cause = errno;
     struct stat st {};
     // For an existing directory, mkdir can also return EROFS.
-    if (!made && (errno == EEXIST || errno == EROFS) && ::stat(part.c_str(), &st) == 0) continue;
-    if (!made) return fail_sys("create the directory", part);
+    if (!made && (cause == EEXIST || cause == EROFS) && ::stat(part.c_str(), &st) == 0) continue;
+    if (!made) return tl::unexpected(system_error(cause, "create the directory", part));
     // Sync the parent. Otherwise a crash could lose the new directory with all its contents.
     const auto slash = part.rfind('/');
     const std::string parent = slash == std::string::npos ? "." : part.substr(0, slash + 1);
