@@ -13,6 +13,7 @@
 
 #include <array>
 #include <chrono>
+#include <future>
 #include <string>
 
 #include "messages/unique_fd.hpp"
@@ -23,6 +24,12 @@ namespace blixard::network {
 inline std::string shell(const std::string& line) {
   return run_tool({find_tool("sh"), "-c", line}).output;
 }
+
+/// Even root may not, in a container.
+inline bool may_create_namespaces() {
+  return std::async(std::launch::async, [] { return ::unshare(CLONE_NEWNET) == 0; }).get();
+}
+inline constexpr const char* no_namespaces = "network namespaces are not permitted";
 
 class net_namespace {
  public:

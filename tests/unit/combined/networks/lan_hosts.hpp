@@ -39,7 +39,7 @@ class lan_hosts : public ::testing::Test, protected typed_cluster {
   std::map<std::string, net_namespace> guests;
 
   void SetUp() override {
-    if (::geteuid() != 0) GTEST_SKIP() << "needs root, for network namespaces";
+    if (!network::may_create_namespaces()) GTEST_SKIP() << network::no_namespaces;
     lan = std::make_unique<net_namespace>();
     lan->tool(std::string{common_setup} +
               "ip link add lan type bridge mcast_snooping 0; ip link set lan up; "

@@ -57,7 +57,7 @@ class real_host : public ::testing::Test {
 
   void SetUp() override {
     if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
-      GTEST_SKIP() << "needs root, for a network namespace";
+      GTEST_SKIP() << "network namespaces are not permitted";
     tool("ip link set lo up");
     auto taken = reconciler::acquire();
     if (!taken) GTEST_SKIP() << taken.error().message;

@@ -39,7 +39,7 @@ class hosts : public ::testing::Test {
   static std::string lan_address(std::uint64_t n) { return "10.99.0." + std::to_string(n); }
 
   void SetUp() override {
-    if (::geteuid() != 0) GTEST_SKIP() << "needs root, for network namespaces";
+    if (!may_create_namespaces()) GTEST_SKIP() << no_namespaces;
     lan = std::make_unique<net_namespace>();
     lan->tool(
         "ip link add lan type bridge; ip link set lan up; ip addr add 10.99.0.254/24 dev lan");

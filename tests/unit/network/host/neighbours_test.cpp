@@ -27,7 +27,7 @@ class neighbours : public ::testing::Test {
   host here{.self = node_id{1}, .has_ipv6 = true};
 
   void SetUp() override {
-    if (::geteuid() != 0) GTEST_SKIP() << "needs root, for network namespaces";
+    if (!may_create_namespaces()) GTEST_SKIP() << no_namespaces;
     auto n = state::testing::fixture::node_of(1);
     n.set_level(2);
     state::set_reach(n, {pb::Node::REACH_ALL, true});

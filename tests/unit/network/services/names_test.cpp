@@ -120,7 +120,7 @@ class dns_forwarding : public ::testing::Test {
 
   void SetUp() override {
     if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
-      GTEST_SKIP() << "needs root, for a network namespace";
+      GTEST_SKIP() << "network namespaces are not permitted";
     shell("ip link set lo up");
   }
   void ask(const std::string& client, char number, std::vector<std::string> servers,
