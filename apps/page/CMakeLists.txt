@@ -6,7 +6,8 @@ set(xterm xterm5.js)
 if(EXISTS ${NODE_MODULES}/xterm/lib/addons/fit)
   set(xterm xterm3.js)
 endif()
-find_path(NOVNC core/rfb.js PATHS /usr/share/novnc REQUIRED)
+find_path(NOVNC core/rfb.js REQUIRED PATHS /usr/share/novnc  # otherwise scripts/deps has unpacked it
+  $ENV{XDG_CACHE_HOME}/blixard/novnc $ENV{HOME}/.cache/blixard/novnc)
 
 set(built ${CMAKE_CURRENT_BINARY_DIR}/site)
 add_custom_command(OUTPUT ${built}/xterm.js ${built}/xterm.css

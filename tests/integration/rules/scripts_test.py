@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Tests scripts/guest, scripts/deps and scripts/build on differently configured hosts. Packages come from a test
-directory, and nothing is downloaded.
+"""Tests scripts/guest, scripts/deps, scripts/container and scripts/build on differently configured hosts. Packages come
+from a test directory, and nothing is downloaded.
 """
 import gzip
 import lzma
@@ -115,20 +115,84 @@ class Guest(Case):
                 self.assertEqual((result.returncode, result.stdout), (0, where + "\n"), result.stderr)
 
 
-class Deps(Case):
+class OnAnotherHost(Case):
+    def run_on(self, release, programs, *command, **variables):
+        """Runs the command on a host with this os-release. `programs` maps the names of fake programs to their code,
+        or to None for a program that is missing. The directory `units` is its /etc/systemd/system.
+        """
+        (self.directory / "os-release").write_text(release)
+        (self.directory / "calls").write_text("")
+        (self.directory / "units").mkdir(exist_ok=True)
+        path = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
+        for program in pathlib.Path("/usr/bin").iterdir():
+            if program.name not in programs:
+                (path / program.name).symlink_to(program)
+        for name, code in programs.items():
+            if code is not None:
+                (path / name).write_text(f"#!/bin/sh\ncd {self.directory}\n{code}\n")
+                (path / name).chmod(0o755)
+        script = ('mount --bind "$0/os-release" /etc/os-release && mount -t tmpfs tmpfs /usr/sbin && '
+                  'mount --bind "$0/units" /etc/systemd/system && exec "$@"')
+        result = run("unshare", "--mount", "sh", "-c", script, self.directory, *command,
+                     env={"PATH": str(path), "HOME": self.directory, **variables})
+        return result, (self.directory / "calls").read_text()
+
+
+class Container(OnAnotherHost):
+    FEDORA = "ID=fedora\nVERSION_ID=42\n"
+    ENGINE = 'echo "$@" >>calls; [ "$1" != image ]'
+    SCRIPTS = ("run", "test", "package")
+
+    def test_the_scripts_run_themselves_in_it_on_other_systems(self):
+        for script, engines in zip(self.SCRIPTS, ({"podman": self.ENGINE}, {"podman": None, "docker": self.ENGINE},
+                                                  {"podman": "exit 1", "docker": self.ENGINE})):
+            result, calls = self.run_on(self.FEDORA, engines, ROOT / "scripts" / script, BLIXARD_MEMORY="1G")
+            self.assertEqual(result.returncode, 0, result.stderr)
+            self.assertRegex(calls, f"(?ms)^build .*--file {ROOT}/scripts/Containerfile .*^run .*--network host .*"
+                                    f"--volume {ROOT}:{ROOT} .*--env BLIXARD_MEMORY .* scripts/{script}")
+
+    def test_without_an_engine_they_say_what_to_install(self):
+        for script in self.SCRIPTS:
+            result, _ = self.run_on(self.FEDORA, {"podman": None, "docker": None}, ROOT / "scripts" / script)
+            self.assertEqual(result.returncode, 1)
+            self.assertRegex(result.stderr, r"(?s)Install\spodman.*BLIXARD_CONTAINER=no")
+
+    def test_a_variable_overrides_the_system(self):
+        def is_needed(release, **variables):
+            return self.run_on(release, {}, ROOT / "scripts/container", "--is-needed", **variables)[0].returncode == 0
+
+        debian = 'ID=debian\nVERSION_ID="13"\n'
+        self.assertEqual([is_needed(debian), is_needed(debian, BLIXARD_CONTAINER="yes"),
+                          is_needed(self.FEDORA), is_needed(self.FEDORA, BLIXARD_CONTAINER="no")],
+                         [False, True, True, False])
+
+
+class Deps(OnAnotherHost):
     def deps_on(self, release):
         """Runs scripts/deps on a host with this os-release and no packages. Returns its output and apt's arguments."""
-        (self.directory / "os-release").write_text(release)
-        calls = self.directory / "calls"
-        calls.write_text("")
-        for name, line in (("dpkg-query", "exit 1"), ("apt-get", f'echo "$@" >>{calls}')):
-            (self.directory / name).write_text(f"#!/bin/sh\n{line}\n")
-            (self.directory / name).chmod(0o755)
-        script = 'mount --bind "$0/os-release" /etc/os-release && mount -t tmpfs tmpfs /usr/sbin && exec "$@"'
-        result = run("unshare", "--mount", "sh", "-c", script, self.directory, ROOT / "scripts/deps", "run",
-                     env={"PATH": f"{self.directory}:/usr/bin", "HOME": self.directory})
+        result, calls = self.run_on(release, {"dpkg-query": "exit 1", "apt-get": 'echo "$@" >>calls'},
+                                    ROOT / "scripts/deps", "run")
         self.assertEqual(result.returncode, 0, result.stderr)
-        return result.stderr, calls.read_text()
+        return result.stderr, calls
+
+    def test_disables_only_the_services_that_it_has_installed_even_if_apt_fails(self):
+        programs = {
+            "dpkg-query": """case $1 in
+                -W) echo installed old; [ ! -e done ] || echo installed new ;;
+                *) shift; for p; do echo /lib/systemd/system/$p.service; echo /etc/init.d/$p; done ;; esac""",
+            "apt-get": '[ $1 = update ] || { touch done; ln -s /lib/systemd/system/new.service units/; exit 100; }',
+            "update-rc.d": 'echo "$@" >>calls'}
+        (self.directory / "units").mkdir()
+        (self.directory / "units/old.service").symlink_to("/lib/systemd/system/old.service")
+        result, calls = self.run_on("ID=debian\nVERSION_ID=12\n", programs, ROOT / "scripts/deps", "run")
+        self.assertEqual((result.returncode, calls), (100, "new disable\n"), result.stderr)
+        self.assertEqual(os.listdir(self.directory / "units"), ["old.service"])
+
+    def test_the_default_tests_need_no_browser_linter_second_compiler_or_server(self):
+        packages = run(ROOT / "scripts/deps", "--list", "test").stdout.split()
+        self.assertIn("clang", packages)
+        self.assertEqual([name for name in packages
+                          if re.search(r"chromium|tidy|flake|g\+\+|-22|server|nginx|novnc|^prometheus$", name)], [])
 
     def test_installs_packages_on_debian_12_and_13(self):
         for number in (12, 13):
@@ -146,7 +210,7 @@ class Build(Case):
         """Creates and builds a small checkout whose CMakeLists.txt ends with `lines`."""
         root = self.directory / name
         (root / "scripts").mkdir(parents=True)
-        for script in ("build", "deps"):
+        for script in ("build", "container", "deps"):
             shutil.copy(ROOT / "scripts" / script, root / "scripts")
         (root / "CMakeLists.txt").write_text(
             "\n".join(["cmake_minimum_required(VERSION 3.25)", "project(small NONE)", *lines, ""])

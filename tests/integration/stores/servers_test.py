@@ -76,7 +76,7 @@ class Servers(BackedUp):
 
     def test_s3_requires_a_trusted_certificate_and_the_given_keys(self):
         if not RCLONE:
-            self.skipTest("there is no server for S3: `scripts/deps test` installs one where there is micromamba")
+            self.skipTest("there is no server for S3: `scripts/deps integration` installs one with micromamba")
         key, certificate = self.directory / "key.pem", self.directory / "certificate.pem"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
                         "-subj", "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out",
