@@ -3,10 +3,12 @@
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
 import textwrap
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -20,11 +22,11 @@ enable_testing()
 include(Targets)
 add_subdirectory(tests)
 """
-INTEGRATION = """blixard_claim(file *_test.py)
+TOUR = """blixard_claim(file *_test.py)
 blixard_add_test(one COMMAND ${Python3_EXECUTABLE} ${file} CASES ENVIRONMENT BLIXARD_BIN=${CMAKE_SOURCE_DIR}/node)
 """
 CASES = '''import pathlib, sys
-sys.path.insert(0, str(pathlib.Path(__file__).parent / "lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "integration/lib"))
 from harness import SEED, Case, Exited, Node, eventually, full, main
 
 def is_first_try():
@@ -53,13 +55,14 @@ class Runner(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.root)
         for directory in ("scripts", "tests/integration/lib"):
             shutil.copytree(ROOT / directory, self.root / directory, ignore=shutil.ignore_patterns("*_test.py"))
-        for script, line in (("scripts/deps", "true"), ("scripts/guest", "echo /none"), ("node", "kill -SEGV $$")):
+        for script, line in (("scripts/deps", "true"), ("scripts/guest", "echo /none"), ("scripts/container", "false"),
+                             ("node", "kill -SEGV $$")):
             self.write(script, f"#!/bin/sh\n{line}\n").chmod(0o755)
         self.write("CMakeLists.txt", PROJECT)
         self.write("tests/CMakeLists.txt", "include(Tests)\nblixard_subdirectories()\nblixard_check_test_files()\n")
         self.write("tests/allowed-skips.txt", "# None.\n")
-        self.write("tests/integration/CMakeLists.txt", INTEGRATION)
-        for directory in ("unit", "actors", "scenarios", "sim"):
+        self.write("tests/tour/CMakeLists.txt", TOUR)
+        for directory in ("unit", "actors", "scenarios", "sim", "integration"):
             self.write(f"tests/{directory}/CMakeLists.txt", f"blixard_add_test({directory} COMMAND true)\n")
 
     def write(self, name, text):
@@ -70,16 +73,21 @@ class Runner(unittest.TestCase):
 
     def check(self, cases, code, *expected, flags=(), **variables):
         """Runs scripts/test with these cases. It must exit with `code` and print each of `expected`."""
-        self.write("tests/integration/one_test.py", CASES.format(textwrap.indent(cases, "    ")))
-        clean = {name: value for name, value in os.environ.items() if name != "CI" and not name.startswith("TEST_")}
-        done = subprocess.run([self.root / "scripts/test", *flags], env={**clean, **variables}, text=True, check=False,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        self.assertEqual(done.returncode, code, done.stdout)
+        with self.start(cases, flags, variables) as runner:
+            output = runner.communicate()[0]
+        self.assertEqual(runner.returncode, code, output)
         for text in expected:
-            self.assertIn(text, done.stdout)
+            self.assertIn(text, output)
+
+    def start(self, cases, flags, variables):
+        self.write("tests/tour/one_test.py", CASES.format(textwrap.indent(cases, "    ")))
+        clean = {name: value for name, value in os.environ.items() if name != "CI" and not name.startswith("TEST_")}
+        return subprocess.Popen(["env", "--default-signal=INT", self.root / "scripts/test", *flags], text=True,
+                                env={**clean, **variables}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                process_group=0)
 
     def tries(self):
-        return (self.root / "tests/integration/tries").read_text().split()
+        return (self.root / "tests/tour/tries").read_text().split()
 
     def test_a_correct_project_passes(self):
         self.check(PASSES, 0, "5 passed, 0 failed, 0 skipped", CI="true")
@@ -89,12 +97,45 @@ class Runner(unittest.TestCase):
 
     @full
     def test_a_skip_is_listed_and_fails_ci_unless_it_is_allowed(self):
-        self.check(SKIPS, 0, "one (dev): there is no widget\n      One.test_skips")
+        self.check(SKIPS, 0, "Skipped:\n  one (dev): there is no widget\n")
         self.check(SKIPS, 1, "does not list this skip: there is no widget", CI="true")
         self.write("tests/allowed-skips.txt", "one *: there is no w*\n")
         self.check(SKIPS, 0, "1 skipped", CI="true")
         self.write("tests/sim/CMakeLists.txt", 'blixard_add_test(sim COMMAND sh -c "echo no etcd && exit 77")\n')
         self.check(PASSES, 1, "sim (dev): tests/allowed-skips.txt does not list this skip: no etcd", CI="true")
+
+    def test_many_skips_are_shortened_and_written_to_a_file(self):
+        cases = "".join(f"def test_{n:02}(self): self.skipTest('reason {n}')\n" for n in range(20))
+        self.check(cases, 0, "reason 6\n  and more; see build/skipped-tests.txt\nFailed", "20 skipped")
+        self.assertIn("One.test_19: reason 19", (self.root / "build/skipped-tests.txt").read_text())
+
+    def test_ctrl_c_also_ends_a_process_in_another_session(self):
+        file = self.write("pid", "")
+        cases = f"""def test_waits(self):
+    import os; os.system("setsid sh -c 'echo $$ >{file}; exec sleep 600' >&- 2>&- &")
+    eventually('never', lambda: False, 600)
+"""
+        with self.start(cases, (), {}) as runner:
+            while runner.poll() is None and not file.read_text():
+                time.sleep(0.05)
+            os.killpg(runner.pid, signal.SIGINT)
+            output = runner.communicate()[0]
+        self.assertEqual(runner.returncode, 130, output)
+        self.assertFalse(os.path.exists(f"/proc/{int(file.read_text())}"))
+
+    def test_integration_tests_run_only_with_their_flag(self):
+        self.write("tests/integration/CMakeLists.txt", "blixard_add_test(browser COMMAND false)\n")
+        self.check(PASSES, 0, "5 passed")
+        self.check(PASSES, 1, "Failed:\n  browser (dev)\n0 passed", flags=("--integration",))
+
+    def test_a_full_run_resumes_after_the_sections_that_passed_with_the_same_sources(self):
+        flags = ("--full", "--section", "components", "--section", "sim", "--resume")
+        self.write("tests/sim/CMakeLists.txt", "blixard_add_test(sim COMMAND mkdir made)\n")
+        (self.root / "build/release/tests/sim/made").mkdir(parents=True)
+        self.check(PASSES, 1, "3 passed, 1 failed", flags=flags)
+        (self.root / "build/release/tests/sim/made").rmdir()
+        self.check(PASSES, 0, "components: passed before", "1 passed, 0 failed", flags=flags)
+        self.check(PASSES + "# changed\n", 1, "3 passed, 1 failed", flags=flags)
 
     def test_a_timeout_is_retried_once_with_the_same_seed(self):
         self.check(IS_SLOW_ONCE, 0, "Retried after a timeout:\n  one (dev) One.test_slow: not within 0 s: a leader")
@@ -121,7 +162,7 @@ class Runner(unittest.TestCase):
         for ending in ("kill -SEGV $$", "echo 'ERROR: AddressSanitizer: heap-use-after-free' >&2"):
             with self.subTest(ending):
                 self.write("node", f"#!/bin/sh\n{ending}\n")
-                self.write("tests/integration/tries", "")
+                self.write("tests/tour/tries", "")
                 self.check(STARTS_A_NODE + IS_SLOW_ONCE, 1, "not within 0 s")
                 self.assertEqual(len(self.tries()), 1)
 
@@ -161,12 +202,11 @@ class Runner(unittest.TestCase):
     @full
     def test_only_the_full_tier_runs_what_is_marked_for_it(self):
         cases = PASSES + "@full\ndef test_long(self): self.fail()\n"
-        self.write("tests/bench/CMakeLists.txt", "blixard_add_test(bench COMMAND true FULL)\n")
         self.write("tests/sim/CMakeLists.txt",
                    "blixard_add_test(sim COMMAND true)\nblixard_add_test(long COMMAND false FULL)")
         self.check(cases, 0, "5 passed")
         self.check(cases, 1, "  long (release)", "  one (release)", "2 failed",
-                   flags=("--full", "--profile", "release"))
+                   flags=("--full", "--section", "sim", "--section", "integration"))
 
 
 if __name__ == "__main__":
