@@ -29,14 +29,22 @@ inline constexpr std::size_t expect_bytes = 200;
          options.expect().size() <= test_limits::expect_bytes;
 }
 
-/// Returns true if the test could not read its backup, and no backup has followed that verdict.
-/// `newest` is the last good backup in the repository. A guest that does not boot has a reason code
-/// of its own, and says nothing about the repository.
+/// Returns true if the test could not read its backup. A guest that does not boot has a reason code
+/// of its own, and says nothing about the stored data.
+[[nodiscard]] inline bool has_found_damage(const pb::BackupTest& test) noexcept {
+  return test.verdict() == pb::BackupTest::FAILED && test.why().code() == pb::Why::SAID &&
+         test.taken_ms() != 0;
+}
+[[nodiscard]] inline bool has_found_damage_in(const pb::BackupTest& test,
+                                              const pb::StoredBackup& backup) noexcept {
+  return has_found_damage(test) && test.taken_ms() == backup.taken_ms();
+}
+/// Returns true if no backup has followed such a verdict. `newest` is the repository's last good
+/// one.
 [[nodiscard]] inline bool has_damage_since(const pb::BackupTest& test,
                                            const pb::StoredBackup& newest) noexcept {
-  return test.verdict() == pb::BackupTest::FAILED && test.why().code() == pb::Why::SAID &&
-         test.taken_ms() != 0 && newest.good() &&
-         (test.taken_ms() == newest.taken_ms() || test.time_ms() >= newest.taken_ms());
+  return newest.good() && (has_found_damage_in(test, newest) ||
+                           (has_found_damage(test) && test.time_ms() >= newest.taken_ms()));
 }
 
 /// Returns the name of the VM that gets the backup.

@@ -10,7 +10,6 @@
 namespace blixard::cli {
 namespace {
 
-/// Lists the VMs for which a command on several VMs succeeded.
 std::string node_warnings_text(const command_result& r) {
   std::string out;
   if (r.answer)
@@ -18,6 +17,7 @@ std::string node_warnings_text(const command_result& r) {
   return out;
 }
 
+/// Lists the VMs for which a command on several VMs succeeded.
 std::string each_text(const std::vector<command_result>& each, const node_names& names) {
   std::string out;
   for (const auto& r : each)

@@ -264,6 +264,7 @@ class backup_run {
     if (parent_.id().empty()) return start_over("it is the first backup in its repository");
     if (!parent_.has_layers()) return start_over("the previous backup has an earlier format");
     if (is_suspect(parent_)) return start_over("the previous backup is suspect");
+    if (has_damage_since(work_.test, parent_)) return start_over("a backup has failed its test");
     if (is_parent_unusable_)
       return start_over("the repository lacks a part of the previous backup");
     const auto bytes = from.read(parent_, index_file);
@@ -386,7 +387,8 @@ class backup_run {
     std::vector<dated> dates;
     dates.reserve(own.size());
     for (const auto& one : own)
-      dates.push_back({one.date(), std::ssize(dates), one.asked(), is_suspect(one)});
+      dates.push_back({one.date(), std::ssize(dates), one.asked(),
+                       is_suspect(one) || has_found_damage_in(work_.test, one)});
     std::vector<pb::StoredBackup> out;
     for (const auto i : backups_to_expire(dates, rules, run_.date())) out.push_back(own[i]);
     return out;

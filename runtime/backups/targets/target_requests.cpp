@@ -84,17 +84,22 @@ class request_runner {
     *report_.add_backups() = std::move(backup);
   }
 
-  /// Backups share their data, so the verdict holds for the repository until a run has read it all.
-  void mark_failed_test(const backup_target& target, std::vector<pb::StoredBackup>& all) const {
+  /// Returns the VM's backups, with the verdict of its last test. Backups share their data, so
+  /// damage in one counts for its whole repository until a run has read all of that.
+  [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_with_verdict(
+      const backup_target& target, const std::string& tenant, const std::string& vm) const {
+    auto all = backups_of(target, tenant_or_default(tenant), vm, options_);
     const auto test = info_.tests.find(target.url);
-    const auto newest = std::find_if(all.rbegin(), all.rend(), [this](const auto& b) {
+    if (!all || test == info_.tests.end()) return all;
+    const auto newest = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
       return b.good() && is_in_use(b.store());
     });
-    if (test == info_.tests.end() || newest == all.rend() ||
-        !has_damage_since(test->second, *newest))
-      return;
-    for (auto& one : all)
-      if (one.store().path() == newest->store().path()) one.set_damaged(true);
+    const bool is_open = newest != all->rend() && has_damage_since(test->second, *newest);
+    for (auto& one : *all)
+      if (has_found_damage_in(test->second, one) ||
+          (is_open && one.store().path() == newest->store().path()))
+        one.set_damaged(true);
+    return all;
   }
 
   void explain(const std::vector<pb::StoredBackup>& listed) {
@@ -111,9 +116,8 @@ class request_runner {
 
   store::done list(const backup_target& target, const pb::StoreErrand::Listing& wanted) {
     if (!wanted.vm().empty())
-      return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_)
-          .map([&](std::vector<pb::StoredBackup> all) {
-            mark_failed_test(target, all);
+      return backups_with_verdict(target, wanted.tenant(), wanted.vm())
+          .map([this](const std::vector<pb::StoredBackup>& all) {
             for (const auto& one : all) add(one);
             explain(all);
           });
@@ -182,7 +186,7 @@ class request_runner {
   /// Deletes backups. Those of other clusters are deleted only if the request names the target, and
   /// those of an earlier VM with the same name only if it names the target or their time.
   store::done remove(const backup_target& target, const pb::StoreErrand::Removal& wanted) {
-    const auto all = backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_);
+    const auto all = backups_with_verdict(target, wanted.tenant(), wanted.vm());
     if (!all) return tl::unexpected(all.error());
     const auto last_good = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
       return b.good() && is_in_use(b.store());
@@ -208,6 +212,9 @@ class request_runner {
         add_note("the newest good backup is kept as long as the VM exists");
       else if (wanted.all() && last_trusted != all->rend() && &one == &*last_trusted)
         add_note("the newest backup that is not suspect is kept: to delete it, specify --taken");
+      else if (wanted.all() && last_trusted == all->rend() && last_good != all->rend() &&
+               last_good->damaged() && is_in_use(one.store()))
+        add_note("the newest backup is damaged, so older ones are kept: take a new backup first");
       else
         to_delete[one.store().path()].push_back(one);
     }

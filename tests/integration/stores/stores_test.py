@@ -188,6 +188,29 @@ class Stores(BackedUp):
         self.assertEqual(fourth["path"], first + "-3")
         self.assertIn("is damaged", fourth["warning"])
 
+    def test_no_backup_builds_on_one_that_a_test_could_not_read(self):
+        data = self.random.randbytes(1 << 20)
+        cluster = self.stopped(more=data)
+        cluster.ok(*self.policy("--cluster-state", "off", "--keep", "1"))
+        first = self.back_up(cluster)["path"]
+        pack = self.largest_pack(first)
+        pack.chmod(0o600)
+        with open(pack, "r+b") as file:
+            file.seek(200_000)
+            file.write(b"rotten")
+
+        def states():
+            return [(b["good"], b["damaged"]) for b in cluster.ok("backup", "list", "web")["backups"]]
+
+        self.assertEqual(states(), [(True, False)])
+        self.assertIn("damaged", self.refusal(cluster, "backup", "test", "web"))
+        self.assertEqual(states(), [(False, True)])
+        second = self.back_up(cluster)
+        self.assertEqual((second["path"], second["deleted"]), (first + "-2", 0))
+        self.assertEqual(restic.disk_in(self.target / second["path"])[-len(data):], data)
+        cluster.ok("vm", "delete", "web", "--now")
+        self.assertEqual(states(), [(False, True), (False, True), (True, False)], "the second is the failed attempt")
+
     @full
     def test_an_unchanged_disk_is_not_read_again_unless_its_store_has_lost_track_of_it(self):
         data = self.random.randbytes(1 << 20)

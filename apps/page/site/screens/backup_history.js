@@ -34,7 +34,7 @@ export function backupHistory(tenant, name) {
     title: `Backups of ${fullName(vm)}`,
     content: [
       objectHeading({ title: 'Backups', href: link(['backups']) }, fullName(vm), h('p.subtitle.muted',
-        entry.value && (newest ? `Last good backup: ${clock(newest.taken_ms)}.` : 'There is no good backup.'),
+        entry.value && (newest ? `Last good backup: ${clock(newest.taken_ms)}.` : 'No backup is known to be good.'),
         isGone ? ' The VM does not exist.' : h('a', { href: vmLink(vm) }, 'Open the VM')), h('div.buttons', buttons)),
       taskCard(tasks()?.filter(task => task.vm === name && task.tenant === tenant)),
       listCard({

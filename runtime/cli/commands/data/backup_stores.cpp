@@ -51,7 +51,8 @@ constexpr std::array backup_delete_flags{
     flag_spec{
         .name = "--all",
         .help =
-            "delete all of the VM's backups; if the VM still exists, its newest good "
+            "delete all of the VM's backups; if the VM still exists, its newest and its newest "
+            "trustworthy "
             "backup and those of earlier VMs with its name are kept; protected backups always are"},
     from_flag,
     secrets_flag,

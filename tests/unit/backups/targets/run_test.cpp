@@ -387,6 +387,30 @@ TEST_F(runs, deleting_the_only_backup_prunes_the_repository_only_if_the_vm_is_de
   EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" prune\n"), testing::EndsWith("--tag emptied\n")));
 }
 
+TEST_F(runs, deleting_all_backups_of_a_vm_keeps_those_that_may_be_its_last_sound_one) {
+  const auto path = path_of_vm(0, "default", "web", 7);
+  restic(R"("catalog snapshots"*) echo '[{"id":"c1","tags":["store=)" + path + R"("]}]' ;;)");
+  pb::StoreErrand request;
+  request.mutable_remove()->set_vm("web");
+  request.mutable_remove()->set_all(true);
+  target_request_info info;
+  info.targets = {work.target};
+  info.vm_id = 7;
+  const auto deleted = [&](const std::string& tag_of_newest) {
+    EXPECT_TRUE(write_file(directory / "listed",
+                           R"([{"id":"a1","tags":["good","stopped","taken=1"]},
+                               {"id":"a2","tags":["good","stopped","taken=2"]},
+                               {"id":"a3","tags":["good","taken=3",")" +
+                               tag_of_newest + "\"]}]",
+                           false));
+    return execute_target_request(request, info, {}).value_or(pb::StoreReport{}).backups_size();
+  };
+  EXPECT_EQ(deleted("stopped"), 2);
+  EXPECT_EQ(deleted("frozen"), 1) << "the newest is suspect";
+  info.tests["/b"] = failed_test(3);
+  EXPECT_EQ(deleted("stopped"), 0) << "the newest is damaged";
+}
+
 TEST_F(runs, target_requests_are_limited_and_private_to_their_caller) {
   restic("*) hang ;;");
   target_requests all;
@@ -511,6 +535,8 @@ TEST_F(vm_runs, say_why_they_have_read_everything) {
   EXPECT_THAT(why_full(), HasSubstr("were not all tracked"));
   ASSERT_TRUE(write_file(directory / "index", "junk", false));
   EXPECT_THAT(why_full(), HasSubstr("is damaged"));
+  work.test = failed_test(3);
+  EXPECT_EQ(why_full(), "a backup has failed its test");
   lists(R"("good","layers","taken=3")");
   EXPECT_EQ(why_full(), "the previous backup is suspect");
   lists(R"("good","taken=3")");
