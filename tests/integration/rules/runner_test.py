@@ -123,6 +123,19 @@ class Runner(unittest.TestCase):
         self.assertEqual(runner.returncode, 130, output)
         self.assertFalse(os.path.exists(f"/proc/{int(file.read_text())}"))
 
+    def test_ctrl_c_lets_an_installation_clean_up(self):
+        self.write("scripts/deps", f"""#!/bin/bash
+cd {self.root}
+trap 'sleep 1; touch cleaned' EXIT
+sh -c 'touch begun; exec sleep 600'
+""")
+        with self.start(PASSES, (), {}) as runner:
+            while runner.poll() is None and not (self.root / "begun").exists():
+                time.sleep(0.05)
+            os.killpg(runner.pid, signal.SIGINT)
+            self.assertEqual(runner.wait(), 1)
+            self.assertTrue((self.root / "cleaned").exists())
+
     def test_integration_tests_run_only_with_their_flag(self):
         self.write("tests/integration/CMakeLists.txt", "blixard_add_test(browser COMMAND false)\n")
         self.check(PASSES, 0, "5 passed")
