@@ -2,8 +2,9 @@
 //
 // Releases up to eb9338e read the disks of a running VM in a way that QEMU 7.2 answers wrongly
 // (runtime/disks/files/disk_view.cpp), and recorded no versions. Their copies are *suspect*, unless
-// they record that the VM was stopped. That also holds for an incremental backup: only ranges that
-// the guest wrote after the instant can be wrong, and the next backup reads those again.
+// they record that the VM was stopped. A backup of a stopped VM is sound even if it builds on a
+// suspect one: only ranges that the guest wrote after that one's instant can be wrong, and the next
+// backup reads those again.
 #pragma once
 
 #include <string>
