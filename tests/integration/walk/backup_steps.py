@@ -3,11 +3,12 @@ import contextlib
 import time
 
 import checks
+import restic
 from expected import Copy, Disk, Vm
-from marker_guest import markers_in
 from rig import Mismatch
+from snapshot_steps import check_copy, roll_back
 from step import Refused
-from steps import check_copy, operation, power_off, restart, revive_all, roll_back
+from steps import operation, power_off, restart, revive_all
 
 
 def backup_file(s):
@@ -19,10 +20,11 @@ def backup_create(s):
     if s.vm:
         for old in s.rig.directory.glob(f"{s.slot.key}.*"):
             old.unlink()
+    s.hurry_guest()
     s.act("backup create", str(backup_file(s)))
-    s.world.files[s.slot] = Copy.made_of(s.vm)
-    if (found := markers_in(backup_file(s))) != s.vm.system.markers:
-        raise Mismatch("wrong markers", f"the backup has {sorted(found)} instead of {sorted(s.vm.system.markers)}")
+    copy = s.world.files[s.slot] = Copy.made_of(s.vm)
+    paths = {name: next(s.rig.directory.glob(f"{s.slot.key}.{name}.*.qcow2")) for name in s.vm.attached}
+    checks.require_equal(checks.of_copy("the backup", copy, {"": backup_file(s), **paths}))
 
 
 @operation
@@ -44,8 +46,12 @@ def import_disk(s):
 
 @operation
 def backup_run(s):
-    s.act("backup run", may=[s.vm and not s.vm.system.markers and "has not used its disk"])
-    s.world.backups[s.slot] = Copy.made_of(s.vm)
+    s.hurry_guest()
+    (run,) = s.act("backup run", may=[s.vm and not s.vm.system.markers and "has not used its disk"])["runs"]
+    copy = s.world.backups[s.slot] = Copy.made_of(s.vm)
+    with restic.unpacked(s.rig.directory / "target" / run["path"]) as directory:
+        paths = {name: directory / (f"disk-{name}.raw" if name else "disk.raw") for name in copy.disks}
+        checks.require_equal(checks.of_copy("the backup", copy, paths))
 
 
 @operation
@@ -71,10 +77,8 @@ def backup_replace(s):
               may=[any(saved.megabytes > s.vm.disks.get(name, saved).megabytes
                        for name, (_, saved) in backup.disks.items()) and "needs a disk of"])
     (old,) = [image for image in s.rig.read("snapshot", "list")["snapshots"] if "@before-restore-" in image["name"]]
-    for file in old["files"]:
-        path = s.rig.cluster.node(file["nodes"][0]).data / "images" / file["sha256"]
-        for difference in checks.of_markers("the snapshot of the old disks", path, s.vm.disks[file["disk"]].markers):
-            raise Mismatch(*difference)
+    paths = {file["disk"]: checks.image_path(s.rig, file["nodes"][0], file) for file in old["files"]}
+    checks.require_equal(checks.of_copy("the snapshot of the old disks", Copy.made_of(s.vm), paths))
     s.rig.ok("snapshot", "delete", old["name"])
     roll_back(s, backup)
 

@@ -1,9 +1,12 @@
 """Compares the cluster with the model. Each function yields (kind, detail) for every difference."""
 import os
 import pathlib
+import subprocess
+import tempfile
 import time
 
-from marker_guest import markers_in
+import pattern
+from marker_guest import markers_in, without_pattern
 from rig import SECONDS, Mismatch
 
 PHASES = {"new": "stopped"}  # all other settled states are named after their phase
@@ -17,6 +20,11 @@ def wait_until_equal(differences, seconds=SECONDS):
         if waited > seconds:
             raise Mismatch(*first)
         time.sleep(min(max(0.03, waited / 8), 1))
+
+
+def require_equal(differences):
+    if first := next(differences, None):
+        raise Mismatch(*first)
 
 
 def in_sync(disk):
@@ -34,13 +42,86 @@ def is_stranded(rig, shown):
     return any(in_sync(disk) and not in_sync(disk) & rig.up() for disk in shown["disks"])
 
 
-def of_markers(what, path, expected):
+def replica_path(rig, node, shown):
+    return rig.cluster.node(node).data / "disks" / shown["id"] / "data"
+
+
+def image_path(rig, node, file):
+    return rig.cluster.node(node).data / "images" / file["sha256"]
+
+
+def content_of(path):
+    """Returns one instant of a raw file that a guest may be writing to, or the disk in a qcow2 file.
+
+    A missing file counts as an empty disk.
+    """
     try:
-        found = markers_in(path)
+        with open(path, "rb", buffering=0) as file:
+            def counters():
+                return [os.pread(file.fileno(), pattern.SECTOR, pattern.offset_of(n)) for n in range(pattern.LEVELS)]
+
+            data = bytearray(max(os.fstat(file.fileno()).st_size, pattern.BYTES))
+            file.readinto(data)
+            if data.startswith(b"QFI\xfb"):
+                with tempfile.NamedTemporaryFile() as raw:
+                    subprocess.run(["qemu-img", "convert", "-U", "-f", "qcow2", "-O", "raw", path, raw.name],
+                                   check=True)
+                    return content_of(raw.name)
+            while (sectors := counters()) != counters():  # they only grow, so two equal readings are one instant
+                pass
     except FileNotFoundError:
-        found = None
-    if found != expected and (found is not None or expected):
-        yield "wrong markers", f"{what} has {found and sorted(found)} instead of {sorted(expected)} in {path}"
+        return bytes(pattern.BYTES)
+    for level, sector in enumerate(sectors):
+        data[pattern.offset_of(level):pattern.offset_of(level) + len(sector)] = sector
+    return data
+
+
+def progress_in(path):
+    return pattern.progress_of(content_of(path))
+
+
+def of_content(what, data, disk):
+    if (found := markers_in(data)) != disk.markers:
+        yield "wrong markers", f"{what} has {sorted(found)} instead of {sorted(disk.markers)}"
+    progress = pattern.progress_of(data)
+    for kind, detail in (*pattern.of_content(data, without_pattern(found, disk.is_system_disk)),
+                         *pattern.of_age(progress, disk.flushed)):
+        yield kind, f"{what}: {detail}"
+    if disk.origin not in (None, progress.writes, progress.last.boot):
+        yield "a disk differs from its origin", f"{what} has {progress}, but began with {disk.origin} writes"
+
+
+def of_copy(what, copy, paths):
+    """Checks the files of a snapshot or backup, which `paths` has by disk name.
+
+    If they are right, the model learns how many writes they have, which a VM that is made from them must have too.
+    """
+    found = {}
+    for name, (_, disk) in copy.disks.items():
+        data = content_of(paths[name])
+        yield from of_content(f"disk '{name}' in {what} ({paths[name]})", data, disk)
+        found[name] = pattern.progress_of(data)
+    attached = [found[name] for name, (_, disk) in copy.disks.items() if name and disk.is_in_rounds]
+    for kind, detail in pattern.of_instant(found[""], attached):
+        yield kind, f"{what}: {detail}"
+    for name, (_, disk) in copy.disks.items():
+        disk.flushed, disk.origin = found[name], found[name].writes
+
+
+def note_flushed(rig, world, shown_vms):
+    """Records how far the guests have got, from the replicas on the nodes of `shown_vms`."""
+    for slot, vm in world.vms.items():
+        shown = shown_vms.get((slot.tenant, slot.name), {"disks": []})
+        for disk in shown["disks"]:
+            if disk["format"] and shown["node"] in in_sync(disk) and (known := vm.disks.get(disk["name"])):
+                flushed = progress_in(replica_path(rig, shown["node"], disk)).flushed()
+                known.flushed = max(known.flushed, flushed, key=lambda progress: progress.writes)
+
+
+def is_written_to(rig, shown, node):
+    """Returns true if the replica is still in sync, and its VM is running."""
+    return any(disk["id"] == shown["id"] and node in in_sync(disk)
+               for vm in rig.vms().values() if vm["phase"] == "running" for disk in vm["disks"])
 
 
 def of_disk(rig, what, shown, disk, replicas, is_in_use=False):
@@ -54,8 +135,11 @@ def of_disk(rig, what, shown, disk, replicas, is_in_use=False):
     if not rig.down() and replicas and not len(nodes) == len(shown["copies"]) == replicas:
         yield "wrong number of replicas", f"{what} should have {replicas}: {shown['copies']}"
     for node in nodes & rig.up():
-        file = rig.cluster.node(node).data / "disks" / shown["id"] / "data"
-        yield from of_markers(f"{what} on node {node}", file, disk.markers)
+        file = replica_path(rig, node, shown)
+        for difference in of_content(f"{what} on node {node}", content_of(file), disk):
+            if difference[0] == pattern.TORN and is_written_to(rig, shown, node):
+                raise Mismatch(*difference)  # waiting would let the guest's next writes hide it
+            yield difference
         move = next(copy.get("move") for copy in shown["copies"] if copy["node"] == node)
         pool = "ssd" if rig.directory.resolve() / "ssd" in file.resolve().parents else "default"
         if pool != (move["from"] if move else shown["pool"]):
@@ -90,13 +174,15 @@ def of_snapshots(rig, world):
         if set(files) != set(snapshot.disks):
             yield "wrong snapshot", f"that of {slot.key} should have {sorted(snapshot.disks)}: {image}"
             continue
-        for name, (_, disk) in snapshot.disks.items():
+        for name in snapshot.disks:
             nodes = set(files[name]["nodes"])
             if not rig.down() and (len(nodes) < 2 or nodes & rig.removed):
                 yield "a snapshot lacks replicas", f"disk '{name}' of {slot.key} is on {sorted(nodes)}"
-            for node in nodes & rig.up():
-                path = rig.cluster.node(node).data / "images" / files[name]["sha256"]
-                yield from of_markers(f"disk '{name}' in the snapshot of {slot.key}", path, disk.markers)
+        holders = {name: sorted(set(file["nodes"]) & rig.up()) for name, file in files.items()}
+        for index in range(max(map(len, holders.values())) if all(holders.values()) else 0):
+            yield from of_copy(f"the snapshot of {slot.key}", snapshot,
+                               {name: image_path(rig, nodes[index % len(nodes)], files[name])
+                                for name, nodes in holders.items()})
 
 
 def of_world(rig, world):

@@ -2,6 +2,8 @@
 import dataclasses
 import pathlib
 
+from pattern import BYTES, Progress
+
 STATES_PAGE = pathlib.Path(__file__).resolve().parents[3] / "apps/manual/reference/vm-states.md"
 # The words by which an error must name the state that is the obstacle.
 REASONS = {
@@ -37,6 +39,10 @@ class Slot:
     def words(self):
         return (self.name, *self.of_tenant)
 
+    @property
+    def snapshot_words(self):
+        return (f"{self.name}@s", *self.of_tenant)
+
 
 SLOTS = {slot.key: slot for slot in (
     Slot("web", "web", "default", ("data", "logs")),
@@ -47,8 +53,12 @@ SLOTS = {slot.key: slot for slot in (
 
 @dataclasses.dataclass(eq=False)
 class Disk:
+    is_system_disk: bool = False
     markers: frozenset = frozenset()
-    megabytes: int = 1
+    flushed: Progress = Progress()  # the least that every replica and every later copy must have
+    origin: int | None = None  # the writes in the copy that it was made from, until its guest may boot a second time
+    is_in_rounds: bool = False  # whether its last round is known to be one of the VM that has it now
+    megabytes: int = BYTES >> 20
     replicas: int = 0  # while it is detached; 0 if it has never had a file
 
 
@@ -72,7 +82,7 @@ class Vm:
 class Copy:
     """A snapshot or a backup."""
     of: Vm
-    disks: dict  # (Disk, its markers and size at that time) by name
+    disks: dict  # (Disk, its content and size at that time) by name
     memory: object = None
 
     @classmethod
@@ -96,6 +106,12 @@ class World:
         if slot in self.vms:
             return self.vms[slot].state
         return "in trash" if slot in self.trash else "absent"
+
+    def forget_origins(self):
+        """Is called before each step, which may boot a VM again. A disk records only its last boot."""
+        for vm in self.vms.values():
+            for disk in vm.disks.values() if vm.state not in ("new", "stopped") else ():
+                disk.origin = None
 
     def user_of(self, disk_name):
         """Returns the slot of the VM that has the disk, or None."""

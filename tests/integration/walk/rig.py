@@ -99,9 +99,10 @@ class Rig:
     def vms(self):
         return {(vm["tenant"], vm["name"]): vm for vm in self.read("vm", "list")["vms"]}
 
-    def write_marker(self, slot, number):
+    def write_marker(self, slot, number, hurry):
         """Has the guest write a marker. Returns the marker that it remembered, and the number of disks written."""
-        self.script.append(f"echo {number:06} | blixard vm console {shlex.join(slot.words)}")
+        line = f"{number:06}" + ("!" if hurry else "\n")
+        self.script.append(f"echo '{line.strip()}' | blixard vm console {shlex.join(slot.words)}")
         nodes = ",".join(node.address for node in self.cluster.running())
         answer, output = re.compile(rb"ok %06d (\d{6}) (\d)" % number), b""
         with subprocess.Popen([BIN, "ctl", "--connect", nodes, "vm", "console", *slot.words], env=environment(),
@@ -113,7 +114,7 @@ class Rig:
                     if time.monotonic() > deadline or console.poll() is not None:
                         raise Mismatch("the guest does not answer", output[-300:])
                     if time.monotonic() > again:  # the BIOS discards input during the boot
-                        console.stdin.write(b"%06d\n" % number)
+                        console.stdin.write(line.encode())
                         again = time.monotonic() + 0.3
                     if select.select([console.stdout], [], [], 0.1)[0]:
                         output += os.read(console.stdout.fileno(), 65536)

@@ -59,6 +59,8 @@ class Step:
 
     def settle(self, seconds=SECONDS):
         checks.wait_until_equal(lambda: checks.of_world(self.rig, self.world), seconds)
+        checks.note_flushed(self.rig, self.world,
+                            {key: vm for key, vm in self.rig.vms().items() if vm["node"] in self.rig.up()})
         for vm in self.world.vms.values():
             vm.passing = ()
 
@@ -78,13 +80,22 @@ class Step:
     def no_node(self):
         return self.has_partner() and "no node can"
 
-    def write_marker(self, slot=None):
+    def is_guest_running(self):
+        return self.vm and self.vm.state == "running" and self.shown()["phase"] == "running"
+
+    def hurry_guest(self):
+        """Has the guest, if it is running, write as fast as it can during the next command."""
+        if self.is_guest_running() and not self.vm.passing:
+            self.write_marker(hurry=True)
+            checks.note_flushed(self.rig, self.world, {(self.slot.tenant, self.slot.name): self.shown()})
+
+    def write_marker(self, slot=None, hurry=False):
         """Has the running guest write a marker, and checks what it remembers."""
         slot = slot or self.slot
         vm = self.world.vms[slot]
         self.world.last_marker += 1
         number = self.world.last_marker
-        remembered, written = self.rig.write_marker(slot, number)
+        remembered, written = self.rig.write_marker(slot, number, hurry)
         if vm.memory is not UNKNOWN and remembered != vm.memory:
             raise Mismatch("wrong guest memory", f"{slot.key} remembers marker {remembered} instead of {vm.memory}")
         if written not in (1, len(vm.disks)):
@@ -92,3 +103,4 @@ class Step:
         vm.memory = number
         for disk in list(vm.disks.values())[:written]:
             disk.markers = with_marker(disk.markers, number)
+            disk.is_in_rounds = True

@@ -4,15 +4,14 @@ An operation must work in every situation: if the VM, disk or snapshot does not 
 subsequence of a walk is a valid walk, which shrinking relies on. It raises Refused if it was rightly refused.
 """
 import contextlib
-import dataclasses
 import signal
 import time
 
 import checks
-from expected import SLOTS, UNKNOWN, Copy, Disk, Slot, Vm
+from expected import SLOTS, UNKNOWN, Disk, Vm
 from marker_guest import NO_MARKER
 from rig import Mismatch
-from step import ALLOWED, Refused
+from step import Refused
 
 OPERATIONS = {}
 POOLS = ("default", "ssd")
@@ -31,7 +30,7 @@ def operation(function):
 # ---------------------------------------------------------------- creating and deleting VMs
 
 def create_vm(s, state, *flags):
-    vm = Vm(state, Disk(), s.random.choice((1, 2, 2, 3)), s.random.choice(("", "pair")))
+    vm = Vm(state, Disk(is_system_disk=True), s.random.choice((1, 2, 2, 3)), s.random.choice(("", "pair")))
     flags += ("--anti-affinity", vm.group) if vm.group else ()
     flags += ("--replica-lag", "1") if vm.replicas > 1 and s.random.random() < 0.3 else ()
     flags += ("--pool", s.random.choice(POOLS))
@@ -60,7 +59,7 @@ def forget_vm(s, slot):
     vm = s.world.vms.pop(slot)
     s.world.trash.pop(slot, None)
     for name, disk in vm.attached.items():
-        disk.replicas = 0
+        disk.replicas, disk.is_in_rounds = 0, False
         s.world.detached[name] = disk
     return vm
 
@@ -178,6 +177,7 @@ def migrate_vm(s, *flags):
     if "--cold" in flags and s.vm and s.vm.passing:
         s.settle()
     lacks_file = stays and not all(disk["format"] for disk in s.shown()["disks"])
+    s.hurry_guest()
     answer = s.act("vm migrate", "--no-wait", *flags,
                    may=[s.has_partner() and "no other node can", stays and "is not on a node",
                         lacks_file and "no in-sync replica", lacks_file and "only on node"])
@@ -286,7 +286,7 @@ def disk_named(s, name):
 @operation
 def disk_create(s):
     name = a_disk(s, *(name for name in s.slot.disks if not disk_named(s, name)))
-    s.attempt("disk", "create", name, "--size", "1M", "--pool", s.random.choice(POOLS), *s.slot.of_tenant,
+    s.attempt("disk", "create", name, "--size", "2M", "--pool", s.random.choice(POOLS), *s.slot.of_tenant,
               must=[disk_named(s, name) and "there is a disk"])
     s.world.detached[name] = Disk()
 
@@ -304,6 +304,18 @@ def disk_attach(s):
 
 
 @operation
+def create_with_disk(s):
+    """The guest writes only to disks that it had at boot, which few VMs would have otherwise."""
+    create_stopped(s)
+    for change in (disk_create, disk_attach) * s.random.choice((1, 2)):
+        with contextlib.suppress(Refused):
+            change(s)
+        s.settle()
+    with contextlib.suppress(Refused):
+        start(s)
+
+
+@operation
 def disk_detach(s):
     name = a_disk(s, *(s.vm.attached if s.vm else ()))
     user = s.world.user_of(name)
@@ -316,7 +328,7 @@ def disk_detach(s):
         s.rig.ok("vm", "resume", *user.words)
         vm.state = "running"
     disk = s.world.detached[name] = vm.attached.pop(name)
-    disk.replicas = 0
+    disk.replicas, disk.is_in_rounds = 0, False
 
 
 def grow(s, name, disk, user):
@@ -379,93 +391,6 @@ def disk_verify(s):
 @operation
 def disk_repair(s):
     verify_disk(s, "--repair")
-
-
-# ---------------------------------------------------------------- snapshots
-
-def snapshot_words(slot):
-    return (f"{slot.name}@s", *slot.of_tenant)
-
-
-def take_snapshot(s, *flags):
-    if s.vm and s.slot in s.world.snapshots and s.vm.state in ALLOWED[" ".join(("snapshot create", *flags))]:
-        s.settle()
-        snapshot_delete(s)
-    growing = {disk["name"] for disk in s.shown()["disks"] if disk["guest_bytes"]} if s.vm else ()
-    image = s.attempt("snapshot", "create", *snapshot_words(s.slot), *flags, row=" ".join(("snapshot create", *flags)),
-                      may=[s.slot in s.world.snapshots and "already"])
-    snapshot = s.world.snapshots[s.slot] = Copy.made_of(s.vm, s.vm.memory if flags else None)
-    for file in image["files"]:
-        if file["disk"] in growing:  # a snapshot has the size that the guest sees
-            snapshot.disks[file["disk"]][1].megabytes = file["disk_bytes"] >> 20
-
-
-@operation
-def snapshot_create(s):
-    take_snapshot(s)
-
-
-@operation
-def snapshot_with_memory(s):
-    take_snapshot(s, "--memory")
-
-
-@operation
-def snapshot_delete(s):
-    s.attempt("snapshot", "delete", *snapshot_words(s.slot), must=[s.slot not in s.world.snapshots and "there is no"],
-              may=["to start from it", "yet to be created from it"])
-    del s.world.snapshots[s.slot]
-
-
-def roll_back(s, copy):
-    for name, disk in s.vm.disks.items():
-        disk.markers = copy.disks[name][1].markers
-    s.vm.state = "stopped" if s.shown()["node"] else "new"  # it keeps its node if it keeps its replicas
-
-
-@operation
-def snapshot_restore(s):
-    snapshot = s.world.snapshots.get(s.slot)
-    disks = s.vm.disks if s.vm and snapshot else {}
-    saved = {name: snapshot.disks[name][0] for name in disks if name in snapshot.disks}
-    s.attempt("snapshot", "restore", *snapshot_words(s.slot), "--cold", row="snapshot restore",
-              must=[not snapshot and "there is no", disks and snapshot.of is not s.vm and "earlier",
-                    len(saved) < len(disks) and "does not contain disk",
-                    any(disks[name] is not disk for name, disk in saved.items()) and "earlier"],
-              may=[s.rig.down() and "is up"])
-    roll_back(s, snapshot)
-
-
-def check_copy(s, copy, *command):
-    """Creates a temporary VM from a snapshot or backup, compares its disks, and deletes it."""
-    clone = Slot("clone", "clone", s.slot.tenant, ())
-    names = [disk["name"] for disk in s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
-                                                may=[copy and copy.of.network == "lab" and "network 'lab'",
-                                                     copy and copy.of.group and "no node can"])["disks"]]
-    if len(names) != len(copy.disks):
-        raise Mismatch("a copy has the wrong disks", f"{names} instead of {sorted(copy.disks)}")
-    disks = {name: dataclasses.replace(next(saved for of, (_, saved) in copy.disks.items() if name.split("-")[0] == of))
-             for name in names}
-    shown = s.shown(clone)
-    s.world.vms[clone] = Vm("running", disks.pop(""), shown["copies"], shown["placement"]["anti_affinity"] or "",
-                            attached=disks, memory=UNKNOWN)
-    if shown["desired"] == "stopped":
-        s.rig.ok("vm", "start", *clone.words)
-    s.settle()
-    s.write_marker(clone)
-    s.rig.ok("vm", "delete", *clone.words, "--now")
-    forget_vm(s, clone)
-    s.settle()
-    for name in disks:
-        s.rig.ok("disk", "delete", name, *s.slot.of_tenant)
-        del s.world.detached[name]
-
-
-@operation
-def snapshot_clone(s):
-    revive_all(s)
-    check_copy(s, s.world.snapshots.get(s.slot), "vm", "create", "clone", "--image", f"{s.slot.name}@s", "--cold",
-               "--memory", "32M")
 
 
 # ---------------------------------------------------------------- networks
@@ -625,9 +550,14 @@ def restart_node(s):
 
 
 def kill_host(s, node):
+    s.hurry_guest()
+    checks.wait_until_equal(lambda: checks.of_world(s.rig, s.world))  # lagging replicas get what the model has
     forecast, before = s.rig.read("cluster", "plan", "--fail", str(node)), s.rig.vms()
     lose_memory_on(s, node, NO_MARKER)
     s.rig.kill_host(node)
+    # Without a lag, a failover keeps every write that had completed when the host died.
+    checks.note_flushed(s.rig, s.world,
+                        {key: vm for key, vm in before.items() if vm["node"] == node and not vm["copy_lag_seconds"]})
     checks.wait_until_equal(lambda: checks.of_forecast(s.rig, forecast, before))
 
 
@@ -674,7 +604,7 @@ def delete_everything(s):
     for disk in checks.detached_disks(s.rig):
         s.rig.ok("disk", "delete", disk["name"], "--tenant", disk["tenant"])
     for slot in s.world.snapshots:
-        s.rig.ok("snapshot", "delete", *snapshot_words(slot))
+        s.rig.ok("snapshot", "delete", *slot.snapshot_words)
     s.rig.ok("image", "delete", "guest")
     if s.world.has_rule:
         s.rig.ok("rule", "delete", "ssh")

@@ -17,6 +17,7 @@ import typing
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import backup_steps  # noqa: E402,F401  (registers its operations)
+import snapshot_steps  # noqa: E402,F401
 import stack_steps  # noqa: E402,F401
 import steps  # noqa: E402
 from expected import SLOTS, World  # noqa: E402
@@ -99,6 +100,7 @@ def make_move(rig, world, move):
     """Runs one step and checks the cluster afterwards. Returns true if the operation was carried out."""
     step = Step(rig, world, SLOTS[move.slot], random.Random(move.seed))
     was_down = rig.down()
+    world.forget_origins()
     if any(vm.passing for slot, vm in world.vms.items() if slot != step.slot):
         step.settle()
     if was_down and (move.operation not in steps.WITH_A_NODE_DOWN or steps.needs_down_node(step)):
@@ -113,7 +115,7 @@ def make_move(rig, world, move):
         step.settle()
         steps.revive_all(step)
     step.settle()
-    if step.vm and step.vm.state == "running" and step.shown()["phase"] == "running":
+    if step.is_guest_running():
         step.write_marker()
         step.settle()
     return True
@@ -151,7 +153,7 @@ def explore(chance, count, coverage, operations=NAMES):
             weights = [coverage.weight(previous.get(slot), name) for name in operations]
             has_vm = SLOTS[slot] in world.vms
             if not has_vm and max(weights) < 100 and chance.random() < 0.7:
-                name = chance.choice(["create", "create", "create_stopped", "undelete"])
+                name = chance.choice(["create", "create_with_disk", "create_stopped", "undelete"])
             else:
                 (name,) = chance.choices(operations, weights)
             yield Move(name, slot, chance.randrange(1000))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A short random walk, and tests that the walk notices lost data and shrinks a failure."""
+"""A short random walk, and tests that the walk notices lost or mixed data and shrinks a failure."""
 import pathlib
 import random
 import shutil
@@ -9,6 +9,7 @@ import unittest.mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import marker_guest  # noqa: E402
+import pattern  # noqa: E402
 import restic  # noqa: E402
 import steps  # noqa: E402
 import walk  # noqa: E402
@@ -49,6 +50,54 @@ class Walk(unittest.TestCase):
             moves = "create:web:1 set_label:web:1 lose_marker:web:1".split()
             failure = walk.run(lambda world: map(walk.Move.parse, moves))
         self.assertEqual(failure.kind, "wrong markers")
+
+
+def disks_after(rounds, count=1, start=None):
+    """Returns `count` disks, the system disk first, as the guest leaves them. It boots from the disks `start`."""
+    disks = [bytearray(disk) for disk in start or [pattern.FILLED] * count]
+    boots = [pattern.progress_of(disk).writes for disk in disks]
+    for done in range(1, rounds + 1):
+        for index, (disk, boot) in enumerate(zip(disks, boots)):
+            level = pattern.level_of(boot + done)
+            record = (pattern.records_in(disk)[level].count + 1, boots[0] + done, boot, index + 1, len(disks))
+            pattern.RECORD.pack_into(disk, pattern.offset_of(level), *record)
+    return disks
+
+
+class Pattern(unittest.TestCase):
+    def faults(self, disks, flushed=0):
+        system, *attached = map(pattern.progress_of, disks)
+        found = [*pattern.of_age(system, pattern.progress_of(*disks_after(flushed + 1)).flushed()),
+                 *pattern.of_instant(system, attached),
+                 *(fault for disk in disks for fault in pattern.of_content(disk, pattern.FILLED))]
+        return [kind for kind, _ in found]
+
+    def test_every_prefix_of_the_writes_is_accepted(self):
+        for rounds in range(9):
+            before, after = disks_after(rounds, 3), disks_after(rounds + 1, 3)
+            for behind in (1, 2, 3):
+                self.assertEqual(self.faults(before[:behind] + after[behind:], flushed=rounds), [])
+
+    def test_a_torn_copy_is_rejected_even_after_a_guest_has_run_on_it(self):
+        (old,), (new,) = disks_after(20), disks_after(22)
+        torn = new[:pattern.offset_of(0)] + old[pattern.offset_of(0):]
+        self.assertEqual(self.faults([torn]), [pattern.TORN])
+        self.assertEqual(self.faults(disks_after(100, start=[torn])), [pattern.TORN])
+
+    def test_a_hole_in_the_data_is_rejected(self):
+        (disk,) = disks_after(20)
+        disk[:pattern.CLUSTER] = bytes(pattern.CLUSTER)
+        self.assertEqual(self.faults([disk]), ["wrong data"])
+
+    def test_disks_from_different_instants_are_rejected(self):
+        for rounds in ((20, 19, 20), (20, 21, 22), (20, 21, 20)):
+            disks = [disks_after(count, 3)[index] for index, count in enumerate(rounds)]
+            self.assertEqual(self.faults(disks), ["disks are from different instants"], rounds)
+
+    def test_a_copy_that_is_too_old_is_rejected_even_after_a_guest_has_run_on_it(self):
+        for disks in (disks_after(19), disks_after(100, start=disks_after(19))):
+            self.assertEqual(self.faults(disks, flushed=19), [])
+            self.assertEqual(self.faults(disks, flushed=20), ["flushed writes are missing"])
 
 
 class Shrinking(unittest.TestCase):

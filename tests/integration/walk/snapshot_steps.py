@@ -1,0 +1,91 @@
+"""The operations of the walk that take and use snapshots. See steps.py."""
+import dataclasses
+
+from expected import UNKNOWN, Copy, Slot, Vm
+from rig import Mismatch
+from step import ALLOWED
+from steps import forget_vm, operation, revive_all
+
+
+def take_snapshot(s, *flags):
+    if s.vm and s.slot in s.world.snapshots and s.vm.state in ALLOWED[" ".join(("snapshot create", *flags))]:
+        s.settle()
+        snapshot_delete(s)
+    growing = {disk["name"] for disk in s.shown()["disks"] if disk["guest_bytes"]} if s.vm else ()
+    s.hurry_guest()
+    image = s.attempt("snapshot", "create", *s.slot.snapshot_words, *flags, row=" ".join(("snapshot create", *flags)),
+                      may=[s.slot in s.world.snapshots and "already"])
+    snapshot = s.world.snapshots[s.slot] = Copy.made_of(s.vm, s.vm.memory if flags else None)
+    for file in image["files"]:
+        if file["disk"] in growing:  # a snapshot has the size that the guest sees
+            snapshot.disks[file["disk"]][1].megabytes = file["disk_bytes"] >> 20
+
+
+@operation
+def snapshot_create(s):
+    take_snapshot(s)
+
+
+@operation
+def snapshot_with_memory(s):
+    take_snapshot(s, "--memory")
+
+
+@operation
+def snapshot_delete(s):
+    s.attempt("snapshot", "delete", *s.slot.snapshot_words, must=[s.slot not in s.world.snapshots and "there is no"],
+              may=["to start from it", "yet to be created from it"])
+    del s.world.snapshots[s.slot]
+
+
+def roll_back(s, copy):
+    for name, disk in s.vm.disks.items():
+        saved = copy.disks[name][1]
+        disk.markers, disk.flushed = saved.markers, saved.flushed
+        disk.origin, disk.is_in_rounds = saved.origin, saved.is_in_rounds
+    s.vm.state = "stopped" if s.shown()["node"] else "new"  # it keeps its node if it keeps its replicas
+
+
+@operation
+def snapshot_restore(s):
+    snapshot = s.world.snapshots.get(s.slot)
+    disks = s.vm.disks if s.vm and snapshot else {}
+    saved = {name: snapshot.disks[name][0] for name in disks if name in snapshot.disks}
+    s.attempt("snapshot", "restore", *s.slot.snapshot_words, "--cold", row="snapshot restore",
+              must=[not snapshot and "there is no", disks and snapshot.of is not s.vm and "earlier",
+                    len(saved) < len(disks) and "does not contain disk",
+                    any(disks[name] is not disk for name, disk in saved.items()) and "earlier"],
+              may=[s.rig.down() and "is up"])
+    roll_back(s, snapshot)
+
+
+def check_copy(s, copy, *command):
+    """Creates a temporary VM from a snapshot or backup, compares its disks, and deletes it."""
+    clone = Slot("clone", "clone", s.slot.tenant, ())
+    names = [disk["name"] for disk in s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
+                                                may=[copy and copy.of.network == "lab" and "network 'lab'",
+                                                     copy and copy.of.group and "no node can"])["disks"]]
+    if len(names) != len(copy.disks):
+        raise Mismatch("a copy has the wrong disks", f"{names} instead of {sorted(copy.disks)}")
+    disks = {name: dataclasses.replace(copy.disks[name.split("-")[0]][1]) for name in names}
+    shown = s.shown(clone)
+    s.world.vms[clone] = Vm("running", disks.pop(""), shown["copies"], shown["placement"]["anti_affinity"] or "",
+                            attached=disks, memory=UNKNOWN)
+    if shown["desired"] == "stopped":
+        s.rig.ok("vm", "start", *clone.words)
+    s.settle()
+    s.write_marker(clone)
+    s.settle()
+    s.rig.ok("vm", "delete", *clone.words, "--now")
+    forget_vm(s, clone)
+    s.settle()
+    for name in disks:
+        s.rig.ok("disk", "delete", name, *s.slot.of_tenant)
+        del s.world.detached[name]
+
+
+@operation
+def snapshot_clone(s):
+    revive_all(s)
+    check_copy(s, s.world.snapshots.get(s.slot), "vm", "create", "clone", "--image", f"{s.slot.name}@s", "--cold",
+               "--memory", "32M")
