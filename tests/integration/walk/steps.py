@@ -474,8 +474,9 @@ def drain(s):
 def drain_keeping_replicas(s):
     """Does what the plan says, and neither adds nor removes a replica."""
     def replicas():
-        return {disk["id"]: sorted(copy["node"] for copy in disk["copies"])
-                for disk in s.rig.read("disk", "list")["disks"] if disk["copies"]}
+        """`disk list` would also show the files of a deleted VM, until its nodes remove them."""
+        disks = [disk for vm in s.rig.vms().values() for disk in vm["disks"]] + checks.detached_disks(s.rig)
+        return {disk["id"]: sorted(copy["node"] for copy in disk["copies"]) for disk in disks if disk["copies"]}
 
     s.settle()
     node, before = node_of_vm(s), replicas()
