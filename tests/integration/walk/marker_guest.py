@@ -307,10 +307,11 @@ def markers_in(data):
     return frozenset(int(data[at:at + 6]) for at in starts if data[at:at + 6].isdigit())
 
 
+@functools.lru_cache(maxsize=32)
 def without_pattern(markers, is_system_disk):
     """Returns the content of a disk that has these markers, apart from its counters."""
     data = bytearray(image() if is_system_disk else pattern.FILLED)
     for number in markers:
         at = (FIRST_SECTOR + number % SLOTS) * SECTOR
         data[at:at + SECTOR] = (b"%06d" % number).ljust(SECTOR, b"\0")
-    return data
+    return bytes(data)

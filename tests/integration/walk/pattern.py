@@ -68,6 +68,11 @@ def progress_of(data):
     return Progress(writes, records[level_of(writes)]) if writes else Progress()
 
 
+def is_partly_written(found, expected):
+    return all(found[at:at + SECTOR] in (bytes(SECTOR), expected[at:at + SECTOR])
+               for at in range(0, len(found), SECTOR))
+
+
 def of_content(data, blank):
     """Yields (kind, detail) unless the disk equals `blank` after some number of writes.
 
@@ -76,15 +81,14 @@ def of_content(data, blank):
     records, writes = records_in(data), progress_of(data).writes
     if (counts := [record.count for record in records]) != counts_after(writes):
         yield TORN, f"its counters are {counts}, but {writes} writes leave {counts_after(writes)}"
-    expected = bytearray(len(data))  # a disk that has grown ends with zeroes
-    expected[:BYTES] = blank
-    for level, record in enumerate(records):
-        RECORD.pack_into(expected, offset_of(level), *record)
-    if data != expected:
-        wrong = [at // SECTOR for at in range(0, len(data), SECTOR)
-                 if data[at:at + SECTOR] != expected[at:at + SECTOR] and (writes or any(data[at:at + SECTOR]))]
-        if wrong:
-            yield "wrong data", f"{len(wrong)} sectors differ, first {wrong[:5]}"
+    counters, wrong = set(map(offset_of, range(LEVELS))), []
+    for at in range(0, len(data), CLUSTER):
+        found, expected = data[at:at + CLUSTER], blank[at:at + CLUSTER] or bytes(CLUSTER)  # it may have grown
+        start = RECORD.size if at in counters else 0
+        if found[start:] != expected[start:] and (writes or not is_partly_written(found, expected)):
+            wrong.append(at // CLUSTER)
+    if wrong:
+        yield "wrong data", f"{len(wrong)} clusters differ, first {wrong[:5]}"
 
 
 def of_age(found, flushed):
