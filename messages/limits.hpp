@@ -82,8 +82,8 @@ inline constexpr std::size_t kept_files_max = 100;   // leftover files listed pe
 inline constexpr std::size_t removals_max = 10'000;  // pending file deletions per node
 
 /// The highest feature level that this program supports (runtime/state/README.md, "Versions side by
-/// side"). Release d13cc1e supports 0, f3ebe34 supports 1, and 343664e supports 2.
-inline constexpr std::uint32_t level = 3;
+/// side"). Release d13cc1e supports 0, f3ebe34 1, 343664e 2, and eb9338e 3.
+inline constexpr std::uint32_t level = 4;
 
 /// The default and maximum number of voters, regardless of cluster size. Each write waits for a
 /// majority of them.

@@ -2,6 +2,7 @@
 // (runtime/images), and a drain waits for them.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -16,6 +17,16 @@ inline constexpr std::uint32_t drained_snapshots_level = 3;
 /// Returns true if the node serves and fetches files.
 [[nodiscard]] inline bool can_hold_files(const pb::Node& n) noexcept {
   return n.state() != pb::NODE_DOWN && n.state() != pb::NODE_LEFT && n.state() != pb::NODE_JOINING;
+}
+
+/// Returns true if every node that has the file has found it damaged.
+[[nodiscard]] inline bool has_no_intact_copy(const pb::ImageFile& file) {
+  return !file.nodes().empty() && std::ranges::all_of(file.nodes(), [&file](std::uint64_t node) {
+    return std::ranges::count(file.damaged_on(), node) != 0;
+  });
+}
+[[nodiscard]] inline bool is_damaged(const pb::Image& image) {
+  return std::ranges::any_of(image.files(), has_no_intact_copy);
 }
 
 }  // namespace blixard

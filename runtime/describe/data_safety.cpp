@@ -48,6 +48,12 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
     case reason::MAP_DISCARDED:
       return "the replica on " + v.node(first) +
              " is compared in full, because a change map was discarded: " + why.said();
+    case reason::FILE_DAMAGED:
+      return "its file on " + v.node(first) +
+             " is damaged, and is replaced if another node has an intact one";
+    case reason::MADE_FROM_DAMAGE:
+      return "its disk was made from an image or snapshot whose file on " + v.node(first) +
+             " has turned out to be damaged: create the VM again";
     case reason::TOLD_TO_VERIFY:
       return "told to verify its replicas" +
              (first == 0 ? "" : " and repair them from " + v.node(first));

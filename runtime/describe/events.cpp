@@ -140,6 +140,8 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::CHANGED, {"vm.set"}},
     {reason::GOES_BACK, {"snapshot.restore"}},
     {reason::CAME_FROM_BACKUP, {"vm.restored"}},
+    {reason::FILE_DAMAGED, {"image.damaged"}},
+    {reason::MADE_FROM_DAMAGE, {"vm.disk_damaged"}},
     {reason::UNDELETED, {"vm.undelete"}},
     {reason::RENAMED, {"vm.rename"}},
     {reason::TRASH_DELETED, {"trash.delete"}},

@@ -118,6 +118,15 @@ inline constexpr std::uint32_t transfers_level = 3;
 /// reports its guest's addresses, and its host name and SSH keys can change after its first boot.
 inline constexpr std::uint32_t lans_level = 3;
 
+/// Damage that a verification or a checksum has found is recorded, and is not passed on to copies.
+inline constexpr std::uint32_t damage_level = 4;
+
+/// Policies cover unattached disks and renamed VMs, and manual runs have options.
+inline constexpr std::uint32_t backup_coverage_level = 4;
+
+/// A copy that is restored beside its original is kept out of services.
+inline constexpr std::uint32_t quiet_restores_level = 4;
+
 /// A VM can start after other VMs, and a group can be spread over zones.
 inline constexpr std::uint32_t start_order_level = 2;
 

@@ -240,6 +240,11 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
        "the replica on node 3 could not move to pool 'ssd': "},
       {make(reason::MAP_DISCARDED, {3}),
        "the replica on node 3 is compared in full, because a change map was discarded: "},
+      {make(reason::FILE_DAMAGED, {3}),
+       "its file on node 3 is damaged, and is replaced if another node has an intact one"},
+      {make(reason::MADE_FROM_DAMAGE, {3}),
+       "its disk was made from an image or snapshot whose file on node 3 has turned out to be "
+       "damaged: create the VM again"},
       {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
       {make(reason::TIME_IS_UP), "being deleted: its TTL has expired"},
       {make(reason::GOES_ON_EXIT), "being deleted: it has exited"},
