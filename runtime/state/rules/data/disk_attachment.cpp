@@ -8,6 +8,7 @@
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
@@ -37,6 +38,10 @@ void set_replica_nodes(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
     replica.clear_stamp();  // the replica is useless without the other disks
     replica.set_placed(generation);
   }
+}
+
+bool awaits_its_image(const pb::Disk& disk) {
+  return !disk.base().empty() && disk.format().empty();
 }
 
 /// Gives the VM's disks and `disk` the same replica nodes and states. A node that lacks any of the
@@ -115,10 +120,10 @@ bool is_fully_stopped(const pb::Vm& vm) noexcept {
          !vm.has_suspension();
 }
 
-bool add_disk_to_vm(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) {
+bool add_disk_to_vm(const command_context& w, pb::Vm& vm, const pb::NamedDisk& from) {
   pb::Disk disk = from.disk();
   vm.set_copies_generation(std::max(vm.copies_generation(), from.generation()) + 1);
-  if (!align_replicas(vm, disk, now_ms)) return false;
+  if (!align_replicas(vm, disk, w.time_ms)) return false;
   auto& spec = *vm.mutable_spec();
   spec.set_attached_bytes(spec.attached_bytes() + disk.bytes());
   if (spec.copies() == 0) {
@@ -127,6 +132,11 @@ bool add_disk_to_vm(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) 
   }
   vm.set_disks_open(vm.disks_open() || from.open() || disk.has_rollback());
   *vm.add_disks() = std::move(disk);
+  // Only the node that starts the VM creates a disk from its image. Because the disks count as
+  // open, that start marks the other replicas as out of date.
+  if (w.level() >= damage_level && vm.disks(0).copies_size() > 1 &&
+      std::ranges::any_of(vm.disks(), awaits_its_image))
+    vm.set_disks_open(true);
   if (!from.disk().pool().empty()) update_pools_in_spec(vm);
   if (from.doubted()) mark_replicas_uncertain(vm, vm.copies_generation());
   return true;
@@ -172,7 +182,7 @@ void apply_disk_changes(const command_context& w, pb::Vm& vm) {
     const auto key = disk_key(vm.spec().tenant(), name);
     const auto* disk = all.detached_disks().find(key);
     if (disk == nullptr || disk->waits_for() != vm.spec().name() || !can_attach_disk(vm, *disk) ||
-        !add_disk_to_vm(vm, *disk, w.time_ms))
+        !add_disk_to_vm(w, vm, *disk))
       continue;  // the leader offers the disk again later
     emit_event(vm, w.now(), make_reason(reason::GOT_DISK, {}, {name}));
     all.remove_disk(key);

@@ -40,7 +40,7 @@ inline constexpr std::uint32_t pending_growth_level = 3;
 /// Adds the disk to `vm`; the caller stores the result. All disks of a VM have their replicas on
 /// the same nodes and in the same state, so a node that lacks any of them is resynchronised once
 /// the VM runs. Returns false if no node has an in-sync replica of every disk.
-[[nodiscard]] bool add_disk_to_vm(pb::Vm& vm, const pb::NamedDisk& disk, std::int64_t now_ms);
+[[nodiscard]] bool add_disk_to_vm(const command_context& w, pb::Vm& vm, const pb::NamedDisk& disk);
 
 /// Removes the disk at `index` from the VM, and returns it as a detached disk.
 [[nodiscard]] pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms);

@@ -180,7 +180,7 @@ void disk_commands::attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm
     leave_files(next, false);
     next.set_node(0);
   }
-  if (!add_disk_to_vm(next, disk, time_ms))
+  if (!add_disk_to_vm(*this, next, disk))
     return refuse(answer, errc::invalid_state,
                   disk_label(name) + " is on " + nodes_text(disk.disk().copies()) + ", and " +
                       vm_label(vm) + worded(" has its disks on ", " has its own on ") +

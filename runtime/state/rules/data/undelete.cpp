@@ -253,7 +253,7 @@ bool undeletion::reattach_disks() {
     const bool is_free =
         disk != nullptr && disk->waits_for().empty() &&
         (!disk->doubted() || is_newest_replica_unknown(vm_) || vm_.disks().empty());
-    if (pb::Vm with = vm_; is_free && add_disk_to_vm(with, *disk, time_ms) && keeps_data(with)) {
+    if (pb::Vm with = vm_; is_free && add_disk_to_vm(*this, with, *disk) && keeps_data(with)) {
       vm_ = std::move(with);
       reattached_.push_back(disk->key());
       continue;
