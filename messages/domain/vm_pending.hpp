@@ -22,6 +22,7 @@ inline void apply_pending_settings(pb::Vm& vm) {
   auto& spec = *vm.mutable_spec();
   if (next.copies() != 0) spec.set_copies(next.copies());
   if (next.has_copy_lag_seconds()) spec.set_copy_lag_seconds(next.copy_lag_seconds());
+  if (next.has_tracks_changes()) spec.set_tracks_changes(next.tracks_changes());
   if (next.has_screen()) spec.set_screen(next.screen());
   if (!next.nics().empty()) {
     *spec.mutable_nics() = next.nic_specs();

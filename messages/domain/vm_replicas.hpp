@@ -39,10 +39,15 @@ namespace blixard {
          spec.backend() != pb::BACKEND_PROCESS && vm.backend() != pb::BACKEND_PROCESS;
 }
 
-/// Returns true if the VM's disks are replicated or should be. Every start then follows the
-/// replication rules.
-[[nodiscard]] inline bool is_replicated(const pb::Vm& vm) noexcept {
+/// Returns true if the VM's disks are on several nodes, or should be.
+[[nodiscard]] inline bool has_redundancy(const pb::Vm& vm) noexcept {
   return can_be_replicated(vm) && (vm.spec().copies() > 1 || vm.disks(0).copies_size() > 1);
+}
+
+/// Returns true if the guest writes through the relay. Every start then follows the replication
+/// rules, even with a single replica.
+[[nodiscard]] inline bool is_replicated(const pb::Vm& vm) noexcept {
+  return has_redundancy(vm) || (can_be_replicated(vm) && vm.spec().tracks_changes());
 }
 
 using disk_replicas = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;

@@ -49,6 +49,11 @@ constexpr vm_setting setting_rows[] = {
    .help = "seconds by which replicas may lag; writes are faster, but a failover can lose the last "
            "S seconds",
    .max = 300, .default_text = "0", .change = effect::next_start, .level = 1},
+  {.flag = "--track-changes", .field = "tracks_changes", .parser = syntax::toggle,
+   .help = "track the guest's writes even with one replica, so that backups are incremental; small "
+           "reads become slower",
+   .change = effect::next_start, .level = 4, .set_level = 4, .backend = backend_rule::not_process,
+   .clear = {.flag = "--no-track-changes", .help = "undo --track-changes", .is_exclusive = true}},
 
   // ---------------------------------------------------------------- what the VM runs
   {.flag = "--backend", .field = "backend", .parser = syntax::choice, .value = "B",
@@ -283,6 +288,10 @@ constexpr vm_setting setting_rows[] = {
    .like = copying::unique,
    .clear = {"--no-published-ports", "remove all published ports"},
    .remove = {"--no-publish", "stop publishing this host port; add /udp for UDP", "HOST"}},
+  {.flag = "--services", .field = "out_of_services", .parser = syntax::choice, .value = "on|off",
+   .help = "whether services may select the VM by its labels",
+   .choices = "on=0|off=1", .default_text = "on", .level = 4, .set_level = 4,
+   .backend = backend_rule::not_process, .like = copying::omitted},
   {.flag = "--allow-dhcp-server", .field = "allows_dhcp_server", .parser = syntax::toggle,
    .help = "let the guest answer DHCP requests on a LAN",
    .needs = shared_resource, .level = 3, .set_level = 3, .backend = backend_rule::not_process,

@@ -110,6 +110,14 @@ void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& planne
               " is taken: the restored disk is called " + planned.disks(i).name();
 }
 
+void add_services(std::string& note, const pb::VmSpec& planned) {
+  if (!planned.out_of_services()) return;
+  const auto tenant = planned.tenant() == default_tenant ? "" : " --tenant " + planned.tenant();
+  note += (note.empty() ? "" : "; ") +
+          std::string{"the copy keeps its labels, but no service sends it traffic until `vm set "} +
+          planned.name() + tenant + " --services on`";
+}
+
 /// Pinning is dropped, because the node id may mean another node, or none, in this cluster.
 void add_unpinned(std::string& note, const pb::VmSpec& had) {
   if (had.placement().node() == 0) return;
@@ -124,6 +132,7 @@ tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWish
   auto& spec = *out.mutable_spec();
   spec = m.spec;
   *out.mutable_restored() = m.had;
+  out.mutable_restored()->set_beside(m.spec.name());
   if (!options.name().empty()) spec.set_name(options.name());
   if (!is_dns_label(spec.name()))
     return unusable_backup("\"" + excerpt(spec.name()) + "\" is not a name",
@@ -161,6 +170,7 @@ std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
   if (planned != nullptr) {
     note = describe_omissions(wanted, *planned);
     add_renamed(note, image, *planned);
+    add_services(note, planned->spec());
   }
   add_unpinned(note, m.spec);
   if (is_job(m.spec))

@@ -15,8 +15,8 @@ import { runVmAction } from './vms.js';
 /** A flag that is in no group appears under "More". */
 const GROUPS = {
   Login: ['ssh_key', 'user', 'password_hash', 'ssh_password', 'hostname', 'user_data', 'network_config'],
-  Disks: ['image', 'disk', 'pool', 'replicas', 'replica_lag', 'cdrom', 'boot', 'iops', 'bandwidth'],
-  Networking: ['network', 'ip', 'mac', 'publish', 'port', 'allow_dhcp_server', 'allow_router'],
+  Disks: ['image', 'disk', 'pool', 'replicas', 'replica_lag', 'track_changes', 'cdrom', 'boot', 'iops', 'bandwidth'],
+  Networking: ['network', 'ip', 'mac', 'publish', 'port', 'services', 'allow_dhcp_server', 'allow_router'],
   Hardware: ['cpu', 'firmware', 'os', 'hardware', 'screen', 'device', 'uuid', 'tpm', 'no_tpm', 'new_tpm', 'watchdog',
     'return_memory', 'renew_keys', 'reset_variables'],
   Placement: ['node', 'strategy', 'require', 'priority', 'anti_affinity', 'max_per_node', 'spread', 'soft'],

@@ -81,6 +81,8 @@ void add_restart_changes(const pb::Vm& vm, changes& to) {
          "address ", addresses_text(upcoming), addresses_text(vm));
   to.add(has_other_macs, "MAC address ", given_macs_text(upcoming), given_macs_text(vm));
   if (next.boot_index() != 0) to.append_change("the changed guest settings");
+  if (next.has_tracks_changes())
+    to.append_change(next.tracks_changes() ? "change tracking" : "no change tracking");
   if (next.has_screen()) to.append_change(next.screen() ? "a screen" : "no screen");
   const auto& next_boot = next.qemu();
   if (next.has_qemu()) {
@@ -117,6 +119,7 @@ json next_start_json(const pb::Vm& vm) {
   json out = json::object();
   if (next.copies() != 0) out["copies"] = next.copies();
   if (next.has_copy_lag_seconds()) out["copy_lag_seconds"] = next.copy_lag_seconds();
+  if (next.has_tracks_changes()) out["track_changes"] = next.tracks_changes();
   if (next.has_screen()) out["screen"] = next.screen();
   pb::Vm upcoming;
   *upcoming.mutable_nics() = next.nics();

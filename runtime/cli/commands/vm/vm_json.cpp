@@ -198,6 +198,8 @@ const vm_key vm_keys[] = {
     {"allow_router", [](const pb::Vm& vm) -> json { return vm.spec().allows_router(); }},
     {"revision", [](const pb::Vm& vm) -> json { return vm.meta().revision(); }},
     {"stack", [](const pb::Vm& vm) -> json { return vm.meta().stack(); }},
+    {"track_changes", [](const pb::Vm& vm) -> json { return vm.spec().tracks_changes(); }},
+    {"in_services", [](const pb::Vm& vm) -> json { return !vm.spec().out_of_services(); }},
 };
 
 /// Appends the keys directly, because inserting into an ordered object searches all earlier ones.

@@ -292,6 +292,7 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   if (const auto lag = vm.spec().copy_lag_seconds(); lag != 0)
     f.add("replica lag",
           "up to " + std::to_string(lag) + " s; a failover can lose the writes of that period");
+  if (vm.spec().tracks_changes()) f.add("change tracking", "on, even with one replica");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
     f.add("disk", format_size(vm.spec().disk_bytes()));
   if (!vm.traces().empty())
@@ -384,6 +385,9 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("ports", ports_text(spec.ports()));
   f.add("published", published_text(spec.publish()));
   f.add("labels", labels_text(spec.labels()));
+  if (spec.out_of_services())
+    f.add("services", "off; '" + command_about("vm set", spec.tenant(), spec.name()) +
+                          " --services on' lets them select the VM");
   add_placement(spec, names, f);
   f.add("health check", health_check_text(spec));
   f.add("restart", spec.has_restart() ? restart_text(spec.restart()) : "");

@@ -12,7 +12,7 @@ namespace {
 /// Returns true if the owner configured the VM so that it cannot run without its node.
 bool is_bound_on_purpose(const forecast::prediction& o) {
   return o.outcome.what() == pb::Fate::PINNED ||
-         (o.outcome.what() == pb::Fate::WAITS_FOR_DISK && !is_replicated(*o.vm));
+         (o.outcome.what() == pb::Fate::WAITS_FOR_DISK && !has_redundancy(*o.vm));
 }
 
 }  // namespace

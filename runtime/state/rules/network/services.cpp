@@ -369,7 +369,7 @@ std::unique_ptr<listing> list_services(const machine::tables& t, const pb::Query
 
 bool is_selected(const pb::Service& service, const pb::Vm& vm) {
   return !service.name().empty() && vm.spec().tenant() == service.tenant() && !vm.nics().empty() &&
-         satisfies(vm.spec().labels(), service.selector());
+         !vm.spec().out_of_services() && satisfies(vm.spec().labels(), service.selector());
 }
 
 bool has_ip_version(const pb::Service& service, bool is_6) noexcept {

@@ -184,6 +184,16 @@ void restore_former_identity(const restored_vm_resolver& resolver, const pb::Res
   }
 }
 
+/// The original may have been renamed since the backup, or replaced by a VM with its name.
+bool is_beside_original(const command_context& w, const pb::Restored& previous,
+                        const pb::VmSpec& copy) {
+  if (w.level() < quiet_restores_level || previous.beside().empty()) return false;
+  const auto& all = w.vms_and_nodes;
+  const auto same_machine = all.vm(all.by<disk_index>().with_uuid(previous.uuid()));
+  return all.vm(copy.tenant(), previous.beside()) ||
+         (same_machine && same_machine->spec().tenant() == copy.tenant());
+}
+
 bool is_vm_name_free(const command_context& w, const pb::VmSpec& spec, pb::Answer& answer) {
   const auto old = w.vms_and_nodes.vm(spec.tenant(), spec.name());
   if (!old) return true;
@@ -226,6 +236,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (w.level() >= screens_level && !create.has_restored() && !decide_screen(spec, answer))
     return false;
   if (is_restored) resolver.drop_conflicts(spec);
+  if (is_restored && is_beside_original(w, create.restored(), spec)) spec.set_out_of_services(true);
   const auto reject = [&](errc code, std::string why, std::string hint = {}) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;

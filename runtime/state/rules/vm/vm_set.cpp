@@ -89,6 +89,10 @@ void defer_until_start(const command_context& w, const pb::Vm& old, pb::Vm& next
     later.set_copy_lag_seconds(requested.copy_lag_seconds());
     requested.set_copy_lag_seconds(current.copy_lag_seconds());
   }
+  if (requested.tracks_changes() != current.tracks_changes()) {
+    later.set_tracks_changes(requested.tracks_changes());
+    requested.set_tracks_changes(current.tracks_changes());
+  }
   if (requested.screen() != current.screen()) {
     later.set_screen(requested.screen());
     requested.clear_screen();

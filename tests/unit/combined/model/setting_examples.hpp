@@ -37,6 +37,7 @@ inline example example_of(const vm_setting& s) {
       {"--boot", {"cdrom", "--cdrom installer"}},
       {"--device", {"dongle"}},
       {"--screen", {"off", "--image base"}},
+      {"--services", {"off"}},
       {"--uuid", {"4c4c4544-0042-3510-8054-b7c04f4e3432"}},
       {"--node", {"1"}},
       {"--strategy", {"round_robin"}},
