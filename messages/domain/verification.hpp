@@ -47,6 +47,20 @@ namespace blixard {
       vm.disks(), [&](const pb::Disk& disk) { return needs_attention(vm.verified(), disk); });
 }
 
+/// Returns true if a verification has found a difference after the log index `index`.
+[[nodiscard]] inline bool has_differed_since(const pb::Vm& vm, std::uint64_t index) {
+  return std::ranges::any_of(vm.disks(),
+                             [index](const pb::Disk& d) { return d.differed_index() > index; });
+}
+
+/// Like needs_attention(), but also for disks that were verified while another VM had them.
+[[nodiscard]] inline bool has_unrepaired_difference(const pb::Vm& vm) {
+  return needs_attention(vm) || std::ranges::any_of(vm.disks(), [&vm](const pb::Disk& d) {
+           return d.differs() && d.copies_size() > 1 &&
+                  std::ranges::count(vm.verified().disks(), d.id()) == 0;
+         });
+}
+
 /// Returns true if there are at least two other replicas and they all differ in the same way from
 /// the one that the VM ran on.
 [[nodiscard]] inline bool is_outvoted(const pb::Verified& found) noexcept {
@@ -56,6 +70,19 @@ namespace blixard {
                   c.differing() == found.copies(0).differing() &&
                   c.first_block() == found.copies(0).first_block();
          });
+}
+
+/// Returns true if the last verification could not read the node's replica, or found that it alone
+/// differs, and nothing has repaired it since.
+[[nodiscard]] inline bool is_known_to_be_flawed(const pb::Vm& vm, std::uint64_t node) {
+  const auto& found = vm.verified();
+  if (!needs_attention(vm)) return false;
+  if (node == found.node()) return found.unreadable() != 0 || is_outvoted(found);
+  const bool has_majority = !std::ranges::all_of(found.copies(), is_flawed);
+  return std::ranges::any_of(found.copies(), [&](const pb::Verified::Copy& c) {
+    return c.node() == node && !c.repaired() && is_flawed(c) &&
+           (c.unreadable() != 0 || has_majority);
+  });
 }
 
 }  // namespace blixard

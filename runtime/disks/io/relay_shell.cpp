@@ -373,6 +373,9 @@ void relay_shell::run_action(const action& a) {
     case action::kind::sync:
     case action::kind::write_stamp:
       return start_job(a);
+    case action::kind::mark_changed:
+      return layout_.for_each_extent(a.ranges,
+                                     [this](const place& part, auto) { (void)announce(part); });
     case action::kind::pause_guest:
       ++updates_.pause_request;
       updates_.should = relay_thread::guest::is_paused;

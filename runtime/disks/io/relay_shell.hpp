@@ -160,6 +160,7 @@ class relay_shell {
   void find_data(std::uint32_t number, std::uint64_t from);
   void next_part(std::uint32_t number, std::uint64_t from);
   void begin_write(std::uint32_t number);
+  [[nodiscard]] bool announce(const place& part);
   void write_file_if_allowed(std::uint32_t number);
   void touch_change_map(std::uint8_t disk);
   void begin_flush(std::uint32_t number);

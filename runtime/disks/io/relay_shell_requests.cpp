@@ -164,15 +164,22 @@ void relay_shell::begin_write(std::uint32_t number) {
   schedule_checkpoint();
 }
 
+/// Records a change in the local map. Returns false if its intent is not durable yet.
+bool relay_shell::announce(const place& part) {
+  auto& file = files_[part.disk];
+  const bool is_announced = file.changes->record(part.offset, part.length);
+  touch_change_map(part.disk);
+  if (!is_announced && !std::exchange(file.is_saving_intents, true))
+    io_.run(first_intents_tag + part.disk,
+            [&changes = *file.changes] { return changes.save_intents() ? 0 : EIO; });
+  return is_announced;
+}
+
 /// Overlapping writes must reach the local file in the order in which the other replicas get them.
 void relay_shell::write_file_if_allowed(std::uint32_t number) {
   auto& o = ops_[number];
   auto& file = files_[o.part.disk];
-  const bool is_announced = file.changes->record(o.part.offset, o.part.length);
-  touch_change_map(o.part.disk);
-  if (!is_announced && !std::exchange(file.is_saving_intents, true))
-    io_.run(first_intents_tag + o.part.disk,
-            [&changes = *file.changes] { return changes.save_intents() ? 0 : EIO; });
+  const bool is_announced = announce(o.part);
   const bool must_wait = !is_announced || std::ranges::any_of(ops_, [&o](const op& other) {
     return other.now == op::step::write && other.awaits_file && other.sequence < o.sequence &&
            overlap(other.part, o.part);

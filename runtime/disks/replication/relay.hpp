@@ -87,6 +87,7 @@ struct action {
     copy_ranges,   // copy `ranges` from the local file to `replica`
     sync,          // make the data on `replica` durable
     write_stamp,   // sync the data of `replica` (may be local), then write `mark` durably
+    mark_changed,  // record `ranges` in the local change maps, as if the guest had written them
     pause_guest,   // send QMP stop, which waits for pending writes; then paused() or ended()
     resume_guest,  // send QMP cont, unless the guest is paused for another reason
     begin,         // let the guest run for the first time

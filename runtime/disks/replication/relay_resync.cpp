@@ -106,6 +106,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     case action::kind::answer:
     case action::kind::dial:
     case action::kind::hang_up:
+    case action::kind::mark_changed:
     case action::kind::pause_guest:
     case action::kind::resume_guest:
     case action::kind::begin:

@@ -169,6 +169,10 @@ void relay::end_pass(peer& p, clock_ms now_ms) {
     return;
   s.found.repaired = true;
   p.ranges.missed.insert(s.bad);
+  // Otherwise, a repair that is interrupted would be completed without these ranges.
+  while (!s.bad.empty())
+    actions_.push_back(
+        {.what = action::kind::mark_changed, .ranges = s.bad.take_first(UINT32_MAX)});
   p.retry_ms = now_ms;
   actions_.push_back({.what = action::kind::hang_up, .replica = p.node});
   lose(slot_of(p), "it differs from the local disk, and is being repaired", now_ms);

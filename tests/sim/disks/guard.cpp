@@ -256,6 +256,8 @@ void guard::execute(const replication::action& a) {
             return true;
           },
           [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
+    case kind::mark_changed:  // the simulated repairs are not interrupted by an idle resync
+      return;
     case kind::pause_guest:
       check_no_writes_held();
       lets_run_ = false;

@@ -150,7 +150,7 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
   if (change.what() == pb::CopiesChange::REFIT)
     apply_disk_changes(*this, next);
   else if (old->has_verifying() && !next.has_verifying())
-    emit_verification_events(*this, next);
+    conclude_verification(*this, next);
   else if (change.what() == pb::CopiesChange::OUT && change.copy() == old->node())
     leave_stale_replica(next, reason::COPY_OLDER);
   else if (auto event = event_for_replica_change(change); event.code() != reason::NOTHING)

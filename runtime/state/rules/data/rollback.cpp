@@ -7,6 +7,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
@@ -108,16 +109,21 @@ removal_lists disk_rollback::replace_disks(pb::Vm& vm, const pb::SnapshotRestore
     disk.set_id(disk_id(request, i));
     disk.clear_copies();
     disk.clear_rollback();
+    disk.clear_differs();
   }
   vm.clear_disks_open();
   return lists;
 }
 
+/// A rollback in place skips the blocks that the guest has not written since the snapshot. That is
+/// wrong for replicas that have been found to differ.
 bool disk_rollback::can_keep_disks(const pb::Vm& vm, const pb::Image& image) const {
+  if (level() >= damage_level && has_unrepaired_difference(vm)) return false;
   const auto can_keep = [&](const pb::Disk& disk) {
     const auto* file = file_for(*this, image, vm, disk);
     return file != nullptr && file->format() == raw_format && disk.id().size() == uuid_bytes &&
-           (!disk.format().empty() || disk.has_rollback());
+           (!disk.format().empty() || disk.has_rollback()) &&
+           disk.differed_index() <= image.created_index();
   };
   return level() >= rollback_level && !image.has_memory() && can_be_replicated(vm) &&
          vm.move_to() == 0 && !is_newest_replica_unknown(vm) && has_reachable_replica(*this, vm) &&

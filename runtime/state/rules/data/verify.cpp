@@ -8,6 +8,7 @@
 
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
@@ -154,8 +155,15 @@ void abort_verifying(const command_context& w, pb::Vm& vm) {
   emit_event(vm, w.now(), reason::VERIFY_ABORTED);
 }
 
-void emit_verification_events(const command_context& w, pb::Vm& vm) {
+void conclude_verification(const command_context& w, pb::Vm& vm) {
   const pb::Verified found = vm.verified();
+  const auto differs_now = [](const auto& c) { return c.earlier_ms() == 0 && is_flawed(c); };
+  for (auto& disk : *vm.mutable_disks()) {
+    if (w.level() < damage_level) break;
+    if (std::ranges::any_of(found.copies(), differs_now))
+      disk.set_differed_index(w.applied.value());
+    disk.set_differs(needs_attention(found, disk));
+  }
   auto equal = make_reason(reason::COPIES_EQUAL, {found.node()});
   if (found.unreadable() != 0)
     emit_event(vm, w.now(),

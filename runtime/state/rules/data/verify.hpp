@@ -26,7 +26,7 @@ inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
                                     std::int64_t now_ms, std::uint32_t level) noexcept;
 /// Ends the verification in progress without a result. The caller stores the VM.
 void abort_verifying(const command_context& w, pb::Vm& vm);
-/// Adds the result in pb::Vm.verified to the VM's history.
-void emit_verification_events(const command_context& w, pb::Vm& vm);
+/// Adds the result in pb::Vm.verified to the VM's history, and updates Disk.differed_index.
+void conclude_verification(const command_context& w, pb::Vm& vm);
 
 }  // namespace blixard::state

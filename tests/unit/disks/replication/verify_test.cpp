@@ -131,6 +131,8 @@ TEST(replica_verify, a_read_that_hangs_does_not_mark_the_replica_out) {
 TEST(replica_verify, a_repair_rewrites_only_the_ranges_that_differ) {
   auto r = asked_to_verify(local_id);
   verify_with(r, corrupt_range);
+  EXPECT_THAT(r.take_actions(kind::mark_changed),
+              ::testing::ElementsAre(::testing::Field(&action::ranges, range_run{700, 1})));
   r.finish_jobs();
   ASSERT_TRUE(r.proposes(change::out, remote_id)) << "an in-sync replica is never overwritten";
   r.decide_state(remote_id, replica_state::out);

@@ -1,5 +1,6 @@
 // Tests rolling disks back in place, replacing them from a backup, and snapshots during a drain.
 #include "runtime/state/rules/data/rollback.hpp"
+#include "runtime/state/core/level.hpp"
 
 #include <gmock/gmock.h>
 
@@ -181,6 +182,27 @@ TEST_F(in_place, lost_disks_are_replaced_only_with_consent_and_only_if_they_are_
   EXPECT_EQ(f.vm("db").node(), third);
   EXPECT_FALSE(has_its_disk());
   EXPECT_EQ(removals(), 0U) << "the old disks may come back";
+}
+
+TEST_F(in_place, a_disk_that_is_made_from_an_image_is_in_sync_only_where_it_is_made) {
+  if (testing::tested_level() < damage_level) GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(detach("db").message(), "");
+  ASSERT_EQ(execute("vm_create { spec { name: 'new' image: 'db@good' copies: 2 desired: "
+                    "DESIRED_STOPPED } }")
+                .message(),
+            "");
+  ASSERT_EQ(attach("db", "new").message(), "");
+  ASSERT_EQ(act("new", pb::VM_START).message(), "");
+  ASSERT_EQ(change_replicas("new", pb::CopiesChange::OPEN), errc::ok);
+  EXPECT_THAT(in_sync_nodes(f.vm("new").disks(0)), ::testing::ElementsAre(f.vm("new").node()));
+}
+
+TEST_F(in_place, the_first_checksum_of_a_file_stays) {
+  for (const char first : {'a', 'b'})
+    report_snapshot_on(third, "checksums { hash: '" + std::string(32, 'h') + "' checksum: '" +
+                                  std::string(32, first) + "' }");
+  EXPECT_EQ(query("image_show: 'db@good'").images().items(0).files(0).checksum(),
+            std::string(testing::tested_level() < damage_level ? 0 : 32, 'a'));
 }
 
 }  // namespace

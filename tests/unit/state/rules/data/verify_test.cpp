@@ -75,7 +75,12 @@ TEST_F(verifying, the_result_is_stored_with_the_disk_and_changes_no_replica) {
   EXPECT_EQ(after.events().rbegin()->text(),
             "the replica on node 3 differs from the one on node 1 in 3 blocks of 64 KiB; nothing "
             "was overwritten");
-  EXPECT_EQ(after.disks(0).DebugString(), before.disks(0).DebugString());
+  auto disk = after.disks(0);
+  EXPECT_GT(disk.differed_index(), started.id());
+  EXPECT_TRUE(disk.differs());
+  disk.clear_differed_index();
+  disk.clear_differs();
+  EXPECT_EQ(disk.DebugString(), before.disks(0).DebugString());
   EXPECT_EQ(after.copies_generation(), before.copies_generation());
 }
 
