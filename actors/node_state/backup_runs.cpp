@@ -68,8 +68,12 @@ pb::Event deletion_note(const std::vector<pb::StoredBackup>& deleted, const pb::
 }  // namespace
 
 void sync_backup_targets(const state::machine& machine, const shared_info& info) {
-  if (info.backup_service != nullptr)
-    info.backup_service->set_targets(machine.policies().targets());
+  if (info.backup_service == nullptr) return;
+  info.backup_service->set_targets(machine.policies().targets());
+  blixard::backups::current_names renamed;
+  for (const auto& vm : machine.policies().renamed_vms())
+    renamed.emplace(blixard::backups::path_of_vm(info.cluster.value(), *vm), vm->spec().name());
+  info.backup_service->set_renamed(std::move(renamed));
 }
 
 void sync_backup_runs(const state::machine& machine, const shared_info& info,
@@ -87,6 +91,7 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
     run = nullptr;
   if (run == nullptr) return (void)service->set_current_run(0, false);
   if (!service->set_current_run(run->id(), policies.is_cancelled(*run))) return;
+  if (run->kind() == pb::Run::TEST) sync_backup_targets(machine, info);
   blixard::backups::assignment work;
   work.run = *run;
   machine.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
@@ -95,7 +100,7 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
     return !work.has_other_versions;
   });
   if (const auto* target = policies.target(run->url())) work.target = *target;
-  if (const auto vm = machine.vm(vm_id{run->vm_id()})) {
+  if (const auto vm = policies.subject(*run)) {
     work.vm = *vm;
     work.networks = policies.networks_of(*vm);
     work.rules = policies.rules_of(*vm);
@@ -124,7 +129,7 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
          local_request{frame::make(header, to_slice(deletion_note(deleted, who, self))), nullptr});
   };
   const auto find_vm = [&](const auto& of) {
-    return machine.vm(tenant_or_default(of.tenant()), of.vm());
+    return machine.policies().owner_of_backups(tenant_or_default(of.tenant()), of.vm());
   };
   if (const auto vm = request.has_list()      ? find_vm(request.list())
                       : request.has_protect() ? find_vm(request.protect())

@@ -606,8 +606,8 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }
 
-/// A job that needs a VM's disks runs on the VM's node. If the VM has no node, or is stopped on an
-/// unreachable node, the job runs on a node that has its disks, or on this node if none has.
+/// A job that needs a VM's disks runs on the VM's node. If the VM has no guest, the job can run on
+/// any node that has its disks, or on this node if none has.
 void state_reader::start_job_near_disks(const origin& from, const std::string& tenant,
                                         const std::string& name, const frame_ptr& frame) {
   const auto vm = machine_.vm(tenant, name);
@@ -617,6 +617,10 @@ void state_reader::start_job_near_disks(const origin& from, const std::string& t
     post(to_.images, local_query{from, with_own_memory(frame)});
   };
   const node_id own{vm->node()};
+  for (const auto healthy : state::healthy_idle_replicas(*vm, *machine_.inventory()))
+    if (const node_id node{healthy};
+        node == info_.self || (node == own ? is_reachable(own) : can_snapshot_replica(info_, node)))
+      return take_on(node);
   if (own && (is_reachable(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
   const auto locations = state::locations_of(*vm, machine_.inventory()->level);
   if (locations.empty()) return take_on(own ? own : info_.self);

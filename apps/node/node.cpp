@@ -343,6 +343,7 @@ start_result<void> node::start_vms() {
        .snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); },
        .log = options.on_log,
        .targets = [this] { return backups_->targets(); },
+       .renamed = [this] { return backups_->renamed(); },
        .attach = [this](auto request) { supervisor_->attach_backup(std::move(request)); },
        .claim_disk = options.claim_disk});
   info_.tasks = &images_->tasks();

@@ -49,6 +49,7 @@ class image_store {
     snapshot_fn snapshot;
     std::function<void(const char* level, const std::string&)> log;
     targets_fn targets = {};
+    renamed_fn renamed = {};
     attach_fn attach = {};
     std::string version = {};  // of this program
     /// Makes replication release a local replica (vm::supervisor_options::claim_disk).

@@ -90,7 +90,7 @@ class jobs::backup_restorer {
         check_request().and_then([&] { return all_.wait_for_task(job_); }).and_then([&] {
           return find();
         });
-    if (wanted_.has_attach()) return found.and_then([&] { return attach(); });
+    if (wanted_.has_attach()) return record_damage(found.and_then([&] { return attach(); }));
     auto done = found.and_then([&] { return read_manifest(); })
                     .and_then([&] { return check_vm(); })
                     .and_then([&] { return save_replaced_disks(); })
@@ -100,6 +100,7 @@ class jobs::backup_restorer {
     if (!done && (!job_.is_proposed || done.error().code == errc::conflict ||
                   done.error().code == errc::quota_exceeded))
       discard_snapshot();
+    done = record_damage(done);
     return wanted_.has_test() ? record_verdict(done.and_then([&] { return watch_boot(); })) : done;
   }
   [[nodiscard]] const pb::BackupFetched& fetched() const noexcept { return out_; }
@@ -121,12 +122,16 @@ class jobs::backup_restorer {
   [[nodiscard]] checked make_vm();
   [[nodiscard]] tl::expected<pb::BackupIndex::Disk, error> find_disk_to_attach();
   [[nodiscard]] checked attach();
+  [[nodiscard]] backups::store::done mark_damaged() const;
+  [[nodiscard]] checked record_damage(checked done) const;
   [[nodiscard]] tl::expected<pb::BackupTest, error> watch_boot() const;
   [[nodiscard]] checked record_verdict(const tl::expected<pb::BackupTest, error>& seen);
 
   [[nodiscard]] backups::store backup_store(const progress_fn& progress) const {
-    return {
-        target_, backup_.store().path(), {.should_continue = [progress] { return progress(0); }}};
+    return {target_,
+            backup_.store().path(),
+            {.should_continue = [progress] { return progress(0); },
+             .temporary_directory = all_.files_.directory()}};
   }
   [[nodiscard]] bool should_continue() const { return all_.should_continue(job_); }
   [[nodiscard]] std::uint64_t task() const { return job_.task.status().id; }
@@ -220,7 +225,8 @@ checked jobs::backup_restorer::find() {
   std::optional<backups::failure> problem;
   for (const auto& place : *sources) {
     const auto listed = backups::backups_of(
-        place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }});
+        place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }},
+        all_.services_.renamed ? all_.services_.renamed() : backups::current_names{});
     if (listed)
       all.insert(all.end(), listed->begin(), listed->end());
     else
@@ -235,12 +241,15 @@ checked jobs::backup_restorer::find() {
   });
 }
 
-/// Returns the id of the existing VM with this name, or 0 if there is none.
+/// Returns the id of the existing VM with this name, or else of the unattached disk if a policy
+/// covers it, or else 0.
 tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() const {
   const auto shown = all_.find_vm(job_, tenant_, wanted_.vm());
   if (shown) return shown->id();
-  if (shown.error().code == errc::not_found) return 0;
-  return tl::unexpected(shown.error());
+  if (shown.error().code != errc::not_found) return tl::unexpected(shown.error());
+  if (all_.level() < disk_backups_level) return 0;
+  const auto disk = all_.find_disk(job_, tenant_, wanted_.vm());
+  return disk && !disk->policies().empty() ? disk->id() : 0;
 }
 
 /// Chooses the backup. Earlier VMs, or VMs of other clusters that share the target, may have had
@@ -271,7 +280,7 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
     add_note("the backup is from an earlier VM with the same name");
   if (backups::is_future_dated(*found, unix_time_ms()))
     add_note("that time is in the future, so a clock is or was wrong: " + see);
-  if (is_suspect(*found)) add_note(suspect_warning("the backup"));
+  if (is_suspect(*found)) add_note(suspect_warning("the backup", found->provenance()));
   if (found->damaged()) add_note("damage was found in the backup's repository");
   backup_ = std::move(*found);
   out_.set_taken_ms(backup_.taken_ms());
@@ -280,7 +289,8 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
 
 // ------------------------------------------------------------------ the VM to create
 
-/// The repository's path determines the tenant and the VM name, regardless of the manifest.
+/// The catalog determines the tenant and the VM name, regardless of the manifest: the VM may have
+/// been renamed since.
 checked jobs::backup_restorer::read_manifest() {
   const auto text = backup_store([this](std::uint64_t) {
                       return should_continue();
@@ -289,12 +299,20 @@ checked jobs::backup_restorer::read_manifest() {
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
   if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
-  if (manifest_.has_layers && all_.level() < file_ids_level)
+  const auto& spec = manifest_.spec;
+  const bool is_of_level_4 = manifest_.is_disk || spec.tracks_changes() || spec.out_of_services();
+  if (all_.level() < (is_of_level_4          ? disk_backups_level
+                      : manifest_.has_layers ? file_ids_level
+                                             : 0))
     return tl::unexpected(make_error(errc::unsupported,
                                      "the backup has a format that some nodes do not support",
                                      "update them first: see `cluster status`"));
-  if (manifest_.spec.name() != wanted_.vm())
-    return backup_error("the backup is damaged: it describes another VM");
+  if (manifest_.is_disk && (wanted_.has_test() || wanted_.restore().replace()))
+    return tl::unexpected(make_error(
+        errc::invalid_argument, "the backup is of an unattached disk, and not of a VM",
+        wanted_.has_test() ? "`backup run " + wanted_.vm() + " --full-check` reads all its backups"
+                           : "restore it under another name with --as NAME, and attach it"));
+  manifest_.spec.set_name(wanted_.vm());
   manifest_.spec.set_tenant(tenant_);
 
   auto options = wanted_.restore();
@@ -304,6 +322,9 @@ checked jobs::backup_restorer::read_manifest() {
   create->set_uuid(random_id());
   create->set_disk_id(random_id());
   if (wanted_.has_test()) create->mutable_restored()->mutable_test();
+  if (!wanted_.store().empty()) create->mutable_restored()->clear_beside();  // `restore --all`
+  restore_command_.set_as_disk(manifest_.is_disk);
+  out_.set_is_disk(manifest_.is_disk);
   *restore_command_.mutable_image() = archive::image_of(manifest_, {}, create->spec().name());
   *restore_command_.mutable_create() = std::move(*create);
   restore_command_.set_task(task());
@@ -333,15 +354,15 @@ checked jobs::backup_restorer::check_vm() {
     pool_ = is->vm().spec().pool();
     if (restore_command_.has_replace())
       add_note(describe_unattached(manifest_, is->vm()));
-    else if (!wanted_.has_test())
+    else if (!wanted_.has_test() && !manifest_.is_disk)
       add_note(archive::describe_differences(manifest_, restore_command_.create(),
                                              restore_command_.image(), &is->vm()));
     return {};
   }
   auto& why = is.error();
   if (why.code == errc::already_exists && !wanted_.has_test())
-    why.hint =
-        "choose another name with --as NAME, or give the existing VM these disks with --replace";
+    why.hint = std::string{"choose another name with --as NAME"} +
+               (manifest_.is_disk ? "" : ", or give the existing VM these disks with --replace");
   return tl::unexpected(why);
 }
 
@@ -447,9 +468,23 @@ checked jobs::backup_restorer::make_vm() {
   job_.is_proposed = !wanted_.has_test();
   pb::Command c;
   *c.mutable_backup_return() = restore_command_;
-  return propose(std::move(c)).map([&](const pb::Answer& made) {
-    out_.set_vm(wanted_.has_test() ? wanted_.vm() : made.vm().spec().name());
+  return propose(std::move(c)).map([&](const pb::Answer&) {
+    out_.set_vm(wanted_.has_test() ? wanted_.vm() : restore_command_.create().spec().name());
   });
+}
+
+/// Tells the target that the backup could not be read, so that no cluster lists it as good, or
+/// builds on it. Another cluster's repository is changed only if the request names the target.
+backups::store::done jobs::backup_restorer::mark_damaged() const {
+  if (backup_.store().cluster() != all_.services_.cluster() && !wanted_.has_from()) return {};
+  return backup_store([this](std::uint64_t) { return !all_.stopping_; }).mark_damaged(backup_);
+}
+
+checked jobs::backup_restorer::record_damage(checked done) const {
+  if (done || !is_backup_at_fault_ || backup_.id().empty()) return done;
+  if (const auto marked = mark_damaged(); !marked)
+    done.error().hint += "; it is still listed as good: " + marked.error().message;
+  return done;
 }
 
 // ------------------------------------------------------------------ backup attach

@@ -2,16 +2,18 @@
 //
 //   view ─► copy or clone each disk ─► release the view ─► hash the copies ─► image
 //
-// A clone is not hashed, which would read all of it. A snapshot without a name is for `backup
+// A clone is hashed later (image_store_checks.cpp). A snapshot without a name is for `backup
 // create`: it does not become an image, and its files are deleted once they have been read.
 #include <unistd.h>
 
 #include <algorithm>
 #include <future>
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/freeze_limit.hpp"
+#include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/uuid.hpp"
@@ -49,8 +51,9 @@ checked check_snapshot_allowed(const pb::Vm& vm, const pb::SnapshotTake& what) {
 
 /// The client starts the job again after this error.
 tl::unexpected<error> snapshot_conflict(const pb::Vm& vm, const std::string& what) {
-  return tl::unexpected(
-      make_error(errc::conflict, "VM '" + vm.spec().name() + "' " + what, "run the command again"));
+  return tl::unexpected(make_error(errc::conflict,
+                                   noun_of_vm(vm.id()) + " '" + vm.spec().name() + "' " + what,
+                                   "run the command again"));
 }
 
 /// Ignores the other replicas, which may have been repaired in the meantime.
@@ -92,6 +95,19 @@ tl::expected<pb::Vm, error> jobs::find_vm(const job& j, const std::string& tenan
       .map([](const pb::Answer& a) { return a.vm(); });
 }
 
+tl::expected<pb::Vm, error> jobs::find_disk(const job& j, const std::string& tenant,
+                                            const std::string& name) const {
+  pb::Query q;
+  q.mutable_disk_show()->set_tenant(tenant);
+  q.mutable_disk_show()->set_name(name);
+  return request_with_retries(j, [&](auto done) { services_.look_up(q, std::move(done)); })
+      .and_then([&](const pb::Answer& a) -> tl::expected<pb::Vm, error> {
+        for (const auto& disk : a.disks().items())
+          if (disk.vm().empty() && disk.waits_for().empty()) return disk_as_vm(disk);
+        return tl::unexpected(make_error(errc::not_found, "disk '" + name + "' has been attached"));
+      });
+}
+
 /// Waits for the snapshot. Retries after transient errors.
 tl::expected<vm::snapshot_info, error> jobs::ask_supervisor(job& j, const pb::SnapshotTake& what,
                                                             const disks::mark_request& mark,
@@ -128,10 +144,16 @@ tl::expected<vm::snapshot_info, error> jobs::ask_supervisor(job& j, const pb::Sn
 /// could start while its disks are read. Its view is therefore confirmed only if the VM is
 /// unchanged.
 tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::SnapshotTake& what,
-                                                           const disks::mark_request& mark) const {
-  const auto before = find_vm(j, what.tenant(), what.vm());
+                                                           disks::mark_request mark) const {
+  const auto find = [this, &j, what] {
+    return (this->*(what.is_disk() ? &jobs::find_disk : &jobs::find_vm))(j, what.tenant(),
+                                                                         what.vm());
+  };
+  const auto before = find();
   if (!before) return tl::unexpected(before.error());
   if (auto ok = check_snapshot_allowed(*before, what); !ok) return tl::unexpected(ok.error());
+  const bool replicas_differ = has_unrepaired_difference(*before);
+  if (replicas_differ) mark = {};  // a mark would claim that the copy equals every replica
   const auto& pool = before->spec().pool();
   tl::expected<vm::snapshot_info, error> info;
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before))) {
@@ -144,17 +166,17 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
     auto view =
         services_.view_offline_disks(*before, unpacked, progress_of(j, pb::Task::COPYING, 0));
     if (!view) return tl::unexpected(view.error());
-    view->confirm = [this, &j, vm = *before] {
-      return find_vm(j, vm.spec().tenant(), vm.spec().name())
-          .and_then([&](const pb::Vm& after) -> checked {
-            if (is_unchanged_on(node_id{self_}, vm, after)) return {};
-            return snapshot_conflict(vm, "was started or changed while its disks were copied");
-          });
+    view->confirm = [this, find, vm = *before] {
+      return find().and_then([&](const pb::Vm& after) -> checked {
+        if (is_unchanged_on(node_id{self_}, vm, after)) return {};
+        return snapshot_conflict(vm, "was started or changed while its disks were copied");
+      });
     };
     info->view = std::move(*view);
   }
   if (!info) return info;
   info->view.blixard_version = services_.version;
+  info->view.replicas_differed = replicas_differ;
   if (info->view.is_stopped) mark_stopped_disks(files_.data_dir(), mark, info->view);
   return info;
 }
@@ -188,6 +210,7 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTak
   source.set_stopped(info->view.is_stopped);
   source.mutable_provenance()->set_blixard(info->view.blixard_version);
   source.mutable_provenance()->set_qemu(info->view.qemu_version);
+  source.mutable_provenance()->set_replicas_differed(info->view.replicas_differed);
 
   checked done;
   std::vector<disk_copy> copies;

@@ -50,6 +50,12 @@ using offline_view_fn = std::function<tl::expected<disks::vm_view, error>(
 /// (messages/domain/file_ids.hpp), and that of a snapshot records its disk.
 inline constexpr std::uint32_t file_ids_level = 3;
 
+/// From this feature level on, the cluster records damaged files, and checksums of reflinked ones.
+inline constexpr std::uint32_t checksums_level = 4;
+/// From this feature level on, all nodes know unattached disks in backups, and the VM settings
+/// --track-changes and --services.
+inline constexpr std::uint32_t disk_backups_level = 4;
+
 /// The callbacks of a local caller that runs a job in place of a client.
 struct job_watcher {
   std::function<bool(pb::Task::Step step, std::uint64_t done, std::uint64_t total)> progress;
@@ -58,6 +64,8 @@ struct job_watcher {
 
 /// Returns the backup targets of the cluster's policies, including their secrets.
 using targets_fn = std::function<std::vector<pb::BackupTarget>()>;
+/// Returns the current names of the renamed VMs (backups::current_names).
+using renamed_fn = std::function<std::map<std::string, std::string>()>;
 
 class jobs {
  public:
@@ -68,6 +76,7 @@ class jobs {
     snapshot_fn snapshot;
     offline_view_fn view_offline_disks;
     targets_fn targets = {};
+    renamed_fn renamed = {};
     std::function<std::uint64_t()> cluster = {};                      // returns the cluster id
     std::function<void(const std::string& hash)> mark_verified = {};  // marks a file as just hashed
     attach_fn attach = {};
@@ -179,11 +188,14 @@ class jobs {
   // Defined in job_snapshot.cpp.
   [[nodiscard]] tl::expected<pb::Vm, error> find_vm(const job& j, const std::string& tenant,
                                                     const std::string& name) const;
+  /// Returns an unattached disk as a VM (messages/domain/disk_as_vm.hpp).
+  [[nodiscard]] tl::expected<pb::Vm, error> find_disk(const job& j, const std::string& tenant,
+                                                      const std::string& name) const;
   [[nodiscard]] tl::expected<vm::snapshot_info, error> ask_supervisor(
       job& j, const pb::SnapshotTake& what, const disks::mark_request& mark,
       const std::string& pool) const;
   [[nodiscard]] tl::expected<vm::snapshot_info, error> capture_disks(
-      job& j, const pb::SnapshotTake& what, const disks::mark_request& mark) const;
+      job& j, const pb::SnapshotTake& what, disks::mark_request mark) const;
   /// Stores the files, and returns the image that describes them. It is not added to the cluster.
   [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j,
                                                              const pb::SnapshotTake& what) const;

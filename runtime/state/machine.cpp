@@ -139,8 +139,8 @@ void machine::tables::apply(const entry& e, applied_result& out) {
       for (auto& rule : *out.answer->mutable_rules()->mutable_items())
         show_rule_warning(*this, caller_permissions, rule);
   }
-  if (!out.changed.vms.empty() || !out.changed.nodes.empty())
-    update_policies(command_context{*this});
+  if (!out.changed.vms.empty() || !out.changed.nodes.empty() || !out.changed.disks.empty())
+    update_policies(command_context{*this}, out.changed.disks);
   if (!out.changed.nodes.empty()) update_floating_addresses(command_context{*this});
   // A drain also waits for snapshots, whose changes are not in `changed`.
   if (out.changed.summary || !out.changed.vms.empty() ||

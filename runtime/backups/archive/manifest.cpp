@@ -187,6 +187,7 @@ std::string text_of(const manifest& m) {
   out["stopped"] = m.stopped;
   out["blixard"] = m.provenance.blixard();
   out["qemu"] = m.provenance.qemu();
+  if (m.provenance.replicas_differed()) out["unequal"] = true;
   for (const auto& nic : m.had.nics()) out["nics"].push_back(manifest_json(nic));
   out.update(manifest_json(m.files.front()));
   out["attached"] = json::array();
@@ -198,6 +199,7 @@ std::string text_of(const manifest& m) {
   }
   out["spec"] = message_json(m.spec);
   if (!m.was_running) out["running"] = false;
+  if (m.is_disk) out["unattached"] = true;
   for (const auto& network : m.networks) out["networks"].push_back(message_json(network));
   for (const auto& rule : m.rules) out["rules"].push_back(message_json(rule));
   for (const auto& service : m.services) out["services"].push_back(message_json(service));
@@ -223,9 +225,11 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   out.taken_ms = parse_utc(text_at(j, "taken")).value_or(0);
   out.has_layers = number_at(j, "backup") == 2;
   out.was_running = !j.contains("running") || j["running"] != false;
+  out.is_disk = j.contains("unattached") && j["unattached"] == true;
   out.stopped = j.contains("stopped") && j["stopped"] == true;
   out.provenance.set_blixard(text_at(j, "blixard"));
   out.provenance.set_qemu(text_at(j, "qemu"));
+  out.provenance.set_replicas_differed(j.contains("unequal") && j["unequal"] == true);
   out.had = parse_identity(j);
   out.files.push_back(parse_file(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {

@@ -53,10 +53,15 @@ std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target
   return out;
 }
 
+/// Returns the path without the number N of VM.ID-N.
+std::string stem_of(const std::string& path) {
+  return path.substr(0, path.find('-', path.find('.')));
+}
+
 /// A run abandons a damaged repository, VM.ID or VM.ID-N, for one with a higher number.
 bool is_abandoned(const pb::BackupStore& which, const std::vector<pb::BackupStore>& all) {
   const auto& path = which.path();
-  const auto stem = path.substr(0, path.find('-', path.find('.'))) + "-";
+  const auto stem = stem_of(path) + "-";
   return std::ranges::any_of(all, [&](const pb::BackupStore& other) {
     return other.path().starts_with(stem) && other.path() > path;
   });
@@ -65,15 +70,19 @@ bool is_abandoned(const pb::BackupStore& which, const std::vector<pb::BackupStor
 /// `with_emptied` includes the repositories whose last backup was deleted.
 tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_target& target,
                                                               bool with_emptied,
-                                                              const restic_options& options) {
+                                                              const restic_options& options,
+                                                              current_names renamed) {
   const auto catalog = catalog_of(target, options);
   auto entries = catalog.probe().and_then([&] { return catalog.snapshots(); });
   if (!entries) return tl::unexpected(as_target_failure(entries.error(), target));
   std::ranges::stable_sort(*entries, {}, [](const tagged& e) { return e.number("since"); });
   std::map<std::string, pb::BackupStore> by_path;
+  current_names announced;
   for (const auto& entry : *entries) {
     const auto one = store_in(entry, target);
     if (!one) continue;
+    if (const auto name = entry.value("name"); is_dns_label(name) && !one->vm().empty())
+      announced[stem_of(one->path())] = name;
     if (!entry.has("emptied"))
       by_path.emplace(one->path(), *one);
     else if (!with_emptied)
@@ -81,7 +90,11 @@ tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_targe
   }
   std::vector<pb::BackupStore> out;
   out.reserve(by_path.size());
-  for (auto& [path, one] : by_path) out.push_back(std::move(one));
+  renamed.merge(announced);
+  for (auto& [path, one] : by_path) {
+    if (const auto now = renamed.find(stem_of(path)); now != renamed.end()) one.set_vm(now->second);
+    out.push_back(std::move(one));
+  }
   return out;
 }
 
@@ -108,20 +121,23 @@ store::done announce(const backup_target& target, const pb::BackupStore& which, 
                      const restic_options& options) {
   return catalog_of(target, options)
       .note({"store=" + which.path(), "cluster=" + hex_digits(which.cluster()),
-             "since=" + std::to_string(unix_time_ms()), has_backups ? "used" : "emptied"})
+             "name=" + which.vm(), "since=" + std::to_string(unix_time_ms()),
+             has_backups ? "used" : "emptied"})
       .map_error([&](failure f) { return as_target_failure(std::move(f), target); });
 }
 
 tl::expected<std::vector<pb::BackupStore>, failure> list_stores(const backup_target& target,
-                                                                const restic_options& options) {
-  return stores_of(target, false, options);
+                                                                const restic_options& options,
+                                                                const current_names& renamed) {
+  return stores_of(target, false, options, renamed);
 }
 
 tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_target& target,
                                                                 std::string_view tenant,
                                                                 std::string_view vm,
-                                                                const restic_options& options) {
-  const auto stores = stores_of(target, true, options);
+                                                                const restic_options& options,
+                                                                const current_names& renamed) {
+  const auto stores = stores_of(target, true, options, renamed);
   if (!stores) return tl::unexpected(stores.error());
   std::vector<pb::StoredBackup> out;
   std::optional<failure> damage;
@@ -137,7 +153,7 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
     }
     const bool is_damaged = is_abandoned(one, *stores);
     for (auto& backup : *found) {
-      backup.set_damaged(is_damaged);
+      if (is_damaged) backup.set_damaged(true);
       *backup.mutable_store() = one;
       out.push_back(std::move(backup));
     }
@@ -176,7 +192,10 @@ tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup
 }
 
 bool is_store_of(const pb::BackupStore& s, std::uint64_t cluster, std::uint64_t vm_id) {
-  return vm_id != 0 && s.path().starts_with(path_of_vm(cluster, s.tenant(), s.vm(), vm_id));
+  const auto& path = s.path();
+  const auto begin = path.find('/') + 1;
+  const auto first_name = path.substr(begin, path.find('.') - begin);
+  return vm_id != 0 && path.starts_with(path_of_vm(cluster, s.tenant(), first_name, vm_id));
 }
 
 }  // namespace blixard::backups

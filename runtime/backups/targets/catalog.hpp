@@ -2,11 +2,14 @@
 // name serves as the catalog. It gets a snapshot whenever a repository receives its first backup or
 // loses its last one.
 //
+// A repository keeps its path when its VM is renamed. The next run adds an entry with the new name.
+//
 // Clusters that share a target share its catalog. The catalog is append-only, so writers never wait
 // for each other. Only the first contact creates it, and a repository is created only after it is
 // listed there. An unmounted directory has no catalog, so nothing is written into it.
 #pragma once
 
+#include <map>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -17,27 +20,30 @@
 
 namespace blixard::backups {
 
+/// The current names of this cluster's renamed VMs, by path_of_vm(). They override the catalog.
+using current_names = std::map<std::string, std::string>;
+
 /// Checks that the target is writable with its secrets. Returns true if the catalog was created by
 /// this call.
 [[nodiscard]] tl::expected<bool, failure> contact(const backup_target& target, bool may_create,
                                                   const restic_options& options);
 
-/// Records in the catalog whether the repository `which` has backups. Stores its path and cluster,
-/// with the current time as since_ms.
+/// Records in the catalog whether the repository `which` has backups. Stores its path, cluster and
+/// VM name, with the current time as since_ms.
 [[nodiscard]] store::done announce(const backup_target& target, const pb::BackupStore& which,
                                    bool has_backups, const restic_options& options);
 
 /// Returns the repositories that have backups, sorted by path.
 [[nodiscard]] tl::expected<std::vector<pb::BackupStore>, failure> list_stores(
-    const backup_target& target, const restic_options& options);
+    const backup_target& target, const restic_options& options, const current_names& renamed = {});
 
-/// Returns the backups of all VMs that ever had this name, in any cluster, oldest first. With an
+/// Returns the backups of all VMs whose last name this is, in any cluster, oldest first. With an
 /// empty tenant and VM, returns the backups of cluster states. A damaged repository is skipped, and
 /// is an error only if no other one has a backup. A repository that is marked as emptied is still
 /// read, because a run may have written to it at the same time.
 [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
     const backup_target& target, std::string_view tenant, std::string_view vm,
-    const restic_options& options);
+    const restic_options& options, const current_names& renamed = {});
 
 /// Returns true if the backup's UTC time starts with `time`: "2026-12-26", "2026-12-26T02:00" or
 /// "2026-12-26 02:00:07Z".

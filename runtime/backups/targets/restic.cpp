@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
+#include <cstdlib>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <thread>
@@ -112,12 +113,20 @@ std::vector<std::string> arguments(const backup_target& t, const std::string& pa
   return in_background(watched);
 }
 
+std::vector<std::string> environment_for(const restic_options& options) {
+  std::vector<std::string> out{"PATH=/usr/bin:/bin", "LC_ALL=C.UTF-8", "GOMAXPROCS=1",
+                               "RESTIC_PROGRESS_FPS=1",
+                               "AWS_SHARED_CREDENTIALS_FILE=" + path_of(s3_keys)};
+  for (const std::string name :
+       {"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"})
+    if (const char* value = ::secure_getenv(name.c_str())) out.push_back(name + "=" + value);
+  if (!options.temporary_directory.empty()) out.push_back("TMPDIR=" + options.temporary_directory);
+  return out;
+}
+
 /// Starts the program in a new session without a terminal. Returns 0 and sets errno on failure.
-pid_t start(const std::vector<std::string>& argv, const std::string& directory,
-            const std::array<int, slots>& files) {
-  const std::vector<std::string> environment{"PATH=/usr/bin:/bin", "LC_ALL=C.UTF-8", "GOMAXPROCS=1",
-                                             "RESTIC_PROGRESS_FPS=1",
-                                             "AWS_SHARED_CREDENTIALS_FILE=" + path_of(s3_keys)};
+pid_t start(const std::vector<std::string>& argv, const std::vector<std::string>& environment,
+            const std::string& directory, const std::array<int, slots>& files) {
   posix_spawn_file_actions_t actions;
   posix_spawnattr_t how;
   posix_spawn_file_actions_init(&actions);
@@ -353,7 +362,7 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
   (void)::fcntl(watchdog.write_end.get(), F_SETFL, O_NONBLOCK);
   if (call.sink) (void)::fcntl(output.read_end.get(), F_SETPIPE_SZ, pipe_bytes);
   const pid_t pid = start(
-      arguments(target, path, call, options), call.directory,
+      arguments(target, path, call, options), environment_for(options), call.directory,
       {given[0].get(), output.write_end.get(), errors.write_end.get(), given[1].get(),
        given[2].get(), given[3].get(), given[4].get(), given[5].get(), watchdog.read_end.get()});
   if (pid == 0) return fail({problem::other, "restic could not be started: " + system_text()});

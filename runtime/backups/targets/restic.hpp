@@ -1,9 +1,9 @@
 // Runs `restic` once on one repository of a target.
 //
 // Secrets are passed as inherited in-memory files, so they never appear in arguments, in the
-// environment or on disk. restic inherits nothing else from this process. It runs at low priority
-// on one CPU, and is killed when the thread that started it exits. Its error output determines the
-// cause of a failure (restic_errors.hpp).
+// environment or on disk. Of this process's environment, restic gets only the proxy variables. It
+// runs at low priority on one CPU, and is killed when the thread that started it exits. Its error
+// output determines the cause of a failure (restic_errors.hpp).
 //
 // A frozen node process cannot kill restic. Work under a lease therefore has a watchdog process,
 // which regularly receives the remaining lease time and kills restic when that time expires.
@@ -30,6 +30,8 @@ struct restic_options {
   std::uint32_t upload_kib = 0;  // KiB per second; 0 means unlimited
   /// Returns the remaining time of the node's lease. Unset if the work needs no lease.
   std::function<std::chrono::milliseconds()> lease_left = {};
+  /// Where restic assembles the files that it uploads. The host's /tmp may be small, or in memory.
+  std::string temporary_directory = {};
 };
 
 struct restic_call {

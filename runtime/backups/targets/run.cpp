@@ -5,9 +5,11 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/retention.hpp"
+#include "messages/domain/verification.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/layers/layer_writer.hpp"
@@ -46,7 +48,14 @@ pb::SnapshotTake snapshot_of(const pb::Run& run) {
   take.set_vm(run.vm());
   take.set_name(run.snapshot());
   take.set_freeze_seconds(run.freeze_seconds());
+  take.set_is_disk(stands_for_disk(run.vm_id()));
   return take;
+}
+
+/// Returns the VM's pool if the node can use it, or else the data directory.
+std::string temporary_directory_for(const pb::Vm& vm, const std::string& data_dir) {
+  const auto& pool = vm.spec().pool();
+  return disks::pool_root(data_dir, disks::check_pool(data_dir, pool) ? pool : std::string{});
 }
 
 class backup_run {
@@ -63,7 +72,8 @@ class backup_run {
             .progress = [&watch](std::uint64_t done,
                                  std::uint64_t total) { watch(pb::Task::SENDING, done, total); },
             .upload_kib = run_.upload_kib(),
-            .lease_left = here.lease_left} {
+            .lease_left = here.lease_left,
+            .temporary_directory = temporary_directory_for(work.vm, here.data_dir)} {
     backup_.set_policy(run_.policy());
     backup_.set_run(run_.id());
     backup_.set_date(run_.date());
@@ -78,6 +88,7 @@ class backup_run {
         }));
     if (!done) {
       pb::RunEnd failed;
+      failed.set_unreadable(is_replica_unreadable_);
       if (result_.has_expired()) *failed.mutable_expired() = result_.expired();
       return with_outcome(done, failed);
     }
@@ -86,6 +97,9 @@ class backup_run {
     result_.set_store(store_at(store_number_).path());
     if (const auto retained = apply_retention(); !retained)
       result_.set_warning("older backups were not deleted: " + retained.error().message);
+    if (backup_.provenance().replicas_differed())
+      result_.set_warning(suspect_warning("this backup", backup_.provenance()) +
+                          (result_.warning().empty() ? "" : "; " + result_.warning()));
     return result_;
   }
 
@@ -108,9 +122,10 @@ class backup_run {
   /// A retry may remove all locks, because it starts only after the previous attempt or its node's
   /// lease has ended.
   [[nodiscard]] store store_at(int number) const {
+    const auto& name = work_.vm.first_name().empty() ? run_.vm() : work_.vm.first_name();
     auto path = run_.vm_id() == 0
                     ? path_of_cluster(environment_.cluster)
-                    : path_of_vm(environment_.cluster, run_.tenant(), run_.vm(), run_.vm_id());
+                    : path_of_vm(environment_.cluster, run_.tenant(), name, run_.vm_id());
     if (number > 1) path += "-" + std::to_string(number);
     return {target_, std::move(path), options_,
             run_.attempt() > 1 ? store::locks::remove_all_locks : store::locks::remove_stale};
@@ -142,18 +157,19 @@ class backup_run {
     for (const auto& one : existing_backups_)
       if (one.good()) parent_ = one;
     if (existing_backups_.empty()) return announce_store();
-    if (run_.subset() == 1)
+    if (run_.subset() == 1 || !work_.vm.first_name().empty())
       if (const auto listed = announce_store_if_missing(); !listed)
         result_.set_warning("restores may not find this backup: " + listed.error().message);
     return {};
   }
 
-  /// A target that was initialised again may still have repositories that its catalog lacks.
+  /// A target that was initialised again may still have repositories that its catalog lacks, and
+  /// the catalog may have an earlier name of the VM.
   [[nodiscard]] store::done announce_store_if_missing() const {
     return list_stores(target_, options_).and_then([this](const std::vector<pb::BackupStore>& all) {
-      const auto path = store_at(store_number_).path();
-      return std::ranges::count(all, path, &pb::BackupStore::path) != 0 ? store::done{}
-                                                                        : announce_store();
+      const auto listed =
+          std::ranges::find(all, store_at(store_number_).path(), &pb::BackupStore::path);
+      return listed != all.end() && listed->vm() == run_.vm() ? store::done{} : announce_store();
     });
   }
 
@@ -161,6 +177,7 @@ class backup_run {
     pb::BackupStore which;
     which.set_path(store_at(store_number_).path());
     which.set_cluster(environment_.cluster);
+    which.set_vm(run_.vm());
     return announce(target_, which, true, options_);
   }
 
@@ -178,6 +195,18 @@ class backup_run {
   }
 
   // ---------------------------------------------------------------- adding the files
+
+  /// Returns a failure to read the disks, which another replica may not have.
+  tl::unexpected<failure> replica_failure(const error& why) {
+    is_replica_unreadable_ = true;
+    return local_failure(why);
+  }
+
+  /// Returns true if damage was found in the repository, and no full check has passed since.
+  [[nodiscard]] bool is_in_doubt() const {
+    return has_damage_since(work_.test, parent_) ||
+           std::ranges::any_of(existing_backups_, &pb::StoredBackup::doubted);
+  }
 
   checked create_directory(const std::string& pool) {
     directory_ = disks::pool_root(environment_.data_dir, pool) + run_directory;
@@ -209,6 +238,7 @@ class backup_run {
     backup_.set_stopped(view->is_stopped);
     backup_.mutable_provenance()->set_blixard(view->blixard_version);
     backup_.mutable_provenance()->set_qemu(view->qemu_version);
+    backup_.mutable_provenance()->set_replicas_differed(view->replicas_differed);
     backup_.set_has_layers(run_.writes_layers());
     return create_directory(disks::pool_of_disk(environment_.data_dir, view->disks.front().id))
         .map([&] { return std::move(*view); });
@@ -224,6 +254,7 @@ class backup_run {
     about.stopped = backup_.stopped();
     about.provenance = backup_.provenance();
     about.was_running = vm.desired() != pb::DESIRED_STOPPED;
+    about.is_disk = stands_for_disk(vm.id());
     about.spec = vm.spec();
     about.had.set_uuid(vm.uuid());
     *about.had.mutable_nics() = vm.nics();
@@ -252,7 +283,7 @@ class backup_run {
           });
     });
     return packed ? to.add(directory_, run_.vm(), backup_, {}, work_.has_other_versions)
-                  : local_failure(packed.error());
+                  : replica_failure(packed.error());
   }
 
   /// Returns an empty index, and records why, if the backup cannot be based on the last good one.
@@ -264,7 +295,10 @@ class backup_run {
     if (parent_.id().empty()) return start_over("it is the first backup in its repository");
     if (!parent_.has_layers()) return start_over("the previous backup has an earlier format");
     if (is_suspect(parent_)) return start_over("the previous backup is suspect");
-    if (has_damage_since(work_.test, parent_)) return start_over("a backup has failed its test");
+    if (run_.options().full()) return start_over("a full backup was requested");
+    if (is_in_doubt() || parent_.damaged()) return start_over("a backup could not be restored");
+    if (has_unrepaired_difference(work_.vm) || has_differed_since(work_.vm, parent_.run()))
+      return start_over("a verification has found that the replicas differ");
     if (is_parent_unusable_)
       return start_over("the repository lacks a part of the previous backup");
     const auto bytes = from.read(parent_, index_file);
@@ -294,14 +328,14 @@ class backup_run {
     const auto parent = read_parent_index(to);
     if (!parent) return tl::unexpected(parent.error());
     auto view = open_view({disks::new_kept_mark(run_.url()), marks_of(*parent)});
-    if (!view) return local_failure(view.error());
+    if (!view) return replica_failure(view.error());
     const auto progress = [this](std::uint64_t done, std::uint64_t total) {
       watch_(pb::Task::COPYING, done, total);
     };
     layer_writer writer{
         std::move(*view),
         {directory_, environment_.free_bytes(directory_), options_.should_continue, progress}};
-    if (const auto begun = writer.begin(*parent); !begun) return local_failure(begun.error());
+    if (const auto begun = writer.begin(*parent); !begun) return replica_failure(begun.error());
     result_.set_read_bytes(writer.read_bytes());
     if (!writer.why_full().empty()) result_.set_why_full(writer.why_full());
     std::vector<archive::manifest::file> files;
@@ -313,7 +347,7 @@ class backup_run {
     for (store::added total{.id = parent_.id()};;) {
       auto written = writer.write_batch();
       if (written && writer.is_complete()) written = write_manifest(files);
-      if (!written) return local_failure(written.error());
+      if (!written) return replica_failure(written.error());
       const auto added = add_batch(to, total.id, writer.placeholders());
       if (!added) return added;
       total = {added->id, total.bytes + added->bytes};
@@ -357,8 +391,8 @@ class backup_run {
     result_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
     const auto check = [&] {
-      return has_damage_since(work_.test, parent_) ? to.check(1, 1)
-                                                   : to.check(run_.subset(), check_subsets);
+      return is_in_doubt() || run_.options().full_check() ? to.check(1, 1)
+                                                          : to.check(run_.subset(), check_subsets);
     };
     auto done = check();
     // Check again, because restic also reports damage if the target temporarily fails to deliver a
@@ -382,13 +416,13 @@ class backup_run {
                                                               bool with_new) const {
     auto own = own_backups();
     // Without a new backup that has passed its check, any of these may be the last sound one.
-    if (!with_new && has_damage_since(work_.test, parent_)) return {};
+    if (!with_new && is_in_doubt()) return {};
     if (with_new) own.push_back(backup_);
     std::vector<dated> dates;
     dates.reserve(own.size());
     for (const auto& one : own)
       dates.push_back({one.date(), std::ssize(dates), one.asked(),
-                       is_suspect(one) || has_found_damage_in(work_.test, one)});
+                       is_suspect(one) || one.damaged() || has_found_damage_in(work_.test, one)});
     std::vector<pb::StoredBackup> out;
     for (const auto i : backups_to_expire(dates, rules, run_.date())) out.push_back(own[i]);
     return out;
@@ -414,12 +448,23 @@ class backup_run {
     return {};
   }
 
+  /// Precondition: this run has read the whole repository, if any backup is doubted.
+  store::done clear_doubt(const store& in) {
+    if (std::ranges::none_of(existing_backups_, &pb::StoredBackup::doubted)) return {};
+    return in.clear_doubt().and_then([&] { return in.list(); }).map([this](auto now) {
+      existing_backups_ = std::move(now);
+      std::erase_if(existing_backups_, [this](const auto& b) {
+        return b.good() && b.run() == run_.id() && b.taken_ms() == backup_.taken_ms();
+      });
+    });
+  }
+
   /// Deletes old backups. `prune` silently loses data if it runs alongside a writer whose lock was
   /// removed, so an attempt that may remove locks leaves pruning to the next scheduled run.
   store::done apply_retention() {
     const auto in = store_at(store_number_);
     const bool had_backups = !existing_backups_.empty();
-    auto done = forget_unwanted(true);
+    auto done = clear_doubt(in).and_then([this] { return forget_unwanted(true); });
     const bool prunes = run_.prunes() || result_.expired().count() >= prune_after_expired;
     if (!done || !prunes || run_.attempt() > 1) return done;
     if (had_backups) done = in.prune();
@@ -437,6 +482,7 @@ class backup_run {
   std::vector<pb::StoredBackup> existing_backups_;  // its existing backups
   pb::StoredBackup parent_;                         // the last good one among them
   bool is_parent_unusable_ = false;
+  bool is_replica_unreadable_ = false;
   std::string directory_;  // of the files that restic stores
   pb::StoredBackup backup_;
   pb::RunEnd result_;

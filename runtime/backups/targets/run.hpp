@@ -9,7 +9,7 @@
 //
 // restic trusts a repository's index, so new backups would inherit existing damage. A repository
 // that fails its check twice is therefore never written again, and the run starts the next one,
-// VM.ID-2. After a restore test has found damage, the check reads the whole repository.
+// VM.ID-2. After a restore or its test has found damage, the check reads the whole repository.
 #pragma once
 
 #include <chrono>

@@ -1,5 +1,6 @@
 #include "runtime/backups/targets/service.hpp"
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/capabilities.hpp"
 
@@ -10,7 +11,8 @@ constexpr std::chrono::milliseconds lease_poll_interval{100};
 
 std::string subject_of(const pb::Run& run) {
   return "policy " + run.policy() + ", " +
-         (run.vm_id() == 0 ? "the cluster's state" : "VM " + run.tenant() + "/" + run.vm());
+         (run.vm_id() == 0 ? "the cluster's state"
+                           : noun_of_vm(run.vm_id()) + " " + run.tenant() + "/" + run.vm());
 }
 
 }  // namespace
@@ -54,12 +56,24 @@ std::vector<pb::BackupTarget> service::targets() const {
   return targets_;
 }
 
+void service::set_renamed(current_names all) {
+  const std::scoped_lock lock{mutex_};
+  renamed_ = std::move(all);
+}
+
+current_names service::renamed() const {
+  const std::scoped_lock lock{mutex_};
+  return renamed_;
+}
+
 tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& request,
                                                   const std::string& caller,
                                                   target_request_info info) {
   const std::scoped_lock lock{mutex_};
   info.cluster = settings_.here.cluster;
   info.targets = targets_;
+  info.renamed = renamed_;
+  info.temporary_directory = settings_.here.data_dir;
   return requests_.ask(request, caller, std::move(info));
 }
 

@@ -55,9 +55,11 @@ class service {
   void set_targets(std::vector<pb::BackupTarget> all);
   /// Returns the cluster's targets, including their secrets.
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
+  void set_renamed(current_names all);
+  [[nodiscard]] current_names renamed() const;
 
   /// Starts a client's request on a target, or returns its status (target_requests.hpp). Fills in
-  /// the cluster id and the targets of `info`.
+  /// the members of `info` that the service knows.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
                                                          const std::string& caller,
                                                          target_request_info info);
@@ -82,6 +84,7 @@ class service {
   std::condition_variable changed_;
   std::optional<assignment> next_;
   std::vector<pb::BackupTarget> targets_;
+  current_names renamed_;
   target_requests requests_;
 };
 

@@ -51,8 +51,11 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   out.set_has_layers(snapshot.has("layers"));
   out.set_is_protected(snapshot.has("protected"));
   out.set_stopped(snapshot.has("stopped"));
+  out.set_doubted(snapshot.has("doubted"));
+  out.set_damaged(out.doubted() || snapshot.has("damaged"));
   out.mutable_provenance()->set_blixard(snapshot.value("blixard"));
   out.mutable_provenance()->set_qemu(snapshot.value("qemu"));
+  out.mutable_provenance()->set_replicas_differed(snapshot.has("unequal"));
   return out;
 }
 
@@ -66,7 +69,8 @@ std::string tags_of(const pb::StoredBackup& b, bool hides_policy) {
          (b.frozen() ? ",frozen" : "") + (b.asked() ? ",asked" : "") +
          (b.has_layers() ? ",layers" : "") + (b.stopped() ? ",stopped" : "") +
          if_known(",blixard=", b.provenance().blixard()) +
-         if_known(",qemu=", b.provenance().qemu());
+         if_known(",qemu=", b.provenance().qemu()) +
+         (b.provenance().replicas_differed() ? ",unequal" : "");
 }
 
 }  // namespace
@@ -85,6 +89,11 @@ std::string path_of_vm(std::uint64_t cluster, std::string_view tenant, std::stri
   hash.add(hex_digits(cluster) + hex_digits(vm_id));
   return std::string{tenant} + "/" + std::string{vm} + "." +
          hex_encode(hash.end().substr(0, id_bytes));
+}
+
+std::string path_of_vm(std::uint64_t cluster, const pb::Vm& vm) {
+  return path_of_vm(cluster, vm.spec().tenant(),
+                    vm.first_name().empty() ? vm.spec().name() : vm.first_name(), vm.id());
 }
 
 std::string path_of_cluster(std::uint64_t cluster) { return "clusters/" + hex_digits(cluster); }
@@ -302,6 +311,23 @@ tl::expected<pb::StoredBackup, failure> store::protect(const pb::StoredBackup& b
     if (one.good() && one.taken_ms() == backup.taken_ms() && one.is_protected() == on) return one;
   return tl::unexpected(
       failure_of({problem::other, "the backup's tags could not be changed"}, target_, path_));
+}
+
+store::done store::mark_damaged(const pb::StoredBackup& backup) const {
+  const auto only_this = "good,taken=" + std::to_string(backup.taken_ms());
+  const auto all = change({{"tag", "--add", "doubted", "--tag", "good"}})
+                       .and_then([&] {
+                         return change({{"tag", "--add", "damaged", "--tag", only_this}});
+                       })
+                       .and_then([&] { return list(); });
+  if (!all) return tl::unexpected(all.error());
+  if (std::ranges::all_of(*all, [](const auto& b) { return b.doubted() || !b.good(); })) return {};
+  return tl::unexpected(
+      failure_of({problem::other, "the backups' tags could not be changed"}, target_, path_));
+}
+
+store::done store::clear_doubt() const {
+  return change({{"tag", "--remove", "doubted", "--tag", "doubted"}});
 }
 
 /// Deletes by id, because one mistake in restic's own retention flags could delete all backups.

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "messages/schema/backup_stores.pb.h"
+#include "messages/schema/cluster.pb.h"
 #include "runtime/backups/targets/restic.hpp"
 
 namespace blixard::backups {
@@ -33,6 +34,8 @@ inline constexpr const char* state_file = "cluster.backup";
 /// same repository.
 [[nodiscard]] std::string path_of_vm(std::uint64_t cluster, std::string_view tenant,
                                      std::string_view vm, std::uint64_t vm_id);
+/// Like the above, with the name that the VM had first.
+[[nodiscard]] std::string path_of_vm(std::uint64_t cluster, const pb::Vm& vm);
 [[nodiscard]] std::string path_of_cluster(std::uint64_t cluster);
 
 /// Returns true if the backup's time is ahead of `now_ms` by more than two clocks usually differ.
@@ -115,6 +118,10 @@ class store {
   /// Adds or removes the tag `protected`, which changes the backup's id. Returns the backup.
   [[nodiscard]] tl::expected<pb::StoredBackup, failure> protect(const pb::StoredBackup& backup,
                                                                 bool on) const;
+  /// Records that `backup` could not be read. Backups share their data, so all others are doubted
+  /// until clear_doubt(). Both change the ids of all backups.
+  [[nodiscard]] done mark_damaged(const pb::StoredBackup& backup) const;
+  [[nodiscard]] done clear_doubt() const;
   [[nodiscard]] done forget(const std::vector<std::string>& ids) const;
   /// Frees data that no backup uses. If `may_repack` is false, nothing is repacked.
   [[nodiscard]] done prune(bool may_repack = true) const;

@@ -21,7 +21,10 @@ class request_runner {
  public:
   request_runner(const pb::StoreErrand& request, const target_request_info& info,
                  const std::function<bool()>& should_continue)
-      : request_(request), info_(info), options_{.should_continue = should_continue} {}
+      : request_(request),
+        info_(info),
+        options_{.should_continue = should_continue,
+                 .temporary_directory = info.temporary_directory} {}
 
   /// A listing skips a target that fails, and reports the failure in a note.
   tl::expected<pb::StoreReport, error> execute() {
@@ -88,7 +91,7 @@ class request_runner {
   /// damage in one counts for its whole repository until a run has read all of that.
   [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_with_verdict(
       const backup_target& target, const std::string& tenant, const std::string& vm) const {
-    auto all = backups_of(target, tenant_or_default(tenant), vm, options_);
+    auto all = backups_of(target, tenant_or_default(tenant), vm, options_, info_.renamed);
     const auto test = info_.tests.find(target.url);
     if (!all || test == info_.tests.end()) return all;
     const auto newest = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
@@ -121,7 +124,7 @@ class request_runner {
             for (const auto& one : all) add(one);
             explain(all);
           });
-    auto stores = list_stores(target, options_);
+    auto stores = list_stores(target, options_, info_.renamed);
     if (!stores) return tl::unexpected(stores.error());
     for (auto& one : *stores) {
       if (!info_.sees(one.tenant())) continue;
@@ -135,7 +138,8 @@ class request_runner {
   /// Collects the candidates for a request that is about one backup.
   store::done collect(const backup_target& target) {
     const auto of = [&](const auto& wanted) {
-      return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_);
+      return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_,
+                        info_.renamed);
     };
     targets_.push_back(target);
     return (request_.has_protect() ? of(request_.protect()) : of(request_.list()))

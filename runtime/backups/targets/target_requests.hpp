@@ -19,6 +19,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/schema/restores.pb.h"
+#include "runtime/backups/targets/catalog.hpp"
 
 namespace blixard::backups {
 
@@ -28,6 +29,8 @@ struct target_request_info {
   std::vector<pb::BackupTarget> targets;
   std::uint64_t vm_id = 0;  // id of the existing VM with the requested name; 0 if there is none
   std::map<std::string, pb::BackupTest> tests;  // that VM's last restore tests, by target URL
+  current_names renamed;
+  std::string temporary_directory;  // see restic_options
   /// Returns true if the caller may see the tenant. An empty name stands for objects without a
   /// tenant.
   std::function<bool(std::string_view tenant)> sees;

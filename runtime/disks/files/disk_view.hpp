@@ -63,6 +63,7 @@ struct vm_view {
   bool is_stopped = false;              // no guest was running
   std::string blixard_version = {};     // as in pb::Provenance
   std::string qemu_version = {};
+  bool replicas_differed = false;
   std::shared_ptr<view_lease> lease = {};
   /// Call this after the last read. Fails if what was read may not be from the point in time.
   std::function<tl::expected<void, error>()> confirm = {};

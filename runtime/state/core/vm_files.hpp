@@ -53,6 +53,10 @@ void make_disks(pb::Vm& vm, std::string_view id);
 /// Returns the locations for placing the VM now. If it is uncertain which replica is the newest and
 /// some of the nodes are down, only those nodes are returned, so that the VM waits for them.
 [[nodiscard]] std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in);
+/// Returns the nodes that can read the disks of a VM without a guest, the VM's own node first: they
+/// are up, have the pools, and have an in-sync replica without known damage.
+[[nodiscard]] std::vector<std::uint64_t> healthy_idle_replicas(const pb::Vm& vm,
+                                                               const inventory& in);
 
 /// Returns the node on which the VM's resources are reserved, or 0. This is its assigned node. For
 /// an unassigned VM it is a node with an in-sync replica, preferably the one it last ran on, so

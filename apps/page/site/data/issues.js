@@ -113,7 +113,7 @@ function issuesOfPolicy({ name, do: action, lacks_secrets, counts, covers, clust
     href: target,
   });
   const issues = covers.map(cover => ({ cover, vm: { tenant: cover.tenant, name: cover.vm } }))
-    .map(({ cover, vm }) => issueOf(cover, fullName(vm), vmLink(vm)));
+    .map(({ cover, vm }) => issueOf(cover, fullName(vm), cover.is_disk ? href : vmLink(vm)));
   const total = Math.max(issues.length, counts.late + counts.failing, counts.failed_tests);
   return [
     ...issues.length < GROUP_THRESHOLD ? issues : [summary(issues, total, link(['backups']))],

@@ -59,7 +59,7 @@ async function readCoverage() {
   for (const { name } of (await read('policy list')).policies.filter(policy => policy.do === 'backup')) {
     for (let page = { truncated: true, next: '', covers: [] }; page.truncated;) {
       page = await read('policy show', { name, after: page.next || null });
-      for (const cover of page.covers) {
+      for (const cover of page.covers.filter(({ is_disk }) => !is_disk)) {
         const vm = fullName({ tenant: cover.tenant, name: cover.vm });
         byVm.set(vm, [...byVm.get(vm) ?? [], cover]);
       }

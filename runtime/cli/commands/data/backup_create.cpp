@@ -59,7 +59,7 @@ task::step backup_download::on_reply(const reply& r, task_clock now, std::size_t
     paid_until_us_ = now.mono_ms * 1000;
     auto first = paced(begin_copy(which + 1), now);
     if (is_suspect(image_.source()))
-      first.note = end_.warnings.emplace_back(suspect_warning("this backup"));
+      first.note = end_.warnings.emplace_back(suspect_warning("this backup", manifest_.provenance));
     return first;
   }
   if (--pending_releases_ > 0) return {.what = task::step::kind::send};

@@ -123,12 +123,10 @@ class backup_fetch final : public procedure {
     if (!job_.end().ok() || !fetch_.has_restore()) return finish_with(job_.end());
     stage_ = stage::vm;
     const auto& fetched = job_.end().answer->job().fetched();
-    pb::Query q;
-    q.mutable_vm_show()->set_tenant(fetch_.tenant());
-    q.mutable_vm_show()->set_name(fetched.vm());
     request_context c;
     c.timeout_ms = timeout_ms_;
-    auto next = send_one(build::make_request(frame_kind::query, q, c));
+    auto next =
+        send_one(build::show_vm_or_disk(fetch_.tenant(), fetched.vm(), fetched.is_disk(), c));
     next.note =
         "the backup was taken " + format_utc(fetched.taken_ms()) +
         (fetched.note().empty() ? "" : "; " + fetched.note()) +
@@ -237,6 +235,17 @@ build::result build::fetch_backup(const invocation& i, const request_context& c)
     *q.mutable_job_start()->mutable_restore() = wanted;
     return make_request(frame_kind::local, q, c);
   });
+}
+
+request build::show_vm_or_disk(const std::string& tenant, const std::string& name, bool is_disk,
+                               const request_context& c) {
+  pb::Query q;
+  const auto fill = [&](auto* ref) {
+    ref->set_tenant(tenant);
+    ref->set_name(name);
+  };
+  is_disk ? fill(q.mutable_disk_show()) : fill(q.mutable_vm_show());
+  return make_request(frame_kind::query, q, c);
 }
 
 std::unique_ptr<procedure> make_backup_fetch(const procedure_plan& plan) {

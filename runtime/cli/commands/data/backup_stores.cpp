@@ -8,10 +8,12 @@
 #include <memory>
 #include <utility>
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/image.hpp"
+#include "runtime/cli/commands/data/policy.hpp"
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -24,6 +26,7 @@ namespace {
 using namespace build;
 
 constexpr std::uint32_t backup_poll_ms = 200;
+constexpr std::uint32_t cancel_timeout_ms = 10'000;
 constexpr int unanswered_max = 30;
 constexpr std::string_view sample_date = "2026-12-26";
 
@@ -41,7 +44,7 @@ constexpr std::array run_flags{
               .help = "run only this policy [every backup policy of the VM]",
               .kind = completes::listed,
               .choices = "policy"},
-    tenant, time_limit};
+    full_flag, full_check_flag, tenant, time_limit};
 constexpr std::array protect_flags{taken_flag, from_flag, secrets_flag, tenant};
 constexpr std::array backup_delete_flags{
     flag_spec{.name = "--taken",
@@ -157,7 +160,7 @@ std::unique_ptr<procedure> make_protection(const procedure_plan& plan) {
 result run_request(const invocation& i, const request_context& c) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
-  auto& run = *command.mutable_policy_run();
+  auto& run = *command.mutable_policy_run() = run_with_options(i);
   run.set_name(i.value("--policy").value_or(""));
   run.set_tenant(tenant_of(i));
   run.set_vm(i.args[0]);
@@ -194,6 +197,7 @@ class backup_run_procedure final : public procedure {
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    polled_ms_ = now.wall_ms;
     auto got = result_of(r);
     const bool is_transient = is_transient_failure(got) || got.failure.code == errc::no_leader ||
                               got.failure.code == errc::leadership_lost;
@@ -202,13 +206,24 @@ class backup_run_procedure final : public procedure {
     unanswered_ = 0;
     if (which != 0) return check_progress(std::move(got));
     run_index_ = got.index.value();
+    is_disk_ = got.answer->has_disks();
     return on_timer(now);
   }
 
   task::step on_timer(task_clock /*now*/) override {
     request_context c;
     c.timeout_ms = timeout_ms_;
-    return send_one(vm_show(inv_, c));
+    return send_one(show_vm_or_disk(tenant_of(inv_), inv_.args[0], is_disk_, c));
+  }
+
+  std::vector<request> cleanup_requests() override {
+    if (run_index_ == 0) return {};
+    pb::Command cancel;
+    cancel.set_task_cancel(run_index_);
+    request_context c;
+    c.now_ms = polled_ms_;
+    c.timeout_ms = cancel_timeout_ms;
+    return {propose(frame_kind::command, cancel, c)};
   }
 
   [[nodiscard]] std::string background_hint() const override {
@@ -223,12 +238,22 @@ class backup_run_procedure final : public procedure {
 
   task::step check_progress(command_result got) const {
     const auto subject = "backup of " + shown_name(tenant_of(inv_), inv_.args[0]);
-    const auto show = "see `" + command_about("vm show", tenant_of(inv_), inv_.args[0]) + "`";
+    const auto show = is_disk_
+                          ? std::string{"see `policy list`"}
+                          : "see `" + command_about("vm show", tenant_of(inv_), inv_.args[0]) + "`";
+    if (!got.answer->disks().items().empty()) {
+      auto as_answer = std::make_shared<pb::Answer>();
+      *as_answer->mutable_vm() = disk_as_vm(got.answer->disks().items(0));
+      got.answer = std::move(as_answer);
+    }
     const pb::Cover* failed = nullptr;
     bool has_any = false;
     for (const auto& policy_status : got.answer->vm().policies()) {
       if (!is_selected_backup_policy(policy_status, &inv_)) continue;
       has_any = true;
+      if (policy_status.ended_id() <= run_index_ && policy_status.asked() == 0 &&
+          !policy_status.has_running())
+        return finish_with(make_error(errc::cancelled, "the " + subject + " was cancelled"));
       if (policy_status.ended_id() <= run_index_ ||
           policy_status.asked() == run_index_)  // A run is repeated if its node fails.
         return wait(subject + ": " +
@@ -238,8 +263,10 @@ class backup_run_procedure final : public procedure {
       if (policy_status.good_id() <= run_index_) failed = &policy_status;
     }
     if (!has_any)
-      return finish_with(make_error(errc::invalid_state, "the VM is no longer in any backup policy",
-                                    "see `policy list`"));
+      return finish_with(make_error(
+          errc::invalid_state,
+          std::string{is_disk_ ? "the disk" : "the VM"} + " is no longer in any backup policy",
+          "see `policy list`"));
     if (failed == nullptr) return finish_with(std::move(got));
     auto end = finish_with(
         make_error(errc::invalid_state, "the " + subject + " failed: " + failed->trouble(), show));
@@ -251,6 +278,8 @@ class backup_run_procedure final : public procedure {
   const std::uint32_t timeout_ms_;
   const operation_id op_;
   std::uint64_t run_index_ = 0;  // log index of the PolicyRun command
+  bool is_disk_ = false;
+  std::int64_t polled_ms_ = 0;
   int unanswered_ = 0;
 };
 
@@ -289,12 +318,15 @@ std::vector<std::string> notes_of(const pb::StoreReport& report, const invocatio
   const auto is_only_suspect = [](const auto& b) {
     return b.good() && !b.damaged() && is_suspect(b);
   };
-  if (std::ranges::any_of(report.backups(), is_only_suspect))
-    out.push_back(
-        suspect_warning(report.backups_size() == 1 ? "the backup" : "each marked backup"));
+  for (const auto& one : report.backups())
+    if (auto text = suspect_warning(
+            report.backups_size() == 1 ? "the backup" : "each marked backup", one.provenance());
+        is_only_suspect(one) && std::ranges::count(out, text) == 0)
+      out.push_back(std::move(text));
   if (std::ranges::any_of(report.backups(), &pb::StoredBackup::damaged))
     out.emplace_back(
-        "a check or a test has found damage in the repository of the damaged backups, so they may "
+        "a check, a test or a restore has found damage in the repository of the damaged backups, "
+        "so they may "
         "not be restorable");
   return out;
 }
@@ -398,26 +430,27 @@ json runs_json(const command_result& r, const invocation* inv) {
 
 const resource& backup_store_resource() {
   static const resource all{
-      .commands = {{"backup", "list", any_vm_arg, backup_list_flags,
-                    "list the VMs that have backups, or the backups of one VM", "backup list web",
-                    action::request, build_store_request, make_store_command},
-                   {"backup", "run", one_vm_arg, run_flags, "run a VM's backup policies now",
-                    "backup run web", action::request, run_request,
-                    [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
-                      return within_time_limit(plan, std::make_unique<backup_run_procedure>(plan));
-                    }},
-                   {"backup", "protect", one_vm_arg, protect_flags,
-                    "keep a backup, whatever its policy's --keep rules say",
-                    "backup protect web --taken 2026-12-26", action::request, build_store_request,
-                    make_protection},
-                   {"backup", "unprotect", one_vm_arg, protect_flags,
-                    "let a protected backup expire again",
-                    "backup unprotect web --taken 2026-12-26", action::request, build_store_request,
-                    make_protection},
-                   {"backup", "delete", one_vm_arg, backup_delete_flags,
-                    "delete a VM's backups from the backup target",
-                    "backup delete web --taken 2026-12-26", action::request, build_store_request,
-                    make_store_command}},
+      .commands =
+          {{"backup", "list", any_vm_arg, backup_list_flags,
+            "list the VMs that have backups, or the backups of one VM", "backup list web",
+            action::request, build_store_request, make_store_command},
+           {"backup", "run", one_vm_arg, run_flags,
+            "run the backup policies of a VM or an unattached disk now", "backup run web",
+            action::request, run_request,
+            [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
+              return with_options_gated(
+                  plan, within_time_limit(plan, std::make_unique<backup_run_procedure>(plan)));
+            }},
+           {"backup", "protect", one_vm_arg, protect_flags,
+            "keep a backup, whatever its policy's --keep rules say",
+            "backup protect web --taken 2026-12-26", action::request, build_store_request,
+            make_protection},
+           {"backup", "unprotect", one_vm_arg, protect_flags, "let a protected backup expire again",
+            "backup unprotect web --taken 2026-12-26", action::request, build_store_request,
+            make_protection},
+           {"backup", "delete", one_vm_arg, backup_delete_flags,
+            "delete a VM's backups from the backup target", "backup delete web --taken 2026-12-26",
+            action::request, build_store_request, make_store_command}},
       .views = {{pb::Answer::kStoreReportFieldNumber, store_report_text, store_report_json},
                 {pb::Answer::kVmFieldNumber, runs_text, runs_json}}};
   return all;

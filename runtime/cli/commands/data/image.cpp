@@ -133,7 +133,8 @@ std::string source_text(const pb::Image& image, const node_names& names) {
 }
 
 std::string provenance_text(const pb::SnapshotSource& source) {
-  if (is_suspect(source)) return "warning: " + suspect_warning("the snapshot") + "\n";
+  if (is_suspect(source))
+    return "warning: " + suspect_warning("the snapshot", source.provenance()) + "\n";
   const auto& made_by = source.provenance();
   if (made_by.blixard().empty()) return {};
   return printable(

@@ -90,6 +90,7 @@ constexpr std::array shared_flags{
     flag_spec{.name = "--expect",
               .value = "TEXT",
               .help = "console text that shows that the tested VM has booted [login:]"},
+    on_or_off("--unattached-disks", "also back up all unattached disks of the tenant [off]"),
     on_or_off("--cluster-state",
               "also back up the cluster state [on if --tenant is default or '*']")};
 
@@ -124,6 +125,7 @@ constexpr std::array policy_list_flags{flag_spec{.name = "--tenant",
                                        stale};
 constexpr std::array policy_show_flags{
     flag_spec{.name = "--limit", .value = "N", .help = "show at most N VMs [1000]"}, after, stale};
+constexpr std::array policy_run_flags{full_flag, full_check_flag};
 constexpr std::array forget_flags{yes};
 
 // ---------------------------------------------------------------- flag values
@@ -297,6 +299,7 @@ checked read_flags(const invocation& i, pb::PolicySet& to) {
   read("--limit-upload", P::kUploadKibFieldNumber, read_upload);
   read("--time-limit", P::kLimitSecondsFieldNumber, read_limit);
   read("--test", P::kTestsFieldNumber, read_switch<&P::set_tests>);
+  read("--unattached-disks", P::kUnattachedDisksFieldNumber, read_switch<&P::set_unattached_disks>);
   read("--cluster-state", P::kWithStateFieldNumber, read_switch<&P::set_with_state>);
   read("--expect", P::kExpectFieldNumber, [](const std::string& text, P& into) {
     into.set_expect(text);
@@ -382,7 +385,7 @@ result run_or_delete_policy(const invocation& i, const request_context& c) {
   if (auto ok = check_policy_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   if (i.spec->verb == "run")
-    command.mutable_policy_run()->set_name(i.args[0]);
+    (*command.mutable_policy_run() = run_with_options(i)).set_name(i.args[0]);
   else
     command.set_policy_delete(i.args[0]);
   return propose(frame_kind::command, command, c);
@@ -547,6 +550,8 @@ class forget_confirmation final : public preparing_procedure {
 
 std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
   auto work = names_target(plan.inv) ? std::make_unique<target_check>(plan) : nullptr;
+  if (plan.inv.value("--unattached-disks") == "on")
+    return make_level_gated(plan, backup_options_level, std::move(work));
   if (!plan.inv.has("--every") && !plan.inv.has(freeze_flag.name)) return work;
   return make_level_gated(plan, layers_level, std::move(work));
 }
@@ -557,6 +562,19 @@ std::unique_ptr<procedure> make_forget_confirmation(const procedure_plan& plan) 
 }
 
 }  // namespace
+
+pb::PolicyRun run_with_options(const invocation& i) {
+  pb::PolicyRun out;
+  if (i.has(full_flag.name)) out.mutable_options()->set_full(true);
+  if (i.has(full_check_flag.name)) out.mutable_options()->set_full_check(true);
+  return out;
+}
+
+std::unique_ptr<procedure> with_options_gated(const procedure_plan& plan,
+                                              std::unique_ptr<procedure> work) {
+  if (!run_with_options(plan.inv).has_options()) return work;
+  return make_level_gated(plan, backup_options_level, std::move(work));
+}
 
 const resource& policy_resource() {
   static const resource all{
@@ -573,8 +591,10 @@ const resource& policy_resource() {
             action::request, show_policy},
            {"policy", "list", no_args, policy_list_flags, "list all policies and their problems",
             "policy list", action::request, list_policies},
-           {"policy", "run", policy_arg, no_flags, "run a policy now, in addition to its schedule",
-            "policy run nightly", action::request, run_or_delete_policy},
+           {"policy", "run", policy_arg, policy_run_flags,
+            "run a policy now, in addition to its schedule", "policy run nightly", action::request,
+            run_or_delete_policy,
+            [](const procedure_plan& plan) { return with_options_gated(plan, nullptr); }},
            {"policy", "delete", policy_arg, no_flags,
             "delete a policy; its backups and snapshots are kept", "policy delete nightly",
             action::request, run_or_delete_policy},

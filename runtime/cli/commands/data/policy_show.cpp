@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/calendar.hpp"
@@ -134,7 +135,8 @@ std::string counts_text(const P& p) {
 }
 
 std::string subject_of(const pb::Cover& c) {
-  return c.vm_id() == 0 ? "cluster state" : shown_name(c.tenant(), c.vm());
+  if (c.vm_id() == 0) return "cluster state";
+  return (stands_for_disk(c.vm_id()) ? "disk " : "") + shown_name(c.tenant(), c.vm());
 }
 
 /// Describes the VM's problem or warning, and its running or next attempt. Empty if there is
@@ -292,6 +294,7 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
     f.add("test", !p.tests()           ? "off"
                   : p.expect().empty() ? tested
                                        : tested + ", expecting " + printable(p.expect()));
+    if (p.unattached_disks()) f.add("unattached disks", "on");
     f.add("cluster state", p.has_state() ? vm_status_text(p.state(), names) : "off");
   }
   f.add("VMs", counts_text(p));
@@ -349,7 +352,8 @@ json vm_status_json(const pb::Cover& c) {
           {"running_on", c.running().node()},
           {"bytes", c.bytes()},
           {"test", c.has_test() ? test_json(c.test()) : json(nullptr)},
-          {"later_test", c.has_untried() ? test_json(c.untried()) : json(nullptr)}};
+          {"later_test", c.has_untried() ? test_json(c.untried()) : json(nullptr)},
+          {"is_disk", stands_for_disk(c.vm_id())}};
 }
 
 json vm_statuses_json(const google::protobuf::RepeatedPtrField<pb::Cover>& covers) {
@@ -399,7 +403,8 @@ json policy_json(const P& p) {
          {"owed", n.owed()}}},
        {"with_cluster_state", p.with_state()},
        {"cluster_state", p.has_state() ? vm_status_json(p.state()) : json(nullptr)},
-       {"covers", vm_statuses_json(p.covers())}},
+       {"covers", vm_statuses_json(p.covers())},
+       {"unattached_disks", p.unattached_disks()}},
       p.meta());
 }
 
@@ -428,6 +433,7 @@ settings settings_of(const pb::Policy& p) {
   if (p.action() == P::BACKUP) {
     out["test"] = {p.tests() ? "on" : "off"};
     out["cluster_state"] = {p.with_state() ? "on" : "off"};
+    out["unattached_disks"] = {p.unattached_disks() ? "on" : "off"};
   }
   return without_defaults(pb::ObjectRef::POLICY, std::move(out));
 }

@@ -24,6 +24,7 @@
 #include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/backups/archive/manifest.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -48,6 +49,7 @@ struct site_vm {
   bool is_skipped =
       false;  // it exists; its manifest only shows how recent the target's backups are
   std::string missing_rule = {};  // a rule of its backup that this cluster does not get
+  std::string new_name = {};      // of an unattached disk whose name a restored VM's disk has
   pb::StoredBackup backup = {};
   archive::manifest manifest = {};
   std::optional<command_result> result = {};  // set once nothing is left to do
@@ -290,12 +292,28 @@ class site_restore final : public procedure {
     newest_ms_ = std::max(newest_ms_, vm.backup.taken_ms());
   }
 
+  /// A disk may be in the backup of a VM too. If that is newer, the disk has been attached since.
+  void resolve_disk_names() {
+    std::map<std::string, std::int64_t> attached_ms;  // by shown name
+    for (const auto& vm : vms_)
+      for (const auto& file : vm.manifest.files)
+        if (auto& newest = attached_ms[shown_name(vm.tenant, file.disk)]; !file.disk.empty())
+          newest = std::max(newest, vm.backup.taken_ms());
+    std::erase_if(vms_, [&](const site_vm& vm) {
+      return vm.manifest.is_disk && attached_ms[vm.shown()] > vm.backup.taken_ms();
+    });
+    for (auto& vm : vms_)
+      if (vm.manifest.is_disk && attached_ms[vm.shown()] != 0)
+        vm.new_name = derived_name(vm.name, "detached");
+  }
+
   // ---------------------------------------------------------------- networks and rules
 
   task::step on_all_manifests(task_clock now) {
     std::erase_if(vms_, [this](const site_vm& vm) {
       return vm.is_skipped || (!vm.result && !satisfies(vm.manifest.spec.labels(), labels_));
     });
+    resolve_disk_names();
     // This cluster would have gone on backing up a VM that had not been deleted.
     if (std::ranges::any_of(vms_, [](const site_vm& vm) { return vm.backup.store().is_ours(); }))
       newest_ms_ = std::max(newest_ms_, now.wall_ms);
@@ -435,6 +453,7 @@ class site_restore final : public procedure {
     auto& options = *fetch.mutable_restore();
     options.set_stopped(inv_.has("--stopped") || !vm.manifest.was_running ||
                         !why_stopped(vm).empty());
+    options.set_name(vm.new_name);
     options.set_no_publish(inv_.has("--no-publish"));
     options.set_replace(vm.replaces);
     options.set_accept_loss(vm.replaces);
@@ -455,10 +474,9 @@ class site_restore final : public procedure {
   task::step continue_work(site_worker& worker, task_clock now) const {
     if (worker.listing) return worker.listing->on_timer();
     if (worker.job) return worker.job->on_timer();
-    pb::Query q;
-    q.mutable_vm_show()->set_tenant(worker.vm->tenant);
-    q.mutable_vm_show()->set_name(worker.vm->name);
-    return send_one(build::make_request(frame_kind::query, q, context(now)));
+    const auto& vm = *worker.vm;
+    return send_one(build::show_vm_or_disk(vm.tenant, vm.new_name.empty() ? vm.name : vm.new_name,
+                                           vm.manifest.is_disk, context(now)));
   }
 
   /// Sends one request for each worker. The next round begins when all are answered.

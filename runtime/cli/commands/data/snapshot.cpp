@@ -216,7 +216,8 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
   std::string warning;
   for (const auto& one : snapshots) {
     if (is_suspect(one.source()))
-      warning = "warning: " + suspect_warning("each marked snapshot") + "\n";
+      warning =
+          "warning: " + suspect_warning("each marked snapshot", one.source().provenance()) + "\n";
     std::vector<std::string> cells{
         one.name(),
         shown_name(one.source().tenant(), one.source().vm()) +

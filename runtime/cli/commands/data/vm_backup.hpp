@@ -101,6 +101,8 @@ namespace build {
 result fetch_backup(const invocation& i, const request_context& c);
 /// Validates the command line of `backup restore`. A procedure does the actual work.
 result backup_restore(const invocation& i, const request_context& c);
+request show_vm_or_disk(const std::string& tenant, const std::string& name, bool is_disk,
+                        const request_context& c);
 /// Builds the first request of `backup detach`.
 result find_attached_backup(const invocation& i, const request_context& c);
 /// Validates the command line of `backup restore --all`, and builds its first request.

@@ -47,13 +47,17 @@ class restore_from_file final : public vm_from_files {
     if (!vm) return finish_with(vm.error());
     create_ = std::move(*vm);
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
-    pb::Query q;
-    q.mutable_vm_show()->set_tenant(create_.spec().tenant());
-    q.mutable_vm_show()->set_name(create_.spec().name());
-    return send_one(make_request(frame_kind::query, q, context()));
+    // A node of an earlier release would store these settings, but not act on them.
+    checks_level_ = manifest_.spec.tracks_changes() || manifest_.spec.out_of_services();
+    return checks_level_ ? send_one(local_status(context().timeout_ms)) : look_for_vm();
   }
 
  private:
+  task::step look_for_vm() {
+    const auto& spec = create_.spec();
+    return send_one(show_vm_or_disk(spec.tenant(), spec.name(), false, context()));
+  }
+
   /// Validates and opens all files up front, so that each upload reads the validated file even if
   /// its path is replaced later.
   tl::expected<void, error> open_files() {
@@ -80,6 +84,10 @@ class restore_from_file final : public vm_from_files {
 
   /// Checks that the VM's name is free. This check works at every feature level.
   task::step on_first_answer(command_result got, task_clock now) override {
+    if (std::exchange(checks_level_, false) && got.ok())
+      return got.answer->status().level() < backup_options_level
+                 ? finish_with(feature_level_error())
+                 : look_for_vm();
     if (got.ok())
       return finish_with(make_error(errc::already_exists,
                                     "VM '" + create_.spec().name() + "' already exists",
@@ -106,7 +114,9 @@ class restore_from_file final : public vm_from_files {
   }
 
   [[nodiscard]] std::string warning() const override {
-    return is_suspect(manifest_.provenance, manifest_.stopped) ? suspect_warning("the backup") : "";
+    return is_suspect(manifest_.provenance, manifest_.stopped)
+               ? suspect_warning("the backup", manifest_.provenance)
+               : "";
   }
 
   [[nodiscard]] pb::ImageImport image_to_add() const override {
@@ -140,6 +150,7 @@ class restore_from_file final : public vm_from_files {
   std::optional<archive_reader> archive_;  // if set, replaces the local files
   archive::manifest manifest_;
   pb::VmCreate create_;
+  bool checks_level_ = false;
   pb::Image image_;
 };
 

@@ -43,8 +43,9 @@ constexpr auto section_rows = std::to_array<section_row>({
     {object_ref::DISK, "disks", "disk create", true, "pool=default|iops=0|bandwidth=0", "replicas"},
     {object_ref::SERVICE, "services", "service create", true, {}, "ip"},
     {object_ref::POLICY, "policies", "policy create", false,
-     "tenant=default|every=day|on=daily|limit_upload=none|time_limit=12h|freeze_timeout=1m", "zone",
-     "secrets"},
+     "tenant=default|every=day|on=daily|limit_upload=none|time_limit=12h|freeze_timeout=1m|"
+     "unattached_disks=off",
+     "zone", "secrets"},
 });
 
 const command_spec& command_named(std::string_view name) {

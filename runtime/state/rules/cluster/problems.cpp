@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/drains.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -173,10 +174,11 @@ class problem_search {
     const auto* policy = std::get<policy_table>(t_.all).find(row.policy());
     if (policy == nullptr || policy->paused()) return;
     const subject about{row.tenant(), row.vm()};
-    const auto what = std::string{policy->action() == pb::Policy::SNAPSHOT ? "the snapshot of "
-                                                                           : "the backup of "} +
-                      (row.vm_id() == 0 ? "the cluster state" : "VM " + about.text()) +
-                      " by policy " + row.policy();
+    const auto what =
+        std::string{policy->action() == pb::Policy::SNAPSHOT ? "the snapshot of "
+                                                             : "the backup of "} +
+        (row.vm_id() == 0 ? "the cluster state" : noun_of_vm(row.vm_id()) + " " + about.text()) +
+        " by policy " + row.policy();
     // An attempt that will be repeated is no problem yet, but does not resolve an earlier failure.
     if (has_failed || (row.has_failure() && is_open(key + "/failed")))
       add(alert_kinds::backup_failed, key + "/failed", about,

@@ -231,7 +231,7 @@ void machine::begin_cluster(const recovery& how) {
              make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
                          {how.member.value(), last.value()}));
   end_all_runs(command_context{t});
-  update_policies(command_context{t});
+  update_policies(command_context{t}, {});
   end_all_jobs(command_context{t});
   update_tasks(command_context{t}, false);
   record_events(t, 0);

@@ -14,6 +14,7 @@
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -179,6 +180,7 @@ void cancel_task(const command_context& w, const pb::Command& command, applied_r
   pb::Answer& answer = *out.answer;
   const auto id = command.task_cancel();
   auto task = find_task(w.tables, id);
+  if (!task && withdraw_runs(w, id)) return (void)answer.mutable_done();
   if (!task || !sees(w.tables.caller_permissions, *task)) {
     const auto why = no_such_task(id);
     return refuse(answer, why.code, why.message, why.hint);

@@ -19,6 +19,7 @@
 #include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
@@ -397,7 +398,10 @@ void show_disk(const machine::tables& t, const pb::DiskRef& q, const permissions
   const auto tenant = tenant_or_default(q.tenant());
   if (!caller.sees(tenant)) return refuse_unknown_disk(tenant, q.name(), out);
   if (const auto* detached = t.vms_and_nodes.detached_disks().find(disk_key(tenant, q.name()))) {
-    *out.mutable_disks()->add_items() = *detached;
+    auto covered = disk_as_vm(*detached);
+    show_coverage(t, caller, covered);
+    auto& shown = *out.mutable_disks()->add_items() = *detached;
+    shown.mutable_policies()->Swap(covered.mutable_policies());
     return;
   }
   const auto vm = t.vms_and_nodes.vm_with_disk(tenant, q.name());

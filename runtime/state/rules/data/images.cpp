@@ -376,7 +376,7 @@ void warn_of_suspect_base(const machine::tables& t, const permissions& caller, p
     });
   }
   if (base != nullptr && base->has_source() && is_suspect(base->source()))
-    answer.add_warnings(suspect_warning(image_label(*base)));
+    answer.add_warnings(suspect_warning(image_label(*base), base->source().provenance()));
 }
 
 std::string image_label(const pb::Image& image) {

@@ -10,6 +10,7 @@
 #include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
@@ -34,12 +35,14 @@ constexpr std::uint32_t minutes_of_a_day = 24 * 60;
 constexpr std::uint32_t each_weekday = 0x7f;
 
 /// The fields that `policy set` can change. `policy create` also sets the name, tenant and action.
-constexpr std::array settable{
-    P::kLabelsFieldNumber,       P::kVmsFieldNumber,          P::kMinuteFieldNumber,
-    P::kWeekdaysFieldNumber,     P::kZoneFieldNumber,         P::kKeepFieldNumber,
-    P::kUrlFieldNumber,          P::kUploadKibFieldNumber,    P::kWithStateFieldNumber,
-    P::kTestsFieldNumber,        P::kExpectFieldNumber,       P::kPausedFieldNumber,
-    P::kLimitSecondsFieldNumber, P::kEveryMinutesFieldNumber, P::kFreezeSecondsFieldNumber};
+constexpr std::array settable{P::kLabelsFieldNumber,        P::kVmsFieldNumber,
+                              P::kMinuteFieldNumber,        P::kWeekdaysFieldNumber,
+                              P::kZoneFieldNumber,          P::kKeepFieldNumber,
+                              P::kUrlFieldNumber,           P::kUploadKibFieldNumber,
+                              P::kWithStateFieldNumber,     P::kTestsFieldNumber,
+                              P::kExpectFieldNumber,        P::kPausedFieldNumber,
+                              P::kLimitSecondsFieldNumber,  P::kEveryMinutesFieldNumber,
+                              P::kFreezeSecondsFieldNumber, P::kUnattachedDisksFieldNumber};
 
 policy_table& policy_rows(const command_context& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const command_context& w) { return std::get<target_table>(w.tables.all); }
@@ -157,6 +160,7 @@ std::string policy_action_error(const P& policy) {
   if (!backs_up && (!policy.url().empty() || policy.upload_kib() != 0 || policy.tests() ||
                     !policy.expect().empty() || policy.with_state()))
     return "--to, --limit-upload, --test, --expect and --cluster-state are only for backups";
+  if (!backs_up && policy.unattached_disks()) return "--unattached-disks is only for backups";
   if (!is_plain(policy.url()) || !is_plain(policy.expect()))
     return "--to or --expect is too long, or has a control character";
   return {};
@@ -229,6 +233,7 @@ void copy_policy_fields(const command_context& w, P& policy, P given, const Fiel
     given.clear_every_minutes();
     given.clear_freeze_seconds();
   }
+  if (w.level() < backup_coverage_level) given.clear_unattached_disks();
   std::vector<const google::protobuf::FieldDescriptor*> taken;
   for (const int field : settable)
     if (std::ranges::any_of(fields, [field](auto f) { return static_cast<int>(f) == field; }))
@@ -329,12 +334,22 @@ bool lacks_secrets(const command_context& w, const P& policy) {
   return !policy.url().empty() && target_rows(w).find(policy.url()) == nullptr;
 }
 
+/// A request that is still pending keeps its options.
+template <class Pending>
+void add_options(const command_context& w, const pb::PolicyRun& request, Pending& to) {
+  if (w.level() >= backup_coverage_level && request.has_options())
+    to.mutable_options()->MergeFrom(request.options());
+}
+
 void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
-  const auto vm = w.vms_and_nodes.vm(tenant, request.vm());
+  auto vm = w.vms_and_nodes.vm(tenant, request.vm());
+  if ((!vm || vm->disks().empty()) && w.level() >= backup_coverage_level)
+    if (auto disk = unattached_disk(w.vms_and_nodes, tenant, request.vm())) vm = std::move(disk);
   if (!vm) return no_such_vm(w.tables, answer, tenant, request.vm());
   if (!check_allowed(operation::run_backup, *vm, w.level(), answer)) return;
-  const auto label = "VM " + quote(request.vm());
+  const bool is_disk = stands_for_disk(vm->id());
+  const auto label = noun_of_vm(vm->id()) + " " + quote(request.vm());
   std::vector<const P*> found;
   policy_rows(w).items().for_each([&](const policy_table::item& i) {
     const P& policy = *i.message;
@@ -350,18 +365,24 @@ void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answ
         (request.name().empty() ? "no policy backs up "
                                 : "policy " + quote(request.name()) + " does not back up ") +
             label,
-        "see `policy list`; `backup create VM FILE` writes a backup into a file");
+        is_disk ? "`policy set NAME --unattached-disks on` includes it"
+                : "see `policy list`; `backup create VM FILE` writes a backup into a file");
   if (has_no_disk_data(*vm, w.level()))
-    return refuse(answer, errc::invalid_state, label + " has not used its disk yet");
+    return refuse(answer, errc::invalid_state,
+                  label + (is_disk ? " has not been used yet" : " has not used its disk yet"));
   for (const auto* policy : found)
     if (lacks_secrets(w, *policy)) return refuse_without_secrets(answer, *policy);
   for (const auto* policy : found) {
     auto row = coverage_row_for(w, *policy, vm.get());
     row.set_asked(w.applied.value());
     row.set_asked_by(name_of(w.tables.who));
+    add_options(w, request, row);
     std::get<coverage_table>(w.tables.all).put(std::move(row));
   }
-  answer.mutable_done();
+  if (is_disk)  // tells the client what to poll
+    answer.mutable_disks();
+  else
+    answer.mutable_done();
 }
 
 void run_policy(const command_context& w, const pb::PolicyRun& request, pb::Answer& answer) {
@@ -369,10 +390,13 @@ void run_policy(const command_context& w, const pb::PolicyRun& request, pb::Answ
   const auto* old = find_visible_policy(w.tables, request.name(), w.tables.caller_permissions);
   if (old == nullptr) return refuse_no_policy(answer, request.name());
   if (lacks_secrets(w, *old)) return refuse_without_secrets(answer, *old);
+  if (w.level() >= backup_coverage_level && request.has_options() && old->action() != P::BACKUP)
+    return refuse(answer, errc::invalid_argument, "--full and --full-check are only for backups");
   P policy = *old;
   auto& sweep = begin_sweep(policy);
   sweep.set_asked(w.applied.value());
   sweep.set_asked_by(name_of(w.tables.who));
+  add_options(w, request, sweep);
   answer_and_store(w, std::move(policy), answer);
 }
 

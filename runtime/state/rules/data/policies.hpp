@@ -25,7 +25,9 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/tables.hpp"
 
@@ -60,9 +62,12 @@ inline constexpr std::size_t selection_scan_max = 1024;
 
 // ---------------------------------------------------------------- for other resources' rules
 
-/// Runs after an entry that changed VMs or nodes. Updates the coverage rows of the changed VMs, and
-/// ends the runs of nodes that went down or restarted.
-void update_policies(const command_context& w);
+/// Runs after an entry that changed VMs, nodes, or the unattached disks with the keys `disks`.
+/// Updates their coverage rows, and ends the runs of nodes that went down or restarted.
+void update_policies(const command_context& w, const std::vector<std::string>& disks);
+/// Withdraws the manual runs that the entry `index` has requested, and cancels those that have
+/// begun. Returns false if there are none that the caller may cancel.
+[[nodiscard]] bool withdraw_runs(const command_context& w, std::uint64_t index);
 /// Removes all runs when a new cluster is recovered from this state, since no node is executing
 /// them. They are still owed.
 void end_all_runs(const command_context& w);
@@ -72,6 +77,17 @@ void record_test_result(const command_context& w, const pb::Task& task, const pb
 void record_policies_in_snapshots(const command_context& w);
 /// Fills in pb::Vm.policies.
 void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& vm);
+/// Returns the unattached disk with that name as a VM (messages/domain/disk_as_vm.hpp), or null. A
+/// disk that is being attached to a running VM does not count.
+[[nodiscard]] vm_ptr unattached_disk(const fleet& all, std::string_view tenant,
+                                     std::string_view name);
+/// Returns the VM or unattached disk of a pb::Cover or a pb::Run, or null.
+template <class Row>
+[[nodiscard]] vm_ptr subject_of(const fleet& all, const Row& row) {
+  if (!stands_for_disk(row.vm_id())) return all.vm(vm_id{row.vm_id()});
+  const auto disk = unattached_disk(all, row.tenant(), row.vm());
+  return disk && disk->id() == row.vm_id() ? disk : nullptr;
+}
 
 // ---------------------------------------------------------------- also used by the leader
 
@@ -130,7 +146,7 @@ pb::Policy::Sweep& begin_sweep(pb::Policy& policy);
 
 void apply_policy_due(const command_context& w, const pb::PolicyDue& due, pb::Answer& answer);
 void continue_sweep(const command_context& w, const pb::PolicySweep& request, pb::Answer& answer);
-void update_coverage_rows(const command_context& w);
+void update_coverage_rows(const command_context& w, const std::vector<std::string>& disks);
 void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer& answer);
 void end_run(const command_context& w, const pb::RunEnd& report, pb::Answer& answer);
 void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,

@@ -34,7 +34,7 @@ std::vector<vm_ptr> check_selection(const fleet& all, pb::Policy& policy) {
     if (all.vms().size() > selection_scan_max) return {};
     all.vms().for_each([&](const vm_item& i) { visit(i.vm); });
   }
-  policy.set_selects_none(selected.empty());
+  policy.set_selects_none(selected.empty() && !policy.unattached_disks());
   for (const auto& name : unmatched) policy.add_unmatched_vms(name);
   return selected;
 }
@@ -75,9 +75,9 @@ class policy_presenter {
                why != reason::NOTHING && why != reason::RUN_IN_LINE) {
       *out.mutable_waits() = make_reason(why, {}, {policy.name()});
     }
-    if (const auto vm = t_.vms_and_nodes.vm(vm_id{row.vm_id()});
-        vm && has_no_disk_data(*vm, t_.level()))
-      out.set_warning("skipped until the VM has used its disk");
+    if (const auto vm = subject_of(t_.vms_and_nodes, row); vm && has_no_disk_data(*vm, t_.level()))
+      out.set_warning(stands_for_disk(vm->id()) ? "skipped until a VM has used the disk"
+                                                : "skipped until the VM has used its disk");
     if (out.has_test()) out.mutable_test()->set_reason(reason_text(row.test().why()));
     if (out.has_untried()) out.mutable_untried()->set_reason(reason_text(row.untried().why()));
     if (out.has_waits() || out.has_failure())

@@ -8,13 +8,18 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/idle_disks.hpp"
+#include "messages/domain/image_holders.hpp"
+#include "messages/domain/provenance.hpp"
 #include "messages/domain/retention.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_policy_bugs.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/images.hpp"
@@ -58,10 +63,20 @@ std::uint64_t any_node_for(const fleet& all, const pb::Cover& row) {
   return nodes_up.empty() ? 0 : nodes_up[row.attempts() % nodes_up.size()];
 }
 
-/// Returns the VM's node if it is up, or else a node that is up and has an in-sync replica, or else
-/// 0. Disks without replicas are read from their image, preferably on a node that has it.
+/// Returns a node with a healthy replica of an idle VM that has not failed to read it, or 0.
+std::uint64_t untried_replica(const machine::tables& t, const pb::Vm& vm, const pb::Cover& row) {
+  if (t.level() < backup_coverage_level) return 0;
+  for (const auto node : healthy_idle_replicas(vm, t.vms_and_nodes.inventory()))
+    if (std::ranges::count(row.unreadable_on(), node) == 0) return node;
+  return 0;
+}
+
+/// Prefers a healthy replica of an idle VM, then the VM's node if it is up, then any in-sync
+/// replica that is up. Disks without replicas are read from their image, preferably on a node that
+/// has it. Returns 0 if no node can read the disks.
 std::uint64_t node_for_vm(const machine::tables& t, const pb::Vm& vm, const pb::Cover& row) {
   const auto& all = t.vms_and_nodes;
+  if (const auto healthy = untried_replica(t, vm, row)) return healthy;
   if (all.is_present(node_id{vm.node()})) return vm.node();
   if (vm.disks().empty()) return 0;
   const auto& disk = vm.disks(0);
@@ -125,6 +140,12 @@ void remove_run(const command_context& w, const pb::Run& run) {
   run_rows(w).erase(run.key());
 }
 
+void clear_request(pb::Cover& row) {
+  row.clear_asked();
+  row.clear_asked_by();
+  row.clear_options();
+}
+
 /// Records the end of one run.
 class run_ending : command_context {
  public:
@@ -157,14 +178,14 @@ class run_ending : command_context {
     } else {
       // A manually requested run that was lost is retried only once, because the run itself may be
       // what brings its node down.
-      const bool retries_request = !is_in_sync && was_lost && row_.ended_id() < row_.asked();
+      const bool has_other = !is_in_sync && report.unreadable() && skip_this_replica();
+      if (!has_other) row_.clear_unreadable_on();
+      const bool retries_request =
+          has_other || (!is_in_sync && was_lost && row_.ended_id() < row_.asked());
       row_.set_ended_id(run_.id());
-      if (row_.asked() < run_.id() && !retries_request) {
-        row_.clear_asked();
-        row_.clear_asked_by();
-      }
+      if (row_.asked() < run_.id() && !retries_request) clear_request(row_);
       if (!is_in_sync)
-        fail(failure, was_lost);
+        fail(failure, was_lost || has_other);
       else if (snapshot == nullptr)
         record_backup(report);
       else if (level() >= retention_records_level)
@@ -182,6 +203,13 @@ class run_ending : command_context {
     const bool is_from_run = image != nullptr && image->created_index() > run_.id() &&
                              image->source().vm_id() == run_.vm_id();
     return is_from_run ? image : nullptr;
+  }
+
+  /// Returns true if the next attempt can read another replica.
+  bool skip_this_replica() {
+    const auto vm = subject_of(vms_and_nodes, run_);
+    row_.add_unreadable_on(run_.node());
+    return vm && !was_cancelled_ && untried_replica(tables, *vm, row_) != 0;
   }
 
   /// The verdict arrives separately, through record_test_result().
@@ -261,9 +289,12 @@ class run_ending : command_context {
     std::vector<dated> dates;
     dates.reserve(own.size());
     for (const auto* one : own)
-      dates.push_back({one->source().date(), std::ssize(dates), one->source().asked()});
-    for (const std::size_t index : to_expire(dates, run_.keep(), run_.date()))
-      expire_snapshot(own[index]->name());
+      dates.push_back({one->source().date(), std::ssize(dates), one->source().asked(),
+                       is_suspect(one->source()) || is_damaged(*one)});
+    const auto expired = level() >= damage_level
+                             ? backups_to_expire(dates, run_.keep(), run_.date())
+                             : to_expire(dates, run_.keep(), run_.date());
+    for (const std::size_t index : expired) expire_snapshot(own[index]->name());
   }
 
   /// The form of record_snapshot() below retention_records_level.
@@ -367,7 +398,7 @@ next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_l
   out.is_owed = row.owed() && is_retry_due(row, now_ms);
   if (!out.is_owed && !is_asked && !tests) return out;
   const auto& all = t.vms_and_nodes;
-  const auto vm = all.vm(vm_id{row.vm_id()});
+  const auto vm = subject_of(all, row);
   const auto node = vm ? node_for_vm(t, *vm, row) : row.vm_id() == 0 ? any_node_for(all, row) : 0;
   if (node == 0) return blocked_by(reason::DISK_UNREACHED);
   if (!load.has_capacity(node, row.vm_id(), url)) return blocked_by(reason::RUN_IN_LINE);
@@ -411,6 +442,7 @@ void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer
     run.set_prunes(std::llabs(w.time_ms - since_ms) >= prune_every_ms);
     run.set_subset(subset_to_check(policy, *row, w.time_ms));
     run.set_writes_layers(w.level() >= layers_level);
+    if (row->has_options()) *run.mutable_options() = row->options();
     begin_backup_task(w, run, *row);
   }
   run_rows(w).put(std::move(run));
@@ -433,15 +465,40 @@ void end_run(const command_context& w, const pb::RunEnd& report, pb::Answer& ans
   // If the VM has migrated, its old node cannot take the snapshot. Count the run as lost, so that
   // it is retried on the new node.
   const auto vm = w.vms_and_nodes.vm(vm_id{run->vm_id()});
-  const bool vm_has_migrated = vm && vm->node() != run->node() &&
+  const bool reads_any_replica = vm && w.level() >= backup_coverage_level && has_idle_disks(*vm) &&
+                                 is_in_sync_on(*vm, node_id{run->node()});
+  const bool vm_has_migrated = vm && vm->node() != run->node() && !reads_any_replica &&
                                w.vms_and_nodes.is_present(node_id{vm->node()}) &&
                                !policy_view{w.tables}.is_cancelled(*run);
   run_ending{w, *run}.end(report, std::move(failure), vm_has_migrated);
   answer.mutable_done();
 }
 
-void update_policies(const command_context& w) {
-  if (!std::get<policy_table>(w.tables.all).items().empty()) update_coverage_rows(w);
+bool withdraw_runs(const command_context& w, std::uint64_t index) {
+  if (w.level() < backup_coverage_level || index == 0) return false;
+  auto& covers = coverage_rows_of(w);
+  std::vector<pb::Cover> requested;
+  for (const auto& [position, key] : covers.queue())
+    if (const auto* row = covers.find(key);
+        row->asked() == index && row->vm_id() != 0 &&
+        w.tables.caller_permissions.in(row->tenant()) >= pb::ROLE_OPERATOR)
+      requested.push_back(*row);
+  for (auto& row : requested) {
+    run_rows(w).frozen().items.for_each([&](const run_table::item& i) {
+      pb::Run run = *i.message;
+      if (cover_key(run.policy(), run.vm_id()) != row.key() || run.id() < index || run.is_owed())
+        return;
+      run.set_cancelled(true);
+      run_rows(w).put(std::move(run));
+    });
+    clear_request(row);
+    covers.put(row);
+  }
+  return !requested.empty();
+}
+
+void update_policies(const command_context& w, const std::vector<std::string>& disks) {
+  if (!std::get<policy_table>(w.tables.all).items().empty()) update_coverage_rows(w, disks);
   if (w.vms_and_nodes.replaced().nodes.empty() || injected(policy_bug::run_outlives_its_node))
     return;
   const auto runs = run_rows(w).frozen();

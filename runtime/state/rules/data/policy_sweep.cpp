@@ -2,13 +2,17 @@
 // policies.hpp.
 #include <algorithm>
 #include <limits>
+#include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "runtime/base/faults/injected_policy_bugs.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 
@@ -42,8 +46,21 @@ void forget_former_target(const pb::Policy& policy, pb::Cover& row) {
   fresh.set_owed(row.owed());
   fresh.set_asked(row.asked());
   fresh.set_asked_by(row.asked_by());
+  if (row.has_options()) *fresh.mutable_options() = row.options();
   fresh.set_ended_id(row.ended_id());
   row = std::move(fresh);
+}
+
+/// Fills the batch with the unattached disks, which follow the VMs in the order of their ids.
+void add_disks_after(const fleet& all, std::uint64_t after, std::vector<vm_ptr>& batch) {
+  std::vector<std::pair<std::uint64_t, const pb::NamedDisk*>> disks;
+  all.detached_disks().items().for_each([&](const disk_table::item& i) {
+    if (const auto id = vm_id_of(*i.message); id > after && i.message->waits_for().empty())
+      disks.emplace_back(id, i.message.get());
+  });
+  std::ranges::stable_sort(disks, {}, [](const auto& one) { return one.first; });
+  disks.resize(std::min(disks.size(), vms_of_a_sweep_max - batch.size()));
+  for (const auto& [id, disk] : disks) batch.push_back(std::make_shared<pb::Vm>(disk_as_vm(*disk)));
 }
 
 class sweeper : command_context {
@@ -66,6 +83,9 @@ class sweeper : command_context {
         batch.push_back(i.vm);
         return batch.size() < vms_of_a_sweep_max;
       });
+    if (batch.size() < vms_of_a_sweep_max && policy_.action() == pb::Policy::BACKUP &&
+        level() >= backup_coverage_level)
+      add_disks_after(vms_and_nodes, sweep_.after(), batch);
     bool is_finished = batch.size() < vms_of_a_sweep_max;
     for (const auto& vm : batch) {
       if (switched_ == switched_max) {
@@ -94,8 +114,10 @@ class sweeper : command_context {
       if (sweep_.asked() > std::max(row.ended_id(), row.asked())) {
         row.set_asked(sweep_.asked());
         row.set_asked_by(sweep_.asked_by());
+        if (sweep_.has_options()) row.mutable_options()->MergeFrom(sweep_.options());
       }
-      if (vm != nullptr && policy_.tests() && chooses_test) offer_for_test(row);
+      const bool can_boot = vm != nullptr && !stands_for_disk(vm->id());
+      if (can_boot && policy_.tests() && chooses_test) offer_for_test(row);
     }
     covers_.put(std::move(row));
   }
@@ -190,6 +212,31 @@ bool selection_may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
                              });
 }
 
+/// The id of a disk that is gone is not known any more, so all rows of disks are checked.
+void update_rows_of_disks(const command_context& w, const std::vector<std::string>& changed) {
+  auto& covers = std::get<coverage_table>(w.tables.all);
+  const std::set<std::string_view> keys(changed.begin(), changed.end());
+  std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& p) {
+    const pb::Policy& policy = *p.message;
+    if (!policy.unattached_disks() && !policy.has_sweep()) return;
+    const auto first = cover_key(policy.name(), disk_vm_id_bit);
+    covers.frozen().items.for_each_from(std::string_view{first}, [&](const auto& i) {
+      const pb::Cover& row = *i.message;
+      if (row.policy() != policy.name()) return false;
+      if (keys.contains(disk_key(row.tenant(), row.vm())) && !subject_of(w.vms_and_nodes, row))
+        covers.erase(row.key());
+      return true;
+    });
+    for (const auto key : keys) {
+      const auto slash = key.find('/');
+      const auto disk =
+          unattached_disk(w.vms_and_nodes, key.substr(0, slash), key.substr(slash + 1));
+      if (disk && policy_selects(policy, *disk))
+        covers.put(coverage_row_for(w, policy, disk.get()));
+    }
+  });
+}
+
 }  // namespace
 
 bool policy_selects(const pb::Policy& policy, const pb::Vm& vm) {
@@ -197,9 +244,16 @@ bool policy_selects(const pb::Policy& policy, const pb::Vm& vm) {
   if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return false;
   if (!is_power_policy(policy) && (vm.disks().empty() || spec.backend() == pb::BACKEND_PROCESS))
     return false;
-  return (policy.tenant() == everywhere || policy.tenant() == spec.tenant()) &&
-         (policy.vms().empty() || std::ranges::count(policy.vms(), spec.name()) != 0) &&
+  if (policy.tenant() != everywhere && policy.tenant() != spec.tenant()) return false;
+  if (stands_for_disk(vm.id())) return policy.unattached_disks();  // disks have no labels
+  return (policy.vms().empty() || std::ranges::count(policy.vms(), spec.name()) != 0) &&
          std::ranges::all_of(policy.labels(), [&](const auto& l) { return has_label(vm, l); });
+}
+
+vm_ptr unattached_disk(const fleet& all, std::string_view tenant, std::string_view name) {
+  const auto* disk = all.detached_disks().find(disk_key(tenant, name));
+  if (disk == nullptr || !disk->waits_for().empty()) return nullptr;
+  return std::make_shared<pb::Vm>(disk_as_vm(*disk));
 }
 
 bool has_no_disk_data(const pb::Vm& vm, std::uint32_t level) noexcept {
@@ -224,8 +278,8 @@ pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy, c
 
 void emit_coverage_event(const command_context& w, const pb::Cover& row, std::uint64_t node,
                          describe::reason why) {
-  emit_event(w, {row.vm_id() == 0 ? "cluster" : "vm", row.tenant(), row.vm(), node},
-             std::move(why));
+  const auto* noun = row.vm_id() == 0 ? "cluster" : stands_for_disk(row.vm_id()) ? "disk" : "vm";
+  emit_event(w, {noun, row.tenant(), row.vm(), node}, std::move(why));
 }
 
 pb::Policy::Sweep& begin_sweep(pb::Policy& policy) {
@@ -274,8 +328,9 @@ void continue_sweep(const command_context& w, const pb::PolicySweep& request, pb
   answer.mutable_done();
 }
 
-void update_coverage_rows(const command_context& w) {
+void update_coverage_rows(const command_context& w, const std::vector<std::string>& disks) {
   auto& covers = std::get<coverage_table>(w.tables.all);
+  if (!disks.empty()) update_rows_of_disks(w, disks);
   for (const auto& one : w.vms_and_nodes.replaced().vms) {
     if (one.before && one.after &&
         (!selection_may_differ(*one.before, *one.after) ||

@@ -77,6 +77,29 @@ std::vector<pb::Service> policy_view::services_of(const pb::Vm& vm) const {
   return out;
 }
 
+vm_ptr policy_view::subject(const pb::Run& run) const { return subject_of(t_.vms_and_nodes, run); }
+
+vm_ptr policy_view::owner_of_backups(std::string_view tenant, std::string_view name) const {
+  if (auto vm = t_.vms_and_nodes.vm(tenant, name)) return vm;
+  const auto disk = unattached_disk(t_.vms_and_nodes, tenant, name);
+  bool is_covered = false;
+  std::get<policy_table>(t_.all).items().for_each([&](const policy_table::item& i) {
+    is_covered = is_covered || (disk && policy_selects(*i.message, *disk));
+  });
+  return is_covered ? disk : nullptr;
+}
+
+std::vector<vm_ptr> policy_view::renamed_vms() const {
+  std::vector<vm_ptr> out;
+  t_.vms_and_nodes.vms().for_each([&](const vm_item& i) {
+    if (!i.vm->first_name().empty()) out.push_back(i.vm);
+  });
+  std::get<trash_table>(t_.all).items().for_each([&](const auto& i) {
+    if (!i.message->vm().first_name().empty()) out.emplace_back(i.message, &i.message->vm());
+  });
+  return out;
+}
+
 pb::BackupTest policy_view::last_test(std::uint64_t vm, std::string_view url) const {
   pb::BackupTest out;
   std::get<policy_table>(t_.all).items().for_each([&](const policy_table::item& i) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string_view>
 #include <vector>
 
@@ -34,6 +35,15 @@ class policy_view {
   [[nodiscard]] std::vector<pb::Rule> rules_of(const pb::Vm& vm) const;
   /// Returns the services that select the VM, without the node that holds their address.
   [[nodiscard]] std::vector<pb::Service> services_of(const pb::Vm& vm) const;
+
+  /// Returns the VM or unattached disk that the run is for, or null.
+  [[nodiscard]] std::shared_ptr<const pb::Vm> subject(const pb::Run& run) const;
+  /// Returns the VM, or else the unattached disk, whose backups are known by this name. Null if
+  /// there is none, or if no policy covers the disk.
+  [[nodiscard]] std::shared_ptr<const pb::Vm> owner_of_backups(std::string_view tenant,
+                                                               std::string_view name) const;
+  /// Returns the VMs that have been renamed, including those in the trash. Takes O(VMs).
+  [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> renamed_vms() const;
 
   /// Returns the VM's last restore test on the target; an empty one if there was none.
   [[nodiscard]] pb::BackupTest last_test(std::uint64_t vm, std::string_view url) const;

@@ -11,6 +11,7 @@
 #include "messages/domain/restores.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/describe/restores.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -18,8 +19,10 @@
 #include "runtime/state/rules/access/quotas.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
@@ -169,6 +172,40 @@ void record_restore(const command_context& w, const pb::BackupReturn& request, p
   w.vms_and_nodes.put_vm(std::move(vm));
 }
 
+// ---------------------------------------------------------------- unattached disks
+
+bool restores_a_disk(const command_context& w, const pb::BackupReturn& request) {
+  return request.as_disk() && w.level() >= backup_coverage_level;
+}
+
+/// Like a restored VM, the disk is created from the image when a VM first starts with it.
+void restore_backup_as_disk(const command_context& w, const pb::BackupReturn& request,
+                            const pb::Task& task, const pb::Image& image, pb::Answer& answer) {
+  const auto& spec = request.create().spec();
+  if (image.files_size() != 1)
+    return refuse(answer, errc::invalid_argument, "the backup does not have exactly one disk");
+  pb::Command c;
+  auto& create = *c.mutable_disk_create();
+  create.set_tenant(task.tenant());
+  create.set_name(spec.name());
+  create.set_bytes(image.files(0).disk_bytes());
+  create.set_copies(spec.copies());
+  if (pb::Answer missing; check_pool_exists(w, spec.pool(), missing)) create.set_pool(spec.pool());
+  if (request.only_check()) {
+    if (is_disk_name_free(w.vms_and_nodes, task.tenant(), spec.name(), answer) &&
+        check_quotas(w, {task.tenant(), 0, resources::of_disk(create.pool(), create.bytes())},
+                     answer))
+      answer.mutable_vm()->mutable_spec()->set_pool(create.pool());
+    return;
+  }
+  if (!store_image_and_apply(w, task, image, c, answer)) return;
+  auto disk = *w.vms_and_nodes.detached_disks().find(disk_key(task.tenant(), spec.name()));
+  set_base_image(*disk.mutable_disk(), image.files(0));
+  *answer.mutable_disks()->add_items() = disk;
+  w.vms_and_nodes.put_disk(std::move(disk));
+  finish_task(w, task.id());
+}
+
 // ---------------------------------------------------------------- replacing a VM's disks
 
 bool has_replacement(const command_context& w, const pb::BackupReturn& request) {
@@ -285,12 +322,19 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
     *answer.mutable_vm() = *made;
     return;
   }
+  if (const auto* made = w.vms_and_nodes.detached_disks().find(disk_key(tenant, name));
+      restores_a_disk(w, request) && made != nullptr && task_row(w, request.task()) == nullptr &&
+      !image.files().empty() && made->disk().base() == image.files(0).hash()) {
+    *answer.mutable_disks()->add_items() = *made;
+    return;
+  }
   if (!check_task_may_finish(w, request.task(), answer)) return;
   const auto* row = task_row(w, request.task());
   if (row == nullptr || row->tenant() != tenant ||
       row->kind() != (is_test ? pb::Task::BACKUP_TEST : pb::Task::RESTORE))
     return refuse(answer, errc::invalid_argument, "no task is restoring this backup");
   const pb::Task task = *row;
+  if (restores_a_disk(w, request)) return restore_backup_as_disk(w, request, task, image, answer);
   if (has_replacement(w, request) && !is_test)
     return replace_disks_from_backup(w, request, task, std::move(image), answer);
   if (is_test && !make_test(w, task, image, create, answer)) return;

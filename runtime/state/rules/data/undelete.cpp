@@ -26,6 +26,7 @@
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/rules/vm/rename.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/start_after.hpp"
 #include "runtime/state/rules/vm/vm_create.hpp"
@@ -140,7 +141,7 @@ void undeletion::reset_to_stopped() {
 }
 
 bool undeletion::claim_name() {
-  if (!request_.name().empty()) vm_.mutable_spec()->set_name(request_.name());
+  if (!request_.name().empty()) change_name(*this, vm_, request_.name());
   const auto& name = spec().name();
   if (!is_dns_label(name)) return reject(errc::invalid_argument, quote(name) + name_rule, {});
   const auto hint =

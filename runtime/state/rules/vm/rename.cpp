@@ -8,6 +8,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/history.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -117,12 +118,18 @@ void rename_in_policies(const command_context& w, const pb::Vm& old, const std::
 
 }  // namespace
 
+void change_name(const command_context& w, pb::Vm& vm, const std::string& name) {
+  if (w.level() >= backup_coverage_level && vm.first_name().empty() && name != vm.spec().name())
+    vm.set_first_name(vm.spec().name());
+  vm.mutable_spec()->set_name(name);
+}
+
 void rename_vm(const command_context& w, const pb::VmRename& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto old = w.vms_and_nodes.vm(tenant, request.name());
   if (!old) return no_such_vm(w.tables, answer, tenant, request.name());
   pb::Vm next = *old;
-  next.mutable_spec()->set_name(request.new_name());
+  change_name(w, next, request.new_name());
   if (!check_allowed(operation::rename, *old, w.level(), answer) ||
       !check_not_test_vm(*old, answer) || !check_new_vm_name(w, *old, next.spec(), answer) ||
       !check_no_task(w, *old, answer) || !check_not_named_for_all(w, *old, answer))

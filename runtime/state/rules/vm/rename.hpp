@@ -9,4 +9,7 @@ namespace blixard::state {
 
 void rename_vm(const command_context& w, const pb::VmRename& request, pb::Answer& answer);
 
+/// Sets the name, and remembers the one under which the VM's backups are stored.
+void change_name(const command_context& w, pb::Vm& vm, const std::string& name);
+
 }  // namespace blixard::state

@@ -536,7 +536,13 @@ TEST_F(vm_runs, say_why_they_have_read_everything) {
   ASSERT_TRUE(write_file(directory / "index", "junk", false));
   EXPECT_THAT(why_full(), HasSubstr("is damaged"));
   work.test = failed_test(3);
-  EXPECT_EQ(why_full(), "a backup has failed its test");
+  EXPECT_EQ(why_full(), "a backup could not be restored");
+  work.test.Clear();
+  work.run.mutable_options()->set_full(true);
+  EXPECT_EQ(why_full(), "a full backup was requested");
+  work.run.clear_options();
+  work.vm.add_disks()->set_differed_index(4);
+  EXPECT_EQ(why_full(), "a verification has found that the replicas differ");
   lists(R"("good","layers","taken=3")");
   EXPECT_EQ(why_full(), "the previous backup is suspect");
   lists(R"("good","taken=3")");
