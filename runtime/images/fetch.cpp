@@ -52,6 +52,22 @@ class transfer {
     return failure_.code == errc::ok ? checked{} : tl::unexpected(failure_);
   }
 
+  /// Deletes the file at `path`, and asks the node that sent it to check its own.
+  checked reject(const std::string& path) {
+    ::unlink(path.c_str());
+    pb::Query q;
+    q.mutable_file_read()->set_hash(from_.hash);
+    q.mutable_file_read()->set_gives_up(true);
+    client_.submit({.kind = frame_kind::local,
+                    .body = to_slice(q),
+                    .target = {},
+                    .timeout_ms = chunk_timeout_ms},
+                   [](const client::reply&) {});
+    while (client_.outstanding() != 0 && progress_(done_)) client_.poll(poll_interval_ms);
+    return tl::unexpected(
+        make_error(errc::conflict, "the data from the other nodes has the wrong sha256"));
+  }
+
  private:
   /// A received range of the file. It is all zeroes except for `data`, which starts at `offset`.
   struct received_range {
@@ -130,10 +146,8 @@ class transfer {
   client::client client_;
 };
 
-checked wrong_data(const std::string& path) {
-  ::unlink(path.c_str());
-  return tl::unexpected(
-      make_error(errc::conflict, "the data from the other nodes has the wrong sha256"));
+const std::string& checksum_of(const fetch_source& file) {
+  return kind_of_file(file.hash) == file_kind::hashed ? file.hash : file.checksum;
 }
 
 /// Makes a part of the file equal to the received one. Blocks that are equal stay shared.
@@ -153,7 +167,7 @@ checked fetch(const fetch_source& from, const std::string& path, const progress_
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot create " + path));
   const auto begin = std::min(size_of(path), from.bytes) / fetch_chunk_bytes * fetch_chunk_bytes;
-  const bool is_hashed = kind_of_file(from.hash) == file_kind::hashed;
+  const bool is_hashed = !checksum_of(from).empty();
   digest hash{from.kind};
   write_back early{fd.get(), begin};
   const auto append = [&](file_extent part, std::uint64_t offset,
@@ -172,8 +186,9 @@ checked fetch(const fetch_source& from, const std::string& path, const progress_
     return hash.add_zeroes_until(part.end, progress) ? checked{} : tl::unexpected(interrupted());
   };
   auto got = is_hashed ? add_file(hash, fd.get(), begin, progress) : checked{};
-  if (got) got = transfer{from, append, progress}.run({begin, from.bytes});
-  return !got || !is_hashed || hash.end() == from.hash ? got : wrong_data(path);
+  transfer other_nodes{from, append, progress};
+  if (got) got = other_nodes.run({begin, from.bytes});
+  return !got || !is_hashed || hash.end() == checksum_of(from) ? got : other_nodes.reject(path);
 }
 
 checked fetch_with_replica(const fetch_source& from, const std::string& directory,
@@ -197,9 +212,9 @@ checked fetch_with_replica(const fetch_source& from, const std::string& director
     done = other_nodes.run({run.first * replication::range_bytes,
                             std::min(run.end() * replication::range_bytes, from.bytes)});
   }
-  if (!done || kind_of_file(from.hash) != file_kind::hashed) return done;
+  if (!done || checksum_of(from).empty()) return done;
   return hash_file(path, progress, from.kind).and_then([&](const std::string& actual) {
-    return actual == from.hash ? checked{} : wrong_data(path);
+    return actual == checksum_of(from) ? checked{} : other_nodes.reject(path);
   });
 }
 

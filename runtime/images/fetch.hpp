@@ -27,12 +27,13 @@ struct fetch_source {
   std::vector<endpoint> nodes;  // the nodes that have the file; must not be empty
   cluster_id cluster;
   std::shared_ptr<net::tls_credentials> tls;  // null if the cluster has no TLS
-  digest_kind kind = digest_kind::sha256;     // of `hash`
+  digest_kind kind = digest_kind::sha256;     // of the checksum
+  std::string checksum = {};  // for a file whose `hash` is an id; empty if it has none
 };
 
 /// Downloads the file to `path` and verifies its hash. Errors: those that the nodes return;
-/// conflict if they sent wrong data (the file is deleted if the hash differs); unavailable; those
-/// of system_error.
+/// conflict if they sent wrong data (if the checksum differs, the file is deleted and the sender is
+/// told); unavailable; those of system_error.
 [[nodiscard]] checked fetch(const fetch_source& from, const std::string& path,
                             const progress_fn& progress);
 

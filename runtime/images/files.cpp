@@ -184,12 +184,13 @@ checked store::link(const fs::path& in_pool) const {
   return tl::unexpected(system_error("cannot link " + in_pool.string()));
 }
 
+/// A pool may have the file without a link, if it was stored again in another place.
 void store::remove(std::string_view hash) const {
+  const fs::path path = path_of(hash);
   std::error_code ignored;
-  if (const auto target = fs::read_symlink(path_of(hash), ignored);
-      target.string().starts_with("../pools/"))
-    fs::remove(directory_ / target, ignored);
-  fs::remove(path_of(hash), ignored);
+  for (const auto& pool : disks::linked_pools(data_dir_))
+    fs::remove(fs::path{disks::pool_root(data_dir_, pool)} / "images" / path.filename(), ignored);
+  fs::remove(path, ignored);
 }
 
 std::vector<fs::path> store::entries() const {

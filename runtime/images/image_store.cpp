@@ -23,6 +23,7 @@
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/files.hpp"
@@ -85,6 +86,15 @@ std::uint64_t next_holder(const pb::Image& image, const pb::ImageFile& file,
     best_rank = rank;
   }
   return best;
+}
+
+/// Returns true if `node` is being drained, and the snapshot has enough holders that are not.
+bool is_surplus_on(std::uint64_t node, const pb::Image& image, const pb::ImageFile& file,
+                   const up_nodes& up, std::uint32_t level) {
+  const auto stays = [&](std::uint64_t id) { return up.contains(id) && !up.at(id)->draining(); };
+  return image.has_source() && level >= drained_snapshots_level && up.contains(node) &&
+         evicts_replicas(*up.at(node)) &&
+         std::cmp_greater_equal(std::ranges::count_if(file.nodes(), stays), holders_wanted);
 }
 
 bool differs_noticeably(std::uint64_t a, std::uint64_t b) {
@@ -150,6 +160,7 @@ checked image_store::start(cluster_id cluster) {
   };
   for (int i = 0; i < fetch_threads; ++i) run("blixard-fetch", &image_store::fetch_loop);
   for (int i = 0; i < disk_threads; ++i) run("blixard-disks", &image_store::disk_loop);
+  run("blixard-check", &image_store::check_loop);
   return {};
 }
 
@@ -191,19 +202,21 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
   if (!fd)
     return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
                                                  hex_encode(wanted.hash()).substr(0, 12)));
-  chunk_view chunk{.total = size_of(path)};
+  struct stat info {};
+  if (::fstat(fd.get(), &info) != 0)
+    return to_slice(refusal(errc::internal, system_error("cannot read " + path).message));
+  chunk_view chunk{.total = static_cast<std::uint64_t>(info.st_size)};
   if (wanted.map())
     return to_slice(extent_map_of(fd.get(), wanted.offset(), chunk.total, settings_.self));
   const std::uint64_t data_max = memory->capacity() - chunk_head_max;
   const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), data_max);
-  const auto data = ::lseek(fd.get(), static_cast<off_t>(wanted.offset()), SEEK_DATA);
-  chunk.offset = data < 0 ? std::max(end, chunk.total) : static_cast<std::uint64_t>(data);
-  if (chunk.offset < end) {
-    auto* const to = reinterpret_cast<char*>(memory->data() + chunk_head_max);
-    const auto n = ::pread(fd.get(), to, end - chunk.offset, static_cast<off_t>(chunk.offset));
-    if (n < 0)
-      return to_slice(refusal(errc::internal, system_error("cannot read " + path).message));
-    chunk.data = {to, static_cast<std::size_t>(n)};
+  chunk.offset = std::min(next_data(fd.get(), wanted.offset()), std::max(end, chunk.total));
+  if (const auto data_end = std::min(end, chunk.total); chunk.offset < data_end) {
+    // The receiver takes whatever is missing for zeroes, so a short read is an error.
+    const std::span to{memory->data() + chunk_head_max, data_end - chunk.offset};
+    if (const auto got = disks::read_at(fd.get(), chunk.offset, to); !got)
+      return to_slice(refusal(errc::internal, path + ": " + got.error().message));
+    chunk.data = {reinterpret_cast<const char*>(to.data()), to.size()};
   }
   if (store_.is_altered(wanted.hash()))  // checked last, because a write changes the time first
     return to_slice(refusal(errc::not_found, "the restored backup has become the disk of a VM"));
@@ -211,7 +224,10 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
 }
 
 void image_store::was_read(const pb::FileRead& wanted) {
-  if (!store::is_backup_file(wanted.hash())) return;
+  if (!store::is_backup_file(wanted.hash())) {
+    if (wanted.gives_up()) check_later(wanted.hash(), {});
+    return;
+  }
   if (!wanted.map()) jobs_.was_read(wanted);
   constexpr std::int64_t touch_interval_s = 60;
   const auto path = store_.path_of(wanted.hash());
@@ -252,13 +268,22 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
       if (k.name.empty()) k.name = image.name();  // several images can have the same file
       k.is_memory = is_memory;
       k.bytes = file.bytes();
-      if (file.sparse_digest()) k.kind = digest_kind::sparse;
+      const auto kind = kind_of_file(file.hash());
+      if (file.sparse_digest() || kind == file_kind::reflinked) k.kind = digest_kind::sparse;
+      k.checksum = kind == file_kind::hashed ? file.hash() : file.checksum();
+      k.is_surplus = k.is_surplus && is_surplus_on(self, image, file, up, jobs_.level());
       if (up.contains(self) && pool_on(*up.at(self), file.pool()) != nullptr) k.pool = file.pool();
       if (!file.disk_id().empty()) k.disk = uuid_text(file.disk_id());
       if (!image.source().stopped()) k.mark = file.mark();
-      if (kind_of_file(file.hash()) == file_kind::reflinked && is_first_up_holder(file, up, self))
+      if (kind == file_kind::reflinked && is_first_up_holder(file, up, self)) {
         k.own_bytes = file.own_bytes();
-      (std::ranges::count(file.nodes(), self) != 0 ? k.listed : k.omitted) = true;
+        k.needs_checksum = k.checksum.empty() && jobs_.level() >= checksums_level;
+      }
+      k.is_listed_damaged = k.is_listed_damaged || std::ranges::count(file.damaged_on(), self) != 0;
+      const auto listings = std::ranges::count(file.nodes(), self);
+      (listings != 0 ? k.listed : k.omitted) = true;
+      k.other_holders =
+          std::max(k.other_holders, static_cast<std::size_t>(file.nodes_size() - listings));
       for (const auto node : file.nodes()) {
         const auto at = up.find(node);
         if (at == up.end()) continue;
@@ -276,7 +301,7 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
     known_files_ = std::move(known);
     refreshed_at_ = clock::now();
     is_current_ = is_current;
-    std::erase_if(damaged_, [this](const auto& hash) { return !known_files_.contains(hash); });
+    refresh_checks();
     std::erase_if(temporary_images_, [&](const auto& p) { return !passing.contains(p.first); });
     for (const auto& name : passing)
       temporary_images_.try_emplace(name, refreshed_at_ + settings_.temporary_check_delay);
@@ -307,6 +332,8 @@ std::optional<pb::Command> image_store::updates() {
     const bool here = store_.has(hash);
     if (here && file.omitted) report.add_here(hash);
     if (!here && file.listed) report.add_gone(hash);
+    if (file.is_listed_damaged && was_intact_.contains(hash) && was_intact_.at(hash))
+      report.add_intact(hash);
   }
   if (incarnation_ == 0) return std::nullopt;
   const auto now = clock::now();
@@ -320,8 +347,14 @@ std::optional<pb::Command> image_store::updates() {
     space.set_hash(hash);
     space.set_own_bytes(bytes);
   }
+  for (const auto& [hash, checksum] : checksums_) {
+    if (checksum.empty()) continue;
+    auto& computed = *report.add_checksums();
+    computed.set_hash(hash);
+    computed.set_checksum(checksum);
+  }
   if (report.here().empty() && report.gone().empty() && report.passing().empty() &&
-      report.space().empty())
+      report.space().empty() && report.checksums().empty() && report.intact().empty())
     return std::nullopt;
   return c;
 }
@@ -330,7 +363,7 @@ std::optional<pb::Command> image_store::updates() {
 
 /// The caller must hold the mutex.
 void image_store::request_file(const std::string& hash, bool urgent) {
-  if (store_.has(hash)) return;
+  if (has_intact(hash)) return;
   auto& f = fetches_[hash];
   if (urgent && !f.urgent) f.not_before = {};
   f.urgent = f.urgent || urgent;
@@ -400,13 +433,16 @@ checked image_store::fetch_into_store(const std::string& hash, known_file file,
     std::rotate(file.sources.begin(),
                 file.sources.begin() + static_cast<std::ptrdiff_t>(failures % file.sources.size()),
                 file.sources.end());
-  const fetch_source from{hash, file.bytes, file.sources, cluster_, settings_.tls, file.kind};
+  const fetch_source from{hash,          file.bytes, file.sources, cluster_,
+                          settings_.tls, file.kind,  file.checksum};
   const auto directory = store_.directory_in(file.pool);
   const auto keep_going = [&](std::uint64_t done) {
     return progress(done) && check_free_space(directory, 0).has_value();
   };
   const auto replica = disks::directory_of(settings_.data_dir, file.disk);
-  const bool has_replica = failures == 0 && !file.disk.empty() && size_of(replica + "/data") != 0;
+  // The replica may share the damage of a file that is being replaced.
+  const bool has_replica =
+      failures == 0 && !store_.has(hash) && !file.disk.empty() && size_of(replica + "/data") != 0;
   const auto has_mark = [&] { return disks::has_kept_mark(replica, file.mark); };
   for (const auto until = clock::now() + mark_timeout;
        has_replica && file.mark != 0 && !has_mark() && clock::now() < until && progress(0);)
@@ -454,6 +490,8 @@ void image_store::fetch_one(const std::string& hash) {
   if (done) {
     fetches_.erase(hash);
     damaged_.erase(hash);
+    checksums_.erase(hash);
+    was_intact_[hash] = true;
     if (settings_.log) settings_.log("info", "fetched image " + name);
     return;
   }
@@ -463,12 +501,14 @@ void image_store::fetch_one(const std::string& hash) {
   }
   auto& f = fetches_[hash];
   f.running = false;
-  // Back off exponentially for memory files. No VM waits for one after all of its holders have been
-  // tried, and each attempt may transfer the whole file.
-  const auto doublings = is_memory ? std::min(f.failures, doublings_max) : 0;
-  const bool has_untried = is_memory && f.failures + 1 < file.sources.size();
+  // Back off exponentially for memory files and after wrong data, because each attempt may transfer
+  // the whole file. No VM waits for a memory file after all of its holders have been tried.
+  const bool is_wrong = done.error().code == errc::conflict;
+  f.wrong += is_wrong ? 1 : 0;
+  const auto doublings = is_memory || is_wrong ? std::min(f.failures, doublings_max) : 0;
+  const bool has_untried = (is_memory || is_wrong) && f.failures + 1 < file.sources.size();
   f.not_before = clock::now() + (has_untried ? 0s : fetch_retry_delay * (1 << doublings));
-  if (++f.failures > doublings_max && is_memory)
+  if ((++f.failures > doublings_max && is_memory) || f.wrong > doublings_max)
     f.not_before = clock::time_point::max();  // until a VM needs it
   if (f.why != done.error().message && !stopping_ && settings_.log)
     settings_.log("warn", "cannot fetch image " + name + ": " + done.error().message);
@@ -480,6 +520,7 @@ void image_store::fetch_one(const std::string& hash) {
 void image_store::tick() {
   jobs_.tidy();
   std::vector<std::pair<std::function<void(vm::disk_progress)>, vm::disk_progress>> updates;
+  std::vector<std::string> abandoned;  // the next attempt checks these files again
   std::vector<std::string> expired;
   const auto found_in_pools = store_.restore_links();
   {
@@ -487,24 +528,26 @@ void image_store::tick() {
     for (const auto& hash : found_in_pools)
       if (!owned_.contains(hash)) unclaimed_files_.insert(hash);
     std::erase_if(disk_requests_, [&](const auto& o) {
-      if (!is_image_deleted(*o)) {
+      const auto obtainable = check_obtainable(*o);
+      if (obtainable) {
         for (const auto& d : o->disks) request_file(d.hash, true);
         updates.emplace_back(o->notify, vm::disk_progress{.progress_text = progress_text(*o)});
         return false;
       }
-      updates.emplace_back(
-          o->notify,
-          vm::disk_progress{.ended = true,
-                            .failure = make_error(errc::not_found, "its image no longer exists")});
+      updates.emplace_back(o->notify,
+                           vm::disk_progress{.ended = true, .failure = obtainable.error()});
+      for (const auto& d : o->disks) abandoned.push_back(d.hash);
       return true;
     });
+    for (const auto& hash : abandoned) damaged_.erase(hash);
     expired = expire_unused_files();
   }
   for (const auto& [notify, what] : updates) notify(what);
   for (const auto& hash : expired) {  // may be slow, so the mutex is not held
     store_.remove(hash);
-    ::unlink((store_.directory() + "/" + unpacked_prefix() + hex_encode(hash)).c_str());
+    ::unlink(unpacked_path_of(hash).c_str());
   }
+  report_damage();
   store_.tidy(temporary_file_ttl_s);
   save_owned();
 }
@@ -521,9 +564,16 @@ void image_store::save_owned() {
   if (owned != owned_ && store_.save_owned(cluster_.value(), owned)) owned_ = std::move(owned);
 }
 
-/// Returns the files that no image has used for a while. The delay protects files that a job is
-/// about to register. Files that are not known to belong to this cluster are kept, because the
-/// cluster may have been recovered from a state that does not list them.
+/// The caller must hold the mutex.
+bool image_store::is_in_use(const std::string& hash) const {
+  return std::ranges::any_of(disk_requests_, [&](const auto& o) {
+    return std::ranges::find(o->disks, hash, &vm::disk_base::hash) != o->disks.end();
+  });
+}
+
+/// Returns the surplus files, and those that no image has used for a while. The delay protects
+/// files that a job is about to register. Files that are not known to belong to this cluster are
+/// kept, because the cluster may have been recovered from a state that does not list them.
 std::vector<std::string> image_store::expire_unused_files() {
   std::vector<std::string> out;
   const auto now = clock::now();
@@ -532,7 +582,8 @@ std::vector<std::string> image_store::expire_unused_files() {
     return !f.second.running && !known_files_.contains(f.first) && !f.second.urgent;
   });
   for (const auto& hash : store_.hashes()) {
-    if (known_files_.contains(hash)) {
+    if (const auto known = known_files_.find(hash); known != known_files_.end()) {
+      if (known->second.is_surplus && !is_in_use(hash)) out.push_back(hash);
       unused_since_.erase(hash);
       unclaimed_files_.erase(hash);
       continue;
@@ -544,10 +595,7 @@ std::vector<std::string> image_store::expire_unused_files() {
                                   ": delete it by hand, or see `help image add`");
       continue;
     }
-    const bool in_use = std::ranges::any_of(disk_requests_, [&](const auto& o) {
-      return std::ranges::find(o->disks, hash, &vm::disk_base::hash) != o->disks.end();
-    });
-    if (now - since->second < settings_.forget_after || in_use) continue;
+    if (now - since->second < settings_.forget_after || is_in_use(hash)) continue;
     out.push_back(hash);
     unused_since_.erase(hash);
   }

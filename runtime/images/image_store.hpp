@@ -124,8 +124,13 @@ class image_store {
     bool listed = false;            // an image lists this node as having the file
     bool omitted = false;           // an image with this file does not list this node
     std::vector<endpoint> sources;  // the other holders that are up
+    std::size_t other_holders = 0;  // including those that are down
+    bool is_surplus = true;         // this node is being drained, and enough others have the file
+    std::string checksum;           // empty if the file has none
     digest_kind kind = digest_kind::sha256;
-    std::string pool;  // where this node stores the file
+    bool is_listed_damaged = false;  // on this node
+    bool needs_checksum = false;     // this node computes it
+    std::string pool;                // where this node stores the file
     // For a snapshot, as in pb::ImageFile:
     std::string disk;                        // the UUID as text
     std::uint64_t mark = 0;                  // 0 if no other replica has it
@@ -136,8 +141,14 @@ class image_store {
     bool running = false;
     std::uint64_t done = 0;
     std::size_t failures = 0;
-    std::string why;  // why the last attempt failed
+    std::size_t wrong = 0;  // the failures in which another node sent wrong data
+    std::string why;        // why the last attempt failed
     clock::time_point not_before;
+  };
+  struct damage_report {
+    std::set<std::string> clones;
+    clock::time_point not_before;
+    std::shared_ptr<std::atomic<bool>> is_recorded = std::make_shared<std::atomic<bool>>();
   };
   struct disk_request {
     std::vector<vm::disk_base> disks;
@@ -153,6 +164,7 @@ class image_store {
     }
   };
 
+  [[nodiscard]] bool is_in_use(const std::string& hash) const;
   void request_file(const std::string& hash, bool urgent);
   void fetch_loop();
   [[nodiscard]] std::optional<std::string> next_to_fetch();
@@ -165,6 +177,7 @@ class image_store {
   // Defined in image_store_disks.cpp.
   void disk_loop();
   [[nodiscard]] std::shared_ptr<disk_request> next_disk_request();
+  [[nodiscard]] bool check_bases(const disk_request& o, const std::function<bool()>& is_wanted);
   [[nodiscard]] checked make_disk(const vm::disk_base& disk,
                                   const std::function<bool()>& is_wanted) const;
   [[nodiscard]] checked create_disk(const vm::disk_base& disk,
@@ -173,8 +186,23 @@ class image_store {
   [[nodiscard]] checked write_disk_from_image(const vm::disk_base& disk, const std::string& path,
                                               const progress_fn& progress) const;
   [[nodiscard]] static std::string unpacked_prefix();
+  [[nodiscard]] std::string unpacked_path_of(const std::string& hash) const;
   [[nodiscard]] std::string progress_text(const disk_request& o) const;
-  [[nodiscard]] bool is_image_deleted(const disk_request& o) const;
+  [[nodiscard]] checked check_obtainable(const disk_request& o) const;
+  // Defined in image_store_checks.cpp.
+  [[nodiscard]] bool has_intact(const std::string& hash) const;
+  [[nodiscard]] bool is_checked_afterwards(const vm::disk_base& disk) const;
+  [[nodiscard]] tl::expected<bool, error> check_file(const std::string& hash,
+                                                     const std::set<std::string>& clones,
+                                                     const progress_fn& progress);
+  void note_damage(const std::string& hash, const std::string& why,
+                   const std::set<std::string>& clones);
+  [[nodiscard]] checked check_recoverable(const std::string& hash) const;
+  void check_later(const std::string& hash, const std::string& clone);
+  void refresh_checks();
+  void check_loop();
+  void compute_checksum(const std::string& hash, const progress_fn& progress);
+  void report_damage();
   // Defined in offline_disks.cpp. These run in a job's thread.
   [[nodiscard]] tl::expected<disks::vm_view, error> view_offline_disks(const pb::Vm& vm,
                                                                        const std::string& temporary,
@@ -211,7 +239,13 @@ class image_store {
   std::map<std::string, clock::time_point> unused_since_;  // unused files, and since when
   std::map<std::string, std::uint64_t> measured_;          // own_bytes to report, by hash
   clock::time_point next_measurement_;
-  std::set<std::string> damaged_;  // damaged memory files that were not fetched again yet
+  std::set<std::string> damaged_;  // damaged files that were not fetched again yet
+  // By hash:
+  std::map<std::string, std::set<std::string>> pending_checks_;  // with the clones of each file
+  std::map<std::string, bool> was_intact_;  // at the last check or fetch by this process
+  std::map<std::string, damage_report> damage_reports_;
+  /// Checksums that the cluster does not have yet. Empty for a file that could not be read.
+  std::map<std::string, std::string> checksums_;
   /// Files found at startup that no image has used since. They may belong to another cluster.
   std::set<std::string> unclaimed_files_;
 };

@@ -23,6 +23,10 @@ constexpr std::chrono::seconds unknown_image_timeout{10};
 /// The space for an unpacked image and one disk, as a multiple of the qcow2 size.
 constexpr std::uint64_t unpacked_to_file = 8;
 
+bool is_disk(const vm::disk_base& base) {
+  return base.format != vm::medium_format && base.format != vm::memory_format;
+}
+
 /// Gives a restored backup a second name instead of copying it, unless another disk has done so.
 bool link_unless_shared(const std::string& image, const std::string& path) {
   struct stat info {};
@@ -35,6 +39,11 @@ bool link_unless_shared(const std::string& image, const std::string& path) {
 
 std::string image_store::unpacked_prefix() {
   return "raw-" + std::to_string(vm::boot_id_hash()) + "-";
+}
+
+/// The file is not synced, so its name contains the boot id and it is not reused after a reboot.
+std::string image_store::unpacked_path_of(const std::string& hash) const {
+  return store_.directory() + "/" + unpacked_prefix() + hex_encode(hash);
 }
 
 void image_store::make_disks(std::vector<vm::disk_base> disks,
@@ -50,13 +59,8 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
     for (const auto& d : disks) {
       request_file(d.hash, true);
       const auto f = fetches_.find(d.hash);
-      const auto waits_for_it = [&](const auto& o) {
-        return std::ranges::find(o->disks, d.hash, &vm::disk_base::hash) != o->disks.end();
-      };
-      if (d.format != vm::memory_format || f == fetches_.end() ||
-          std::ranges::any_of(disk_requests_, waits_for_it))
-        continue;
-      f->second.failures = 0;  // earlier failures may no longer apply
+      if (f == fetches_.end() || is_in_use(d.hash)) continue;
+      f->second.failures = f->second.wrong = 0;  // earlier failures may no longer apply
       f->second.not_before = {};
     }
     disk_requests_.push_back(std::make_shared<disk_request>(
@@ -73,11 +77,12 @@ void image_store::cancel_disks(const std::string& disk) {
 }
 
 std::shared_ptr<image_store::disk_request> image_store::next_disk_request() {
+  if (refreshed_at_ == clock::time_point{}) return nullptr;  // the checksums are not known yet
   for (const auto& o : disk_requests_) {
     if (o->running) continue;
     drop_unavailable_memory(*o);
     if (std::ranges::all_of(o->disks,
-                            [&](const auto& d) { return !o->needs(d) || store_.has(d.hash); }))
+                            [&](const auto& d) { return !o->needs(d) || has_intact(d.hash); }))
       return o;
   }
   return nullptr;
@@ -99,9 +104,13 @@ void image_store::disk_loop() {
       is_interrupted = is_interrupted || o->is_cancelled;
       return !is_interrupted && !stopping_;
     };
+    if (!is_interrupted && !check_bases(*o, is_wanted)) is_interrupted = true;
     checked done;
-    for (const auto& disk : o->disks)
-      if (done && !is_interrupted) done = make_disk(disk, is_wanted);
+    for (const auto& disk : o->disks) {
+      if (!done || is_interrupted || !is_disk(disk)) continue;
+      done = make_disk(disk, is_wanted);
+      if (done && is_checked_afterwards(disk)) check_later(disk.hash, disk.disk);
+    }
     lock.lock();
     if (is_interrupted) {  // the request starts over, unless it is still cancelled
       o->running = false;
@@ -120,9 +129,17 @@ void image_store::disk_loop() {
   }
 }
 
+/// Returns false if the request has to wait for an intact file, or is no longer wanted.
+bool image_store::check_bases(const disk_request& o, const std::function<bool()>& is_wanted) {
+  return std::ranges::all_of(o.disks, [&](const vm::disk_base& disk) {
+    return !is_disk(disk) || is_checked_afterwards(disk) ||
+           size_of(unpacked_path_of(disk.hash)) != 0 ||
+           check_file(disk.hash, {}, [&](std::uint64_t) { return is_wanted(); }).value_or(false);
+  });
+}
+
 checked image_store::make_disk(const vm::disk_base& disk,
                                const std::function<bool()>& is_wanted) const {
-  if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
   if (disk.rollback == 0) return create_disk(disk, is_wanted);
   const auto directory = disks::directory_of(settings_.data_dir, disk.disk);
   const auto roll_back = [&]() -> checked {
@@ -170,8 +187,9 @@ checked image_store::create_disk(const vm::disk_base& disk,
   return done;
 }
 
-/// A qcow2 image is unpacked once, and the raw file is cached for an hour for further disks. If
-/// space is short, the image is unpacked separately for each disk.
+/// A qcow2 image is unpacked once, and the raw file is cached for further disks. It has no
+/// checksum, so it expires after an hour even if it is used. If space is short, the image is
+/// unpacked separately for each disk.
 checked image_store::write_disk_from_image(const vm::disk_base& disk, const std::string& path,
                                            const progress_fn& progress) const {
   const auto image = store_.path_of(disk.hash);
@@ -182,8 +200,7 @@ checked image_store::write_disk_from_image(const vm::disk_base& disk, const std:
                        keep_going);
   };
   if (disk.format != "qcow2") return copy(image);
-  // The file is not synced, so its name contains the boot id and it is not reused after a reboot.
-  const auto raw = store_.directory() + "/" + unpacked_prefix() + hex_encode(disk.hash);
+  const auto raw = unpacked_path_of(disk.hash);
   const auto copy_raw = [&]() -> checked {
     auto copied = copy(raw);
     if (copied || stopping_.load()) return copied;
@@ -191,7 +208,7 @@ checked image_store::write_disk_from_image(const vm::disk_base& disk, const std:
     ::unlink(raw.c_str());  // there may be space for the disk without the cached file
     return unpack(path);
   };
-  if (::utimensat(AT_FDCWD, raw.c_str(), nullptr, 0) == 0) return copy_raw();
+  if (size_of(raw) != 0) return copy_raw();
   if (!path.starts_with(store_.directory()) ||  // a file in a pool cannot become the cached one
       !check_free_space(store_.directory(), unpacked_to_file * size_of(image)))
     return unpack(path);
@@ -203,13 +220,16 @@ checked image_store::write_disk_from_image(const vm::disk_base& disk, const std:
 
 std::string image_store::progress_text(const disk_request& o) const {
   for (const auto& d : o.disks) {
-    if (!o.needs(d) || store_.has(d.hash)) continue;
+    if (!o.needs(d) || has_intact(d.hash)) continue;
     const auto known = known_files_.find(d.hash);
     if (known == known_files_.end()) return "looking up its image";
     const auto& name = known->second.name;
     const auto bytes = known->second.bytes;
     if (known->second.sources.empty())
-      return "waiting for image " + name + ": no node that has it is up";
+      return "waiting for image " + name +
+             (store_.has(d.hash)
+                  ? ": it is damaged on this node, and no other node that has it is up"
+                  : ": no node that has it is up");
     const auto f = fetches_.find(d.hash);
     if (f != fetches_.end() && !f->second.why.empty() && !f->second.running)
       return "cannot fetch image " + name + ": " + f->second.why;
@@ -222,14 +242,19 @@ std::string image_store::progress_text(const disk_request& o) const {
   return o.disks.front().format == vm::medium_format ? "" : "creating its disk from the image";
 }
 
-bool image_store::is_image_deleted(const disk_request& o) const {
-  const auto now = clock::now();
-  return !o.running && now - o.since > unknown_image_timeout &&
-         refreshed_at_ > o.since + unknown_image_timeout / 2 &&
-         std::ranges::any_of(o.disks, [this](const auto& d) {
-           return d.format != vm::memory_format && !known_files_.contains(d.hash) &&
-                  !store_.has(d.hash);
-         });
+/// Returns an error if a file that the request waits for will never arrive. The caller must hold
+/// the mutex.
+checked image_store::check_obtainable(const disk_request& o) const {
+  if (o.running) return {};
+  const bool has_waited = clock::now() - o.since > unknown_image_timeout &&
+                          refreshed_at_ > o.since + unknown_image_timeout / 2;
+  for (const auto& d : o.disks) {
+    if (d.format == vm::memory_format) continue;
+    if (has_waited && !known_files_.contains(d.hash) && !store_.has(d.hash))
+      return tl::unexpected(make_error(errc::not_found, "its image no longer exists"));
+    if (auto usable = check_recoverable(d.hash); !usable) return usable;
+  }
+  return {};
 }
 
 }  // namespace blixard::images

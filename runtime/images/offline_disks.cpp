@@ -13,6 +13,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/disks/files/replica_file.hpp"
@@ -28,7 +29,8 @@ constexpr std::chrono::milliseconds base_poll_interval{50};
 
 tl::unexpected<error> vm_error(errc code, const pb::Vm& vm, const std::string& what,
                                std::string hint = {}) {
-  return tl::unexpected(make_error(code, "VM '" + vm.spec().name() + "' " + what, std::move(hint)));
+  return tl::unexpected(make_error(
+      code, noun_of_vm(vm.id()) + " '" + vm.spec().name() + "' " + what, std::move(hint)));
 }
 
 tl::unexpected<error> vm_error(const pb::Vm& vm, const error& e) {
@@ -62,8 +64,6 @@ tl::expected<disks::vm_view, error> image_store::view_offline_disks(const pb::Vm
                                                                     const progress_fn& progress) {
   if (auto can = check_can_copy(vm, settings_.self); !can) return tl::unexpected(can.error());
   const auto files = vm::files_of(vm, cluster_);
-  if (const auto stamps = vm::check_stamps(vm, files, settings_.data_dir, settings_.self); !stamps)
-    return vm_error(vm, stamps.error());
   auto all = files.attached;
   all.insert(all.begin(), {.id = files.own_disk,
                            .bytes = vm.spec().disk_bytes(),
@@ -88,8 +88,12 @@ tl::expected<disks::vm_view, error> image_store::view_offline_disks(const pb::Vm
     } else if (has_base) {
       file =
           view.lease->temporary_files.emplace_back(temporary + std::to_string(view.disks.size()));
-      if (auto here = wait_for_base(vm, *base, progress); !here)
-        return tl::unexpected(here.error());
+      for (tl::expected<bool, error> is_intact = false; !*is_intact;) {
+        is_intact = wait_for_base(vm, *base, progress).and_then([&] {
+          return check_file(base->hash, {}, progress);
+        });
+        if (!is_intact) return tl::unexpected(is_intact.error());
+      }
       if (base->format != "qcow2")
         file = store_.path_of(base->hash);
       else if (auto unpacked = write_disk_from_image(*base, file, progress); !unpacked)
@@ -97,15 +101,23 @@ tl::expected<disks::vm_view, error> image_store::view_offline_disks(const pb::Vm
     }
     view.disks.push_back({disk.name, disk.id, std::max(size_of(file), disk.bytes), file});
   }
+  if (const auto stamps = vm::check_stamps(vm, files, settings_.data_dir, settings_.self); !stamps)
+    return vm_error(vm, stamps.error());
   return view;
 }
 
 checked image_store::wait_for_base(const pb::Vm& vm, const vm::disk_base& disk,
                                    const progress_fn& progress) {
   const disk_request wanted{{disk}, nullptr, clock::now()};
-  for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_poll_interval)) {
+  for (;; std::this_thread::sleep_for(base_poll_interval)) {
     const bool should_continue = progress(0);
     const std::scoped_lock lock{mutex_};
+    if (has_intact(disk.hash)) break;
+    if (const auto usable = check_recoverable(disk.hash); !usable) {
+      damaged_.erase(disk.hash);
+      return vm_error(usable.error().code, vm, "cannot be copied: " + usable.error().message,
+                      usable.error().hint);
+    }
     request_file(disk.hash, true);
     changed_.notify_all();
     const auto known = known_files_.find(disk.hash);

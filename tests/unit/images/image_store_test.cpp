@@ -339,6 +339,7 @@ TEST_F(one_node, reports_its_files_to_the_cluster) {
 TEST_F(one_node, a_disk_is_created_from_an_image_at_the_requested_size) {
   const auto hash = put("a disk");
   start(std::chrono::seconds{60});
+  refresh(hash);
   std::promise<error> made;
   node_store->make_disks({{.disk = "D", .hash = hash, .format = "raw", .bytes = 4096}},
                          [&](const vm::disk_progress& updates) {
@@ -374,6 +375,7 @@ TEST_F(one_node, a_qcow2_image_is_unpacked_once_for_all_its_disks) {
   const auto image = directory / "images" / hex_encode(hash);
   fs::rename(packed, image);
   start(std::chrono::seconds{60});
+  refresh(hash);
   for (const std::string id : {"first", "second"}) {
     std::promise<error> made;
     node_store->make_disks({{.disk = id, .hash = hash, .format = "qcow2", .bytes = 1 << 20}},
@@ -436,6 +438,19 @@ TEST_F(one_node, reading_one_backup_file_keeps_the_others_from_expiring) {
   node_store->was_read(wanted);
   EXPECT_FALSE(fs::exists(directory / "images" / "backup-01")) << "a fully read file is deleted";
   EXPECT_TRUE(fs::exists(next));
+}
+
+TEST_F(one_node, a_file_is_also_removed_from_a_pool_that_no_link_points_to) {
+  const auto hash = put("twice");
+  fs::create_directories(directory / "ssd" / "images");
+  fs::create_directories(directory / "pools");
+  fs::create_directory_symlink(directory / "ssd", directory / "pools" / "ssd");
+  fs::copy_file(directory / "images" / hex_encode(hash),
+                directory / "ssd" / "images" / hex_encode(hash));
+  const store files{directory.string()};
+  files.remove(hash);
+  EXPECT_TRUE(files.restore_links().empty());
+  EXPECT_FALSE(has(hash));
 }
 
 }  // namespace

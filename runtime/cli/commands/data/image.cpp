@@ -169,6 +169,11 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
     out += images.items(0).has_cd() ? cd_text(images.items(0)) : firmware_text(images.items(0));
   if (images.items_size() == 1 && images.items(0).has_source())
     out += source_text(images.items(0), names) + provenance_text(images.items(0).source());
+  for (const auto& image : images.items())
+    for (const auto& file : image.files())
+      if (!file.damaged_on().empty())
+        out += "warning: " + image.name() + " is damaged on node " + names.of(file.damaged_on()) +
+               "\n";
   if (images.items_size() == 1 && !images.items(0).used_by().empty()) {
     out += "used by";
     for (const auto& vm : images.items(0).used_by()) out += " " + vm;
@@ -178,14 +183,17 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
 }
 
 json file_json(const pb::ImageFile& file) {
-  return {{"sha256", hex_encode(file.hash())},
-          {"bytes", file.bytes()},
-          {"disk_bytes", file.disk_bytes()},
-          {"format", file.format()},
-          {"nodes", json(std::vector(file.nodes().begin(), file.nodes().end()))},
-          {"disk", file.disk()},
-          {"sparse_digest", file.sparse_digest()},
-          {"hashed", kind_of_file(file.hash()) == file_kind::hashed}};
+  return {
+      {"sha256", hex_encode(file.hash())},
+      {"bytes", file.bytes()},
+      {"disk_bytes", file.disk_bytes()},
+      {"format", file.format()},
+      {"nodes", json(std::vector(file.nodes().begin(), file.nodes().end()))},
+      {"disk", file.disk()},
+      {"sparse_digest", file.sparse_digest()},
+      {"hashed", kind_of_file(file.hash()) == file_kind::hashed},
+      {"damaged_on", json(std::vector(file.damaged_on().begin(), file.damaged_on().end()))},
+      {"has_checksum", kind_of_file(file.hash()) == file_kind::hashed || !file.checksum().empty()}};
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/image_holders.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -222,7 +223,9 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
         one.name(),
         shown_name(one.source().tenant(), one.source().vm()) +
             (one.source().vm_deleted() ? " (deleted)" : ""),
-        format_utc(one.created_ms()) + (is_suspect(one.source()) ? " (suspect)" : ""),
+        format_utc(one.created_ms()) + (is_damaged(one)            ? " (damaged)"
+                                        : is_suspect(one.source()) ? " (suspect)"
+                                                                   : ""),
         format_size(one.files(0).disk_bytes()),
         format_size(space_of(one)),
         dash_if(one.has_memory(), one.source().frozen() ? "yes" : "no"),

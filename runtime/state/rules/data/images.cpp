@@ -24,6 +24,7 @@
 #include "runtime/state/rules/cluster/command_events.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/image_damage.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
@@ -230,6 +231,12 @@ void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
   std::map<std::string_view, std::uint64_t> measured;
   if (level() >= rollback_level)
     for (const auto& one : report.space()) measured.emplace(one.hash(), one.own_bytes());
+  std::map<std::string_view, std::string> checksums;
+  if (level() >= damage_level) {
+    for (const auto& one : report.checksums())
+      if (one.checksum().size() == hash_bytes) checksums.emplace(one.hash(), one.checksum());
+    record_image_damage(*this, report);
+  }
   std::vector<pb::Image> changed;
   table().items().for_each([&](const image_table::item& i) {
     pb::Image now;
@@ -238,8 +245,10 @@ void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
       const bool is_new = here.contains(file.hash()) && !node_has_file(file, report.node());
       const bool is_lost = gone.contains(file.hash()) && node_has_file(file, report.node());
       const auto space = measured.find(file.hash());
-      if (!is_new && !is_lost && space == measured.end()) continue;
+      const auto checksum = file.checksum().empty() ? checksums.find(file.hash()) : checksums.end();
+      if (!is_new && !is_lost && space == measured.end() && checksum == checksums.end()) continue;
       if (now.name().empty()) now = *i.message;
+      if (checksum != checksums.end()) file_at(now, f).set_checksum(checksum->second);
       if (space != measured.end()) file_at(now, f).set_own_bytes(space->second);
       auto& nodes = *file_at(now, f).mutable_nodes();
       if (is_new)
@@ -294,6 +303,12 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
   const auto* old = find_visible_image(tables, name, tables.caller_permissions);
   if (old == nullptr) return refuse_unknown_image(level(), name, answer);
   if (!check_not_in_drive(*this, *old, answer)) return;
+  if (is_damaged(*old))  // nothing else would let these VMs use their disks again
+    for (const auto id : waiting_for(vms_and_nodes, *old))
+      if (const auto vm = vms_and_nodes.vm(id);
+          std::ranges::any_of(vm->disks(), &pb::Disk::has_rollback) &&
+          tables.caller_permissions.changes(vm->spec().tenant()))
+        cancel_rollback(*this, *vm);
   const bool own_copies = level() >= independent_disks_level;
   const auto exclusive = own_copies ? without_shared_files(*old) : *old;
   const auto users =

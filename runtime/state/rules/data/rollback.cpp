@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/image_holders.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -58,6 +59,9 @@ bool disk_rollback::may_restore(const pb::Vm& vm, const pb::Image& image,
   if (!check_supports_disks(vm, answer) || !check_not_taken(*this, image, answer)) return false;
   if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
     return reject(image_label(image) + " is a CD, not a disk", {});
+  if (is_damaged(image))
+    return reject(label + " is damaged on every node that has it",
+                  "use a backup or another snapshot");
   if (!has_own_disk(vm)) return reject(vm_text + " has no disk of its own", {});
   for (const auto& disk : vm.disks()) {
     const auto* file = file_for(*this, image, vm, disk);
@@ -192,6 +196,18 @@ bool check_can_restore(const command_context& w, const pb::Vm& vm, const pb::Ima
                        pb::Answer& answer) {
   return disk_rollback{w}.may_restore(vm, image, answer) &&
          check_firmware_for_restore(w, vm, image, answer);
+}
+
+void cancel_rollback(const command_context& w, pb::Vm vm) {
+  for (auto& disk : *vm.mutable_disks()) {
+    if (!disk.has_rollback()) continue;
+    disk.clear_rollback();
+    disk.clear_base();
+    disk.clear_base_format();
+    disk.set_format(std::string{raw_format});
+  }
+  vm.set_generation(vm.generation() + 1);
+  w.vms_and_nodes.put_vm(std::move(vm));
 }
 
 bool awaits_rollback(const pb::Vm& vm) {

@@ -34,4 +34,8 @@ void restore_snapshot(const command_context& w, const pb::SnapshotRestore& reque
 /// Returns true if a node that is up has an in-sync replica of the VM's disks.
 [[nodiscard]] bool has_reachable_replica(const command_context& w, const pb::Vm& vm);
 
+/// Lets the VM keep the content of the disks that were to be rolled back in place, and stores it.
+/// Precondition: no node can be writing the snapshot to them.
+void cancel_rollback(const command_context& w, pb::Vm vm);
+
 }  // namespace blixard::state
