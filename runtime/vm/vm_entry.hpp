@@ -133,7 +133,7 @@ class vm_entry {
   warm_hook warm_{vm_, guard_, qemu_, agent_};
   memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
   snapshots_hook snapshots_{vm_, guard_, qemu_, agent_, memory_};
-  backup_disk_hook backup_disk_{vm_, guard_};
+  backup_disk_hook backup_disk_{vm_, guard_, qemu_};
   stats_hook stats_{vm_, qemu_, agent_};
   suspension_hook suspension_{vm_, guard_, [this] { return is_being_changed(); }};
   devices_hook devices_{vm_, qemu_};

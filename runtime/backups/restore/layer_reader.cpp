@@ -131,9 +131,12 @@ store::done layer_reader::take_range(std::string_view data) {
   return {};
 }
 
-store::done fetch_piece(const stored_disk& disk, std::uint32_t piece, int fd) {
-  return fetch_directory(disk, piece_directory(disk.name, piece), fd,
-                         [](std::size_t) { return true; });
+store::done fetch_piece(const stored_disk& disk, std::uint32_t piece, int fd,
+                        std::atomic<std::uint64_t>& received) {
+  return fetch_directory(disk, piece_directory(disk.name, piece), fd, [&](std::size_t bytes) {
+    received += bytes;
+    return true;
+  });
 }
 
 store::done fetch_disk(const stored_disk& disk, std::uint64_t stored_bytes, int fd,

@@ -56,8 +56,9 @@ struct stored_disk {
   std::uint64_t disk_bytes = 0;
 };
 
-/// Fetches one piece into `fd`, where it must be a hole.
-[[nodiscard]] store::done fetch_piece(const stored_disk& disk, std::uint32_t piece, int fd);
+/// Fetches one piece into `fd`, where it must be a hole. `received` is as below.
+[[nodiscard]] store::done fetch_piece(const stored_disk& disk, std::uint32_t piece, int fd,
+                                      std::atomic<std::uint64_t>& received);
 /// Fetches the whole disk into `fd`, which must be one hole. Adds the size of the layers to
 /// `received` as they arrive. If `stored_bytes` is large, several threads call the store at once.
 [[nodiscard]] store::done fetch_disk(const stored_disk& disk, std::uint64_t stored_bytes, int fd,

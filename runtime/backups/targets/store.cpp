@@ -195,7 +195,7 @@ store::done store::stream(const pb::StoredBackup& backup, const std::string& pat
     words.insert(words.begin(), {"dump", "--no-lock"});
     words.push_back(path);
     const auto pass_on = [&](std::string_view bytes) {
-      has_begun = true;
+      has_begun = has_begun || !bytes.empty();
       return sink(bytes);
     };
     return run_restic(target_, path_,

@@ -86,6 +86,7 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
               {"discard", !disk.replicas || offers_trim_},
               {"bus", port},
               {"serial", serial_of_disk(disk.name)}};
+  if (disk.id == backup_disk) device["rerror"] = "enospc";
   if (uses_io_thread_) device["iothread"] = disk_thread;
   add("device_add", device);
   return out;

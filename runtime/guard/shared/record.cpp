@@ -255,6 +255,7 @@ std::string encode(const guard_state& s) {
                    {"disk_bytes", s.disk_bytes},
                    {"disks_reason", s.disks_reason},
                    {"backups", s.supports_backups},
+                   {"defers", s.defers_backup_reads},
                    {"mark", s.mark},
                    {"marking", mark_step_names.at(static_cast<std::size_t>(s.marking))},
                    {"moves", s.can_migrate},
@@ -367,6 +368,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.disk_bytes = j.value("disk_bytes", std::map<std::string, std::uint64_t>{});
   s.disks_reason = j.value("disks_reason", "");
   s.supports_backups = j.value("backups", false);
+  s.defers_backup_reads = j.value("defers", false);
   s.mark = integer_in(j, "mark", std::uint64_t{0});
   s.marking =
       by_name<mark_step>(mark_step_names, j.value("marking", "")).value_or(mark_step::refused);

@@ -267,8 +267,9 @@ struct guard_state {
   std::map<std::string, std::uint64_t> disk_bytes;
   std::string disks_reason;  // why a disk could not be added, removed or grown
   // qemu: backups
-  bool supports_backups = false;  // the guard knows `mark` and `backup`
-  std::uint64_t mark = 0;         // from the last `mark` command that has made progress
+  bool supports_backups = false;     // the guard knows `mark` and `backup`
+  bool defers_backup_reads = false;  // QEMU repeats a read of `backup` that has failed with ENOSPC
+  std::uint64_t mark = 0;            // from the last `mark` command that has made progress
   mark_step marking = mark_step::refused;
   // qemu: live migration (guard_migration.hpp)
   bool can_migrate = false;  // the guard supports it

@@ -33,6 +33,9 @@ class vm_hook;
 [[nodiscard]] std::optional<std::uint64_t> soonest(
     std::initializer_list<std::optional<std::uint64_t>> all) noexcept;
 
+/// How long a migration or a suspend waits for the guest to release an attached backup.
+inline constexpr std::uint64_t backup_release_timeout_ms = 20'000;
+
 struct vm_common {
   vm_common(vm_environment& env, std::uint64_t vm, std::string path);
 

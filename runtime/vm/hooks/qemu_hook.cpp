@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "runtime/guard/shared/qemu_names.hpp"
+
 namespace blixard::vm {
 namespace {
 
@@ -184,6 +186,10 @@ void qemu_hook::explain_stall(const std::string& otherwise) {
 }
 
 void qemu_hook::on_disk_error(const std::string& event) {
+  if (json_text(event, "node-name") == node_of_disk(backup_disk) && json_flag(event, "nospace")) {
+    has_deferred_read_ = true;
+    return;
+  }
   const std::string why = json_text(event, "reason");
   const std::string what =
       json_text(event, "operation") + " failed" + (why.empty() ? "" : ": ") + why;
@@ -211,7 +217,10 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
   if (is_update) status_ms_ = std::max(vm_.now_ms, last_status_query_ms_ + status_every_ms);
   // Wait for the guard to report whether it caused this pause.
   if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + pause_ms;
+  if (m.name == "STOP" && has_deferred_read_ && !holds_guest_ && !pause_requested_)
+    guard_.send(guard_commands::resume{});
   if (m.name == "RESUME") {
+    has_deferred_read_ = false;
     ++resumes_;
     status_ms_ = vm_.now_ms + (vm_.lifecycle_state.is_stalled() ? settle_ms : 0);
   }

@@ -127,6 +127,10 @@ void suspension_hook::reconcile() {
     vm_.save_plan();
   if (!vm_.wanted->has_suspension() || vm_.lifecycle_state.desired().suspends)
     discard_reason_.Clear();  // the reason is obsolete
+  if (!vm_.lifecycle_state.desired().suspends || !vm_.has_backup_disk())
+    release_deadline_ms_.reset();
+  else if (!release_deadline_ms_)
+    release_deadline_ms_ = vm_.now_ms + backup_release_timeout_ms;
   if (commanded_at_ == generation || !guard_.is_present()) return;
   const bool saves = vm_.state.saver.status == saver_state::step::saving;
   if (vm_.lifecycle_state.desired().suspends && !is_busy_() && (saves || has_guest())) {
@@ -170,6 +174,8 @@ void suspension_hook::add_run_status(pb::MemoryReport& out) const {
   } else if ((is_requested || by_host) && has_guest() && vm_.plan.shape.empty()) {
     not_saved(
         "it was started by an earlier version of Blixard; it can be suspended after a restart");
+  } else if (is_requested && release_deadline_ms_ && vm_.now_ms >= *release_deadline_ms_) {
+    not_saved("the guest has not released its attached backup");
   } else if (saver.status == step::not_saved && (is_requested || by_host) &&
              saver.suspend_generation == (is_requested ? vm_.wanted->generation() : 0)) {
     not_saved(saver.why);

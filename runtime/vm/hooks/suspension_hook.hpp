@@ -68,7 +68,8 @@ class suspension_hook final : public vm_hook {
   std::uint64_t inspected_at_ = 0;
   std::uint64_t commanded_at_ = 0;  // the guard was sent `suspend` or `cancel_suspend`
   std::uint64_t refused_at_ = 0;
-  std::string refusal_;  // why the file could not be used
+  std::optional<std::uint64_t> release_deadline_ms_;  // for the guest to release an attached backup
+  std::string refusal_;                               // why the file could not be used
   describe::reason
       discard_reason_;  // why this run, or the next one, boots without the saved memory
 };

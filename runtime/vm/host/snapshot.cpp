@@ -223,7 +223,9 @@ void disk_snapshot::poll_guest() {
   enter(stage::settling, guest_every_ms);
   guest_.execute({"query-status", {}}, [this](const auto& a) {
     if (stage_ != stage::settling) return;
-    if (a && json_text(*a, "status") == "paused") return insert_filters();
+    const auto status = a ? json_text(*a, "status") : std::string{};
+    if (status == "io-error") resumes_at_stall_ = guest_.resumes();  // `stop` keeps this status
+    if (status == "paused" || status == "io-error") return insert_filters();
     if (a && guest_.now_ms() < hold_until_ms_) return;
     fail(a ? make_error(errc::unavailable, "its guest could not be paused for the snapshot")
            : a.error());
@@ -237,7 +239,8 @@ void disk_snapshot::insert_filters() {
   for (std::size_t i = 0; i < block_names_.size(); ++i)
     all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
   run(std::move(all), 0, true, [this] {
-    if (resumes_at_mark_ && resumes_at_mark_ != guest_.resumes())
+    if (const auto then = resumes_at_mark_ ? resumes_at_mark_ : resumes_at_stall_;
+        then && then != guest_.resumes())
       return fail(make_error(errc::unavailable, "its guest was resumed during the snapshot"));
     if (auto copied = copy_small_disks(); !copied) return fail(copied.error());
     release_guest();

@@ -153,7 +153,8 @@ class disk_snapshot {
   std::uint64_t hold_until_ms_ = 0;
   std::uint64_t poll_ms_ = 0;
   int clear_attempts_ = 0;
-  std::optional<std::uint64_t> resumes_at_mark_;  // unset if no mark was requested
+  std::optional<std::uint64_t> resumes_at_mark_;   // unset if no mark was requested
+  std::optional<std::uint64_t> resumes_at_stall_;  // set if a disk error had stopped the guest
   std::weak_ptr<disks::view_lease> lease_;
 };
 

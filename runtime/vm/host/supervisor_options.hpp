@@ -53,12 +53,20 @@ struct disk_progress {
   pb::Why memory_failure = {};  // set if the disks succeeded but the memory_format files did not
 };
 
+/// Shared by the job that serves an attached backup, and the VM's supervisor. Sequentially
+/// consistent.
+struct backup_reads {
+  std::atomic<bool> are_waiting{false};   // reads wait for the target; written by the job
+  std::atomic<bool> should_defer{false};  // QEMU is blocked on them; written by the supervisor
+};
+
 /// Asks for a read-only disk in a running guest (runtime/vm/hooks/backup_disk_hook.hpp).
 struct backup_disk_request {
   std::string tenant;
   std::string vm;
-  std::shared_ptr<unique_fd> socket;  // QEMU's end of an NBD connection that is being served
-  std::weak_ptr<void> job;            // the disk is unplugged when this expires
+  /// QEMU's end of an NBD connection that is being served. Null only asks if that is possible.
+  std::shared_ptr<unique_fd> socket;
+  std::weak_ptr<backup_reads> job;                      // the disk is unplugged when this expires
   std::function<void(tl::expected<void, error>)> done;  // called at most once, on any thread
 };
 

@@ -43,7 +43,7 @@ void migration_source_hook::reconcile() {
       !vm_.state.is_migrating_out && !is_busy_())
     describe_machine_now();
   else if (step_ == step::waiting && vm_.has_backup_disk() &&
-           vm_.now_ms >= due_ms_ + release_timeout_ms)
+           vm_.now_ms >= due_ms_ + backup_release_timeout_ms)
     fail(pb::Why::MEMORY_NOT_SENT, "the guest has not released its attached backup");
   else if (step_ == step::waiting && vm_.now_ms >= due_ms_ + busy_timeout_ms)
     fail(pb::Why::MEMORY_NOT_SENT, "a snapshot or disk change is taking too long");

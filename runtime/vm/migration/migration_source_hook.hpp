@@ -28,10 +28,9 @@ namespace blixard::vm {
 
 class migration_source_hook final : public vm_hook {
  public:
-  static constexpr std::uint64_t after_failure_ms = 2'000;     // delay per failed attempt
-  static constexpr std::uint64_t busy_timeout_ms = 600'000;    // longest wait for other operations
-  static constexpr std::uint64_t release_timeout_ms = 20'000;  // the same, for an attached backup
-  static constexpr std::uint64_t offer_retry_ms = 20;  // first retry delay; doubles each time
+  static constexpr std::uint64_t after_failure_ms = 2'000;   // delay per failed attempt
+  static constexpr std::uint64_t busy_timeout_ms = 600'000;  // longest wait for other operations
+  static constexpr std::uint64_t offer_retry_ms = 20;        // first retry delay; doubles each time
   static constexpr std::uint64_t offer_timeout_ms =
       10'000;  // longest wait for the target to be ready
   static constexpr std::uint64_t progress_every_ms = 1'000;
