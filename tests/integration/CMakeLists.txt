@@ -34,8 +34,10 @@ endforeach()
 set(mixed ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/mixed_test.py)
 blixard_add_test(compat/mixed_f3ebe34_test COMMAND ${mixed} CASES FULL FOLDER integration/compat
   ENVIRONMENT ${environment} BLIXARD_RELEASED=f3ebe34)
-blixard_add_test(compat/mixed_343664e_test COMMAND ${mixed} -k states_stay_equal CASES FOLDER integration/compat
-  ENVIRONMENT ${environment} BLIXARD_RELEASED=343664e)  # the other case needs a release without permissions
+foreach(release 343664e eb9338e)  # the other case needs a release without permissions
+  blixard_add_test(compat/mixed_${release}_test COMMAND ${mixed} -k states_stay_equal CASES FOLDER integration/compat
+    ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})
+endforeach()
 
 if(BLIXARD_PROFILE STREQUAL release)  # the release profile has no fault points
   set_tests_properties(faults/fault_points_test PROPERTIES DISABLED ON)

@@ -126,6 +126,13 @@ class MixedVersions(Case):
         ):
             code, answer = cluster.ctl(*line.split())
             self.assertEqual(code == 0, self.level(cluster)[0] >= 3, (line, answer))
+        # Feature level 4 adds settings, and records more about a rename.
+        cluster.ok("vm", "create", f"{tag}-named", "--memory", "32M", "--disk", "1M", "--stopped")
+        for line in (f"vm set {tag}-named --services off", f"vm set {tag}-named --track-changes"):
+            code, answer = cluster.ctl(*line.split())
+            self.assertEqual(code == 0, self.level(cluster)[0] >= 4, (line, answer))
+        self.assertEqual(cluster.ctl("vm", "rename", f"{tag}-named", f"{tag}-renamed")[0] == 0,
+                         self.level(cluster)[0] >= 3)
 
     def assert_same_state(self, cluster):
         found = {digest for _, digest in cluster.digests()}

@@ -21,13 +21,14 @@ PASSPHRASE = "correct-horse-battery"
 PROGRAM = shutil.which("restic")
 
 SCRIPT = """#!/bin/sh
-for step; do case $step in init|snapshots|backup|check|tag|forget|prune) break ;; esac; done
+for step; do case $step in init|snapshots|backup|check|tag|forget|prune|dump) break ;; esac; done
 case $3 in */clusters/*) ;; *)
   [ -e {directory}/hold-$step ] && echo $$ >{directory}/held
   while [ -e {directory}/hold-$step ]; do sleep 0.05; done
 esac
 case $step$3 in init/*) mkdir -p "$3" && exec cp -r {directory}/empty/. "$3" ;; esac
 if [ $step = check ] && [ -e {directory}/read-all ]; then set -- "$@" --read-data-subset=1/1; fi
+if [ -e {directory}/download-kib ]; then set -- "$@" --limit-download "$(cat {directory}/download-kib)"; fi
 exec {program} "$@"
 """
 
@@ -98,6 +99,10 @@ class Restic:
     def read_all(self):
         """Makes every later check read the whole store, which normally takes 30 nightly checks."""
         (self.directory / "read-all").touch()
+
+    def limit_download(self, megabits):
+        """Limits the rate at which restic reads from the target, per second."""
+        (self.directory / "download-kib").write_text(str(megabits * 10 ** 6 // 8 // 1024))
 
     def hold(self, step):
         """Blocks restic before it runs `step` on a VM's store, until `release` is called."""

@@ -116,7 +116,8 @@ class Incremental(ModelledVm):
         self.nodes.ok("vm", "delete", "web", "--now", "--force")
         holder, other = self.nodes.ok("image", "show", "web@good")["files"][0]["nodes"]
         self.nodes.ok("node", "drain", str(holder))
-        self.assertEqual(len(self.nodes.ok("image", "show", "web@good")["files"][0]["nodes"]), 3)
+        eventually("the snapshot is on the other two nodes", lambda: sorted(
+            self.nodes.ok("image", "show", "web@good")["files"][0]["nodes"]) == sorted((other, 6 - holder - other)))
         self.nodes.ok("vm", "create", "clone", "--image", "web@good", *self.pool, "--memory", "192M",
                       "--node", str(6 - holder - other))
         self.wait_for_guest("clone")

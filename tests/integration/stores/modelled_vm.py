@@ -28,10 +28,21 @@ def blocks_of(path):
     return found
 
 
+def damage(path, offset=3 * BLOCK):
+    """Inverts some bytes as a failing drive would, without a new modification time."""
+    status = os.stat(path)
+    os.chmod(path, status.st_mode | 0o200)
+    with open(path, "r+b") as file:
+        old = os.pread(file.fileno(), 16, offset)
+        os.pwrite(file.fileno(), bytes(byte ^ 0xFF for byte in old), offset)
+    os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
 class ModelledVm(BackedUp):
     """`self.model` has the blocks of the VM `web`. Its data is in several pieces of a sparse disk."""
 
     EXTENTS_MIB = (0, 250, 700)
+    DISK_MIB = 1024
 
     def start_on(self, file_system, nodes, data_mib, size_mib=4096, flags=()):
         """An XFS file system becomes the VM's pool, and another one holds the data directories."""
@@ -47,12 +58,13 @@ class ModelledVm(BackedUp):
         eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
         if self.pool:
             self.nodes.ok("pool", "add", "fast", str(self.mount))
-        self.disk_mib, self.next_number, self.data_bytes = 1024, 10 ** 14, data_mib * MIB
+        self.disk_mib, self.next_number, self.data_bytes = self.DISK_MIB, 10 ** 14, data_mib * MIB
         image = self.directory / "image.raw"
         with open(image, "wb") as file:
             for begin in self.EXTENTS_MIB:
                 file.seek(begin * MIB)
-                file.write(self.random.randbytes(self.data_bytes // len(self.EXTENTS_MIB)))
+                size = self.data_bytes // len(self.EXTENTS_MIB)
+                file.writelines(self.random.randbytes(min(MIB, size - at)) for at in range(0, size, MIB))
             file.truncate(self.disk_mib * MIB)
         self.model = blocks_of(image)
         self.nodes.ok("image", "add", "data", str(image))

@@ -1,14 +1,15 @@
 """The operations of the walk that take and use backups. See steps.py."""
 import contextlib
+import dataclasses
 import time
 
 import checks
 import restic
-from expected import Copy, Disk, Vm
+from expected import SLOTS, Copy, Disk, Vm
 from rig import Mismatch
 from snapshot_steps import check_copy, roll_back
 from step import Refused
-from steps import operation, power_off, restart, revive_all
+from steps import a_disk, operation, power_off, restart, revive_all, undelete_to
 
 
 def backup_file(s):
@@ -47,11 +48,50 @@ def import_disk(s):
 @operation
 def backup_run(s):
     s.hurry_guest()
-    (run,) = s.act("backup run", may=[s.vm and not s.vm.system.markers and "has not used its disk"])["runs"]
+    (run,) = s.act("backup run", *s.random.choice(((), (), (), ("--full",), ("--full-check",))),
+                   may=[s.vm and not s.vm.system.markers and "has not used its disk"])["runs"]
     copy = s.world.backups[s.slot] = Copy.made_of(s.vm)
     with restic.unpacked(s.rig.directory / "target" / run["path"]) as directory:
         paths = {name: directory / (f"disk-{name}.raw" if name else "disk.raw") for name in copy.disks}
         checks.require_equal(checks.of_copy("the backup", copy, paths))
+
+
+@operation
+def backup_unattached_disk(s):
+    revive_all(s)
+    name = a_disk(s, *s.world.detached)
+    if not (disk := s.world.detached.get(name)):
+        raise Refused
+    (run,) = s.attempt("backup", "run", name, *s.slot.of_tenant, may=[not disk.markers and "has not been used"])["runs"]
+    with restic.unpacked(s.rig.directory / "target" / run["path"]) as directory:
+        copy = Copy.made_of(Vm("stopped", disk))
+        checks.require_equal(checks.of_copy("the backup", copy, {"": directory / "disk.raw"}))
+
+
+@operation
+def rename_and_back(s):
+    """The VM's backups follow it."""
+    revive_all(s)
+    backup = s.world.backups.get(s.slot)
+    s.act("vm rename", "renamed")
+    found = s.rig.read("backup", "list", "renamed", *s.slot.of_tenant)["backups"]
+    s.rig.ok("vm", "rename", "renamed", s.slot.name, *s.slot.of_tenant)
+    if backup and backup.of is s.vm and not found:
+        raise Mismatch("a renamed VM has lost its backups", s.slot.key)
+
+
+@operation
+def undelete_renamed(s):
+    """The backups move to the new name. That could uncover those of earlier VMs, which the model has forgotten."""
+    other = SLOTS[{"web": "db", "db": "web"}.get(s.slot.key, s.slot.key)]
+    undelete_to(s, other, "--as", other.name)
+    revive_all(s)
+    backup_run(dataclasses.replace(s, slot=other))
+    if other != s.slot and s.slot in s.world.backups and s.world.backups[s.slot].of is s.world.vms[other]:
+        del s.world.backups[s.slot]
+        with contextlib.suppress(Refused):
+            s.attempt("backup", "delete", *s.slot.words, "--all", "--yes", "--from", str(s.rig.directory / "target"),
+                      may=["no backup"])
 
 
 @operation

@@ -148,11 +148,17 @@ def of_disk(rig, what, shown, disk, replicas, is_in_use=False):
             yield "a replica does not move to its pool", f"{what}: {shown}"
 
 
+def must_start_to_replicate(shown):
+    """A disk that has yet to be created from its image has no file to copy."""
+    return shown["phase"] == "stopped" and not all(disk["format"] for disk in shown["disks"])
+
+
 def of_vm(rig, slot, vm, shown):
     if is_stranded(rig, shown):
         return
     is_waiting = shown["phase"] == "pending" and rig.down() and vm.group  # its partner may have the only other node
-    if (shown["phase"] != PHASES.get(vm.state, vm.state) and not is_waiting) or shown["move_to"]:
+    is_moving = shown["move_to"] and not must_start_to_replicate(shown)
+    if (shown["phase"] != PHASES.get(vm.state, vm.state) and not is_waiting) or is_moving:
         yield "wrong state", f"{slot.key} is {shown['phase']} ({shown['reason']}, {shown['move']}), not {vm.state}"
     disks = {disk["name"]: disk for disk in shown["disks"] if not disk["leaving"]}
     if set(disks) != set(vm.disks) or len(disks) != len(shown["disks"]) or shown["joining"]:
@@ -205,7 +211,9 @@ def of_world(rig, world):
     for name, disk in world.detached.items():
         yield from of_disk(rig, f"detached disk '{name}'", detached[name], disk, disk.replicas)
     yield from of_snapshots(rig, world)
-    if not rig.down() and (tasks := rig.read("task", "list")["tasks"]):
+    tasks = [] if rig.down() else rig.read("task", "list")["tasks"]
+    waiting = {key for key, vm in shown.items() if must_start_to_replicate(vm)}
+    if tasks := [t for t in tasks if t["kind"] not in ("copy", "move") or (t["tenant"], t["vm"]) not in waiting]:
         yield "a task does not end", tasks
 
 

@@ -8,7 +8,7 @@ import signal
 import time
 
 import checks
-from expected import SLOTS, UNKNOWN, Disk, Vm
+from expected import UNKNOWN, Disk, Vm
 from marker_guest import NO_MARKER
 from rig import Mismatch
 from step import Refused
@@ -33,6 +33,7 @@ def create_vm(s, state, *flags):
     vm = Vm(state, Disk(is_system_disk=True), s.random.choice((1, 2, 2, 3)), s.random.choice(("", "pair")))
     flags += ("--anti-affinity", vm.group) if vm.group else ()
     flags += ("--replica-lag", "1") if vm.replicas > 1 and s.random.random() < 0.3 else ()
+    flags += ("--track-changes",) if vm.replicas == 1 and s.random.random() < 0.6 else ()
     flags += ("--pool", s.random.choice(POOLS))
     s.attempt("vm", "create", *s.slot.words, "--image", "guest", "--memory", "32M", "--stop-timeout", "1",
               "--replicas", str(vm.replicas), *flags, must=[s.vm and "exists"])
@@ -106,12 +107,6 @@ def undelete_to(s, slot, *flags):
 @operation
 def undelete(s):
     undelete_to(s, s.slot)
-
-
-@operation
-def undelete_renamed(s):
-    other = SLOTS[{"web": "db", "db": "web"}.get(s.slot.key, s.slot.key)]
-    undelete_to(s, other, "--as", other.name)
 
 
 @operation
@@ -222,7 +217,8 @@ def set_size(s):
 def set_replicas(s):
     replicas = s.random.choice((1, 2, 3))
     lag = s.random.choice("01") if replicas > 1 else "0"
-    s.act("vm set", "--replicas", str(replicas), "--replica-lag", lag)
+    s.act("vm set", "--replicas", str(replicas), "--replica-lag", lag,
+          s.random.choice(("--track-changes", "--no-track-changes")))
     s.vm.replicas = replicas
 
 
@@ -591,7 +587,7 @@ def prepare(rig):
     for tenant in ("default", "shop"):
         rig.ok("policy", "create", f"nightly-{tenant}", "--all", "--tenant", tenant, "--keep", "2", "--test", "off",
                "--cluster-state", "off", "--to", str(rig.directory / "target"), "--secrets", str(rig.restic.secrets),
-               "--at", later, "--zone", "UTC")
+               "--at", later, "--zone", "UTC", "--unattached-disks", "on")
 
 
 def delete_everything(s):
