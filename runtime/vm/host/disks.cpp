@@ -545,7 +545,11 @@ std::optional<vm_store::stored_directory> vm_store::scan_disk_directory(
   if (!disks::check_disk_reachable(data_dir_, name))
     return stored_directory{path, name, {}, true, true};
   auto owner = owner_of(path);
-  if (owner.vm == 0 && !stat_of(path + "/" + data_name)) return std::nullopt;  // being created
+  // The disk is being created, or a cancelled start has left it unfinished.
+  const auto names_it = [&](const auto& id) { return uuid_text(removal_file_id(id)) == name; };
+  if (owner.vm == 0 && !stat_of(path + "/" + data_name) &&
+      std::ranges::none_of(to_remove(), names_it))
+    return std::nullopt;
   const bool used = in_use(owner, name);
   return stored_directory{path, name, std::move(owner), true, used};
 }

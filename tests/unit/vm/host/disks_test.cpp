@@ -287,6 +287,16 @@ TEST_F(vm_disks, a_stale_removal_does_not_delete_a_replica_that_was_assigned_aga
   EXPECT_FALSE(fs::exists(directory));
 }
 
+TEST_F(vm_disks, a_disk_that_a_cancelled_start_has_left_unfinished_is_removed_on_request) {
+  const auto removed = random_uuid();
+  const auto being_created = random_uuid();
+  for (const auto& id : {removed, being_created}) write_disk(dir_ / ("disks/" + id), 1, "created");
+  EXPECT_TRUE(removes({uuid_of(removed)}));
+  EXPECT_FALSE(fs::exists(dir_ / ("disks/" + removed)));
+  EXPECT_TRUE(fs::exists(dir_ / ("disks/" + being_created + "/created")));
+  EXPECT_TRUE(kept().empty());
+}
+
 TEST_F(vm_disks, deleting_a_vm_removes_its_files_but_not_those_of_an_earlier_vm) {
   old_disk(5, "older", "rows");
   const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
