@@ -36,9 +36,12 @@ pb::Answer parse_answer(const local_answer& a) {
 // Only the router holds a reference to the receiving actor, so the actor exits when the router
 // releases it.
 void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done) {
-  const auto receiver = to.router->home_system().spawn([done = std::move(done)]() -> caf::behavior {
-    return {[done](const local_answer& a) { done(parse_answer(a)); }};
-  });
+  // CAF 0.17 dereferences a null pointer if the function has no arguments.
+  const auto receiver = to.router->home_system().spawn(
+      [](const decltype(done)& reply) -> caf::behavior {
+        return {[reply](const local_answer& a) { reply(parse_answer(a)); }};
+      },
+      std::move(done));
   const frame_header header{
       .kind = frame_kind::query, .deadline_ms = deadline_ms, .request = request_id{1}};
   caf::anon_send(to.router, local_request{frame::make(header, to_slice(q)),
