@@ -541,6 +541,7 @@ void image_store::tick() {
     });
     for (const auto& hash : abandoned) damaged_.erase(hash);
     expired = expire_unused_files();
+    if (!disk_requests_.empty()) changed_.notify_all();  // see awaits_checksum()
   }
   for (const auto& [notify, what] : updates) notify(what);
   for (const auto& hash : expired) {  // may be slow, so the mutex is not held

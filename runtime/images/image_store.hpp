@@ -191,6 +191,7 @@ class image_store {
   [[nodiscard]] checked check_obtainable(const disk_request& o) const;
   // Defined in image_store_checks.cpp.
   [[nodiscard]] bool has_intact(const std::string& hash) const;
+  [[nodiscard]] bool awaits_checksum(const std::string& hash, clock::time_point since) const;
   [[nodiscard]] bool is_checked_afterwards(const vm::disk_base& disk) const;
   [[nodiscard]] tl::expected<bool, error> check_file(const std::string& hash,
                                                      const std::set<std::string>& clones,

@@ -76,14 +76,21 @@ void image_store::cancel_disks(const std::string& disk) {
   std::erase_if(disk_requests_, [](const auto& o) { return o->is_cancelled && !o->running; });
 }
 
+/// A new file is in the store before refresh() has seen its image, and could not be checked yet. A
+/// file whose image stays unknown is used without a check. The caller must hold the mutex.
+bool image_store::awaits_checksum(const std::string& hash, clock::time_point since) const {
+  return !known_files_.contains(hash) &&
+         (refreshed_at_ == clock::time_point{} || clock::now() - since < unknown_image_timeout);
+}
+
 std::shared_ptr<image_store::disk_request> image_store::next_disk_request() {
-  if (refreshed_at_ == clock::time_point{}) return nullptr;  // the checksums are not known yet
   for (const auto& o : disk_requests_) {
     if (o->running) continue;
     drop_unavailable_memory(*o);
-    if (std::ranges::all_of(o->disks,
-                            [&](const auto& d) { return !o->needs(d) || has_intact(d.hash); }))
-      return o;
+    const auto is_ready = [&](const auto& d) {
+      return !o->needs(d) || (has_intact(d.hash) && !awaits_checksum(d.hash, o->since));
+    };
+    if (std::ranges::all_of(o->disks, is_ready)) return o;
   }
   return nullptr;
 }

@@ -112,7 +112,7 @@ checked image_store::wait_for_base(const pb::Vm& vm, const vm::disk_base& disk,
   for (;; std::this_thread::sleep_for(base_poll_interval)) {
     const bool should_continue = progress(0);
     const std::scoped_lock lock{mutex_};
-    if (has_intact(disk.hash)) break;
+    if (has_intact(disk.hash) && !awaits_checksum(disk.hash, wanted.since)) break;
     if (const auto usable = check_recoverable(disk.hash); !usable) {
       damaged_.erase(disk.hash);
       return vm_error(usable.error().code, vm, "cannot be copied: " + usable.error().message,

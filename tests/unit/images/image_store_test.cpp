@@ -354,6 +354,27 @@ TEST_F(one_node, a_disk_is_created_from_an_image_at_the_requested_size) {
   EXPECT_EQ(begin, "a disk");
 }
 
+TEST_F(one_node, a_file_is_not_used_before_its_checksum_is_known) {
+  start(std::chrono::seconds{60});
+  refresh("an older image");
+  const auto hash = put("a disk");
+  std::ofstream(directory / "images" / hex_encode(hash)) << "rotten";
+  std::promise<error> made;
+  node_store->make_disks({{.disk = "D", .hash = hash, .format = "raw", .bytes = 4096}},
+                         [&](const vm::disk_progress& updates) {
+                           if (updates.ended) made.set_value(updates.failure);
+                         });
+  auto result = made.get_future();
+  const auto has_ended = [&] {
+    node_store->tick();
+    return result.wait_for(std::chrono::milliseconds{100}) == std::future_status::ready;
+  };
+  ASSERT_FALSE(has_ended());
+  refresh(hash);
+  while (!has_ended()) continue;
+  EXPECT_NE(result.get().message.find("is damaged"), std::string::npos);
+}
+
 TEST_F(one_node, a_cancelled_request_for_a_disk_is_dropped) {
   start(std::chrono::seconds{60});
   int updates = 0;
