@@ -9,8 +9,8 @@
 #include <filesystem>
 #include <utility>
 
-#include "runtime/backups/archive/atomic_file.hpp"
 #include "runtime/base/config/config.hpp"
+#include "runtime/base/files/atomic_file.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/input_file.hpp"
 #include "runtime/base/text/env_value.hpp"
@@ -181,7 +181,7 @@ tl::expected<void, error> login::save(const login* instead_of) const {
   std::error_code ignored;
   std::filesystem::create_directories(file.parent_path().parent_path(), ignored);
   ::mkdir(file.parent_path().c_str(), 0700);
-  archive::atomic_file next{file.string(), 0600};
+  atomic_file next{file.string(), 0600};
   if (auto begun = next.begin(); !begun) {
     if (begun.error().code != errc::conflict) return begun;
     return tl::unexpected(

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/images/files.hpp"
 
@@ -20,12 +21,12 @@ constexpr std::uint64_t first_descriptor = 16;
 constexpr std::uint64_t boot_record = 17;
 constexpr std::string_view primary_descriptor = "\1CD001"sv;
 
-/// Reads one sector. Bytes beyond the end of the file are zero.
+/// Reads one sector. Bytes beyond the end of the file are zero, and so is an unreadable sector:
+/// hashing the file reports that error.
 std::string cd_sector(const std::string& path, std::uint64_t number) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  std::string out(cd_sector_bytes, '\0');
-  const auto at = static_cast<off_t>(number * cd_sector_bytes);
-  if (fd && ::pread(fd.get(), out.data(), out.size(), at) < 0) out.assign(out.size(), '\0');
+  auto out = read_text_at(fd.get(), number * cd_sector_bytes, cd_sector_bytes, {}).value_or("");
+  out.resize(cd_sector_bytes);
   return out;
 }
 

@@ -14,7 +14,7 @@
 #include "runtime/client/client.hpp"
 #include "runtime/disks/files/change_file.hpp"
 #include "runtime/disks/files/disk_view.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/replication/relay.hpp"
 #include "runtime/images/chunk.hpp"
 

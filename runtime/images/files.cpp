@@ -13,9 +13,10 @@
 
 #include "messages/domain/file_ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/entropy.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
@@ -55,18 +56,14 @@ std::string random_id() {
 }
 
 checked add_file(digest& hash, int fd, std::uint64_t size, const progress_fn& progress) {
-  std::uint64_t at = 0;
   std::string buffer(chunk_bytes, '\0');
   auto done = for_each_chunk(fd, size, [&](file_extent e) -> checked {
     if (!hash.add_zeroes_until(e.begin, progress)) return tl::unexpected(cancelled());
-    for (at = e.begin; at < e.end;) {
-      const auto n = ::pread(fd, buffer.data(), e.end - at, static_cast<off_t>(at));
-      if (n < 0 && errno == EINTR) continue;
-      if (n <= 0) return tl::unexpected(system_error("cannot read an image", n == 0 ? EIO : errno));
-      hash.add({buffer.data(), static_cast<std::size_t>(n)});
-      at += static_cast<std::uint64_t>(n);
-    }
-    return progress(at) ? checked{} : tl::unexpected(cancelled());
+    const auto chunk = std::span{buffer}.first(e.end - e.begin);
+    if (auto ok = read_at(fd, e.begin, std::as_writable_bytes(chunk), "cannot read an image"); !ok)
+      return ok;
+    hash.add({chunk.data(), chunk.size()});
+    return progress(e.end) ? checked{} : tl::unexpected(cancelled());
   });
   if (done && !hash.add_zeroes_until(size, progress)) return tl::unexpected(cancelled());
   return done;

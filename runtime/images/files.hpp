@@ -32,7 +32,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/images/digest.hpp"
 

@@ -19,11 +19,11 @@
 #include "messages/proto.hpp"
 #include "messages/unique_fd.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
-#include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/files.hpp"
@@ -214,7 +214,7 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
   if (const auto data_end = std::min(end, chunk.total); chunk.offset < data_end) {
     // The receiver takes whatever is missing for zeroes, so a short read is an error.
     const std::span to{memory->data() + chunk_head_max, data_end - chunk.offset};
-    if (const auto got = disks::read_at(fd.get(), chunk.offset, to); !got)
+    if (const auto got = read_at(fd.get(), chunk.offset, to); !got)
       return to_slice(refusal(errc::internal, path + ": " + got.error().message));
     chunk.data = {reinterpret_cast<const char*>(to.data()), to.size()};
   }

@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/imports/text.hpp"
 
@@ -72,11 +73,8 @@ readable open_range(const file_range& s) {
   const auto fd = std::make_shared<unique_fd>(open_for_reading(s.path));
   return {s.bytes, [fd, begin = s.offset, all = s.bytes](std::uint64_t at, std::size_t bytes) {
             if (at >= all) return std::string{};
-            std::string out(std::min<std::uint64_t>(bytes, all - at), '\0');
-            const auto n =
-                ::pread(fd->get(), out.data(), out.size(), static_cast<off_t>(begin + at));
-            out.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
-            return out;
+            return read_text_at(fd->get(), begin + at, std::min<std::uint64_t>(bytes, all - at), {})
+                .value_or("");
           }};
 }
 

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
-#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/files/atomic_file.hpp"
 
 namespace blixard::archive {
 

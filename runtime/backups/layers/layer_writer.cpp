@@ -9,9 +9,9 @@
 #include <span>
 #include <utility>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::backups {
@@ -144,7 +144,7 @@ tl::expected<std::uint64_t, error> layer_writer::write_layer(pending_disk& from,
     settings_.progress(done_bytes_ + done, read_bytes_);
   };
   const auto copied =
-      disks::write_at(fd->get(), 0, std::as_bytes(std::span{header}), "cannot write a layer")
+      write_at(fd->get(), 0, std::as_bytes(std::span{header}), "cannot write a layer")
           .and_then([&] {
             return from.view.copy(
                 placements_of(header, std::uint64_t{piece.number()} * piece_ranges), fd->get(),

@@ -10,8 +10,9 @@
 #include <numeric>
 #include <utility>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/extents.hpp"
 
 namespace blixard::backups {
 namespace {
@@ -95,7 +96,7 @@ void disk_server::answer_reads(disks::nbd_server& server) {
       continue;
     }
     read.data = disks::aligned_buffer{read.length};
-    const auto got = disks::read_at(cache_.get(), read.offset, read.data.bytes());
+    const auto got = read_at(cache_.get(), read.offset, read.data.bytes());
     if (!got) settings_.on_read_error(failure{got.error()});
     server.reply(read, got && missing == nullptr ? 0 : EIO);
     server.flush();

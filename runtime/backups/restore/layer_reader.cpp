@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "messages/limits.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/text/units.hpp"
 
 namespace blixard::backups {

@@ -2,7 +2,7 @@
 
 #include "runtime/backups/archive/qcow2_file.hpp"
 #include "runtime/backups/targets/store.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
 
 namespace blixard::backups {
 namespace {

@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 
@@ -54,8 +55,7 @@ std::string path_of(slot s) { return "/dev/fd/" + std::to_string(s); }
 /// Returns a memfd with `text`. A pipe would not work, because `ssh` reads its files twice.
 unique_fd in_memory(const std::string& text) {
   unique_fd fd{::memfd_create("restic", MFD_CLOEXEC)};
-  const bool is_written = fd && ::fchmod(fd.get(), 0600) == 0 &&
-                          ::pwrite(fd.get(), text.data(), text.size(), 0) == std::ssize(text);
+  const bool is_written = fd && ::fchmod(fd.get(), 0600) == 0 && write_at(fd.get(), 0, text, {});
   return is_written ? std::move(fd) : unique_fd{};
 }
 

@@ -10,7 +10,7 @@
 
 #include "messages/unique_fd.hpp"
 #include "runtime/backups/layers/layer.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/hex.hpp"

@@ -2,12 +2,14 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cerrno>
 #include <charconv>
 #include <chrono>
 #include <cstdlib>
+#include <filesystem>
 #include <mutex>
 #include <optional>
 #include <stdexcept>
@@ -24,6 +26,7 @@ enum class action : std::uint8_t { crash, raise, error, sleep, shorten };
 
 struct rule {
   std::string point;
+  std::string path;
   action what = action::crash;
   std::uint64_t argument = 0;  // errno, milliseconds or bytes
   std::uint64_t nth = 0;       // 0 means that `percent` applies instead
@@ -121,10 +124,19 @@ std::optional<rule> parse_rule(std::string_view item) {
   const auto equals = item.find('=');
   if (equals == std::string_view::npos || equals == 0) return std::nullopt;
   rule r;
-  r.point = item.substr(0, equals);
+  const auto colon = std::min(item.find(':'), equals);
+  r.point = item.substr(0, colon);
+  if (colon < equals) r.path = item.substr(colon + 1, equals - colon - 1);
   std::string_view rest = item.substr(equals + 1);
   if (!parse_trigger(rest, r) || !parse_action(rest, r)) return std::nullopt;
   return r;
+}
+
+bool is_about(const rule& r, int fd) {
+  if (r.path.empty()) return true;
+  std::error_code unknown;
+  const auto path = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), unknown);
+  return path.native().find(r.path) != std::string::npos;
 }
 
 /// Counts a hit, and returns true if the rule fires for it.
@@ -162,7 +174,7 @@ tl::expected<void, std::string> arm_from_environment(std::uint64_t seed) {
   return spec == nullptr ? tl::expected<void, std::string>{} : arm(spec, seed);
 }
 
-effect hit(std::string_view point) {
+effect hit(std::string_view point, int fd) {
   effect result;
   if (!armed().has_rules.load(std::memory_order_relaxed)) return result;
   std::uint64_t sleep_ms = 0;
@@ -170,7 +182,7 @@ effect hit(std::string_view point) {
     auto& all = armed();
     const std::lock_guard lock{all.guard};
     for (rule& r : all.rules) {
-      if (r.point != point || !fires(r, all.random)) continue;
+      if (r.point != point || !is_about(r, fd) || !fires(r, all.random)) continue;
       switch (r.what) {
         case action::crash:
           ::_exit(crash_status);

@@ -6,11 +6,12 @@
 //   if (const auto fault = BLIXARD_FAULT("wal.sync"); fault.error != 0) return sync_failed(...);
 //
 // The environment variable BLIXARD_FAULTS arms fault points with a comma-separated list of rules:
-//   POINT=ACTION[@nth | %probability]
+//   POINT[:PATH]=ACTION[@nth | %probability]
 //   ACTION = crash | throw | error:E | sleep:MS | short:N
 // With "@nth", the rule fires once, the nth time the point is reached (counting from 1). With "%p",
 // it fires with a probability of p percent each time, using a seeded generator. Without a suffix,
-// it fires every time. `crash` calls _exit(137), so nothing is flushed.
+// it fires every time. `crash` calls _exit(137), so nothing is flushed. A rule for a
+// file's fault point (os/file_io.hpp) applies only to files whose path contains PATH.
 #pragma once
 
 #include <cstddef>
@@ -40,13 +41,16 @@ inline constexpr bool compiled_in = false;
 [[nodiscard]] tl::expected<void, std::string> arm(std::string_view spec, std::uint64_t seed);
 /// Arms the rules in the environment variable BLIXARD_FAULTS. Does nothing if it is not set.
 [[nodiscard]] tl::expected<void, std::string> arm_from_environment(std::uint64_t seed);
-/// Records that `point` was reached, and runs the rules armed for it. Thread-safe.
-effect hit(std::string_view point);
+/// Records that `point` was reached, and runs the rules armed for it. Thread-safe. `fd` is the
+/// file that is about to be used, if any.
+effect hit(std::string_view point, int fd = -1);
 
 }  // namespace blixard::fault
 
 #ifdef BLIXARD_FAULT_POINTS
 #define BLIXARD_FAULT(point) ::blixard::fault::hit(point)
+#define BLIXARD_FILE_FAULT(point, fd) ::blixard::fault::hit(point, fd).error
 #else
 #define BLIXARD_FAULT(point) (::blixard::fault::effect{})
+#define BLIXARD_FILE_FAULT(point, fd) 0
 #endif

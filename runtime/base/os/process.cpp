@@ -22,6 +22,7 @@
 #include <memory>
 #include <sstream>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard {
@@ -37,8 +38,7 @@ constexpr int poll_interval_ms = 200;
 unique_fd as_file(const std::string& text) {
   if (text.empty()) return unique_fd{::open("/dev/null", O_RDONLY | O_CLOEXEC)};
   unique_fd fd{::memfd_create("input", MFD_CLOEXEC)};
-  if (!fd || ::pwrite(fd.get(), text.data(), text.size(), 0) != static_cast<ssize_t>(text.size()))
-    return {};
+  if (!fd || !write_at(fd.get(), 0, text, {})) return {};
   return fd;
 }
 

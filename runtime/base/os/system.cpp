@@ -11,17 +11,16 @@
 #include <filesystem>
 #include <system_error>
 
+#include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/file_io.hpp"
+
 namespace blixard {
 namespace {
 
-tl::expected<void, error> write_all(int fd, std::string_view text, const std::string& path) {
-  while (!text.empty()) {
-    const ssize_t n = ::write(fd, text.data(), text.size());
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return tl::unexpected(system_error("cannot write " + path));
-    text.remove_prefix(static_cast<std::size_t>(n));
-  }
-  return {};
+tl::expected<void, error> write_whole_file(int fd, std::string_view text, const std::string& path,
+                                           bool durable) {
+  if (auto ok = write_at(fd, 0, text, "cannot write " + path); !ok || !durable) return ok;
+  return sync_data(fd, "cannot sync " + path);
 }
 
 }  // namespace
@@ -68,9 +67,8 @@ tl::expected<void, error> write_file(const std::string& path, std::string_view t
   {
     const unique_fd fd{::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
     if (!fd) return tl::unexpected(system_error("cannot create " + temporary));
-    if (auto written = write_all(fd.get(), text, temporary); !written) return written;
-    if (durable && ::fdatasync(fd.get()) != 0)
-      return tl::unexpected(system_error("cannot sync " + temporary));
+    if (auto written = write_whole_file(fd.get(), text, temporary, durable); !written)
+      return written;
   }
   if (::rename(temporary.c_str(), path.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename to " + path));
@@ -87,10 +85,7 @@ tl::expected<void, error> overwrite_file(const std::string& path, std::string_vi
     return tl::unexpected(system_error("cannot open " + path));
   std::string padded{text};
   padded.resize(std::max(padded.size(), static_cast<std::size_t>(info.st_size)), ' ');
-  if (auto written = write_all(fd.get(), padded, path); !written) return written;
-  if (durable && ::fdatasync(fd.get()) != 0)
-    return tl::unexpected(system_error("cannot sync " + path));
-  return {};
+  return write_whole_file(fd.get(), padded, path, durable);
 }
 
 tl::expected<void, error> make_directory(const std::string& path) {
@@ -100,6 +95,8 @@ tl::expected<void, error> make_directory(const std::string& path) {
 
 tl::expected<void, error> sync_path(const std::string& path) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (const int code = BLIXARD_FILE_FAULT("file.sync", fd.get()))
+    return tl::unexpected(system_error("cannot sync " + path, code));
   if (!fd || ::fsync(fd.get()) != 0) return tl::unexpected(system_error("cannot sync " + path));
   return {};
 }

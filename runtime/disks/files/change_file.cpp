@@ -15,9 +15,9 @@
 
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/consensus/storage/file_identity.hpp"
-#include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::disks {
@@ -178,7 +178,7 @@ std::string change_file::load() {
       written_ns > modified_ns(file.get()) + (is_before_boot ? margin_before_boot_ns : margin_ns))
     return "another program or an earlier release has written to the disk's file";
   // A process that was killed may have left its last intents in the page cache.
-  if (::fdatasync(file.get()) != 0) return damaged;
+  if (!sync_data(file.get(), {})) return damaged;
   id_ = stored[1];
   intents_ = std::move(file);
   map_.restore(std::move(*periods), *intents);
@@ -237,9 +237,9 @@ tl::expected<void, error> change_file::write_intents() {
     created = unique_fd{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
     if (!created) return tl::unexpected(system_error("cannot open " + path));
   } else {
-    if (auto ok = write_at(intents_.get(), 0, std::as_bytes(std::span{words}), path.c_str()); !ok)
+    if (auto ok = write_at(intents_.get(), 0, std::as_bytes(std::span{words}), path); !ok)
       return ok;
-    if (::fdatasync(intents_.get()) != 0) return tl::unexpected(system_error(path));
+    if (auto ok = sync_data(intents_.get(), path); !ok) return ok;
   }
   lock.lock();
   if (created) intents_ = std::move(created);

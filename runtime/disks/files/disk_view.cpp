@@ -14,10 +14,11 @@
 #include <filesystem>
 #include <utility>
 
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/change_file.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::disks {

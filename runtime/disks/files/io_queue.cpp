@@ -4,12 +4,14 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <optional>
 #include <system_error>
 #include <utility>
 
 #include "messages/check.hpp"
+#include "runtime/base/faults/fault.hpp"
 
 namespace blixard::disks {
 namespace {
@@ -77,6 +79,9 @@ io_queue::~io_queue() {
 int io_queue::fd() const noexcept { return uring_ ? uring_->ring_fd : -1; }
 
 void io_queue::submit(std::uint32_t tag, const transfer& what) {
+  [[maybe_unused]] constexpr std::array points{"file.read", "file.write", "file.sync"};
+  if (const int code = BLIXARD_FILE_FAULT(points.at(static_cast<std::size_t>(what.what)), what.fd))
+    return run(tag, [code] { return code; });
   transfers_.at(tag) = what;
   if (!uring_) return run(tag, [this, tag] { return transfer_blocking(transfers_[tag]); });
   ++in_flight_;

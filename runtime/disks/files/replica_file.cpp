@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "messages/limits.hpp"
-#include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/rollback.hpp"
 
 namespace blixard::disks {
@@ -24,7 +24,7 @@ constexpr const char* write_failed = "cannot write to the replica";
 /// they were on disk. That failure is not remembered across a restart, so the cache is dropped for
 /// every new writer.
 tl::expected<void, error> drop_cache(int fd, const std::string& path) {
-  if (::fdatasync(fd) != 0) return tl::unexpected(system_error("cannot sync " + path));
+  if (auto ok = sync_data(fd, "cannot sync " + path); !ok) return ok;
   (void)::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
   return {};
 }
@@ -104,8 +104,6 @@ tl::expected<void, error> replica_file::completed(tl::expected<void, error> outc
 
 tl::expected<void, error> replica_file::write(std::uint64_t offset,
                                               std::span<const std::byte> bytes) const {
-  if (const auto fault = BLIXARD_FAULT("disks.write"); fault.error != 0)
-    return completed(tl::unexpected(system_error(write_failed, fault.error)));
   return completed(announce(offset, bytes.size()).and_then([&] {
     return write_at(data_.get(), offset, bytes, write_failed);
   }));
@@ -119,10 +117,8 @@ tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64
 }
 
 tl::expected<void, error> replica_file::sync() const {
-  if (const auto fault = BLIXARD_FAULT("disks.sync"); fault.error != 0)
-    return completed(tl::unexpected(system_error("cannot sync the replica", fault.error)));
-  if (::fdatasync(data_.get()) != 0)
-    return completed(tl::unexpected(system_error("cannot sync the replica")));
+  if (auto ok = sync_data(data_.get(), "cannot sync the replica"); !ok)
+    return completed(std::move(ok));
   return {};
 }
 

@@ -8,7 +8,7 @@
 
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/disk_view.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 
 namespace blixard::disks {

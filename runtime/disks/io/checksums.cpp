@@ -7,7 +7,7 @@
 #include <cstring>
 
 #include "messages/check.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/base/os/file_io.hpp"
 
 namespace blixard::disks {
 namespace {

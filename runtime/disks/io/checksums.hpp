@@ -10,7 +10,7 @@
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/disks/io/wire.hpp"
 
 namespace blixard::disks {

@@ -12,11 +12,11 @@
 #include <utility>
 
 #include "messages/uuid.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/clocks.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/text_table.hpp"
-#include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"

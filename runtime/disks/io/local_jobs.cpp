@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/files/stamp.hpp"
 
 namespace blixard::disks {
@@ -82,8 +82,8 @@ tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {
     // Skip the sync if only the basis changes, because guest writes wait for that stamp.
     const auto current = read_stamp(f.directory);
     if (current.status == mark.status && current.generation == mark.generation) continue;
-    if (::fdatasync(f.data.fd.get()) != 0)
-      return tl::unexpected(system_error("cannot sync " + f.directory + "/data"));
+    if (auto ok = sync_data(f.data.fd.get(), "cannot sync " + f.directory + "/data"); !ok)
+      return ok;
   }
   for (const auto& f : files_)
     if (auto ok = write_stamp(f.directory, mark); !ok) return ok;

@@ -12,8 +12,8 @@
 #include <cerrno>
 #include <utility>
 
-#include "runtime/base/os/sparse.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/base/files/sparse.hpp"
+#include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/io/relay_shell.hpp"
 
 namespace blixard::disks {

@@ -11,7 +11,7 @@
 
 #include "messages/check.hpp"
 #include "messages/uuid.hpp"
-#include "runtime/disks/files/file_io.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/disks/files/replica_file.hpp"

@@ -23,6 +23,7 @@
 #include <string_view>
 #include <vector>
 
+#include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/capabilities.hpp"
 #include "runtime/base/os/exit_code.hpp"
 #include "runtime/base/os/process.hpp"
@@ -684,6 +685,7 @@ int guard_main(int argc, char** argv) {
     report_error(plan.error().message);
     return EXIT_FAILURE;
   }
+  if (fault::compiled_in) (void)fault::arm_from_environment(0);  // the node has checked them
   ::syscall(SYS_close_range, lock_fd + 1 + inherited_locks(*plan), ~0U, 0);
   return guard{std::move(*plan), use_lease}.run();
 }

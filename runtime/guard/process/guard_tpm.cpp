@@ -12,6 +12,7 @@
 #include <system_error>
 #include <utility>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/exit_reason.hpp"
@@ -62,18 +63,18 @@ guard_tpm::~guard_tpm() { remove_tpm_directory(); }
 
 tl::expected<std::string, error> guard_tpm::read_area() const {
   std::string area(tpm_area_bytes, '\0');
-  const auto n = ::pread(disk_.get(), area.data(), area.size(), static_cast<off_t>(tpm_area_at));
-  if (n == static_cast<ssize_t>(area.size())) return area;
-  return tl::unexpected(
-      system_error("cannot read the state of its TPM in " + plan_.tpm.disk, n < 0 ? errno : EIO));
+  return read_at(disk_.get(), tpm_area_at, std::as_writable_bytes(std::span{area}),
+                 "cannot read the state of its TPM in " + plan_.tpm.disk)
+      .map([&] { return std::move(area); });
 }
 
 tl::expected<void, error> guard_tpm::write_state_directory() {
   remove_tpm_directory();
   disk_ = unique_fd{::open(plan_.tpm.disk.c_str(), O_RDONLY | O_CLOEXEC)};
   // Sync first: a killed QEMU may have left the newer slot only in the host's page cache.
-  if (!disk_ || ::fdatasync(disk_.get()) != 0)
-    return tl::unexpected(system_error("cannot read the state of its TPM in " + plan_.tpm.disk));
+  const auto what = "cannot read the state of its TPM in " + plan_.tpm.disk;
+  if (!disk_) return tl::unexpected(system_error(what));
+  if (auto ok = sync_data(disk_.get(), what); !ok) return ok;
   if (auto made = make_directory(tpm_directory); !made || plan_.incoming) return made;
   const auto state = read_area().and_then(
       [this](const std::string& area) { return initial_tpm_state(read_tpm(area), plan_); });

@@ -8,6 +8,7 @@
 #include <optional>
 #include <sstream>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
 
@@ -81,15 +82,8 @@ std::string read_at(const std::vector<log_file>& files, log_position from, std::
   std::string text;
   for (; from.file < files.size() && text.size() < max_bytes; from = {from.file + 1, 0}) {
     const auto& file = files[from.file];
-    const std::size_t before = text.size();
-    const std::size_t wanted = std::min(file.size - from.offset, max_bytes - before);
-    text.resize(before + wanted);
-    std::size_t got = 0;
-    for (ssize_t n = 1; got < wanted && n > 0;
-         got += static_cast<std::size_t>(std::max<ssize_t>(n, 0)))
-      n = ::pread(file.fd.get(), text.data() + before + got, wanted - got,
-                  static_cast<off_t>(from.offset + got));
-    text.resize(before + got);
+    const std::size_t wanted = std::min(file.size - from.offset, max_bytes - text.size());
+    text += read_text_at(file.fd.get(), from.offset, wanted, {}).value_or("");
   }
   return text;
 }

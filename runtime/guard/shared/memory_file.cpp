@@ -15,6 +15,7 @@
 #include <span>
 #include <string_view>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/json_depth.hpp"
 #include "runtime/base/text/units.hpp"
@@ -60,6 +61,8 @@ tl::unexpected<error> damaged(const std::string& how) {
   return tl::unexpected(make_error(errc::invalid_argument, "its memory file is damaged: " + how));
 }
 
+constexpr const char* memory_write_failed = "cannot write its memory file";
+
 tl::unexpected<error> cannot(const char* what) {
   return tl::unexpected(system_error(std::string{"cannot "} + what + " its memory file"));
 }
@@ -79,18 +82,11 @@ ssize_t transfer_all(std::size_t all, Some some) {
   return static_cast<ssize_t>(done);
 }
 
-bool write_at(int fd, std::span<const char> bytes, std::uint64_t at) {
-  return transfer_all(bytes.size(), [&](std::size_t done) {
-           return ::pwrite(fd, &bytes[done], bytes.size() - done, static_cast<off_t>(at + done));
-         }) == std::ssize(bytes);
-}
-
 tl::expected<void, error> read_exactly(int fd, std::span<char> bytes, std::uint64_t at) {
-  const auto n = transfer_all(bytes.size(), [&](std::size_t done) {
-    return ::pread(fd, &bytes[done], bytes.size() - done, static_cast<off_t>(at + done));
-  });
-  if (n < 0) return cannot("read");
-  if (n != std::ssize(bytes)) return damaged("it is truncated");
+  const auto size =
+      read_up_to(fd, at, std::as_writable_bytes(bytes), "cannot read its memory file");
+  if (!size) return tl::unexpected(size.error());
+  if (*size != bytes.size()) return damaged("it is truncated");
   return {};
 }
 
@@ -183,7 +179,8 @@ tl::expected<void, error> memory_writer::read_from(int from,
     if (got == 0) break;
     crc_ = crc32c(crc_, block.data(), got);
     std::memcpy(&block[got], &crc_, crc_bytes);
-    if (!write_at(file_.get(), {block.data(), got + crc_bytes}, at)) return cannot("write");
+    const std::string_view bytes{block.data(), got + crc_bytes};
+    if (auto ok = write_at(file_.get(), at, bytes, memory_write_failed); !ok) return ok;
     stream_bytes_ += got;
     bytes_done.store(stream_bytes_, std::memory_order_relaxed);
   }
@@ -202,7 +199,8 @@ tl::expected<void, error> memory_writer::finish(memory_header header) {
   std::memcpy(head.data(), &first, sizeof first);
   head += text;
   head.resize(head_bytes);
-  if (!write_at(file_.get(), head, 0) || ::fsync(file_.get()) != 0) return cannot("write");
+  if (auto ok = write_at(file_.get(), 0, head, memory_write_failed); !ok) return ok;
+  if (auto ok = sync_data(file_.get(), memory_write_failed); !ok) return ok;
   if (::rename((path_ + partial_file_suffix).c_str(), path_.c_str()) != 0) return cannot("rename");
   auto named = sync_path(std::filesystem::absolute(path_).parent_path());
   // The guest resumes after an error, so the file must be removed. If that fails too, report

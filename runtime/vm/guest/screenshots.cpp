@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/record.hpp"
 
@@ -93,9 +94,10 @@ tl::expected<pb::ScreenPiece, error> screenshots::chunk_of(const screenshot& p,
     return tl::unexpected(
         make_error(errc::invalid_argument, "the offset is past the end of the screenshot"));
   std::string data(budget_.reserve(p.id, offset, p.bytes - offset, now_ms), '\0');
-  if (::pread(p.file.get(), data.data(), data.size(), static_cast<off_t>(offset)) !=
-      static_cast<ssize_t>(data.size()))
-    return tl::unexpected(system_error("cannot read the screenshot from QEMU"));
+  if (auto ok = read_at(p.file.get(), offset, std::as_writable_bytes(std::span{data}),
+                        "cannot read the screenshot from QEMU");
+      !ok)
+    return tl::unexpected(ok.error());
   pb::ScreenPiece chunk;
   chunk.set_id(p.id);
   chunk.set_bytes(p.bytes);

@@ -8,6 +8,7 @@
 #include <cstdint>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/file_io.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -93,10 +94,7 @@ pb::Firmware firmware_of(std::string_view head) {
 std::string head_of_disk(const std::string& path, std::string_view format) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   const auto read = [&](std::uint64_t at, std::size_t size) {
-    std::string out(size, '\0');
-    const auto n = fd ? ::pread(fd.get(), out.data(), size, static_cast<off_t>(at)) : 0;
-    out.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
-    return out;
+    return read_text_at(fd.get(), at, size, {}).value_or("");
   };
   if (format == "raw") return read(0, firmware_head_bytes);
   // qcow2: find the first cluster through the L1 and L2 tables. Guest writes are never compressed.

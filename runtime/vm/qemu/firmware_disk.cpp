@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/vm/qemu/secure_boot_keys.hpp"
 #include "runtime/vm/qemu/uefi_variables.hpp"
@@ -92,20 +93,17 @@ class firmware_file {
 
  private:
   [[nodiscard]] tl::expected<std::string, error> read_at(std::size_t at, std::size_t size) const {
-    std::string out(size, '\0');
-    if (::pread(fd_.get(), out.data(), size, static_cast<off_t>(at)) < 0)
-      return tl::unexpected(system_error("cannot read " + path_));
+    auto out = read_text_at(fd_.get(), at, size, "cannot read " + path_);
+    if (out) out->resize(size);
     return out;
   }
 
   /// Writes and syncs.
   [[nodiscard]] tl::expected<void, error> write_at(std::size_t at, std::string_view bytes) const {
-    const auto written = ::pwrite(fd_.get(), bytes.data(), bytes.size(), static_cast<off_t>(at));
-    if (written >= 0 && static_cast<std::size_t>(written) != bytes.size())
-      return tl::unexpected(system_error("cannot write " + path_, ENOSPC));
-    if (written < 0 || ::fdatasync(fd_.get()) != 0)
-      return tl::unexpected(system_error("cannot write " + path_));
-    return {};
+    const auto what = "cannot write " + path_;
+    return blixard::write_at(fd_.get(), at, bytes, what).and_then([&] {
+      return sync_data(fd_.get(), what);
+    });
   }
 
   /// Replaces the variables with the staged ones. Idempotent.

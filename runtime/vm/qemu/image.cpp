@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard::vm {
@@ -125,13 +126,10 @@ tl::expected<std::string, error> qcow2_format(const std::string& path, std::stri
 }
 
 /// Returns the last 512 bytes. A fixed-size Virtual PC disk is raw except for this footer.
-std::string tail_of(const std::string& path, off_t size) {
-  std::string tail(512, '\0');
+tl::expected<std::string, error> tail_of(const std::string& path, off_t size) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  const auto at = std::max<off_t>(0, size - 512);
-  const ssize_t n = fd ? ::pread(fd.get(), tail.data(), tail.size(), at) : 0;
-  tail.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
-  return tail;
+  return read_text_at(fd.get(), static_cast<std::uint64_t>(std::max<off_t>(0, size - 512)), 512,
+                      "cannot read " + path);
 }
 
 /// Returns the files that a qcow2 header refers to: the backing file and the external data file.
@@ -184,9 +182,10 @@ tl::expected<std::string, error> find_image_format(const std::string& path) {
       return s.suffix.empty() ? not_an_image(path, s.what, s.remedy)
                               : compressed_image_error(path, s);
   const auto tail = tail_of(path, info.st_size);
-  if (has_bytes_at(tail, 0, "conectix"))
+  if (!tail) return tail;
+  if (has_bytes_at(*tail, 0, "conectix"))
     return not_an_image(path, "a Virtual PC disk (vhd)", convert);
-  if (has_bytes_at(tail, 0, "koly")) return not_an_image(path, "a macOS disk (dmg)", convert);
+  if (has_bytes_at(*tail, 0, "koly")) return not_an_image(path, "a macOS disk (dmg)", convert);
   // Hybrid ISO images also have a boot sector, and are accepted.
   if (has_bytes_at(*head, 32769, "CD001") && !has_bytes_at(*head, 510, "\x55\xaa"))
     return not_an_image(path, "a CD that does not boot as a disk",

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "messages/limits.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 
@@ -107,12 +108,8 @@ class splitter {
     if (::fstatvfs(to, &space) == 0 && space.f_bavail * space.f_frsize < reserve_bytes_)
       fail(make_error(errc::disk_full, "its node does not have enough free space: " +
                                            format_size(reserve_bytes_) + " must stay free"));
-    for (std::size_t done = 0; !failure_ && done < text.size();) {
-      const ssize_t n =
-          ::pwrite(to, text.data() + done, text.size() - done, static_cast<off_t>(place + done));
-      if (n > 0) done += static_cast<std::size_t>(n);
-      if (n < 0 && errno != EINTR) fail(system_error("cannot write it"));
-    }
+    if (failure_) return;
+    if (const auto ok = write_at(to, place, text, "cannot write it"); !ok) fail(ok.error());
   }
   void write_rest() {
     write(rest_, rest_buffer_, rest_bytes_);

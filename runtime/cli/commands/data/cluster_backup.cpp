@@ -8,7 +8,7 @@
 #include <filesystem>
 
 #include "messages/schema/cluster.pb.h"
-#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/files/atomic_file.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
@@ -81,7 +81,7 @@ class backup final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const std::string path_;
-  archive::atomic_file file_;
+  atomic_file file_;
   std::uint64_t bytes_ = 0;
 };
 

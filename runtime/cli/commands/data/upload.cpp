@@ -8,9 +8,10 @@
 #include <filesystem>
 
 #include "messages/limits.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/home.hpp"
-#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/cli/core/node_job.hpp"
@@ -171,13 +172,12 @@ task::step upload::send_from_file() {
   task::step out{.what = task::step::kind::send};
   while (in_flight_ < upload_window && *sent_bytes_ < size_) {
     std::string data(std::min<std::uint64_t>(chunk_bytes, size_ - *sent_bytes_), '\0');
-    const auto n =
-        ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_bytes_));
-    if (n <= 0)
-      return finish_with(make_error(
-          errc::invalid_argument,
-          path_ + ": " + (n == 0 ? std::string{"truncated during the upload"} : system_text())));
-    data.resize(static_cast<std::size_t>(n));
+    const auto size = read_up_to(file_.get(), offset_ + *sent_bytes_,
+                                 std::as_writable_bytes(std::span{data}), path_);
+    if (size != data.size())
+      return finish_with(
+          make_error(errc::invalid_argument,
+                     size ? path_ + ": truncated during the upload" : size.error().message));
     const auto end = offset_ + *sent_bytes_ + data.size();
     const auto next = skips_holes_ ? std::min(next_data(file_.get(), end), offset_ + size_) : end;
     out.send.push_back(chunk_request(std::move(data), next - end));

@@ -10,9 +10,9 @@
 #include <optional>
 
 #include "messages/limits.hpp"
-#include "runtime/backups/archive/atomic_file.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/archive/qcow2_file.hpp"
+#include "runtime/base/files/atomic_file.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/system.hpp"
@@ -83,8 +83,8 @@ std::string backup_path_for(const invocation& i, std::int64_t now_ms) {
   const auto path = expand_home(i.args[1], home_directory());
   std::error_code ignored;
   if (!fs::is_directory(path, ignored)) return path;
-  archive::remove_abandoned(
-      path, [&](const std::string& name) { return is_unfinished_backup(i.args[0], name); });
+  remove_abandoned(path,
+                   [&](const std::string& name) { return is_unfinished_backup(i.args[0], name); });
   const auto tenant_suffix = tenant_of(i) == default_tenant ? std::string{} : "." + tenant_of(i);
   return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + tenant_suffix + ".qcow2"))
       .string();
@@ -249,8 +249,7 @@ class backup_create final : public backup_download {
   /// Renames all files into place. An earlier backup stays intact until the new backup is complete.
   tl::expected<void, error> rename_all_into_place() {
     const auto previous_manifest = archive::read_manifest(path_);
-    archive::atomic_file manifest_file{archive::manifest_of(path_),
-                                       0600};  // may contain a password hash
+    atomic_file manifest_file{archive::manifest_of(path_), 0600};  // may contain a password hash
     auto done = manifest_file.begin()
                     .and_then([&] { return manifest_file.write(0, text_of(manifest_)); })
                     .and_then([&] { return manifest_file.end(); });

@@ -21,8 +21,9 @@
 
 #include "messages/guest_limits.hpp"
 #include "messages/unique_fd.hpp"
-#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/files/atomic_file.hpp"
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
@@ -244,8 +245,8 @@ class copy_into_guest final : public guest_copy {
   [[nodiscard]] std::optional<std::string> read_local(std::size_t bytes) const {
     std::string data(bytes, '\0');
     struct stat current {};
-    const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(bytes_done_));
-    if (n != static_cast<ssize_t>(data.size()) || ::fstat(file_.get(), &current) != 0 ||
+    if (!read_at(file_.get(), bytes_done_, std::as_writable_bytes(std::span{data})) ||
+        ::fstat(file_.get(), &current) != 0 ||
         current.st_mtim.tv_sec != opened_stat_.st_mtim.tv_sec ||
         current.st_mtim.tv_nsec != opened_stat_.st_mtim.tv_nsec)
       return std::nullopt;
@@ -348,7 +349,7 @@ class copy_out_of_guest final : public guest_copy {
     return {};
   }
 
-  std::optional<archive::atomic_file> file_;
+  std::optional<atomic_file> file_;
   bool at_eof_ = false;
 };
 

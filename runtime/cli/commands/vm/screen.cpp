@@ -10,7 +10,7 @@
 #include <string_view>
 #include <utility>
 
-#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/files/atomic_file.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/text/names.hpp"
@@ -137,7 +137,7 @@ class screenshot_download final : public procedure {
   const std::uint32_t timeout_ms_;
   file_stream* const stream_;  // if not null, replaces the file
   std::string path_;
-  std::optional<archive::atomic_file> file_;
+  std::optional<atomic_file> file_;
   pb::ScreenPiece screenshot_;
 };
 

@@ -12,9 +12,9 @@
 
 #include "runtime/backups/layers/layer_writer.hpp"
 #include "runtime/backups/restore/layer_reader.hpp"
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/disks/files/file_io.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/rollback.hpp"
 #include "tests/unit/base/temporary_directory.hpp"
@@ -35,7 +35,7 @@ disk_content content_of(const std::string& path) {
   disk_content out;
   for (auto at = next_data(fd.get(), 0); at < size; at = next_data(fd.get(), at + page)) {
     std::string bytes(std::min(page, size - at), '\0');
-    EXPECT_TRUE(disks::read_at(fd.get(), at, std::as_writable_bytes(std::span{bytes})));
+    EXPECT_TRUE(read_at(fd.get(), at, std::as_writable_bytes(std::span{bytes})));
     if (bytes.find_first_not_of('\0') != std::string::npos) out.emplace(at, std::move(bytes));
   }
   return out;

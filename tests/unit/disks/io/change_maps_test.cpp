@@ -8,8 +8,8 @@
 #include <random>
 #include <set>
 
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/clocks.hpp"
-#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/disks/pools/disk_move.hpp"

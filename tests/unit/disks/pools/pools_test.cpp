@@ -7,9 +7,9 @@
 
 #include "messages/domain/pools.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/directories.hpp"
-#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"

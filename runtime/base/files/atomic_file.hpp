@@ -16,7 +16,7 @@
 #include "messages/errc.hpp"
 #include "messages/unique_fd.hpp"
 
-namespace blixard::archive {
+namespace blixard {
 
 class atomic_file {
  public:
@@ -60,4 +60,4 @@ class atomic_file {
 void remove_abandoned(const std::string& directory,
                       const std::function<bool(const std::string& name)>& ours);
 
-}  // namespace blixard::archive
+}  // namespace blixard

@@ -1,4 +1,4 @@
-#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/files/atomic_file.hpp"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -9,17 +9,22 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 
-namespace blixard::archive {
+namespace blixard {
 namespace {
+
+/// Any other error is a problem with the path that the user has given.
+error blaming_the_path(error e) {
+  if (e.code != errc::disk_full && e.code != errc::not_found) e.code = errc::invalid_argument;
+  return e;
+}
 
 tl::unexpected<error> file_error(const char* what, const std::string& path) {
   const int why = errno;
-  auto out = system_error(std::string("cannot ") + what + " " + path, why);
-  // Any other error is a problem with the path that the user has given.
-  if (out.code != errc::disk_full && out.code != errc::not_found) out.code = errc::invalid_argument;
-  return tl::unexpected(std::move(out));
+  return tl::unexpected(
+      blaming_the_path(system_error(std::string("cannot ") + what + " " + path, why)));
 }
 
 }  // namespace
@@ -49,31 +54,18 @@ bool atomic_file::is_still_linked() const {
 }
 
 atomic_file::done atomic_file::write(std::uint64_t offset, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const auto n = ::pwrite(fd_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
-    if (n < 0 && errno != EINTR) return file_error("write", temporary_);
-    if (n <= 0) continue;
-    bytes.remove_prefix(static_cast<std::size_t>(n));
-    offset += static_cast<std::uint64_t>(n);
-  }
-  return {};
+  return write_at(fd_.get(), offset, bytes, "cannot write " + temporary_)
+      .map_error(blaming_the_path);
 }
 
 atomic_file::done atomic_file::end() {
-  return ::fsync(fd_.get()) == 0 ? done{} : done{file_error("write", temporary_)};
+  return sync_data(fd_.get(), "cannot write " + temporary_).map_error(blaming_the_path);
 }
 
 tl::expected<std::size_t, error> atomic_file::read(std::uint64_t offset,
                                                    std::span<char> into) const {
-  std::size_t got = 0;
-  while (got < into.size()) {
-    const auto n =
-        ::pread(fd_.get(), into.data() + got, into.size() - got, static_cast<off_t>(offset + got));
-    if (n < 0 && errno != EINTR) return file_error("read", temporary_);
-    if (n == 0) break;
-    if (n > 0) got += static_cast<std::size_t>(n);
-  }
-  return got;
+  return read_up_to(fd_.get(), offset, std::as_writable_bytes(into), "cannot read " + temporary_)
+      .map_error(blaming_the_path);
 }
 
 atomic_file::done atomic_file::rename_into_place() {
@@ -97,4 +89,4 @@ void remove_abandoned(const std::string& directory,
   }
 }
 
-}  // namespace blixard::archive
+}  // namespace blixard

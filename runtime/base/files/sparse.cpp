@@ -1,4 +1,4 @@
-#include "runtime/base/os/sparse.hpp"
+#include "runtime/base/files/sparse.hpp"
 
 #include <fcntl.h>
 #include <linux/fiemap.h>
@@ -12,6 +12,8 @@
 #include <vector>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard {
@@ -23,14 +25,7 @@ constexpr std::size_t hole_min_bytes = 64 * limits::KiB;
 constexpr std::array<char, hole_min_bytes> zero_block{};
 
 checked write_whole(int fd, std::uint64_t offset, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const auto n = ::pwrite(fd, bytes.data(), bytes.size(), static_cast<off_t>(offset));
-    if (n < 0 && errno != EINTR) return tl::unexpected(system_error("cannot write a file"));
-    if (n <= 0) continue;
-    bytes.remove_prefix(static_cast<std::size_t>(n));
-    offset += static_cast<std::uint64_t>(n);
-  }
-  return {};
+  return write_at(fd, offset, bytes, "cannot write a file");
 }
 
 /// Copies through a buffer. Used across file systems and if copy_file_range() is unsupported.
@@ -38,12 +33,10 @@ checked copy_range_buffered(int from, int to, file_extent what, const std::strin
   std::string buffer(sparse_chunk_bytes, '\0');
   for (auto at = what.begin; at < what.end;) {
     const auto length = std::min(sparse_chunk_bytes, what.end - at);
-    const auto n = ::pread(from, buffer.data(), length, static_cast<off_t>(at));
-    if (n < 0 && errno == EINTR) continue;
-    if (n <= 0)
-      return tl::unexpected(
-          system_error("cannot read the source of " + name, n == 0 ? EIO : errno));
-    const std::string_view got{buffer.data(), static_cast<std::size_t>(n)};
+    const std::span chunk{buffer.data(), length};
+    const auto failure = "cannot read the source of " + name;
+    if (auto ok = read_at(from, at, std::as_writable_bytes(chunk), failure); !ok) return ok;
+    const std::string_view got{chunk.data(), chunk.size()};
     if (auto written = write_sparse(to, at, got); !written) return written;
     at += got.size();
   }
@@ -51,6 +44,9 @@ checked copy_range_buffered(int from, int to, file_extent what, const std::strin
 }
 
 checked copy_range(int from, int to, file_extent what, const std::string& name) {
+  for (const int code :
+       {BLIXARD_FILE_FAULT("file.read", from), BLIXARD_FILE_FAULT("file.write", to)})
+    if (code != 0) return tl::unexpected(system_error("cannot copy to " + name, code));
   auto in = static_cast<off_t>(what.begin);
   auto out = in;
   while (static_cast<std::uint64_t>(in) < what.end) {
