@@ -292,6 +292,17 @@ bool nbd_server::is_valid(const nbd_request& r) const noexcept {
          (r.offset | r.length) % alignment_ == 0 && (!has_data || r.length <= request_max_bytes);
 }
 
+/// QEMU does not align a TRIM, which is only advice. Returns false if no whole block is left.
+bool nbd_server::round_inwards(nbd_request& trim) const noexcept {
+  if (trim.length == 0 || trim.offset > bytes_ || trim.length > bytes_ - trim.offset) return true;
+  const auto begin = (trim.offset + alignment_ - 1) / alignment_ * alignment_;
+  const auto end = (trim.offset + trim.length) / alignment_ * alignment_;
+  if (begin >= end) return false;
+  trim.offset = begin;
+  trim.length = static_cast<std::uint32_t>(end - begin);
+  return true;
+}
+
 void nbd_server::begin_write(nbd_request r) {
   r.data = {pool_.acquire(r.length + page_bytes), r.length};
   write_received_bytes_ = std::min<std::size_t>(end_ - begin_, r.length);
@@ -321,6 +332,8 @@ std::optional<nbd_request> nbd_server::next() {
       disconnected_ = true;
     } else if (what == command::write) {
       begin_write(std::move(r));
+    } else if (known == nbd_request::kind::trim && !round_inwards(r)) {
+      reply(r, 0);
     } else if (what == command::flush || (known && is_valid(r))) {
       return r;
     } else {

@@ -91,6 +91,7 @@ class nbd_server {
   void answer_export(std::uint32_t option);
   void answer_contexts(std::span<const std::byte> query);
   [[nodiscard]] bool is_valid(const nbd_request& r) const noexcept;
+  [[nodiscard]] bool round_inwards(nbd_request& trim) const noexcept;
   void begin_write(nbd_request r);
   void put(std::span<const std::byte> head, slice data = {});
   void disconnect() noexcept { socket_.reset(); }
