@@ -30,6 +30,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/utf8.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/net/io/socket.hpp"
 
 namespace blixard::apps {
@@ -285,6 +286,12 @@ or_error<void> host_setup::prepare() const {
   const bool is_new = ::access(data_dir.c_str(), F_OK) != 0;
   if (auto ok = make_writable(data_dir, "--data-dir"); !ok) return ok;
   if (is_new) ::chmod(data_dir.c_str(), 0750);
+  if (auto local = disks::check_local_directory(data_dir);
+      !local && ::access((data_dir + "/node.json").c_str(), F_OK) != 0) {
+    if (is_new) ::rmdir(data_dir.c_str());
+    local.error().hint = "choose a local directory with --data-dir";
+    return local;
+  }
   if (!has_service_ || ::access((data_dir + "/node.json").c_str(), F_OK) == 0) return {};
   const auto* user = ::getpwnam(service_user);  // NOLINT(concurrency-mt-unsafe): one thread
   if (user == nullptr)

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <netdb.h>
+#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <array>
@@ -17,6 +18,7 @@
 #include "runtime/consensus/storage/data_dir.hpp"
 #include "runtime/consensus/storage/error.hpp"
 #include "runtime/consensus/storage/file_system.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/net/io/address.hpp"
 #include "runtime/net/io/socket.hpp"
 
@@ -176,6 +178,7 @@ start_result<cluster_id> check_data(const node_config& config) {
     return check_error(exit_code::configuration, no_cluster_message(config));
   if (has_cluster)
     if (auto ok = check_witness(config); !ok) return tl::unexpected(ok.error());
+  if (auto ok = check_data_is_local(config); !ok) return tl::unexpected(ok.error());
   const auto test_file = existing_ancestor(config.data_dir) + "/.blixard-check";
   const auto written = write_file(test_file, std::string(written_bytes, '\n'), true);
   ::unlink((test_file + ".tmp").c_str());
@@ -187,6 +190,16 @@ start_result<cluster_id> check_data(const node_config& config) {
 }
 
 }  // namespace
+
+start_result<void> check_data_is_local(const node_config& config) {
+  const auto local = disks::check_local_directory(existing_ancestor(config.data_dir));
+  if (local || local.error().code != errc::unsupported) return {};
+  const auto why = "the data directory " + local.error().message;
+  if (::access((config.data_dir + "/node.json").c_str(), F_OK) != 0)
+    return check_error(exit_code::configuration, why + ": choose a local one with --data-dir");
+  spdlog::warn("{}: move it to a local file system", why);
+  return {};
+}
 
 start_result<void> check_start(const node_config& config) {
   // A node that signs its own certificate has none until it starts.

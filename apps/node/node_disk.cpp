@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "actors/frames.hpp"
+#include "apps/node/node_check.hpp"
 #include "messages/generation.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/entropy.hpp"
@@ -210,6 +211,7 @@ admission_ticket ticket_from(const pb::Answer& a, bool was_member) {
 }  // namespace
 
 start_result<node_disk> open_disk(const node_config& config) {
+  if (auto ok = check_data_is_local(config); !ok) return tl::unexpected(ok.error());
   auto files = std::make_unique<storage::posix_file_system>();
   auto opened = storage::store::open(*files, config.data_dir,
                                      {.owner = {config.id, cluster_id{}},

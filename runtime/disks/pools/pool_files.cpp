@@ -120,15 +120,6 @@ std::string root_name_of(const pool_address& pool) {
   return out.str();
 }
 
-pool_result check_local_directory(const std::string& directory) {
-  const auto system = file_system_of(directory);
-  if (!system) return tl::unexpected(system.error());
-  if (!system->is_network) return {};
-  return tl::unexpected(make_error(
-      errc::unsupported, directory + " is on a network file system (" + system->type +
-                             "), where a write could arrive after its VM has failed over"));
-}
-
 /// The node cleans up its own directories, and would delete a pool inside them.
 pool_result check_outside_of_node(const std::string& data_dir, const std::string& directory) {
   const auto resolved = [](const std::string& path) {
@@ -303,6 +294,15 @@ pool_result discard_disk(const std::string& data_dir, const std::string& disk) {
   if (const auto pool = pool_of_disk(data_dir, disk); !pool.empty() && is_reachable(link))
     if (auto moved = move_to_trash(pool_root(data_dir, pool), disk); !moved) return moved;
   return rename_entry(link, new_trash_path(data_dir));
+}
+
+pool_result check_local_directory(const std::string& directory) {
+  const auto system = file_system_of(directory);
+  if (!system) return tl::unexpected(system.error());
+  if (!system->is_network) return {};
+  return tl::unexpected(make_error(
+      errc::unsupported, directory + " is on a network file system (" + system->type +
+                             "), where a write could arrive after its VM has failed over"));
 }
 
 tl::expected<file_system, error> file_system_of(const std::string& directory) {

@@ -80,6 +80,8 @@ struct file_system {
   std::uint64_t total_bytes = 0;  // without the blocks that are reserved for root
 };
 [[nodiscard]] tl::expected<file_system, error> file_system_of(const std::string& directory);
+/// Errors: unsupported if the directory is on a network file system.
+[[nodiscard]] tl::expected<void, error> check_local_directory(const std::string& directory);
 /// Returns true if files in the directory can share blocks.
 [[nodiscard]] bool has_reflinks(const std::string& directory);
 
