@@ -8,6 +8,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/watchdog.hpp"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/images/chunk.hpp"
 #include "runtime/net/io/loop.hpp"
 #include "runtime/state/core/level.hpp"
@@ -17,6 +18,7 @@ namespace blixard::actors {
 namespace {
 
 constexpr std::uint64_t refresh_interval_ns = 1'000'000'000;
+constexpr std::uint64_t schedule_interval_ns = 30'000'000'000;
 constexpr std::uint32_t deadline_ms = 5000;
 /// Buffer classes for file chunks. The middle class fits the chunk size and parallelism that nodes
 /// use when they fetch a file; the others serve clients.
@@ -145,9 +147,23 @@ void image_manager::tick() {
   if (!due_proposals) return;
   refreshed_ns_ = now;
   store_.tick();
+  schedule_verification(now);
   if (!info_.registered.load(std::memory_order_acquire) || !was_answered) return;
   if (auto updates = store_.updates(); updates && throttle_.try_acquire(*updates, now))
     propose({std::make_shared<const pb::Command>(std::move(*updates)), nullptr});
+}
+
+void image_manager::schedule_verification(std::uint64_t now_ns) {
+  if (info_.witness || now_ns - scheduled_ns_ < schedule_interval_ns) return;
+  scheduled_ns_ = now_ns;
+  pb::Query q;
+  q.set_stale(true);
+  q.mutable_cluster_status();
+  proposed_[send_request(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
+    if (a.error() != 0) return;
+    store_.verify_due_files(std::chrono::seconds{a.status().settings().verify_every_seconds()},
+                            std::chrono::seconds{unix_time_ms() / 1000});
+  };
 }
 
 void image_manager::open_tasks() {

@@ -38,6 +38,7 @@ class image_manager final : public images_actor::base {
   void propose(const image_command& c);
   void on_answer(const local_answer& a);
   void tick();
+  void schedule_verification(std::uint64_t now_ns);
   void open_tasks();
   void report_tasks();
   void refresh_tasks();
@@ -55,6 +56,7 @@ class image_manager final : public images_actor::base {
   consensus::proposal_throttle throttle_;  // limits the actor's own periodic reports
 
   request_id page_request_;  // the pending page request; 0 if there is none
+  std::uint64_t scheduled_ns_ = 0;
   std::uint64_t refreshed_ns_ = 0;
   log_index refreshed_index_;  // applied index when the last refresh began
   /// Whether the node was registered when the last refresh began. If so, the state that was read is

@@ -76,6 +76,9 @@ class image_store {
     return jobs_.is_open_to(q, tenants);
   }
   [[nodiscard]] task_board& tasks() noexcept { return jobs_.board(); }
+  /// Checks each file once per `every`, each at its own moment. Call it regularly, with the time of
+  /// day. 0 means never.
+  void verify_due_files(std::chrono::seconds every, std::chrono::seconds unix_time);
   void set_level(std::uint32_t level) noexcept { jobs_.set_level(level); }
   /// Runs a job for this node itself, in the calling thread. Thread-safe.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
@@ -243,6 +246,7 @@ class image_store {
   std::set<std::string> damaged_;  // damaged files that were not fetched again yet
   // By hash:
   std::map<std::string, std::set<std::string>> pending_checks_;  // with the clones of each file
+  std::chrono::seconds verified_until_{0};                       // see verify_due_files()
   std::map<std::string, bool> was_intact_;  // at the last check or fetch by this process
   std::map<std::string, damage_report> damage_reports_;
   /// Checksums that the cluster does not have yet. Empty for a file that could not be read.

@@ -3,16 +3,19 @@
 // - A copy or a rollback follows a check. If that fails, it waits for another node's file.
 // - A reflink is made at once. The file is checked afterwards, and a failure is an event of the VM.
 // - A fetch is checked by the receiver. If that fails, it asks the sender to check its own file.
+// - Every file is checked as often as replicas are verified.
 //
 // A damaged file stays in place until an intact one has arrived, because it may be the last one. A
 // reflinked snapshot has no checksum at first, and its node computes one in the background.
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "messages/domain/file_ids.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/background.hpp"
+#include "runtime/base/text/hash_text.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/images/image_store.hpp"
 
@@ -120,6 +123,22 @@ void image_store::check_later(const std::string& hash, const std::string& clone)
   const std::scoped_lock lock{mutex_};
   auto& clones = pending_checks_[hash];
   if (!clone.empty()) clones.insert(clone);
+  changed_.notify_all();
+}
+
+/// The moment follows from the file and the node, so it needs no record and spreads the work. A
+/// file whose moment passes while the node is down waits for its next one.
+void image_store::verify_due_files(std::chrono::seconds every, std::chrono::seconds unix_time) {
+  const std::scoped_lock lock{mutex_};
+  const auto since = std::exchange(verified_until_, unix_time);
+  if (every.count() == 0 || since.count() == 0) return;
+  for (const auto& [hash, file] : known_files_) {
+    const auto seed = hash_text(hash + to_string(settings_.self)) >> 1;
+    const std::chrono::seconds offset{static_cast<std::int64_t>(seed) % every.count()};
+    if (!file.is_memory && !file.checksum.empty() &&
+        (since + offset) / every < (unix_time + offset) / every)
+      pending_checks_[hash];
+  }
   changed_.notify_all();
 }
 
