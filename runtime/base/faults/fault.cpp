@@ -10,6 +10,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <mutex>
 #include <optional>
 #include <stdexcept>
@@ -136,7 +137,12 @@ bool is_about(const rule& r, int fd) {
   if (r.path.empty()) return true;
   std::error_code unknown;
   const auto path = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), unknown);
-  return path.native().find(r.path) != std::string::npos;
+  auto part = r.path;
+  if (part.starts_with('<')) {
+    std::ifstream file{part.substr(1)};
+    if (!std::getline(file, part)) return false;
+  }
+  return path.native().find(part) != std::string::npos;
 }
 
 /// Counts a hit, and returns true if the rule fires for it.

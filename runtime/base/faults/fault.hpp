@@ -11,7 +11,8 @@
 // With "@nth", the rule fires once, the nth time the point is reached (counting from 1). With "%p",
 // it fires with a probability of p percent each time, using a seeded generator. Without a suffix,
 // it fires every time. `crash` calls _exit(137), so nothing is flushed. A rule for a
-// file's fault point (os/file_io.hpp) applies only to files whose path contains PATH.
+// file's fault point (os/file_io.hpp) applies only to files whose path contains PATH. With
+// "<FILE", that text is read from FILE each time, so a test can start and end the fault.
 #pragma once
 
 #include <cstddef>
