@@ -34,10 +34,12 @@ void idle_disks::on_task_done(const replication::idle_task& what, bool unfit) {
   changed_ = true;
 }
 
-std::optional<pb::Command> idle_disks::progress_report(
-    const replication::idle_task& what, const replication::idle_progress& progress) const {
+std::optional<pb::Command> idle_disks::progress_report(const replication::idle_task& what,
+                                                       const replication::idle_progress& progress) {
   const auto change = replicas_.report(what, progress);
-  if (!change || incarnation_ == 0 || nodes_->level < state::transfers_level) return {};
+  if (!change || incarnation_ == 0 || nodes_->level < state::transfers_level ||
+      (!change->failure().empty() && nodes_->level < state::damage_level))
+    return {};
   return command_for(*change);
 }
 
@@ -72,7 +74,9 @@ void idle_disks::plan() {
   // An older version would take a change of an idle VM for one from its guard.
   if (!changes_.empty() && nodes_->level < state::replica_repair_level)
     std::erase_if(changes_, [](const pb::CopiesChange& c) { return c.disk().empty(); });
-  is_copying_ = !next.tasks.empty() && next.tasks.back().to;
+  if (!changes_.empty() && nodes_->level < state::damage_level)
+    std::erase_if(changes_, [](const auto& c) { return c.what() == pb::CopiesChange::CHECKED; });
+  is_copying_ = !next.tasks.empty() && (next.tasks.back().to || next.tasks.back().verify != 0);
   if (info_.detached != nullptr) info_.detached->set(info_.cluster, std::move(next.tasks));
 }
 

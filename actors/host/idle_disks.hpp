@@ -24,7 +24,7 @@ class idle_disks {
   void on_task_done(const replication::idle_task& what, bool unfit);
   /// Returns the command that reports a task's progress, if there is one.
   [[nodiscard]] std::optional<pb::Command> progress_report(
-      const replication::idle_task& what, const replication::idle_progress& progress) const;
+      const replication::idle_task& what, const replication::idle_progress& progress);
   /// Called on every tick, so that thousands of simultaneous changes are handled in one batch.
   /// Returns the commands to propose, and keeps returning them until the state reflects them.
   [[nodiscard]] std::vector<pb::Command> tick(bool has_lease);

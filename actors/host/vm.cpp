@@ -226,6 +226,11 @@ void vm_manager::observe(const vm_observed& o) {
 /// state machine rejects one that is stale.
 void vm_manager::propose_replica_change(const replica_proposal& w) {
   if (local_lease_.incarnation() == 0 || !assigned_.contains(w.vm)) return;
+  const bool is_failure_report =
+      w.change.what == replication::change::progress && !w.change.failure.empty();
+  if ((is_failure_report || w.change.diskless) &&
+      info_.level.load(std::memory_order_relaxed) < state::damage_level)
+    return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   *c.mutable_copies_change() = replication::change_of(w.change, w.vm, info_.self);

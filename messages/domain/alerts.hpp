@@ -39,13 +39,14 @@ inline constexpr alert_kind vm_failed{"vm.failed", pb::SEVERITY_CRITICAL};
 inline constexpr alert_kind vm_pending{"vm.pending", pb::SEVERITY_CRITICAL};
 inline constexpr alert_kind vm_unhealthy{"vm.unhealthy", pb::SEVERITY_WARNING};
 inline constexpr alert_kind redundancy_lost{"disk.redundancy_lost", pb::SEVERITY_WARNING};
+inline constexpr alert_kind disk_damaged{"disk.damaged", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_failed{"backup.failed", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_late{"backup.late", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_test_failed{"backup.test_failed", pb::SEVERITY_WARNING};
 inline constexpr std::array all{
-    no_majority,     maintenance_failed, node_down,   node_disk_full,    certificate_expiring,
-    pool_filling,    pool_unavailable,   vm_failed,   vm_pending,        vm_unhealthy,
-    redundancy_lost, backup_failed,      backup_late, backup_test_failed};
+    no_majority,     maintenance_failed, node_down,     node_disk_full, certificate_expiring,
+    pool_filling,    pool_unavailable,   vm_failed,     vm_pending,     vm_unhealthy,
+    redundancy_lost, disk_damaged,       backup_failed, backup_late,    backup_test_failed};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

@@ -30,6 +30,12 @@ inline constexpr std::uint32_t idle_replicas_level = 3;
   return (has_ended || vm.phase() == pb::PHASE_PENDING) && can_copy_disks(vm);
 }
 
+/// Returns true if nothing but its replica ties the VM to its node.
+[[nodiscard]] inline bool can_leave_node(const pb::Vm& vm) noexcept {
+  return has_idle_disks(vm) && vm.phase() == pb::PHASE_STOPPED && !vm.has_suspension() &&
+         vm.move_to() == 0;
+}
+
 /// Returns true if the VM is stopped and cannot get a new replica until it starts.
 [[nodiscard]] inline bool must_start_to_replicate(const pb::Vm& vm, std::uint32_t level) noexcept {
   return vm.desired() == pb::DESIRED_STOPPED && can_be_replicated(vm) &&

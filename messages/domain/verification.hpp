@@ -4,16 +4,23 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard {
 
-/// Returns true if the VM's relay can compare the replicas, either now or as soon as the VM runs
-/// and another replica is in sync.
-[[nodiscard]] inline bool can_be_verified(const pb::Vm& vm) noexcept {
+/// From this feature level on, idle disks are verified, and checksums are stored.
+inline constexpr std::uint32_t stored_checksums_level = 4;
+
+/// Returns true if the replicas can be compared, either now or as soon as the VM has started or
+/// stopped and another replica is in sync.
+[[nodiscard]] inline bool can_be_verified(const pb::Vm& vm, std::uint32_t level) noexcept {
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
-  return is_wanted && can_be_replicated(vm) && vm.disks(0).copies_size() > 1;
+  const bool is_idle = level >= stored_checksums_level && vm.desired() == pb::DESIRED_STOPPED &&
+                       can_copy_disks(vm) &&
+                       std::ranges::none_of(vm.disks(), &pb::Disk::has_rollback);
+  return (is_wanted || is_idle) && can_be_replicated(vm) && vm.disks(0).copies_size() > 1;
 }
 
 [[nodiscard]] inline bool is_flawed(const pb::Verified::Copy& copy) noexcept {
@@ -67,22 +74,31 @@ namespace blixard {
   return found.copies_size() > 1 &&
          std::ranges::all_of(found.copies(), [&](const pb::Verified::Copy& c) {
            return (c.earlier_ms() == 0 || c.earlier_node() == found.node()) && c.differing() != 0 &&
-                  c.differing() == found.copies(0).differing() &&
+                  c.damaged() == 0 && c.differing() == found.copies(0).differing() &&
                   c.first_block() == found.copies(0).first_block();
          });
 }
 
-/// Returns true if the last verification could not read the node's replica, or found that it alone
-/// differs, and nothing has repaired it since.
+/// Returns true if the last verification could not read the node's replica, or found that it is
+/// damaged or that it alone differs, and nothing has repaired it since.
 [[nodiscard]] inline bool is_known_to_be_flawed(const pb::Vm& vm, std::uint64_t node) {
   const auto& found = vm.verified();
   if (!needs_attention(vm)) return false;
-  if (node == found.node()) return found.unreadable() != 0 || is_outvoted(found);
   const bool has_majority = !std::ranges::all_of(found.copies(), is_flawed);
-  return std::ranges::any_of(found.copies(), [&](const pb::Verified::Copy& c) {
-    return c.node() == node && !c.repaired() && is_flawed(c) &&
-           (c.unreadable() != 0 || has_majority);
-  });
+  const auto shows_flaw = [&](const pb::Verified::Copy& c) {
+    if (c.repaired()) return false;
+    if (node == (c.earlier_ms() != 0 ? c.earlier_node() : found.node())) return c.intact() != 0;
+    return c.node() == node && (c.unreadable() != 0 || c.damaged() != 0 ||
+                                (c.differing() > c.intact() && has_majority));
+  };
+  return std::ranges::any_of(found.copies(), shows_flaw) ||
+         (node == found.node() && (found.unreadable() != 0 || is_outvoted(found)));
+}
+
+[[nodiscard]] inline bool has_repaired_damage(const pb::Verified& found) noexcept {
+  return found.rewritten() != 0 || std::ranges::any_of(found.copies(), [](const auto& c) {
+           return c.repaired() && c.damaged() + c.intact() + c.unreadable() != 0;
+         });
 }
 
 }  // namespace blixard

@@ -57,6 +57,11 @@ using disk_replicas = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
   return c.state() == pb::Disk::COPY_IN_SYNC;
 }
 
+/// For a replica in a response: returns true if it is in sync, and not in an unavailable pool.
+[[nodiscard]] inline bool holds_the_data(const pb::Disk::Copy& c) noexcept {
+  return is_in_sync(c) && c.usability() != pb::Disk::POOL_UNAVAILABLE;
+}
+
 /// Returns null if the node has no replica.
 [[nodiscard]] inline const pb::Disk::Copy* replica_on(const disk_replicas& all,
                                                       node_id node) noexcept {

@@ -54,6 +54,14 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
     case reason::MADE_FROM_DAMAGE:
       return "its disk was made from an image or snapshot whose file on " + v.node(first) +
              " has turned out to be damaged: create the VM again";
+    case reason::DRIVE_FAILED:
+      return "its drive on " + v.node(first) + " has failed: " + why.said();
+    case reason::REPLICA_DAMAGED:
+      return "the replica on " + v.node(first) + " is damaged in " +
+             blocks_text(number_of(why, 1)) + "; a verification with --repair repairs it";
+    case reason::REPLICA_REPAIRED:
+      return "the replica on " + v.node(first) + " was damaged in " +
+             blocks_text(number_of(why, 1)) + ", and has been repaired; check its drive";
     case reason::TOLD_TO_VERIFY:
       return "told to verify its replicas" +
              (first == 0 ? "" : " and repair them from " + v.node(first));

@@ -88,6 +88,30 @@ enum class replication_bug : std::uint8_t {
   /// Differences are overwritten although no repair was requested.
   verify_repairs,
 
+  // --- Failing drives
+  /// A guest starts from a file that has lost its end.
+  shortened_starts,
+  /// The VM fails over before its guest has been killed.
+  fails_over_while_it_runs,
+  /// The VM fails over before a lagging replica has received all writes.
+  fails_over_while_late,
+  /// The guest gets the errors of its drive although another replica is in sync.
+  never_fails_over,
+  /// Writes are acknowledged without the local replica before the cluster has recorded that.
+  diskless_undecided,
+  /// The other replicas keep a lower basis than the one on the failed drive.
+  basis_on_dead_drive,
+  /// An unreadable range is rewritten from a replica that has missed writes to it.
+  repairs_from_stale,
+  /// A range is repaired while the guest writes.
+  repairs_while_it_runs,
+  /// A resynchronisation overwrites a reported difference without saving it.
+  differences_forgotten,
+  /// A replica in an unavailable pool counts as usable.
+  pool_ignored,
+  /// A replica whose resynchronisation keeps failing is never replaced.
+  failing_is_kept,
+
   // --- Cluster state
   /// A change is accepted regardless of the generation that it refers to.
   any_generation,

@@ -111,9 +111,16 @@ disk_row::replica shown_replica(const pb::Disk::Copy& c) {
                       : c.state() == pb::Disk::COPY_IN_SYNC ? "sync"
                       : c.state() == pb::Disk::COPY_OUT     ? "out"
                                                             : "resync";
+  const char* problem =
+      c.usability() == pb::Disk::POOL_UNAVAILABLE ? "pool unavailable"
+      : c.usability() == pb::Disk::DAMAGED        ? "damaged"
+      : c.usability() == pb::Disk::NODE_UNAVAILABLE && is_in_sync(c) && !c.removed()
+          ? "node down"
+          : c.failure().c_str();
   return {c.node(),         state,
           c.percent(),      c.since_ms(),
-          c.seconds_left(), c.has_move() ? std::optional{c.move()} : std::nullopt};
+          c.seconds_left(), c.has_move() ? std::optional{c.move()} : std::nullopt,
+          problem};
 }
 
 disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view vm) {
@@ -152,8 +159,11 @@ std::string replica_text(const disk_row::replica& c, const node_names& names) {
   if (c.move && c.state == "sync")
     return node + (c.move->problem().empty() ? " (still in " : " (move failed, in ") +
            shown_pool(c.move->from()) + ")";
-  if (c.state == "sync") return node;
+  if (c.state == "sync") return c.problem.empty() ? node : node + " (" + c.problem + ")";
   if (c.state == "removed") return node + " (node removed)";
+  if (!c.problem.empty())
+    return node + " (out of date since " + format_utc(c.since_ms) + ": " + printable(c.problem) +
+           ")";
   if (c.state == "out" && c.percent == 0 && c.seconds_left == 0)
     return node + " (out of date since " + format_utc(c.since_ms) + ")";
   return node + (c.state == "out" ? " (comparing, " : " (resyncing, ") + std::to_string(c.percent) +

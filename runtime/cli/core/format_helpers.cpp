@@ -82,6 +82,7 @@ json rejected_json(const google::protobuf::RepeatedPtrField<pb::NodeReason>& rej
 
 json replica_json(const disk_row::replica& c) {
   json out{{"node", c.node}, {"state", c.state}};
+  if (!c.problem.empty()) out["problem"] = c.problem;
   if (c.move)
     out["move"] = {{"from", shown_pool(c.move->from())},
                    {"percent", c.move->percent()},

@@ -222,7 +222,8 @@ void detached_disks::collect_sole_replicas(std::uint64_t node, name_list& unrepl
   if (!page_.ok()) return;
   for (const auto& d : page_.answer->disks().items()) {
     const auto& replicas = d.disk().copies();
-    if (std::ranges::count_if(replicas, is_in_sync) == 1 && is_in_sync_on(replicas, node_id{node}))
+    if (std::ranges::count_if(replicas, holds_the_data) <= 1 &&
+        is_in_sync_on(replicas, node_id{node}))
       (replicas.size() == 1 ? unreplicated : replicating).add("disk " + d.disk().name());
   }
 }

@@ -44,6 +44,7 @@ struct disk_row {
     std::int64_t since_ms = 0;  // when the replica entered this state; 0: at creation
     std::uint32_t seconds_left = 0;
     std::optional<pb::PoolMove> move = {};
+    std::string problem = {};  // why it cannot be used, or cannot be resynchronised
     [[nodiscard]] bool set_aside() const { return state == "set aside"; }
   };
   std::string id;

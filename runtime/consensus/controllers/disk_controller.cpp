@@ -35,8 +35,8 @@ slice disk_controller::command_for(const state::machine& m, const pb::NamedDisk&
     c.mutable_disk_attach()->set_vm(disk.waits_for());
     return to_slice(c);
   }
-  const auto wanted =
-      state::next_detached_replica_change(*inventory, disk, vm.get(), is_unavailable);
+  const auto wanted = state::next_detached_replica_change(*inventory, disk, vm.get(),
+                                                          {unix_ms, timeout_ms_, is_unavailable});
   if (!wanted) return {};
   *c.mutable_copy_place() = *wanted;
   return to_slice(c);

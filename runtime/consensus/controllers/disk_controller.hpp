@@ -29,7 +29,8 @@ class disk_controller {
 
   /// `timeout_ms` is how long a node may be unavailable before its replicas are replaced on other
   /// nodes.
-  explicit disk_controller(std::int64_t timeout_ms) : outages_(timeout_ms) {}
+  explicit disk_controller(std::int64_t timeout_ms)
+      : timeout_ms_(timeout_ms), outages_(timeout_ms) {}
 
   /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
@@ -39,6 +40,7 @@ class disk_controller {
   [[nodiscard]] slice command_for(const state::machine& m, const pb::NamedDisk& disk,
                                   std::int64_t unix_ms) const;
 
+  std::int64_t timeout_ms_;
   node_outages outages_;
   std::string scan_position_;  // the next tick continues after this key
   std::unordered_map<std::string, std::uint64_t> proposed_;  // time of the last proposal per disk

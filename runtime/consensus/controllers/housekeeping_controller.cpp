@@ -73,34 +73,45 @@ void housekeeping_controller::empty_trash(const state::machine& m, std::vector<p
   });
 }
 
+/// Also notes the nodes that are busy with the verification of this disk.
+bool housekeeping_controller::may_begin_verifying(const pb::Disk& disk,
+                                                  const pb::Verifying& running, bool is_due,
+                                                  std::int64_t unix_ms) {
+  const auto& copies = disk.copies();
+  const auto is_busy = [this](const auto& c) { return busy_.contains(node_id{c.node()}); };
+  const bool reads = running.id() != 0 && std::ranges::count_if(copies, is_in_sync) > 1 &&
+                     (running.begun() || unix_ms - running.since_ms() < start_timeout_ms);
+  // The first pass only finds out which nodes are busy.
+  const bool begins = pass_ != 0 && is_due && std::ranges::none_of(copies, is_busy);
+  if (reads || begins)
+    for (const auto& c : copies) busy_[node_id{c.node()}] = pass_;
+  return begins;
+}
+
 void housekeeping_controller::verify_replicas(const state::machine& m, std::int64_t unix_ms,
                                               std::vector<pb::Command>& out) {
   const auto every_seconds = m.verify_every_seconds();
   const auto level = m.inventory()->level;
-  const auto vms = m.vms_after(last_vm_, scan_batch_size);
-  const auto is_busy = [this](const pb::Disk::Copy& c) {
-    return busy_.contains(node_id{c.node()});
-  };
+  const auto vms = m.vms_after(last_vm_, last_disk_.empty() ? scan_batch_size : 0);
   for (const auto& vm : vms) {
-    if (!can_be_verified(*vm)) {
+    if (!can_be_verified(*vm, level)) {
       if (vm->has_verifying()) out.emplace_back().set_verify_due(vm->id());
       continue;
     }
-    const auto& copies = vm->disks(0).copies();
-    const auto& asked = vm->verifying();
-    const auto in_sync_count =
-        std::ranges::count_if(copies, [](const auto& c) { return is_in_sync(c); });
-    const bool reads = vm->has_verifying() && vm->node() != 0 && in_sync_count > 1 &&
-                       (asked.begun() || unix_ms - asked.since_ms() < start_timeout_ms);
-    // The first pass only finds out which nodes are busy.
-    const bool begins = pass_ != 0 && state::is_due_to_verify(*vm, every_seconds, unix_ms, level) &&
-                        std::ranges::none_of(copies, is_busy);
-    if (begins) out.emplace_back().set_verify_due(vm->id());
-    if (reads || begins)
-      for (const auto& c : copies) busy_[node_id{c.node()}] = pass_;
+    const bool waits_for_node = vm->node() == 0 && vm->desired() != pb::DESIRED_STOPPED;
+    const bool is_due = state::is_due_to_verify(*vm, every_seconds, unix_ms, level);
+    if (!waits_for_node && may_begin_verifying(vm->disks(0), vm->verifying(), is_due, unix_ms))
+      out.emplace_back().set_verify_due(vm->id());
   }
   last_vm_ = vms.size() < scan_batch_size ? vm_id{} : vm_id{vms.back()->id()};
   if (last_vm_) return;
+  const auto disks = m.disks_after(last_disk_, scan_batch_size);
+  for (const auto& disk : disks)
+    if (may_begin_verifying(disk->disk(), disk->verifying(),
+                            state::is_due_to_verify(*disk, every_seconds, unix_ms, level), unix_ms))
+      out.emplace_back().set_disk_verify_due(disk->key());
+  last_disk_ = disks.size() < scan_batch_size ? std::string{} : disks.back()->key();
+  if (!last_disk_.empty()) return;
   std::erase_if(busy_, [this](const auto& node) { return node.second < pass_; });
   ++pass_;
 }

@@ -26,7 +26,9 @@
 
 namespace blixard::pb {
 class Command;
-}
+class Disk;
+class Verifying;
+}  // namespace blixard::pb
 namespace blixard::state {
 class machine;
 }
@@ -54,6 +56,8 @@ class housekeeping_controller {
   void empty_trash(const state::machine& m, std::vector<pb::Command>& out);
   void verify_replicas(const state::machine& m, std::int64_t unix_ms,
                        std::vector<pb::Command>& out);
+  [[nodiscard]] bool may_begin_verifying(const pb::Disk& disk, const pb::Verifying& running,
+                                         bool is_due, std::int64_t unix_ms);
 
   std::uint64_t next_ns_ = 0;
   std::uint64_t next_timers_ns_ = 0;
@@ -61,6 +65,7 @@ class housekeeping_controller {
   std::map<std::string, trash_timer> timers_;  // by the key in the trash
   std::vector<std::string> expired_;           // the keys that the last scan step found to be due
   vm_id last_vm_;
+  std::string last_disk_;                            // set while a pass is at the detached disks
   std::uint64_t pass_ = 0;                           // number of completed passes over all VMs
   std::unordered_map<node_id, std::uint64_t> busy_;  // last pass in which each node was verifying
 };

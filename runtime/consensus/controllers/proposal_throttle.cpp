@@ -56,6 +56,7 @@ entry_subject subject_of(const pb::Command& c) {
   if (c.has_run_begin()) return about(c.run_begin().cover(), c.run_begin().node());
   if (c.has_run_end()) return about(c.run_end().id());
   if (c.has_verify_due()) return about(c.verify_due());
+  if (c.has_disk_verify_due()) return about(c.disk_verify_due());
   if (c.has_maintenance_update())
     return about(c.maintenance_update().step_index(), c.maintenance_update().waits().empty());
   if (c.has_vm_expire()) return about(c.vm_expire().vm());

@@ -21,8 +21,9 @@ constexpr std::uint64_t replica_retry_ns = 2'000'000'000;
 std::optional<pb::CopyPlace> replica_controller::change_for(const state::inventory& in,
                                                             const pb::Vm& vm,
                                                             std::int64_t unix_ms) const {
-  return state::replicas_wanted(in, vm, unix_ms, timeout_ms_,
-                                [this](node_id node) { return outages_.is_long_down(node); });
+  const auto is_long_down = [this](node_id node) { return outages_.is_long_down(node); };
+  return state::with_check_first(
+      in, vm, state::replicas_wanted(in, vm, {unix_ms, timeout_ms_, is_long_down}));
 }
 
 std::optional<pb::CopyPlace> replica_controller::relocation_for(const state::inventory& in,

@@ -148,7 +148,8 @@ change_file::change_file(std::string directory, std::uint64_t bytes)
   if (::access((directory_ + changes_name).c_str(), F_OK) == 0) doubt_ = load();
   if (map_.has_marks()) return;
   // If the files cannot be deleted, the next write to the data file invalidates them.
-  if (!doubt_.empty() || ::access(intents_path_.c_str(), F_OK) == 0) (void)discard();
+  if (!doubt_.empty() || ::access(intents_path_.c_str(), F_OK) == 0)
+    (void)discard_change_map(directory_);
   id_ = random_bits();
 }
 
@@ -187,11 +188,11 @@ std::string change_file::load() {
   return {};
 }
 
-tl::expected<void, error> change_file::discard() {
-  if (::unlink((directory_ + changes_name).c_str()) != 0 && errno != ENOENT)
-    return tl::unexpected(system_error("cannot delete " + directory_ + changes_name));
-  (void)::unlink(intents_path_.c_str());
-  return sync_path(directory_);
+tl::expected<void, error> discard_change_map(const std::string& directory) {
+  if (::unlink((directory + changes_name).c_str()) != 0 && errno != ENOENT)
+    return tl::unexpected(system_error("cannot delete " + directory + changes_name));
+  (void)::unlink((directory + intents_name).c_str());
+  return sync_path(directory);
 }
 
 // ---------------------------------------------------------------- writes
@@ -250,7 +251,7 @@ tl::expected<void, error> change_file::write_intents() {
 tl::expected<void, error> change_file::save_intents() {
   const std::scoped_lock saving{intents_mutex_};
   if (write_intents()) return {};
-  if (auto ok = discard(); !ok) return ok;
+  if (auto ok = discard_change_map(directory_); !ok) return ok;
   const std::scoped_lock lock{mutex_};
   has_failed_ = true;
   intents_.reset();
@@ -337,6 +338,11 @@ std::vector<mark_id> change_file::kept() const {
 std::optional<replication::range_set> change_file::changes_since_kept(mark_id mark) {
   const std::scoped_lock lock{mutex_};
   return has_failed_ ? std::nullopt : kept_.changes_since(mark);
+}
+
+bool change_file::is_unchanged_since(mark_id mark, std::uint64_t range) {
+  const auto changed = changes_since_kept(mark);
+  return changed && range < ranges_for(bytes_) && !changed->contains(range);
 }
 
 std::optional<bool> change_file::is_saved(mark_id mark) const {

@@ -41,6 +41,9 @@ namespace blixard::disks {
 [[nodiscard]] std::optional<replication::range_set> saved_changes_since(
     const std::string& directory, std::uint64_t bytes, mark_id mark, bool is_complete);
 
+/// Deletes the map, durably.
+[[nodiscard]] tl::expected<void, error> discard_change_map(const std::string& directory);
+
 /// Waits until no other reader of the replica in `directory` uses its change map. A reader, unlike
 /// the writer, does not have the replica to itself.
 [[nodiscard]] unique_fd lock_change_map(const std::string& directory);
@@ -81,12 +84,13 @@ class change_file {
   void keep(mark_id mark, mark_id spared, kept_marks::encoded_ranges changed = {});
   [[nodiscard]] std::vector<mark_id> kept() const;
   [[nodiscard]] std::optional<replication::range_set> changes_since_kept(mark_id mark);
+  /// Returns true if the mark is kept, and the range has not been written since.
+  [[nodiscard]] bool is_unchanged_since(mark_id mark, std::uint64_t range);
   /// Returns whether a checkpoint has saved the kept mark, or nothing if the mark is not kept.
   [[nodiscard]] std::optional<bool> is_saved(mark_id mark) const;
 
  private:
   [[nodiscard]] std::string load();
-  [[nodiscard]] tl::expected<void, error> discard();
   [[nodiscard]] tl::expected<void, error> write_intents();
 
   const std::string directory_;

@@ -18,6 +18,8 @@ namespace {
 /// Before version 2.3, ZFS accepts O_DIRECT and ignores it. Since then, it is slow unless requests
 /// are whole records.
 constexpr long zfs_magic = 0x2FC12FC1;
+/// A guest may change a page while it is written, and btrfs then stores a wrong checksum.
+constexpr long btrfs_magic = 0x9123683E;
 
 /// Returns the alignment that direct I/O needs, or 0 if it should not be used.
 std::uint32_t direct_alignment_of(int fd) {
@@ -40,10 +42,12 @@ std::uint32_t enable_direct_io(int fd, std::uint64_t bytes) {
 
 }  // namespace
 
-bool has_direct_io(const std::string& path) {
+bool suits_direct_io_by_qemu(const std::string& path) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)};
   struct stat status {};
-  return fd && ::fstat(fd.get(), &status) == 0 &&
+  struct statfs system {};
+  return fd && ::fstat(fd.get(), &status) == 0 && ::fstatfs(fd.get(), &system) == 0 &&
+         system.f_type != btrfs_magic &&
          enable_direct_io(fd.get(), static_cast<std::uint64_t>(status.st_size)) != 0;
 }
 

@@ -29,8 +29,9 @@ struct direct_file {
 /// multiple of the alignment. Errors: as for system_error.
 [[nodiscard]] tl::expected<direct_file, error> open_direct(const std::string& path);
 
-/// Returns true if open_direct() would bypass the page cache for this file.
-[[nodiscard]] bool has_direct_io(const std::string& path);
+/// Returns true if QEMU may bypass the page cache for this file. Unlike the relay, it writes
+/// straight from the guest's memory.
+[[nodiscard]] bool suits_direct_io_by_qemu(const std::string& path);
 
 /// The part of a buffer that is aligned for direct I/O.
 class aligned_buffer {

@@ -5,8 +5,9 @@
 // These files belong to a change map (change_file.hpp), whose intents cover the changes that are
 // not saved yet. A checkpoint therefore updates or deletes each file before it clears any intent.
 //
-// The marks of one backup repository form a series, and so do those of all snapshots. A new mark
-// displaces old ones of its own series, so frequent snapshots never cost a backup its mark.
+// The marks of one backup repository form a series, and so do those of all snapshots and those of
+// verifications. A new mark displaces old ones of its own series, so frequent snapshots never cost
+// a backup its mark.
 #pragma once
 
 #include <cstddef>
@@ -27,7 +28,7 @@ using replication::mark_id;
 inline constexpr std::size_t snapshot_marks_max = 4;
 /// The mark of the last good backup, and that of the latest attempt.
 inline constexpr std::size_t repository_marks_max = 2;
-inline constexpr std::size_t kept_marks_max = 12;
+inline constexpr std::size_t kept_marks_max = 14;
 
 /// Returns a random mark for a backup in `repository`, or for a snapshot if that is empty.
 [[nodiscard]] mark_id new_kept_mark(std::string_view repository);

@@ -13,6 +13,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/rollback.hpp"
+#include "runtime/disks/files/stamp.hpp"
 
 namespace blixard::disks {
 namespace {
@@ -54,6 +55,38 @@ tl::expected<std::string, error> owner_in(const std::string& directory) {
   return text;
 }
 
+tl::expected<void, error> grow_data_file(const std::string& directory, std::uint64_t bytes) {
+  const std::string path = directory + "/data";
+  const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
+  if (!fd) return tl::unexpected(system_error("cannot create " + path));
+  if (::lseek(fd.get(), 0, SEEK_END) >= static_cast<off_t>(bytes)) return {};
+  if (const auto mark = read_stamp(directory);
+      mark.status == replication::stamp::condition::shortened) {
+    if (auto ok = discard_change_map(directory); !ok) return ok;
+    if (auto ok = write_stamp(directory, mark); !ok) return ok;
+  }
+  if (::ftruncate(fd.get(), static_cast<off_t>(bytes)) != 0)
+    return tl::unexpected(system_error("cannot resize " + path));
+  return sync_data(fd.get(), "cannot resize " + path);  // the next stamp has the new size
+}
+
+tl::expected<void, error> check_data_file(const std::string& directory, int fd,
+                                          std::uint64_t bytes) {
+  const std::string path = directory + "/data";
+  struct stat open {};
+  struct stat named {};
+  if (::fstat(fd, &open) != 0 || ::stat(path.c_str(), &named) != 0) {
+    // A pool that was lazily unmounted still holds the file.
+    if (errno == ENOENT && open.st_nlink != 0 && ::access(directory.c_str(), F_OK) != 0) return {};
+    return tl::unexpected(system_error("cannot find " + path));
+  }
+  if (open.st_ino != named.st_ino || open.st_dev != named.st_dev)
+    return tl::unexpected(make_error(errc::internal, path + " was replaced while it was in use"));
+  if (static_cast<std::uint64_t>(open.st_size) < bytes)
+    return tl::unexpected(make_error(errc::internal, path + " has lost its end"));
+  return {};
+}
+
 tl::expected<replica_file, error> replica_file::open(const std::string& data_dir,
                                                      const std::string& uuid, std::uint64_t bytes,
                                                      std::string_view owner) {
@@ -74,13 +107,9 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
 
   const std::string path = f.directory_ + "/data";
   const bool is_new = ::access(path.c_str(), F_OK) != 0;
-  f.data_ = unique_fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
-  struct stat info {};
-  if (!f.data_ || ::fstat(f.data_.get(), &info) != 0)
-    return tl::unexpected(system_error("cannot open " + path));
-  if (static_cast<std::uint64_t>(info.st_size) < bytes &&
-      (::ftruncate(f.data_.get(), static_cast<off_t>(bytes)) != 0 || ::fsync(f.data_.get()) != 0))
-    return tl::unexpected(system_error("cannot resize " + path));
+  if (auto ok = grow_data_file(f.directory_, bytes); !ok) return tl::unexpected(ok.error());
+  f.data_ = unique_fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
+  if (!f.data_) return tl::unexpected(system_error("cannot open " + path));
   if (auto ok = drop_cache(f.data_.get(), path); !ok) return tl::unexpected(ok.error());
   if (is_new)
     for (const auto& directory : {f.directory_, data_dir + "/disks", data_dir})
@@ -117,6 +146,8 @@ tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64
 }
 
 tl::expected<void, error> replica_file::sync() const {
+  if (auto ok = check_data_file(directory_, data_.get(), bytes_); !ok)
+    return completed(std::move(ok));
   if (auto ok = sync_data(data_.get(), "cannot sync the replica"); !ok)
     return completed(std::move(ok));
   return {};

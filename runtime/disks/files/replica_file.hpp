@@ -34,6 +34,14 @@ namespace blixard::disks {
 /// Returns the contents of vm.json in `directory`, or an empty string if the file is missing.
 [[nodiscard]] tl::expected<std::string, error> owner_in(const std::string& directory);
 
+/// Creates the data file in `directory`, or grows it to at least `bytes`. If it has lost its end,
+/// the stamp records that first.
+[[nodiscard]] tl::expected<void, error> grow_data_file(const std::string& directory,
+                                                       std::uint64_t bytes);
+/// Fails if the open file `fd` is no longer the data file in `directory`, or has less than `bytes`.
+[[nodiscard]] tl::expected<void, error> check_data_file(const std::string& directory, int fd,
+                                                        std::uint64_t bytes);
+
 class replica_file {
  public:
   replica_file() = default;  // refers to no file

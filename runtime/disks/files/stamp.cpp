@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <filesystem>
 #include <nlohmann/json.hpp>
 
 #include "messages/unique_fd.hpp"
@@ -25,6 +27,12 @@ storage::file_identity identity_in(const std::string& directory) {
   return data ? storage::identity_of(data.get()) : storage::file_identity{};
 }
 
+std::uint64_t data_size_in(const std::string& directory) {
+  std::error_code missing;
+  const auto bytes = std::filesystem::file_size(directory + "/data", missing);
+  return missing ? 0 : bytes;
+}
+
 std::string disk_of(const std::string& directory) {
   return directory.substr(directory.rfind('/') + 1);
 }
@@ -43,10 +51,14 @@ replication::stamp read_stamp(const std::string& directory) {
     if (j.at("disk") != disk_of(directory) || ::access((directory + "/data").c_str(), F_OK) != 0)
       return {};
     const bool is_original = !storage::differ(written_for, identity_in(directory));
+    // Stamps of earlier releases have no size.
+    const bool is_shortened =
+        j.value("shortened", false) || data_size_in(directory) < j.value("bytes", std::uint64_t{0});
     return {j.at("generation").get<std::uint64_t>(),
-            !j.at("whole").get<bool>() ? condition::inconsistent
-            : is_original              ? condition::complete
-                                       : condition::restored,
+            is_shortened                 ? condition::shortened
+            : !j.at("whole").get<bool>() ? condition::inconsistent
+            : is_original                ? condition::complete
+                                         : condition::restored,
             j.value("basis", std::uint64_t{0})};
   } catch (const json::exception&) {
     return {};
@@ -69,18 +81,18 @@ std::uint64_t encode_stamp_state(const replication::stamp& s) noexcept {
 
 replication::stamp stamp_of(std::uint64_t generation, std::uint64_t state_bits) noexcept {
   const auto what = state_bits & ((1U << condition_bits) - 1);
-  for (const auto status : {condition::complete, condition::inconsistent, condition::restored})
+  for (const auto status :
+       {condition::complete, condition::inconsistent, condition::restored, condition::shortened})
     if (what == static_cast<std::uint64_t>(status))
       return {generation, status, state_bits >> condition_bits};
   return {};
 }
 
 replication::stamp common(const replication::stamp& a, const replication::stamp& b) noexcept {
-  if (a.status == condition::none || b.status == condition::none) return {};
-  const auto worst = a.status == condition::inconsistent || b.status == condition::inconsistent
-                         ? condition::inconsistent
-                     : a.status == condition::complete ? b.status
-                                                       : a.status;
+  constexpr std::array worst_first{condition::shortened, condition::none, condition::inconsistent,
+                                   condition::restored, condition::complete};
+  const auto worst = *std::ranges::find_first_of(worst_first, std::array{a.status, b.status});
+  if (worst == condition::none) return {};
   return {std::min(a.generation, b.generation), worst, std::min(a.basis, b.basis)};
 }
 
@@ -97,6 +109,8 @@ tl::expected<void, error> write_stamp(const std::string& directory, const replic
   const json j{{"disk", disk_of(directory)},
                {"generation", s.generation},
                {"whole", s.status == condition::complete},
+               {"shortened", s.status == condition::shortened},
+               {"bytes", data_size_in(directory)},
                {"born", file.born_ns},
                {"number", file.number},
                {"volume", file.volume},

@@ -4,6 +4,9 @@
 // The file also names the disk and the data file that it was written for (storage::file_identity).
 // If the data file was restored from a backup, its identity differs. The stamp then only shows how
 // old the file is, and does not prove that it is in sync.
+//
+// It records the size too, so that a file that has lost its end is not taken for one that must
+// grow.
 #pragma once
 
 #include <span>

@@ -21,13 +21,29 @@ checksum checksum_of(std::span<const std::byte> bytes) {
   return out;
 }
 
+constexpr std::array<std::byte, range_bytes> zero_range{};
+
 }  // namespace
+
+replication::block_sum shortened(const checksum& sum) noexcept {
+  replication::block_sum out = 0;
+  std::memcpy(&out, sum.data(), sizeof out);
+  return out | 1;
+}
+
+replication::block_sum block_sum_of(std::span<const std::byte> range) {
+  return shortened(checksum_of(range));
+}
+
+replication::block_sum block_sum_of_hole() {
+  static const auto sum = block_sum_of(zero_range);
+  return sum;
+}
 
 tl::expected<void, error> checksums_of(int fd, std::uint64_t offset, std::uint64_t length,
                                        std::span<checksum> out, std::span<std::byte> scratch) {
   CHECK_GE(scratch.size(), range_bytes);
   CHECK_EQ(out.size(), ranges_in(length));
-  static const std::array<std::byte, range_bytes> zero_range{};
   static const checksum hole_checksum = checksum_of(zero_range);
   std::uint64_t data = next_data(fd, offset);
   for (auto& sum : out) {

@@ -12,10 +12,17 @@
 #include "messages/errc.hpp"
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/disks/io/wire.hpp"
+#include "runtime/disks/replication/decision.hpp"
 
 namespace blixard::disks {
 
 using checksum = std::array<std::byte, checksum_bytes>;
+
+/// Returns the short form of a checksum, which is stored and replicated.
+[[nodiscard]] replication::block_sum shortened(const checksum& sum) noexcept;
+[[nodiscard]] replication::block_sum block_sum_of(std::span<const std::byte> range);
+/// Returns the short checksum of a whole range of zeroes.
+[[nodiscard]] replication::block_sum block_sum_of_hole();
 
 /// Computes one checksum for each range in the `length` bytes at `offset`. `offset` must be at the
 /// start of a range; the last range may be shorter. Holes count as zeroes and are not read.

@@ -1,13 +1,11 @@
 #include "runtime/disks/io/detached_replicator.hpp"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <optional>
 #include <utility>
 
@@ -20,7 +18,8 @@
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
-#include "runtime/disks/io/link.hpp"
+#include "runtime/disks/io/idle_link.hpp"
+#include "runtime/disks/io/idle_verifier.hpp"
 #include "runtime/disks/io/mark_transfer.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
@@ -29,8 +28,6 @@ namespace blixard::disks {
 namespace {
 
 constexpr std::uint64_t batch_bytes = 64 * range_bytes;  // compared per request
-constexpr std::uint64_t silence_ms = 15'000;
-constexpr int poll_interval_ms = 200;  // how often to check for cancellation
 
 std::uint64_t data_bytes_in(int fd, file_extent part) {
   std::uint64_t out = 0;
@@ -45,62 +42,52 @@ std::uint64_t data_bytes_in(int fd, file_extent part) {
 /// Copies one local disk to a replica on another node, over a single connection.
 class copier {
  public:
-  struct controls {
-    const std::atomic<bool>& cancelled;
-    const std::atomic<std::uint64_t>& bandwidth;
-    std::function<void(const replication::idle_progress&)> progress;
-  };
-  copier(const writer_info& who, std::string directory, controls c)
-      : directory_(std::move(directory)), controls_(std::move(c)), to_(who, scratch_) {
-    if (who.tls) scratch_.make();
-  }
+  copier(const idle_disk& disk, const detached_replicator::task& t,
+         const std::atomic<std::uint64_t>& bandwidth)
+      : disk_(disk), task_(t), bandwidth_(bandwidth), to_(disk.who, disk.cancelled) {}
 
   /// `mark` is the stamp of the local replica.
-  tl::expected<void, error> run(const detached_replicator::task& t, const unique_fd& data,
-                                std::uint64_t bytes, replication::stamp mark) {
-    if (auto ok = to_.dial(t.to, t.address, t.generation); !ok) return ok;
-    if (auto ok = until([this] { return to_.now() == link::state::ready; }); !ok) return ok;
-    if (auto ok = stamp({t.generation + 1, replication::stamp::condition::inconsistent}); !ok)
-      return ok;
-    const auto parts = parts_that_may_differ(bytes);
-    if (!parts) return tl::unexpected(parts.error());
-    if (auto ok = copy_parts(data.get(), *parts); !ok) return ok;
-    if (to_.has_change_maps())
-      send_kept_marks(*load_change_map(bytes), 0,
-                      [this](const message& m, slice body) { send(m, std::move(body)); });
-    if (mark.status !=
-        replication::stamp::condition::complete) {  // the disk has never been stamped
-      mark = {.generation = t.generation, .status = replication::stamp::condition::complete};
-      if (auto ok = write_stamp(directory_, mark); !ok) return ok;
-    }
-    return stamp(mark);
+  tl::expected<void, error> run(replication::stamp mark) {
+    auto done = copy(mark);
+    if (!done && to_.has_failed() && !disk_.cancelled)
+      disk_.progress({.failure = printable(done.error().message)});
+    return done;
   }
 
  private:
   using extents = std::vector<file_extent>;
+  using condition = replication::stamp::condition;
 
-  [[nodiscard]] std::unique_ptr<change_file> load_change_map(std::uint64_t bytes) const {
-    const auto lock = lock_change_map(directory_);
-    return std::make_unique<change_file>(directory_, bytes);
+  tl::expected<void, error> copy(replication::stamp mark) {
+    if (auto ok = to_.open(task_.to, task_.address, task_.generation); !ok) return ok;
+    if (auto ok = stamp({task_.generation + 1, condition::inconsistent}); !ok) return ok;
+    const auto parts = parts_that_may_differ();
+    if (!parts) return tl::unexpected(parts.error());
+    if (auto ok = copy_parts(disk_.fd, *parts); !ok) return ok;
+    if (to_.connection().has_change_maps())
+      send_kept_marks(*load_change_map(), 0,
+                      [this](const message& m, slice body) { to_.send(m, std::move(body)); });
+    if (mark.status != condition::complete) {  // the disk has never been stamped
+      mark = {.generation = task_.generation, .status = condition::complete};
+      if (auto ok = write_stamp(disk_.directory, mark); !ok) return ok;
+    }
+    return stamp(mark);
   }
 
-  /// Returns the changes on both sides since their newest common mark, or else the whole disk.
-  tl::expected<extents, error> parts_that_may_differ(std::uint64_t bytes) {
-    const extents whole{{0, bytes}};
-    if (!to_.has_change_maps() || ranges_in(bytes) > UINT32_MAX) return whole;
-    const auto local = load_change_map(bytes);
-    const auto marks = local->marks();
-    discarded_map_ = local->doubt();
-    if (marks.empty()) return whole;
-    send({.what = verb::changes}, slice::copy_of(std::as_bytes(std::span{marks})));
-    if (auto ok = await_replies(); !ok) return tl::unexpected(ok.error());
-    if (common_mark_ == 0) discarded_map_ = printable(remote_changes_.text());
-    const auto here = local->changes_since(common_mark_);
-    const auto there = runs_in(words_in(remote_changes_.bytes()), ranges_in(bytes));
-    if (!here || !there) return whole;
+  [[nodiscard]] std::uint64_t bytes() const noexcept { return disk_.who.disks.front().bytes; }
+  [[nodiscard]] std::unique_ptr<change_file> load_change_map() const {
+    const auto lock = lock_change_map(disk_.directory);
+    return std::make_unique<change_file>(disk_.directory, bytes());
+  }
+
+  tl::expected<extents, error> parts_that_may_differ() {
+    const auto changed = to_.changes_since_common_mark(*load_change_map(), bytes());
+    if (!changed) return tl::unexpected(changed.error());
+    discarded_map_ = changed->discarded_map;
+    if (!changed->runs) return extents{{0, bytes()}};
     extents out;
-    for (const auto& run : replication::merged(*here, *there))
-      out.push_back({run.first * range_bytes, std::min(run.end() * range_bytes, bytes)});
+    for (const auto& run : *changed->runs)
+      out.push_back({run.first * range_bytes, std::min(run.end() * range_bytes, bytes())});
     return out;
   }
 
@@ -109,14 +96,14 @@ class copier {
     std::uint64_t left = 0;
     for (const auto& part : parts) left += data_bytes_in(fd, part);
     replication::progress_meter meter{left, monotonic_ms()};
-    if (!discarded_map_.empty()) controls_.progress({.discarded_map = discarded_map_});
+    if (!discarded_map_.empty()) disk_.progress({.discarded_map = discarded_map_});
     for (const auto& part : parts)
       for (auto at = part.begin; at < part.end;) {
         const file_extent batch{at, std::min(at + batch_bytes, part.end)};
         if (auto ok = copy_batch(fd, at, batch.end - at); !ok) return ok;
         left -= std::min(left, data_bytes_in(fd, batch));
         if (meter.update(left, monotonic_ms()))
-          controls_.progress({meter.percent(), meter.seconds_left(), discarded_map_});
+          disk_.progress({meter.percent(), meter.seconds_left(), discarded_map_});
         const auto next = std::min(next_data(fd, batch.end), remote_next_data_);
         at = std::max(batch.end, next / range_bytes * range_bytes);  // skip common holes
       }
@@ -130,96 +117,61 @@ class copier {
       const auto now_ms = std::min(monotonic_ms(), pacer_.next_ms());
       std::this_thread::sleep_for(std::chrono::milliseconds{pacer_.next_ms() - now_ms});
     }
-    pacer_.sent(bytes, controls_.bandwidth, monotonic_ms());
+    pacer_.sent(bytes, bandwidth_, monotonic_ms());
     return {};
   }
 
-  /// Sends queued requests and processes replies until `is_done` returns true.
-  template <class F>
-  tl::expected<void, error> until(F&& is_done) {
-    for (auto last_activity_ms = monotonic_ms(); !is_done();) {
-      if (controls_.cancelled)
-        return tl::unexpected(make_error(errc::cancelled, "the task was cancelled"));
-      if (monotonic_ms() - last_activity_ms > silence_ms)
-        return tl::unexpected(make_error(errc::timeout, "it does not answer"));
-      if (to_.wants_flush())
-        if (auto ok = to_.flush(); !ok) return ok;
-      pollfd one{to_.fd(), to_.events(), 0};
-      if (::poll(&one, 1, poll_interval_ms) <= 0) continue;
-      if (auto ok = to_.turn(); !ok) return ok;
-      last_activity_ms = monotonic_ms();
-      if (auto ok = read_replies(); !ok) return ok;
-    }
-    return {};
-  }
-
-  tl::expected<void, error> read_replies() {
-    while (to_.now() == link::state::ready) {
-      const auto next = to_.next();
-      if (!next) return tl::unexpected(next.error());
-      if (!*next) break;
-      const auto& [head, body] = **next;
-      if (head.what == verb::alive) continue;
-      if (head.result != errc::ok)
-        return tl::unexpected(make_error(
-            head.result, std::string{reinterpret_cast<const char*>(body.data()), body.size()}));
-      if (head.what == verb::checksums && body.size() == remote_sums_.size() * checksum_bytes)
-        std::memcpy(remote_sums_.data(), body.data(), body.size());
-      if (head.what == verb::checksums) remote_next_data_ = head.offset;
-      if (head.what == verb::changes) {
-        common_mark_ = head.offset;
-        remote_changes_ = slice::copy_of(body);
-      }
-      --outstanding_;
-    }
-    return {};
-  }
-
-  void send(const message& m, slice body = {}) {
-    ++outstanding_;
-    to_.send(m, std::move(body));
-  }
   tl::expected<void, error> await_replies() {
-    return until([this] { return outstanding_ == 0; });
+    return to_.await_replies().map([](const auto&) {});
   }
 
   tl::expected<void, error> stamp(const replication::stamp& mark) {
-    send({.what = verb::stamp, .offset = mark.generation, .length = encode_stamp_state(mark)});
+    to_.send({.what = verb::stamp, .offset = mark.generation, .length = encode_stamp_state(mark)});
     return await_replies();
   }
 
   tl::expected<void, error> copy_batch(int fd, std::uint64_t at, std::uint64_t length) {
     std::vector<checksum> here(ranges_in(length));
-    remote_sums_.assign(here.size(), {});
-    send({.what = verb::checksums, .offset = at, .length = length});
+    std::vector<checksum> there(here.size());
+    to_.send({.what = verb::checksums, .offset = at, .length = length});
     if (auto ok = checksums_of(fd, at, length, here, range_); !ok) return ok;
-    if (auto ok = await_replies(); !ok) return ok;
+    const auto next = to_.await_checksums(there);
+    // What the target cannot read counts as different.
+    if (!next && next.error().code != errc::internal) return tl::unexpected(next.error());
+    remote_next_data_ = next.value_or(0);
     for (std::size_t i = 0; i < here.size(); ++i) {
-      if (here[i] == remote_sums_[i]) continue;
+      if (here[i] == there[i]) continue;
       const auto from = at + i * range_bytes;
+      const auto how = replication::treatment_of(task_, from / range_bytes, shortened(here[i]),
+                                                 shortened(there[i]));
+      if (how == replication::treatment::leave) continue;
       const auto size = std::min<std::uint64_t>(range_bytes, at + length - from);
-      if (next_data(fd, from) >= from + size) {
-        send({.what = verb::zeroes, .offset = from, .length = size});
-        continue;
-      }
-      if (auto ok = pace(size); !ok) return ok;
-      auto bytes = buffer::make(size);
-      if (auto ok = read_at(fd, from, {bytes->data(), size}); !ok) return ok;
-      const auto* begin = bytes->data();
-      send({.what = verb::write, .offset = from}, slice{std::move(bytes), begin, size});
+      if (auto ok = copy_range(from, size, how == replication::treatment::save); !ok) return ok;
     }
     return await_replies();
   }
 
-  const std::string directory_;
-  const controls controls_;
-  net::tls_scratch scratch_;
-  link to_;
-  std::size_t outstanding_ = 0;
-  std::vector<checksum> remote_sums_;
-  std::uint64_t remote_next_data_ = 0;    // from the last checksums reply
-  replication::mark_id common_mark_ = 0;  // this and the next: from the changes reply
-  slice remote_changes_;
+  tl::expected<void, error> copy_range(std::uint64_t from, std::uint64_t size, bool saves) {
+    if (!saves && next_data(disk_.fd, from) >= from + size) {
+      to_.send({.what = verb::zeroes, .offset = from, .length = size});
+      return {};
+    }
+    if (auto ok = pace(size); !ok) return ok;
+    auto bytes = buffer::make(size);
+    if (auto ok = read_at(disk_.fd, from, {bytes->data(), size}); !ok) return ok;
+    const auto* begin = bytes->data();
+    to_.send({.what = saves ? verb::repair : verb::write,
+              .offset = from,
+              .length = saves ? replication::any_content : 0},
+             slice{std::move(bytes), begin, size});
+    return {};
+  }
+
+  const idle_disk& disk_;
+  const detached_replicator::task& task_;
+  const std::atomic<std::uint64_t>& bandwidth_;
+  idle_link to_;
+  std::uint64_t remote_next_data_ = 0;  // from the last checksums reply
   std::string discarded_map_;
   replication::pacer pacer_;
   std::vector<std::byte> range_ = std::vector<std::byte>(range_bytes);
@@ -332,12 +284,14 @@ tl::expected<void, error> detached_replicator::replicate(const task& t) {
   struct stat info {};
   if (!data || ::fstat(data.get(), &info) != 0)
     return tl::unexpected(system_error("cannot open " + path));
-  const auto held = t.to ? take_read_lock(directory + "/lock") : tl::expected<unique_fd, error>{};
+  const bool only_checks = !t.to && t.verify == 0;
+  const auto held =
+      !only_checks ? take_read_lock(directory + "/lock") : tl::expected<unique_fd, error>{};
   if (!held) return tl::unexpected(held.error());
   const auto mark = read_stamp(directory);
   if (const auto* why = replication::why_unusable_as_source(mark, t.stamp); why != nullptr)
     return report_unusable(t, why);
-  if (!t.to) return {};
+  if (only_checks) return {};
   const auto owner = owner_in(directory);
   if (!owner) return tl::unexpected(owner.error());
   const auto bytes = static_cast<std::uint64_t>(info.st_size);
@@ -353,7 +307,9 @@ tl::expected<void, error> detached_replicator::replicate(const task& t) {
   const auto progress = [&](const replication::idle_progress& now) {
     if (settings_.progress) settings_.progress(t, now);
   };
-  return copier{who, directory, {cancelled_, bandwidth_, progress}}.run(t, data, bytes, mark);
+  const idle_disk disk{who, directory, data.get(), cancelled_, progress};
+  if (t.to) return copier{disk, t, bandwidth_}.run(mark);
+  return verify_idle_disk(disk, t).map([&](const auto& found) { progress({.verified = found}); });
 }
 
 }  // namespace blixard::disks

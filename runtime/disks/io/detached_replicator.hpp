@@ -5,7 +5,7 @@
 //
 // If the local replica is missing or was restored from a backup, it does not match the cluster's
 // record. It is then reported through settings::unfit and not replicated. This check also runs once
-// for each disk that needs no new replica.
+// for each disk that needs no new replica. Verification is a task too (idle_verifier.hpp).
 //
 // Tasks run one at a time on a dedicated thread. While a transfer is incomplete, the target's stamp
 // marks the replica as inconsistent.
@@ -48,7 +48,7 @@ class detached_replicator {
     std::function<void(const task&)> unfit;
     std::function<void(const std::string&)> note;  // writes a log line
     std::chrono::milliseconds again{5'000};        // delay after a failed task
-    /// Called on the worker thread, at most once a second.
+    /// Called on the worker thread, at most once a second, and with a failure or a result.
     std::function<void(const task&, const replication::idle_progress&)> progress = {};
   };
 

@@ -27,6 +27,8 @@ class layout {
     ranges_ += (bytes + range_bytes - 1) / range_bytes;
   }
   [[nodiscard]] std::uint64_t ranges() const noexcept { return ranges_; }
+  /// Returns the first range of each disk.
+  [[nodiscard]] const std::vector<std::uint64_t>& starts() const noexcept { return begins_; }
   [[nodiscard]] std::uint64_t size_of(std::size_t disk) const noexcept { return sizes_[disk]; }
 
   /// Returns false from 256 TiB on. Such disks have no change maps.

@@ -5,11 +5,20 @@
 #include <algorithm>
 #include <utility>
 
+#include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/io/block_repair.hpp"
 
 namespace blixard::disks {
+
+tl::expected<void, error> check_data_files(const std::vector<local_disk>& files) {
+  for (const auto& f : files)
+    if (auto ok = check_data_file(f.directory, f.data.fd.get(), f.data.bytes); !ok) return ok;
+  return {};
+}
 
 local_jobs::local_jobs(const std::vector<local_disk>& files, const layout& where,
                        std::function<void(local_result)> done)
@@ -33,11 +42,74 @@ void local_jobs::run_job(const local_job& job) {
       });
       break;
     case local_job::kind::stamp:
+      busy_since_ms_ = monotonic_ms();
       done = stamp(job.mark);
       break;
+    case local_job::kind::look_up:
+    case local_job::kind::read_block:
+    case local_job::kind::repair:
+      busy_since_ms_ = monotonic_ms();
+      done = work_on_range(job, r);
+      break;
+    case local_job::kind::begin_list:
+    case local_job::kind::add_to_list:
+    case local_job::kind::keep_list:
+      return update_lists(job);
   }
-  if (!done) r.failure = done.error();
+  busy_since_ms_ = 0;
+  if (!done) {
+    r.failure = done.error();
+    find_unreadable(job, r);
+  }
   done_(std::move(r));
+}
+
+void local_jobs::find_unreadable(const local_job& job, local_result& to) {
+  for (auto range = job.ranges.first; range < job.ranges.end(); ++range)
+    if (local_result unused; !compare({.ranges = {range, 1}}, unused))
+      to.unreadable.push_back(range);
+}
+
+tl::expected<void, error> local_jobs::work_on_range(const local_job& job, local_result& to) {
+  const auto& file = files_[job.where.disk];
+  if (job.what == local_job::kind::look_up) {
+    to.stored = stored_checksum_of(file.directory, *job.changes, job.where.offset / range_bytes);
+    to.is_done = to.stored.sum != 0;
+    return {};
+  }
+  const auto is_intact = [&job](std::span<const std::byte> data) {
+    return job.fix.intact == 0 || block_sum_of(data) == job.fix.intact;
+  };
+  if (job.what == local_job::kind::read_block) {
+    const aligned_buffer block{job.where.length};
+    if (auto ok = read_at(file.data.fd.get(), job.where.offset, block.bytes()); !ok) return ok;
+    to.chunks.push_back({job.where, block.share()});
+    to.is_done = is_intact(block.bytes());
+    return {};
+  }
+  if (auto ok = check_data_files(files_); !ok || !is_intact(job.data.bytes())) return ok;
+  return repair_block({file.directory, file.data.fd.get(), *job.changes}, job.where.offset,
+                      job.data.bytes(), job.fix.damaged)
+      .map([&to](bool is_done) { to.is_done = is_done; });
+}
+
+void local_jobs::update_lists(const local_job& job) {
+  if (job.what == local_job::kind::add_to_list) {
+    if (lists_.empty()) return;
+    return layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t first) {
+      auto& list = *lists_[p.disk];
+      const auto count = ranges_in(p.length);
+      for (std::size_t i = 0; i < count && first + i < job.agreed.size(); ++i)
+        list.add(p.offset / range_bytes + i, 1, job.agreed[first + i]);
+      if (first + count == job.ranges.count)
+        list.add(p.offset / range_bytes + count, job.holes, block_sum_of_hole());
+    });
+  }
+  for (const auto& list : std::exchange(lists_, {}))
+    if (job.what == local_job::kind::keep_list) list->keep();
+  for (const auto& file : files_)
+    if (job.what == local_job::kind::begin_list)
+      lists_.push_back(std::make_unique<checksum_list>(file.directory, job.kept_mark));
 }
 
 tl::expected<void, error> local_jobs::compare(const local_job& job, local_result& to) {
@@ -78,6 +150,7 @@ tl::expected<void, error> local_jobs::read_extent(const place& from, local_resul
 }
 
 tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {
+  if (auto ok = check_data_files(files_); !ok) return ok;
   for (const auto& f : files_) {
     // Skip the sync if only the basis changes, because guest writes wait for that stamp.
     const auto current = read_stamp(f.directory);

@@ -1,7 +1,8 @@
-// Runs a relay's work on the local files (checksums, reads for resynchronisation, stamps) on a
-// separate thread, so that it never delays a guest write.
+// Runs a relay's work on the local files (checksums, reads for resynchronisation, stamps and
+// repairs) on a separate thread, so that it never delays a guest write.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -13,6 +14,7 @@
 #include "messages/buffer.hpp"
 #include "runtime/disks/files/change_file.hpp"
 #include "runtime/disks/files/direct_io.hpp"
+#include "runtime/disks/files/stored_checksums.hpp"
 #include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/layout.hpp"
 #include "runtime/disks/io/worker.hpp"
@@ -21,11 +23,30 @@
 namespace blixard::disks {
 
 struct local_job {
-  enum class kind : std::uint8_t { compare, read_ranges, stamp };
+  enum class kind : std::uint8_t {
+    compare,
+    read_ranges,
+    stamp,
+    // These work on the range `where`:
+    look_up,
+    read_block,
+    repair,
+    // These write a new list of stored checksums, and have no result:
+    begin_list,
+    add_to_list,
+    keep_list,
+  };
   kind what = kind::stamp;
   std::uint32_t number = 0;
-  replication::range_run ranges;
-  replication::stamp mark;
+  replication::range_run ranges = {};
+  replication::stamp mark = {};
+  place where = {};
+  replication::repair fix = {};
+  std::shared_ptr<change_file> changes = {};
+  slice data = {};                     // for repair
+  mark_id kept_mark = 0;               // for begin_list
+  std::vector<block_sum> agreed = {};  // for add_to_list: one for each of `ranges`
+  std::uint64_t holes = 0;             // for add_to_list: the ranges after those
 };
 
 struct local_result {
@@ -36,21 +57,28 @@ struct local_result {
   };
   std::uint32_t number = 0;
   std::optional<error> failure;
-  std::vector<checksum> sums;   // the result of kind::compare
-  std::uint64_t next_data = 0;  // for kind::compare: where data follows on the last disk
-  std::vector<chunk> chunks;    // the result of kind::read_ranges
+  std::vector<checksum> sums;             // the result of kind::compare
+  std::uint64_t next_data = 0;            // for kind::compare: where data follows on the last disk
+  std::vector<chunk> chunks;              // the result of kind::read_ranges and read_block
+  std::vector<std::uint64_t> unreadable;  // after a failure: the ranges that cannot be read
+  bool is_done = false;                   // for a job on one range: its conditions held
+  stored_checksum stored;                 // the result of kind::look_up
 };
 
 /// The local replica of one disk.
 struct local_disk {
   std::string directory;
   direct_file data;
-  std::unique_ptr<change_file> changes = {};  // null while the disk is closed to writes
+  mark_id checksums_mark = 0;                 // of the stored checksums
+  std::shared_ptr<change_file> changes = {};  // null while the disk is closed to writes
   bool is_saving_intents = false;
   bool is_saving_changes = false;
   bool is_touching = false;
   bool has_lost_writes = false;  // a sync has failed, and the page cache held the data
 };
+
+/// Fails if a file was deleted, replaced or shortened since it was opened.
+[[nodiscard]] tl::expected<void, error> check_data_files(const std::vector<local_disk>& files);
 
 class local_jobs {
  public:
@@ -59,18 +87,29 @@ class local_jobs {
              std::function<void(local_result)> done);
 
   /// Queues a job. Returns false if the worker thread could not be started.
-  [[nodiscard]] bool post(const local_job& job) { return worker_.post(job); }
+  [[nodiscard]] bool post(local_job job) { return worker_.post(std::move(job)); }
+  /// Returns when the running job began, as monotonic_ms(). Nothing if it only reads for a
+  /// verification or a resynchronisation, which a bad sector may hold up without harm.
+  [[nodiscard]] std::optional<std::uint64_t> busy_since_ms() const noexcept {
+    const auto since = busy_since_ms_.load();
+    return since == 0 ? std::nullopt : std::optional{since};
+  }
 
  private:
   void run_job(const local_job& job);
   [[nodiscard]] tl::expected<void, error> compare(const local_job& job, local_result& to);
   [[nodiscard]] tl::expected<void, error> read_extent(const place& from, local_result& to);
   [[nodiscard]] tl::expected<void, error> stamp(const replication::stamp& mark);
+  [[nodiscard]] tl::expected<void, error> work_on_range(const local_job& job, local_result& to);
+  void find_unreadable(const local_job& job, local_result& to);
+  void update_lists(const local_job& job);
 
   const std::vector<local_disk>& files_;
   const layout& layout_;
   const std::function<void(local_result)> done_;
   aligned_buffer scratch_;
+  std::vector<std::unique_ptr<checksum_list>> lists_;  // by disk
+  std::atomic<std::uint64_t> busy_since_ms_{0};
   worker<local_job> worker_;
 };
 

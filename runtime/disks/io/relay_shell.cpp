@@ -108,7 +108,7 @@ tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk
       return tl::unexpected(make_error(errc::invalid_argument, path + " is not a disk"));
     where.add(data->bytes);
     info.push_back({id, data->bytes, disk.unstamped});
-    files.push_back({disk.directory, std::move(*data)});
+    files.push_back({disk.directory, std::move(*data), mark_of_checksums(disk.directory)});
   }
   std::vector<server> servers;
   for (std::size_t i = 0; i < disks.size(); ++i) {
@@ -134,7 +134,7 @@ void relay_shell::allow_writes() {
   for (auto& file : files_) {
     (void)::flock(file.data.fd.get(), LOCK_SH);
     lock_image(file.data.fd.get(), F_RDLCK);
-    file.changes = std::make_unique<change_file>(file.directory, file.data.bytes);
+    file.changes = std::make_shared<change_file>(file.directory, file.data.bytes);
   }
 }
 
@@ -171,7 +171,8 @@ void relay_shell::make_relay() {
                                    .own = read_stamps(directories),
                                    .opener = random_bits(),
                                    .lag_ms = lag_ms_,
-                                   .disks = static_cast<std::uint32_t>(files_.size())});
+                                   .disks = static_cast<std::uint32_t>(files_.size()),
+                                   .disk_starts = layout_.starts()});
   helper_ = std::make_unique<local_jobs>(files_, layout_, [this](local_result r) {
     {
       const std::scoped_lock lock{mutex_};
@@ -188,11 +189,14 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
   CHECK(!disks.empty());
   CHECK_LE(disks.size(), disks_max);
   if (qemu_ended_ || !relay_->is_finished()) return;
+  if (!drive_error_.empty()) return on_drive_error(make_error(errc::internal, drive_error_), true);
   helper_.reset();
   results_.clear();
+  jobs_.clear();
   for (auto& w : connections_) w->to.close();
   for (auto& w : connections_) close(*w);
   connections_.clear();
+  cancelled_repair_ = 0;
   while (io_.in_flight() > 0) {  // QEMU may read from a closed disk
     (void)io_.flush();
     pollfd ring{io_.fd(), POLLIN, 0};
@@ -219,12 +223,11 @@ std::uint64_t relay_shell::now() const noexcept { return monotonic_ms() - frozen
 
 int relay_shell::wait_ms() const {
   if (is_io_stuck_) return 1;
-  auto until = std::min(relay_->wake_ms(), checkpoint_ms_);
+  auto until = std::min({relay_->wake_ms(), checkpoint_ms_, watch_ms_});
   for (const auto& w : connections_)
     if (w->to.now() != link::state::closed && w->to.now() != link::state::ready)
       until = std::min(until, w->last_activity_ms + replication::silence_ms);
-  for (const auto& o : ops_)
-    if (reads_ > 0 && o.read_from) until = std::min(until, o.since_ms + replication::silence_ms);
+  if (reads_ > 0) until = std::min(until, now_ms_ + replication::silence_ms / 4);
   if (until == UINT64_MAX) return -1;
   const auto at = now();
   return until <= at ? 0 : static_cast<int>(std::min<std::uint64_t>(until - at, 60'000));
@@ -271,11 +274,16 @@ void relay_shell::turn(commands& o) {
   poll_connections();
   run_actions();
   // Run timers last, so that a reply that has already arrived is not taken for a timeout.
+  if (now_ms_ >= watch_ms_) watch_drives();
   if (now_ms_ >= relay_->wake_ms()) {
+    for (const auto& j : jobs_)  // the replica is not to blame for a slow local drive
+      if (j.left == 0 && !j.is_local_done && j.what != action::kind::verify &&
+          j.what != action::kind::look_up)
+        relay_->keepalive(j.replica, now_ms_);
     relay_->tick(now_ms_);
     may_have_updates_ = true;
-    run_actions();
   }
+  run_actions();
   if (qemu_ended_ && !exit_reported_) report_qemu_exit();
   share_kept_marks();
   if (const auto wanted = std::exchange(o.keep, std::nullopt)) keep_mark(*wanted);
@@ -283,6 +291,7 @@ void relay_shell::turn(commands& o) {
   report_mark();
   flush_connections();
   is_io_stuck_ = !io_.flush();
+  if (io_.in_flight() > 0 || !jobs_.empty()) watch_drives_soon();
   for (const auto& s : servers_) s.nbd->flush();
   if (std::exchange(may_have_updates_, false) || closing_ || exit_reported_) refresh_updates();
 }
@@ -325,6 +334,7 @@ void relay_shell::apply_commands(commands& o) {
 /// After QEMU has exited, passes its remaining requests to the relay and then reports the exit.
 void relay_shell::report_qemu_exit() {
   bool clean = true;
+  for (const auto& [number, code] : std::exchange(held_, {})) answer(number, code);
   for (const auto& s : servers_) {
     while (s.nbd->fd() >= 0) {
       const auto more = s.nbd->read();
@@ -346,6 +356,8 @@ void relay_shell::report_qemu_exit() {
 
 void relay_shell::run_actions() {
   for (;;) {
+    if (cancelled_repair_ != 0)
+      relay_->repaired(std::exchange(cancelled_repair_, 0), false, now_ms_);
     relay_->take_actions(actions_);
     if (actions_.empty()) return;
     // An action may produce more actions; the next iteration handles them.
@@ -373,6 +385,20 @@ void relay_shell::run_action(const action& a) {
     case action::kind::sync:
     case action::kind::write_stamp:
       return start_job(a);
+    case action::kind::look_up:
+    case action::kind::repair_local:
+    case action::kind::repair_remote:
+      return start_range_job(a);
+    case action::kind::begin_checksums:
+      return begin_checksums();
+    case action::kind::keep_checksums:
+      return keep_checksums();
+    case action::kind::go_diskless:
+      return go_diskless();
+    case action::kind::kill_guest:
+      is_holding_ = true;
+      updates_.drive_error = drive_error_.empty() ? "its replica is out of date" : drive_error_;
+      break;
     case action::kind::mark_changed:
       return layout_.for_each_extent(a.ranges,
                                      [this](const place& part, auto) { (void)announce(part); });

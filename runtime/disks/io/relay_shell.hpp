@@ -94,11 +94,13 @@ class relay_shell {
     bool is_queued = false;            // the local write waits for an intent or an earlier write
     bool awaits_file = false;          // a write or flush is not complete locally
     bool awaits_relay = false;         // the relay has not answered it
+    bool is_held = false;              // it is in held_
     bool is_hole = false;              // the result of find_extent
     int error = 0;                     // an errno value from the local file
     std::optional<std::uint32_t> crc;  // checksum of the data, computed on first use
     node_id read_from;
-    std::uint64_t since_ms = 0;  // when the read was sent
+    std::uint8_t replicas_tried = 0;  // the index in connections_ of the next one to read from
+    std::uint64_t since_ms = 0;       // when the current step began
   };
   /// A request for an asynchronous replica. The guest may already have its acknowledgement.
   struct late_request {
@@ -114,6 +116,8 @@ class relay_shell {
     link to;
     std::uint64_t dialled_ms = 0;
     std::uint64_t last_activity_ms = 0;
+    std::uint64_t waits_since_ms = 0;  // since when it has sent only keepalives; 0: it has not
+    std::uint64_t slow_until_ms = 0;
     bool was_reset = false;       // closed by freeze(); not yet reported to the relay
     bool has_kept_marks = false;  // the replica has been sent all kept marks
     replication::send_order<late_request> late;
@@ -124,9 +128,14 @@ class relay_shell {
     node_id replica;
     std::uint32_t left = 0;     // replies still expected from the replica
     bool is_local_done = true;  // the helper thread has finished its share
-    std::vector<checksum> local_sums, remote_sums;
+    std::vector<checksum> local_sums = {}, remote_sums = {};
+    replication::range_run ranges = {};
+    bool saves = false;  // this and the next two: as in the action
+    bool records = false;
+    replication::repair fix = {};
+    block_sum agreed = 0;                  // look_up only
     replication::verify_result seen = {};  // verify jobs only
-    place last = {};                       // comparisons only: the last extent
+    place last = {};                       // the last extent of `ranges`
     std::uint64_t next_data = 0;           // both files have only holes from its end to here
     replication::range_runs changed = {};  // list_changes only: where the replica may differ
     std::string discarded_map = {};        // list_changes only
@@ -173,9 +182,11 @@ class relay_shell {
   // relay_shell_changes.cpp: the change maps
   void schedule_checkpoint();
   void checkpoint();
+  void on_checkpoint_saved(std::uint32_t disk, int code);
   void send_mark(std::uint8_t disk, replication::mark_id mark);
   static void send_in_order(connection& w, message m, slice body = {});
   void keep_mark(const commands::kept_mark& wanted);
+  void keep_mark_in(std::uint8_t disk, const commands::kept_mark& wanted);
   void report_mark();
   void share_kept_marks();
   void ask_for_changes(connection& w, job& j, std::uint64_t op_field);
@@ -198,14 +209,35 @@ class relay_shell {
   void send(connection& w, const action& a, const message& m, const slice& data = {},
             std::optional<std::uint32_t> crc = {});
   static void send_late(connection& w);
-  void read_remote(std::uint32_t op);
-  void stop_reading(op& o) noexcept;
-  void log_failed_read(const op& o, const std::string& outcome);
   void start_job(const action& a);
   [[nodiscard]] job* find_job(std::uint64_t number) noexcept;
   void process_helper_results();
   void send_chunks(job& j, std::vector<local_result::chunk>& chunks);
+  void on_helper_failure(job& j, const local_result& r);
   void finish_if_done(job& j);
+
+  // relay_shell_repairs.cpp: failing drives
+  void on_drive_error(const error& why, bool hangs = false);
+  void go_diskless();
+  void watch_drives_soon();
+  void watch_drives();
+  void on_unreadable(replication::range_run ranges);
+  void read_remote(std::uint32_t op);
+  void on_remote_read(connection& w, std::uint32_t op, const message_stream::received& m);
+  void stop_reading(op& o) noexcept;
+  void log_failed_read(const op& o, const std::string& outcome);
+  void begin_checksums();
+  void keep_checksums();
+  void record_checksums(const job& j, std::uint64_t holes);
+  [[nodiscard]] static bool is_range_job(const job& j) noexcept {
+    return j.what >= action::kind::look_up;
+  }
+  void start_range_job(const action& a);
+  void ask_replica(job& j, message m, slice body = {});
+  void ask_helper(job& j, local_job work);
+  void on_range_reply(job& j, const message_stream::received& m);
+  void on_range_result(job& j, local_result& r);
+  void end_range_job(const job& ended, bool is_done);
 
   writer_info writer_;
   int wake_ = -1;
@@ -227,8 +259,15 @@ class relay_shell {
   std::uint32_t queued_writes_ = 0;
   std::vector<io_queue::result> file_results_;
   std::vector<job> jobs_;
-  std::uint64_t checkpoint_ms_ = UINT64_MAX;  // when the next checkpoint is due
-  bool has_common_mark_ = false;              // all replicas have got a mark from this relay
+  std::uint64_t checkpoint_ms_ = UINT64_MAX;         // when the next checkpoint is due
+  bool has_common_mark_ = false;                     // all replicas have got a mark from this relay
+  std::string drive_error_;                          // if set, the local files are no longer used
+  bool is_holding_ = false;                          // answers to QEMU wait in held_
+  std::vector<std::pair<std::uint32_t, int>> held_;  // ops and their results
+  mark_id new_checksums_mark_ = 0;
+  std::uint32_t cancelled_repair_ = 0;   // to be reported after the loss of its connection
+  std::uint64_t watch_ms_ = UINT64_MAX;  // when watch_drives() is due
+  std::uint64_t slow_until_ms_ = 0;      // of the local drive
 
   std::vector<pollfd> polled_;         // wake_, io_, then each server, then each connection
   std::uint64_t now_ms_ = 0;           // now() at the start of the turn

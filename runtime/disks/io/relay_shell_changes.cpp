@@ -1,11 +1,13 @@
 // The part of relay_shell that keeps the change maps: it sets marks, has the maps saved, and asks
 // them where a returning replica may differ.
 #include <algorithm>
+#include <cerrno>
 #include <string>
 #include <utility>
 
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/text/text_table.hpp"
+#include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/io/mark_transfer.hpp"
 #include "runtime/disks/io/relay_shell.hpp"
 
@@ -22,7 +24,7 @@ void relay_shell::schedule_checkpoint() {
 /// Precondition: all actions have been run, so every write so far is on its way to the replicas.
 void relay_shell::checkpoint() {
   checkpoint_ms_ = UINT64_MAX;
-  if (closing_ || qemu_ended_) return;
+  if (closing_ || qemu_ended_ || !drive_error_.empty()) return;
   const bool is_first = !has_common_mark_;
   has_common_mark_ = relay_->may_set_mark();
   const bool is_useful =
@@ -40,11 +42,17 @@ void relay_shell::checkpoint() {
       if (o.now == op::step::write && o.part.disk == disk)
         (void)file.changes->record(o.part.offset, o.part.length);
     send_mark(disk, mark);
-    io_.run(first_checkpoint_tag + disk, [&changes = *file.changes] {
+    io_.run(first_checkpoint_tag + disk, [&file, &changes = *file.changes] {
       changes.checkpoint();
-      return 0;
+      return check_data_file(file.directory, file.data.fd.get(), file.data.bytes) ? 0 : EIO;
     });
   }
+}
+
+void relay_shell::on_checkpoint_saved(std::uint32_t disk, int code) {
+  files_[disk].is_saving_changes = false;
+  if (code == 0) return;
+  if (const auto whole = check_data_files(files_); !whole) on_drive_error(whole.error());
 }
 
 /// Nothing waits for the replies. A replica that misses a mark still has the earlier ones.
@@ -54,9 +62,10 @@ void relay_shell::send_mark(std::uint8_t disk, replication::mark_id mark) {
       send_in_order(*w, {.what = verb::mark, .disk = disk, .offset = mark});
 }
 
-/// Sends a request behind the writes that an asynchronous replica lacks, and ignores its reply.
+/// Sends a request behind the writes that an asynchronous replica lacks, and ignores its reply
+/// unless it has an `op`.
 void relay_shell::send_in_order(connection& w, message m, slice body) {
-  m.op = op_use::mark << op_use::shift;
+  if (m.op == 0) m.op = op_use::mark << op_use::shift;
   w.late.put({m, std::move(body), {}}, false);
   send_late(w);
 }
@@ -69,20 +78,23 @@ void relay_shell::keep_mark(const commands::kept_mark& wanted) {
   updates_.mark = wanted.mark;
   updates_.marking = relay_thread::mark_step::refused;
   changed_ = true;
-  if (closing_ || qemu_ended_ || !layout_.fits_in_a_run() || std::ranges::any_of(ops_, is_writing))
+  if (closing_ || qemu_ended_ || !drive_error_.empty() || !layout_.fits_in_a_run() ||
+      std::ranges::any_of(ops_, is_writing))
     return;
   updates_.marking = relay_thread::mark_step::set;
+  for (std::size_t i = 0; i < files_.size(); ++i)
+    keep_mark_in(static_cast<std::uint8_t>(i), wanted);
+}
+
+void relay_shell::keep_mark_in(std::uint8_t disk, const commands::kept_mark& wanted) {
+  if (!files_[disk].changes) return;
   checkpoint_ms_ = now_ms_;
-  for (const auto& w : connections_)
+  files_[disk].changes->keep(wanted.mark, wanted.spared);
+  for (const auto& w : connections_) {
     w->has_kept_marks = w->has_kept_marks && relay_->gets_all_writes(w->node);
-  for (std::size_t i = 0; i < files_.size(); ++i) {
-    files_[i].changes->keep(wanted.mark, wanted.spared);
-    for (const auto& w : connections_)
-      if (w->has_kept_marks)
-        send_in_order(*w, {.what = verb::keep,
-                           .disk = static_cast<std::uint8_t>(i),
-                           .offset = wanted.mark,
-                           .length = wanted.spared});
+    if (w->has_kept_marks)
+      send_in_order(
+          *w, {.what = verb::keep, .disk = disk, .offset = wanted.mark, .length = wanted.spared});
   }
 }
 
@@ -92,7 +104,7 @@ void relay_shell::report_mark() {
   auto next = relay_thread::mark_step::saved;
   for (const auto& file : files_) {
     const auto is_saved = file.changes ? file.changes->is_saved(updates_.mark) : std::nullopt;
-    if (is_saved == false && !closing_ && !qemu_ended_) {
+    if (is_saved == false && !closing_ && !qemu_ended_ && drive_error_.empty()) {
       if (!file.is_saving_changes) checkpoint_ms_ = now_ms_;
       return;
     }
@@ -104,6 +116,7 @@ void relay_shell::report_mark() {
 
 /// Sends the kept marks to each replica that has caught up. Precondition: as for checkpoint().
 void relay_shell::share_kept_marks() {
+  if (!drive_error_.empty()) return;
   for (const auto& w : connections_) {
     if (w->has_kept_marks || w->to.now() != link::state::ready || !w->to.has_change_maps() ||
         !relay_->gets_all_writes(w->node))

@@ -19,8 +19,6 @@ constexpr unsigned first_shift = 32;  // position of a comparison's first checks
 /// Limits how long opening a replica may take, even if it keeps sending `alive`.
 constexpr std::uint64_t open_within_ms = 15'000;
 
-constexpr std::uint64_t note_reads_every_ms = 10'000;
-
 std::string text_of(std::span<const std::byte> body) {
   return {reinterpret_cast<const char*>(body.data()), body.size()};
 }
@@ -61,10 +59,14 @@ void relay_shell::poll_connections() {
         now_ms_ >= w.dialled_ms + open_within_ms)
       on_connection_lost(w, make_error(errc::timeout, "it does not answer"));
   }
-  for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
-    if (ops_[i].read_from && now_ms_ >= ops_[i].since_ms + replication::silence_ms)
-      if (auto* w = find_connection(ops_[i].read_from))
-        on_connection_lost(*w, make_error(errc::timeout, "it does not answer"));
+  for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i) {
+    auto* const w = find_connection(ops_[i].read_from);
+    if (w == nullptr) continue;
+    const auto since_ms = ops_[i].since_ms;
+    if (now_ms_ >= std::max(since_ms, w->last_activity_ms) + replication::silence_ms ||
+        now_ms_ >= since_ms + replication::stuck_ms)
+      on_connection_lost(*w, make_error(errc::timeout, "it does not answer"));
+  }
 }
 
 void relay_shell::read_connection(connection& w) {
@@ -87,22 +89,24 @@ void relay_shell::read_connection(connection& w) {
 void relay_shell::on_message(connection& w, const message_stream::received& m) {
   const auto number = static_cast<std::uint32_t>(m.head.op & number_mask);
   const auto use = m.head.what == verb::alive ? op_use::job : m.head.op >> op_use::shift;
+  if (m.head.what != verb::alive)
+    w.waits_since_ms = 0;
+  else if (w.waits_since_ms == 0)
+    w.waits_since_ms = now_ms_;
+  if (w.waits_since_ms != 0) watch_drives_soon();
   if (use == op_use::mark) return;
-  if (use == op_use::read) {
-    if (number >= ops_.size() || ops_[number].read_from != w.node) return;
-    auto& o = ops_[number];
-    stop_reading(o);
-    if (m.head.result != errc::ok)
-      note("node " + to_string(w.node) + " cannot read the data either: " + text_of(m.body));
-    const bool is_complete = m.head.result == errc::ok && m.body.size() == o.request.length;
-    if (is_complete) std::ranges::copy(m.body, o.request.data.bytes().begin());
-    return answer(number, is_complete ? 0 : EIO);
+  if (use == op_use::read) return on_remote_read(w, number, m);
+  auto* const j = use == op_use::job && m.head.what != verb::alive ? find_job(number) : nullptr;
+  // A failed repair may have been the only report of a failed sync.
+  if (j != nullptr && is_range_job(*j) &&
+      (m.head.result == errc::ok || m.head.what != verb::repair)) {
+    relay_->keepalive(w.node, now_ms_);
+    return on_range_reply(*j, m);
   }
   if (m.head.result != errc::ok) {
-    auto* const j = use == op_use::job ? find_job(number) : nullptr;
-    if (j == nullptr || j->what != action::kind::verify) return fail(w.node, text_of(m.body));
+    if (j == nullptr || m.head.what != verb::checksums) return fail(w.node, text_of(m.body));
     note("node " + to_string(w.node) + " cannot read its replica: " + text_of(m.body));
-    j->seen.unreadable_remotely = true;
+    j->seen.unreadable_remotely = true;  // to a comparison, these ranges differ
   }
   if (use == op_use::late) {
     if (m.head.what == verb::flush) w.late.flushed();
@@ -120,7 +124,15 @@ void relay_shell::close(connection& w) {
   w.to.close();
   w.late.clear();
   w.has_kept_marks = false;
-  std::erase_if(jobs_, [&w](const job& j) { return j.replica == w.node; });
+  w.waits_since_ms = 0;
+  // A repair that has reached the helper thread ends with its result.
+  const auto repair = std::ranges::find_if(jobs_, [&w](const job& j) {
+    return j.replica == w.node && j.what > action::kind::look_up && j.is_local_done;
+  });
+  if (repair != jobs_.end()) cancelled_repair_ = repair->number;
+  std::erase_if(jobs_, [&w](const job& j) {
+    return j.replica == w.node && (j.what <= action::kind::look_up || j.is_local_done);
+  });
   for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
     if (ops_[i].read_from == w.node) {
       stop_reading(ops_[i]);
@@ -196,41 +208,6 @@ void relay_shell::send_late(connection& w) {
   while (auto next = w.late.next()) w.to.send(next->head, std::move(next->data), next->crc);
 }
 
-/// Reads from a remote replica, after the local read has failed.
-void relay_shell::read_remote(std::uint32_t number) {
-  auto& o = ops_[number];
-  const auto from = std::ranges::find_if(connections_, [this](const auto& w) {
-    return w->to.now() == link::state::ready && relay_->is_mirroring(w->node);
-  });
-  if (from == connections_.end()) {
-    log_failed_read(o, "no other replica is available");
-    return answer(number, EIO);
-  }
-  log_failed_read(o, "reading from node " + to_string((*from)->node) + " instead");
-  ++reads_;
-  o.read_from = (*from)->node;
-  o.since_ms = now_ms_;
-  (*from)->to.send({.what = verb::read,
-                    .disk = o.part.disk,
-                    .op = op_use::read << op_use::shift | number,
-                    .offset = o.request.offset,
-                    .length = o.request.length});
-}
-
-void relay_shell::stop_reading(op& o) noexcept {
-  o.read_from = {};
-  --reads_;
-}
-
-/// Logs a failed local read. Rate-limited, because a failing disk produces many.
-void relay_shell::log_failed_read(const op& o, const std::string& outcome) {
-  if (read_logged_ms_ != 0 && now_ms_ < read_logged_ms_ + note_reads_every_ms) return;
-  read_logged_ms_ = now_ms_;
-  updates_.unreadable = "cannot read byte " + std::to_string(o.request.offset) + " of " +
-                        files_[o.part.disk].directory + "/data: " + outcome;
-  note(updates_.unreadable);
-}
-
 // ---------------------------------------------------------------- jobs
 
 relay_shell::job* relay_shell::find_job(std::uint64_t number) noexcept {
@@ -242,7 +219,12 @@ void relay_shell::start_job(const action& a) {
   const bool is_own = a.replica == writer_.self;
   auto* w = is_own ? nullptr : find_connection(a.replica);
   if (!is_own && (w == nullptr || w->to.now() != link::state::ready)) return;
-  job j{.number = a.job, .what = a.what, .replica = a.replica, .local_sums = {}, .remote_sums = {}};
+  job j{.number = a.job,
+        .what = a.what,
+        .replica = a.replica,
+        .ranges = a.ranges,
+        .saves = a.saves,
+        .records = a.records};
   const std::uint64_t number = op_use::job << op_use::shift | a.job;
   if (a.what == action::kind::list_changes) {
     ask_for_changes(*w, j, number);
@@ -309,15 +291,16 @@ void relay_shell::process_helper_results() {
   for (auto& r : results) {
     auto* const j = find_job(r.number);
     if (j == nullptr) continue;  // the job was cancelled
-    if (r.failure && j->what == action::kind::verify) {
-      note("the local disk: " + r.failure->message);
-      j->seen.unreadable_locally = true;
-    } else if (r.failure) {
-      const auto replica = j->replica;
-      std::erase_if(jobs_, [&r](const job& one) { return one.number == r.number; });
-      fail(replica, (replica == writer_.self ? "" : "the local disk: ") + r.failure->message);
+    if (is_range_job(*j)) {
+      on_range_result(*j, r);
       continue;
     }
+    if (r.failure && j->what != action::kind::verify) {
+      on_helper_failure(*j, r);
+      continue;
+    }
+    if (r.failure) note("the local disk: " + r.failure->message);
+    j->seen.unreadable_locally = r.failure.has_value();
     j->is_local_done = true;
     j->local_sums = std::move(r.sums);
     j->next_data = std::min(j->next_data, r.next_data);
@@ -326,17 +309,35 @@ void relay_shell::process_helper_results() {
   }
 }
 
+void relay_shell::on_helper_failure(job& j, const local_result& r) {
+  const auto replica = j.replica;
+  std::erase_if(jobs_, [&r](const job& one) { return one.number == r.number; });
+  if (replica == writer_.self) {
+    on_drive_error(*r.failure);
+    return fail(replica, r.failure->message);
+  }
+  if (auto* w = find_connection(replica)) close(*w);
+  relay_->failed_locally(replica, "the local disk: " + r.failure->message, now_ms_);
+  may_have_updates_ = true;
+  for (const auto range : r.unreadable) on_unreadable({range, 1});
+}
+
 void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) {
   auto* const w = find_connection(j.replica);
   CHECK(w != nullptr);
   for (auto& [where, data] : chunks) {
     ++j.left;
-    w->to.send({.what = data.empty() ? verb::zeroes : verb::write,
-                .disk = where.disk,
-                .op = op_use::job << op_use::shift | j.number,
-                .offset = where.offset,
-                .length = data.empty() ? where.length : 0},
-               std::move(data));
+    message m{.what = data.empty() ? verb::zeroes : verb::write,
+              .disk = where.disk,
+              .op = op_use::job << op_use::shift | j.number,
+              .offset = where.offset,
+              .length = data.empty() ? where.length : 0};
+    if (j.saves) {
+      m.what = verb::repair;
+      m.length = replication::any_content;
+      if (data.empty()) data = slice::copy_of(std::string(where.length, '\0'));
+    }
+    w->to.send(m, std::move(data));
   }
 }
 
@@ -344,13 +345,21 @@ void relay_shell::finish_if_done(job& j) {
   if (j.left > 0 || !j.is_local_done) return;
   auto seen = j.seen;
   static_assert(replication::compare_ranges_max <= 64);
-  for (std::size_t i = 0; i < std::min(j.local_sums.size(), j.remote_sums.size()); ++i)
-    if (j.local_sums[i] != j.remote_sums[i]) seen.differ |= std::uint64_t{1} << i;
-  const auto number = j.number;
   const bool verifies = j.what == action::kind::verify;
+  for (std::size_t i = 0; i < std::min(j.local_sums.size(), j.remote_sums.size()); ++i) {
+    const auto local = shortened(j.local_sums[i]);
+    const auto remote = shortened(j.remote_sums[i]);
+    if (i == 0) std::tie(seen.local, seen.remote) = std::pair{local, remote};
+    if (j.local_sums[i] != j.remote_sums[i] &&
+        (verifies || !relay_->is_reported(j.ranges.first + i, local, remote)))
+      seen.differ |= std::uint64_t{1} << i;
+  }
+  const auto number = j.number;
   const auto end = j.last.offset + j.last.length;
-  if (j.next_data > end && !seen.unreadable_locally)
-    relay_->skip_holes(number, (j.next_data - end) / range_bytes);
+  const bool is_read = !seen.unreadable_locally && !seen.unreadable_remotely;
+  const auto holes = is_read && j.next_data > end ? (j.next_data - end) / range_bytes : 0;
+  if (holes != 0) relay_->skip_holes(number, holes);
+  if (j.records && is_read) record_checksums(j, holes);
   if (j.what == action::kind::list_changes && layout_.fits_in_a_run())
     relay_->narrow(number, j.changed, j.discarded_map);
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });

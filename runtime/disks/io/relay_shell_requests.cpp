@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/io/relay_shell.hpp"
 
@@ -75,6 +76,7 @@ void relay_shell::begin(const server& from, nbd_request r) {
   free_ops_.pop_back();
   auto& o = ops_[number];
   o.from = from.nbd.get();
+  o.since_ms = now_ms_;
   o.part = {from.disk, r.offset, r.length};
   o.request = std::move(r);
   switch (o.request.what) {
@@ -94,6 +96,10 @@ void relay_shell::begin(const server& from, nbd_request r) {
 
 void relay_shell::answer(std::uint32_t number, int code) {
   auto& o = ops_[number];
+  if (is_holding_ && !qemu_ended_) {
+    o.is_held = true;
+    return held_.push_back({number, code});
+  }
   if (o.now == op::step::find_extent)
     o.from->reply_status(o.request, static_cast<std::uint32_t>(o.part.length), o.is_hole);
   else
@@ -108,6 +114,7 @@ void relay_shell::begin_read(std::uint32_t number) {
   auto& o = ops_[number];
   o.now = op::step::read;
   o.request.data = buffer_for_read(read_buffers_, o.part.length);
+  if (!drive_error_.empty()) return read_remote(number);
   io_.submit(number, {transfer::kind::read, files_[o.part.disk].data.fd.get(), o.part.offset,
                       o.request.data.bytes()});
 }
@@ -116,6 +123,7 @@ void relay_shell::begin_read(std::uint32_t number) {
 void relay_shell::find_extent(std::uint32_t number) {
   auto& o = ops_[number];
   o.now = op::step::find_extent;
+  if (!drive_error_.empty()) return answer(number, 0);
   io_.run(number, [&o, &file = files_[o.part.disk].data] {
     auto& part = o.part;
     const auto end = part.offset + part.length;
@@ -132,7 +140,8 @@ void relay_shell::find_extent(std::uint32_t number) {
 /// data there if a local write has failed.
 void relay_shell::next_part(std::uint32_t number, std::uint64_t from) {
   auto& o = ops_[number];
-  if (o.request.what == nbd_request::kind::trim) return find_data(number, from);
+  if (o.request.what == nbd_request::kind::trim && drive_error_.empty())
+    return find_data(number, from);
   o.part.offset = from;
   o.part.length = std::min(o.request.offset + o.request.length - from, zeroes_part_bytes);
   begin_write(number);
@@ -142,6 +151,7 @@ void relay_shell::next_part(std::uint32_t number, std::uint64_t from) {
 void relay_shell::find_data(std::uint32_t number, std::uint64_t from) {
   auto& o = ops_[number];
   o.now = op::step::find_data;
+  o.since_ms = now_ms_;
   o.part.offset = from;
   io_.run(number, [&o, &file = files_[o.part.disk].data] {
     const auto end = o.request.offset + o.request.length;
@@ -157,9 +167,11 @@ void relay_shell::begin_write(std::uint32_t number) {
   // Another node may be writing to a closed disk.
   if (exit_reported_ || !files_[o.part.disk].changes) return answer(number, EIO);
   o.now = op::step::write;
+  o.since_ms = now_ms_;
   o.sequence = ++last_sequence_;
-  o.awaits_file = o.awaits_relay = true;
-  write_file_if_allowed(number);
+  o.awaits_file = drive_error_.empty();
+  o.awaits_relay = true;
+  if (o.awaits_file) write_file_if_allowed(number);
   relay_->write(number, layout_.ranges_of(o.part), now_ms_);
   schedule_checkpoint();
 }
@@ -207,8 +219,10 @@ void relay_shell::touch_change_map(std::uint8_t disk) {
 void relay_shell::begin_flush(std::uint32_t number) {
   auto& o = ops_[number];
   o.now = op::step::flush;
-  o.awaits_file = o.awaits_relay = true;
-  io_.submit(number, {transfer::kind::sync, files_[o.part.disk].data.fd.get()});
+  o.since_ms = now_ms_;
+  o.awaits_file = drive_error_.empty();
+  o.awaits_relay = true;
+  if (o.awaits_file) io_.submit(number, {transfer::kind::sync, files_[o.part.disk].data.fd.get()});
   relay_->flush(number, now_ms_);
 }
 
@@ -232,7 +246,7 @@ void relay_shell::process_file_results() {
     else if (tag < first_checkpoint_tag)
       on_intents_saved(tag - first_intents_tag, code);
     else if (tag < first_touch_tag)
-      files_[tag - first_checkpoint_tag].is_saving_changes = false;
+      on_checkpoint_saved(tag - first_checkpoint_tag, code);
     else
       files_[tag - first_touch_tag].is_touching = false;
   }
@@ -246,7 +260,9 @@ void relay_shell::on_file_result(std::uint32_t number, int code) {
   auto& file = files_[o.part.disk];
   switch (o.now) {
     case op::step::read:
-      return code == 0 ? answer(number, 0) : read_remote(number);
+      if (code == 0) return answer(number, 0);
+      on_unreadable(layout_.ranges_of(o.part));
+      return read_remote(number);
     case op::step::find_extent:
       return answer(number, 0);
     case op::step::find_data:
@@ -260,9 +276,10 @@ void relay_shell::on_file_result(std::uint32_t number, int code) {
     case op::step::unused:
       break;
   }
+  if (code != 0) on_drive_error(system_error("cannot write " + file.directory + "/data", code));
   if (file.changes) file.changes->completed(code == 0);
   touch_change_map(o.part.disk);
-  o.error = code;
+  o.error = drive_error_.empty() ? code : 0;
   o.awaits_file = false;
   advance(number);
 }

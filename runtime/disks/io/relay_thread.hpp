@@ -64,6 +64,8 @@ class relay_thread {
     std::optional<replication::proposal> proposal;  // for the cluster; resend it while it is set
     std::vector<replication::replica_status> replicas;
     std::string unreadable;            // the last failed local read, and its outcome
+    std::vector<node_id> slow;         // the nodes whose drives have been slow lately
+    std::string drive_error;           // if set, the local drive has failed: kill QEMU
     std::vector<std::string> notes;    // log lines, each returned once
     bool finished = false;             // after qemu_ended(): the relay may be destroyed
     bool closed = false;               // close() has completed; true until reopen()

@@ -4,8 +4,8 @@
 #include <sys/eventfd.h>
 
 #include <algorithm>
+#include <condition_variable>
 #include <cstring>
-#include <future>
 #include <system_error>
 #include <utility>
 
@@ -13,6 +13,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/io/block_repair.hpp"
 #include "runtime/disks/io/checksums.hpp"
 
 namespace blixard::disks {
@@ -75,11 +76,17 @@ void replica_server::run() {
   stream_ = std::make_unique<message_stream>(std::move(pending_stream_));
   began_ = received_at_ = sent_at_ = clock::now();
   error why = make_error(errc::unavailable, "this node closed the connection");
-  while (!ending_)
-    if (auto ok = turn(); !ok) {
-      why = ok.error();
-      ending_ = true;
-    }
+  try {
+    const std::scoped_lock lock{stream_mutex_};
+    const std::jthread keepalives{[this](const std::stop_token& stop) { send_keepalives(stop); }};
+    while (!ending_)
+      if (auto ok = turn(); !ok) {
+        why = ok.error();
+        ending_ = true;
+      }
+  } catch (const std::system_error&) {
+    end_without_thread();
+  }
   syncer_.reset();
   worker_.reset();
   results_.clear();
@@ -151,6 +158,9 @@ tl::expected<void, error> replica_server::serve(const message_stream::received& 
     case verb::zeroes:
       write(m);
       return {};
+    case verb::repair:
+      repair(m);
+      return {};
     case verb::flush:
       predictor_.flushed();
       wait_for_sync(m.head);
@@ -169,6 +179,7 @@ tl::expected<void, error> replica_server::serve(const message_stream::received& 
     case verb::read:
     case verb::changes:
     case verb::checksums:
+    case verb::is_unchanged:
       return post_job(m);
     case verb::alive:
       break;
@@ -198,15 +209,41 @@ void replica_server::reply(message m, const tl::expected<void, error>& outcome) 
 
 // ---------------------------------------------------------------- writes and syncs
 
-/// Saves the intent that a write needs, if any. That takes a sync, so the writer gets keepalives.
-void replica_server::announce(change_file& changes, std::uint64_t offset, std::uint64_t length) {
-  if (changes.record(offset, length)) return;
-  // Without a thread, or after a failure, the write itself saves the intent.
-  auto saved = std::async([&changes] { (void)changes.save_intents(); });
-  while (saved.wait_for(alive_every) == std::future_status::timeout) {
-    stream_->send({.what = verb::alive});
+template <class F>
+auto replica_server::with_keepalives(const F& slow_work) {
+  stream_mutex_.unlock();
+  auto outcome = slow_work();
+  stream_mutex_.lock();
+  received_at_ = clock::now();  // the writer is not to blame for the delay
+  return outcome;
+}
+
+/// Also sends the replies to earlier writes, which may be waiting behind a slow one.
+void replica_server::send_keepalives(const std::stop_token& stop) {
+  std::mutex unshared;
+  std::condition_variable_any never;
+  std::unique_lock sleeping{unshared};
+  while (!never.wait_for(sleeping, stop, alive_every, [&stop] { return stop.stop_requested(); })) {
+    const std::unique_lock lock{stream_mutex_, std::try_to_lock};
+    if (!lock) continue;
+    if (stream_->queued_bytes() == 0) stream_->send({.what = verb::alive});
     (void)stream_->flush();
   }
+}
+
+void replica_server::repair(const message_stream::received& m) {
+  const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
+  auto answer = m.head;
+  auto ok = check_extent(m.head, m.body.size(), file);
+  if (ok && (m.body.empty() || m.body.size() > range_bytes || m.head.offset % range_bytes != 0))
+    ok = refuse("the range to repair is invalid");
+  if (!ok) return reply(answer, ok);
+  const auto is_done = with_keepalives([&] {
+    return repair_block({file->directory(), file->fd(), file->changes()}, m.head.offset, m.body,
+                        m.head.length);
+  });
+  answer.length = is_done == true ? 1 : 0;
+  reply(answer, is_done.map([](bool) {}));
 }
 
 void replica_server::write(const message_stream::received& m) {
@@ -215,11 +252,12 @@ void replica_server::write(const message_stream::received& m) {
   const std::uint64_t length = zeroes ? m.head.length : m.body.size();
   auto ok = check_extent(m.head, length, file);
   if (ok) {
-    announce(file->changes(), m.head.offset, length);
     ++written_;
     dirty_ |= 1U << m.head.disk;
     dirty_bytes_ += m.body.size();
-    ok = zeroes ? file->zeroes(m.head.offset, m.head.length) : file->write(m.head.offset, m.body);
+    ok = with_keepalives([&] {
+      return zeroes ? file->zeroes(m.head.offset, length) : file->write(m.head.offset, m.body);
+    });
   }
   reply(m.head, ok);
   if (predictor_.wrote() || dirty_bytes_ >= unsynced_max_bytes) begin_sync();
@@ -304,7 +342,8 @@ void replica_server::do_job(worker_job& job) {
     done = open(job, r);
   else if (job.what.what == verb::stamp)
     done = put_stamps(job);
-  else if (job.what.what == verb::mark || job.what.what == verb::changes)
+  else if (job.what.what == verb::mark || job.what.what == verb::changes ||
+           job.what.what == verb::is_unchanged)
     done = use_change_map(job, r);
   else
     done = read_or_hash(job, r);
@@ -360,6 +399,10 @@ tl::expected<void, error> replica_server::use_change_map(const worker_job& job, 
     file->changes().checkpoint();
     return {};
   }
+  if (job.what.what == verb::is_unchanged) {
+    to.reply.length = file->changes().is_unchanged_since(job.what.offset, job.what.length) ? 1 : 0;
+    return {};
+  }
   to.reply.offset = 0;
   to.body = slice::copy_of(file->changes().doubt());
   for (const auto mark : words_in(std::as_bytes(std::span{job.text}))) {
@@ -378,9 +421,11 @@ tl::expected<void, error> replica_server::put_stamps(const worker_job& job) {
   if (mark.status != replication::stamp::condition::complete &&
       mark.status != replication::stamp::condition::inconsistent)
     return refuse("the stamp is invalid");
-  for (const auto& disk : disks_)
-    if (disk)
-      if (auto ok = write_stamp(disk->directory(), mark, writer_generation_); !ok) return ok;
+  for (const auto& disk : disks_) {
+    if (!disk) continue;
+    if (auto ok = check_data_file(disk->directory(), disk->fd(), disk->bytes()); !ok) return ok;
+    if (auto ok = write_stamp(disk->directory(), mark, writer_generation_); !ok) return ok;
+  }
   return {};
 }
 

@@ -1,13 +1,14 @@
 // Serves one connection from the relay of a VM on another node, and writes to the local replicas of
-// that VM's disks. Each server has its own thread and two helper threads.
+// that VM's disks. Each server has its own thread and three helper threads.
 //
 //   socket ─► replica_server ─┬─ writes: performed immediately, in order
 //                             ├─► syncer: one sync for all waiting flushes; writes continue
 //                             └─► worker: opens, reads, checksums, stamps and change maps
 //
 // wire.hpp defines the messages. Every request gets a reply, including on a disk error. During a
-// slow request, the server sends `alive` every half second. After a failed sync the contents of the
-// disk are unknown, so all further syncs fail until the writer reconnects.
+// slow request, the server sends `alive` every half second; a third helper does that while a write
+// blocks. After a failed sync the contents of the disk are unknown, so all further syncs fail until
+// the writer reconnects.
 #pragma once
 
 #include <algorithm>
@@ -18,6 +19,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <thread>
 #include <tl/expected.hpp>
@@ -105,7 +107,10 @@ class replica_server {
   [[nodiscard]] clock::time_point silent_since() const { return std::max(received_at_, sent_at_); }
   [[nodiscard]] tl::expected<void, error> read_and_serve();
   [[nodiscard]] tl::expected<void, error> serve(const message_stream::received& m);
-  void announce(change_file& changes, std::uint64_t offset, std::uint64_t length);
+  template <class F>
+  auto with_keepalives(const F& slow_work);
+  void send_keepalives(const std::stop_token& stop);
+  void repair(const message_stream::received& m);
   void write(const message_stream::received& m);
   void wait_for_sync(const message& m);
   void begin_sync();
@@ -136,6 +141,9 @@ class replica_server {
   net::tls_scratch scratch_;
   std::unique_ptr<net::byte_stream> pending_stream_;  // until run() moves it to stream_
   std::unique_ptr<message_stream> stream_;
+  // Held by the server's thread, except while it writes to a file. send_keepalives() may then use
+  // stream_.
+  std::mutex stream_mutex_;
   clock::time_point began_{};
   clock::time_point received_at_{};
   clock::time_point sent_at_{};

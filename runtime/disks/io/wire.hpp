@@ -51,6 +51,11 @@ enum class verb : std::uint8_t {
   /// Keeps the mark `offset` (kept_marks.hpp), in order with the writes. `length` is the mark to
   /// spare. The next `mark` saves it.
   keep = 12,
+  // These two are sent only at feature level 4. The reply's `length` is 1 for yes, and otherwise 0.
+  is_unchanged = 13,  // has range `length` not been written since the kept mark `offset`?
+  /// Rewrites the range at `offset` with the body, in order with the writes, if it is as
+  /// replication::repair::damaged in `length` says.
+  repair = 14,
 };
 
 namespace feature {

@@ -21,6 +21,7 @@ struct replica {
   std::uint64_t stamp = 0;   // the minimum generation that the replica's stamp must have
   std::uint64_t placed = 0;  // pb::Disk.Copy.placed; a different value means a new replica
   std::string address;       // the node's host:port; empty: unknown
+  bool is_failing = false;   // pb::Disk.Copy.failing_ms is set
   friend bool operator==(const replica&, const replica&) = default;
 };
 
@@ -39,6 +40,23 @@ struct vm_location {
   friend bool operator==(const vm_location&, const vm_location&) = default;
 };
 
+/// The short checksum of one range. It is odd, so that even values can have other meanings.
+using block_sum = std::uint64_t;
+
+/// A range in which a verification has left two replicas different (pb::Difference).
+struct difference {
+  std::uint32_t disk = 0;
+  std::uint64_t block = 0;  // counted from the start of the disk
+  block_sum first = 0;
+  block_sum second = 0;
+  node_id damaged;  // the replica with `first`, if it is known to be the damaged one
+
+  [[nodiscard]] bool is_between(block_sum a, block_sum b) const noexcept {
+    return (a == first && b == second) || (a == second && b == first);
+  }
+  friend bool operator==(const difference&, const difference&) = default;
+};
+
 /// The cluster's record of a VM's replicas, as applied on this node.
 struct decision {
   std::uint64_t generation = 0;   // increases with each change
@@ -49,6 +67,12 @@ struct decision {
   node_id repair_from;            // pb::Verifying.repair_from
   vm_location vm = {};
   std::uint64_t resync_bandwidth = 0;  // in bytes per second; 0: no limit
+  bool uses_checksums = false;         // this and the next: as in pb::Verifying
+  bool repairs_damage = false;
+  bool is_ending = false;  // the VM is migrating or stopping, so it may do without its local drive
+  bool is_rolled_back = false;  // only the local replica has had a rollback
+  std::vector<difference> differences = {};
+  bool has_more_differences = false;
   friend bool operator==(const decision&, const decision&) = default;
 };
 
@@ -73,6 +97,9 @@ struct finding {
   std::uint64_t first = 0;
   std::uint64_t unreadable = 0;
   bool repaired = false;
+  std::uint64_t damaged = 0;
+  std::uint64_t intact = 0;
+  std::uint64_t unsettled = 0;
   friend bool operator==(const finding&, const finding&) = default;
 };
 
@@ -96,6 +123,11 @@ struct proposal {
   std::uint64_t still_ms = 0;      // the downtime until the target had all of the memory
   std::uint32_t seconds_left = 0;  // for progress; 0: unknown
   std::string discarded_map = {};  // why the resynchronisation compares everything, if it does
+  std::string failure = {};        // this and the next: as in pb::CopiesChange
+  bool diskless = false;
+  // For verify:
+  std::uint64_t rewritten = 0;  // unreadable ranges of the local replica that were repaired
+  std::vector<difference> differences = {};
   friend bool operator==(const proposal&, const proposal&) = default;
 };
 

@@ -1,9 +1,12 @@
-// The tasks that check and copy idle disks (idle_replicas.hpp), and the test of whether a local
-// replica matches the cluster's record and so may be their source. Pure.
+// The tasks that check, copy and verify idle disks (idle_replicas.hpp), and the test of whether a
+// local replica matches the cluster's record and so may be their source. Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "messages/ids.hpp"
 #include "runtime/disks/replication/relay.hpp"
@@ -20,16 +23,41 @@ struct idle_task {
   /// The size of a disk that has never been written to, which is created if it is missing. 0 for
   /// all other disks.
   std::uint64_t fresh_bytes = 0;
-  std::string pool = {};  // where such a disk is created
+  std::string pool = {};                     // where such a disk is created
+  std::vector<difference> differences = {};  // this and the next: as in decision
+  bool has_more_differences = false;
+
+  // For a verification, which has no target:
+  std::uint64_t verify = 0;          // pb::Verifying.id
+  std::uint32_t index = 0;           // of the disk, among those of its VM
+  std::vector<replica> others = {};  // the replicas to compare with
+  bool repairs_damage = false;
+  bool overwrites = false;  // any other difference is repaired with the local data
+  bool is_open = false;     // the last guest was killed
   friend bool operator==(const idle_task&, const idle_task&) = default;
 };
 
-/// The progress of a task that copies a disk.
+/// The progress of a task that copies or verifies a disk.
 struct idle_progress {
   std::uint32_t percent = 0;
   std::uint32_t seconds_left = 0;
-  std::string discarded_map;  // why the task compares everything, if it does
+  std::string discarded_map = {};         // why the task compares everything, if it does
+  std::string failure = {};               // why the target has failed, if it has
+  std::optional<proposal> verified = {};  // the result of a verification
 };
+
+/// What a copy does with a range that differs.
+enum class treatment : std::uint8_t { overwrite, save, leave };
+/// A difference that a verification has reported stays for the user to decide. If it has changed
+/// since, the target's version is saved before it is overwritten.
+[[nodiscard]] inline treatment treatment_of(const idle_task& task, std::uint64_t range,
+                                            block_sum local, block_sum remote) noexcept {
+  auto out = task.has_more_differences ? treatment::save : treatment::overwrite;
+  for (const auto& d : task.differences)
+    if (d.block == range)
+      out = std::max(out, d.is_between(local, remote) ? treatment::leave : treatment::save);
+  return out;
+}
 
 /// Returns the reason why the replica must not be used as a source, or null if it may. `at_least`
 /// is the stamp generation that the cluster has recorded; 0 means that the disk was never stamped.
@@ -37,6 +65,7 @@ struct idle_progress {
                                                         std::uint64_t at_least) noexcept {
   if (local.status == stamp::condition::inconsistent)
     return "the local disk is only partly resynchronised";
+  if (local.status == stamp::condition::shortened) return "the local disk has lost its end";
   // A file that was restored from a backup is treated like one without a stamp.
   const bool is_older = local.status != stamp::condition::complete || local.generation < at_least;
   return at_least != 0 && is_older ? "the local disk is older than expected" : nullptr;

@@ -1,6 +1,7 @@
 #include "runtime/disks/replication/entries.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
 
 #include "messages/domain/newest_replica.hpp"
@@ -34,6 +35,13 @@ std::uint64_t stamp_on(const pb::Vm& vm, std::uint64_t node) {
 
 }  // namespace
 
+std::vector<difference> differences_in(const pb::Disk& disk, std::uint32_t index) {
+  std::vector<difference> out;
+  for (const auto& one : disk.differences())
+    out.push_back({index, one.block(), one.first(), one.second(), node_id{one.damaged()}});
+  return out;
+}
+
 decision decision_of(const pb::Vm& vm, const node_addresses& where) {
   decision d;
   d.generation = vm.copies_generation();
@@ -52,6 +60,14 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
           .is_urgent = vm.moving().urgent(),
           .bandwidth = vm.moving().bandwidth()};
   d.resync_bandwidth = vm.resync_bandwidth();
+  d.is_ending = vm.move_to() != 0 || vm.desired() == pb::DESIRED_STOPPED;
+  d.uses_checksums = vm.verifying().uses_checksums();
+  d.repairs_damage = vm.verifying().repairs_damage();
+  for (std::uint32_t index = 0; const auto& disk : vm.disks()) {
+    std::ranges::copy(differences_in(disk, index++), std::back_inserter(d.differences));
+    d.has_more_differences = d.has_more_differences || disk.has_more_differences();
+    d.is_rolled_back = d.is_rolled_back || disk.has_rollback();
+  }
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
     const auto address = where.find(node_id{c.node()});
@@ -59,7 +75,8 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
                           .state = static_cast<replica_state>(c.state()),
                           .stamp = stamp_on(vm, c.node()),
                           .placed = c.placed(),
-                          .address = address == where.end() ? std::string{} : address->second});
+                          .address = address == where.end() ? std::string{} : address->second,
+                          .is_failing = c.failing_ms() != 0});
   }
   return d;
 }
@@ -74,6 +91,8 @@ pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {
   out.set_percent(w.percent);
   out.set_seconds_left(w.seconds_left);
   out.set_discarded_map(w.discarded_map);
+  out.set_failure(w.failure);
+  out.set_diskless(w.diskless);
   out.set_opener(w.opener);
   out.set_disks(w.disks);
   out.set_differed(w.differed);
@@ -92,6 +111,18 @@ pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {
     one.set_first_block(found.first);
     one.set_unreadable(found.unreadable);
     one.set_repaired(found.repaired);
+    one.set_damaged(found.damaged);
+    one.set_intact(found.intact);
+    one.set_unsettled(found.unsettled);
+  }
+  verified.set_rewritten(w.rewritten);
+  for (const auto& left : w.differences) {
+    auto& one = *verified.add_differences();
+    one.set_disk(left.disk);
+    one.set_block(left.block);
+    one.set_first(left.first);
+    one.set_second(left.second);
+    one.set_damaged(left.damaged.value());
   }
   return out;
 }

@@ -6,8 +6,32 @@
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/disks/replication/entries.hpp"
 
 namespace blixard::replication {
+namespace {
+
+/// Adds the result for one disk to that for its VM.
+void add_result(proposal& all, const proposal& disk) {
+  all.unreadable += disk.unreadable;
+  all.rewritten += disk.rewritten;
+  all.differences.insert(all.differences.end(), disk.differences.begin(), disk.differences.end());
+  for (const auto& one : disk.found) {
+    const auto sum = std::ranges::find(all.found, one.node, &finding::node);
+    if (sum == all.found.end()) {
+      all.found.push_back(one);
+      continue;
+    }
+    const auto is_left = [](const finding& f) { return !f.repaired && f.differing + f.unreadable; };
+    sum->repaired = (sum->repaired || one.repaired) && !is_left(*sum) && !is_left(one);
+    sum->more = sum->more || one.more;
+    for (const auto count : {&finding::differing, &finding::unreadable, &finding::damaged,
+                             &finding::intact, &finding::unsettled})
+      (*sum).*count += one.*count;
+  }
+}
+
+}  // namespace
 
 std::uint64_t idle_replicas::subject::generation() const {
   return vm ? vm->copies_generation() : detached->generation();
@@ -16,6 +40,10 @@ std::uint64_t idle_replicas::subject::generation() const {
 std::vector<const pb::Disk*> idle_replicas::subject::disks() const {
   if (!vm) return {&detached->disk()};
   return {vm->disks().pointer_begin(), vm->disks().pointer_end()};
+}
+
+const pb::Verifying& idle_replicas::subject::verifying() const {
+  return vm ? vm->verifying() : detached->verifying();
 }
 
 pb::CopiesChange idle_replicas::subject::change(pb::CopiesChange::What what, node_id self,
@@ -46,6 +74,10 @@ class idle_replicas::planner {
     if (known.unfit && std::ranges::count_if(it.replicas, is_in_sync) > 1)
       return propose(s, pb::CopiesChange::OUT, self_);
     const bool is_checked = schedule(it, {}, checks_);
+    if (is_checked && !known.unfit) {
+      confirm_check(it);
+      verify(it);
+    }
     if (source_of(it) != self_) return;
     const auto unclaimed = std::ranges::find_if(it.replicas, [&](const auto& c) {
       return s.vm && is_target(c) &&
@@ -65,6 +97,7 @@ class idle_replicas::planner {
 
   plan take() {
     std::ranges::move(copies_, std::back_inserter(checks_));
+    std::ranges::move(verifications_, std::back_inserter(checks_));
     return {std::move(checks_), std::move(changes_)};
   }
 
@@ -87,10 +120,14 @@ class idle_replicas::planner {
   /// that an asynchronous replica lacks.
   [[nodiscard]] node_id source_of(const item& it) const {
     if (!it.of.vm) return node_id{it.of.detached->node()};
+    return first_in_sync(it, {it.of.vm->resync_node(), it.of.vm->node()});
+  }
+  [[nodiscard]] node_id first_in_sync(const item& it,
+                                      std::initializer_list<std::uint64_t> preferred) const {
     const auto is_usable = [&](std::uint64_t node) {
       return is_in_sync_on(it.replicas, node_id{node}) && is_up(node);
     };
-    for (const auto node : {it.of.vm->resync_node(), it.of.vm->node()})
+    for (const auto node : preferred)
       if (is_usable(node)) return node_id{node};
     const auto first = std::ranges::find_if(it.replicas, is_usable, &pb::Disk::Copy::node);
     return node_id{first == it.replicas.end() ? 0 : first->node()};
@@ -108,10 +145,56 @@ class idle_replicas::planner {
       is_done = false;
       if (out.size() == tasks_max) break;
       out.push_back({it.key, std::move(id), it.of.generation(), to, to ? *address_of_(to) : "",
-                     stamp, is_unwritten && disk->base().empty() ? disk->bytes() : 0,
-                     disk->pool()});
+                     stamp, is_unwritten && disk->base().empty() ? disk->bytes() : 0, disk->pool(),
+                     differences_in(*disk, 0), disk->has_more_differences()});
     }
     return is_done;
+  }
+  void confirm_check(const item& it) {
+    const auto wanted = it.disks.front()->check();
+    if (wanted == it.of.generation() && replica_on(it.replicas, self_)->checked() != wanted)
+      propose(it.of, pb::CopiesChange::CHECKED, self_);
+  }
+  void verify(const item& it) {
+    const auto& wanted = it.of.verifying();
+    if (!wanted.uses_checksums() || !it.of.trash_key.empty() ||
+        first_in_sync(it, {it.of.vm ? it.of.vm->node() : 0}) != self_ ||
+        std::ranges::any_of(it.disks, &pb::Disk::has_rollback))
+      return;
+    proposal all{.what = change::verify, .generation = it.of.generation(), .verify = wanted.id()};
+    for (std::uint32_t index = 0; index < it.disks.size(); ++index) {
+      auto task = verification_of(it, index);
+      if (task.others.empty()) return;
+      const auto known = it.known.verified.find(task.disk);
+      if (known == it.known.verified.end() || known->second.verify != wanted.id()) {
+        if (verifications_.size() < tasks_max) verifications_.push_back(std::move(task));
+        return;
+      }
+      add_result(all, known->second);
+    }
+    propose(it.of, pb::CopiesChange::VERIFY, self_);
+    *changes_.back().mutable_verified() = change_of(all, {}, self_).verified();
+  }
+  [[nodiscard]] idle_task verification_of(const item& it, std::uint32_t index) const {
+    const auto& disk = *it.disks[index];
+    const auto& wanted = it.of.verifying();
+    idle_task task{.key = it.key,
+                   .disk = uuid_text(disk.id()),
+                   .generation = it.of.generation(),
+                   .verify = wanted.id(),
+                   .index = index,
+                   .repairs_damage = wanted.repairs_damage(),
+                   .overwrites = wanted.repair_from() == self_.value(),
+                   .is_open = it.of.vm ? it.of.vm->disks_open() : it.of.detached->open()};
+    for (const auto& c : disk.copies())
+      if (const node_id node{c.node()}; node == self_)
+        task.stamp = c.stamp();
+      else if (is_in_sync(c) && is_up(c.node()))
+        task.others.push_back({.node = node, .stamp = c.stamp(), .address = *address_of_(node)});
+    // A disk that was never written to may have no file yet.
+    if (task.stamp == 0 && disk.format().empty()) task.fresh_bytes = disk.bytes();
+    task.pool = disk.pool();
+    return task;
   }
   void propose(const subject& s, pb::CopiesChange::What what, node_id replica) {
     changes_.push_back(s.change(what, self_, replica));
@@ -121,6 +204,7 @@ class idle_replicas::planner {
   const address_fn& address_of_;
   std::vector<idle_task> checks_;
   std::vector<idle_task> copies_;
+  std::vector<idle_task> verifications_;
   std::vector<pb::CopiesChange> changes_;
 };
 
@@ -163,13 +247,27 @@ void idle_replicas::finish(const idle_task& task, bool unfit) {
 }
 
 std::optional<pb::CopiesChange> idle_replicas::report(const idle_task& task,
-                                                      const idle_progress& progress) const {
+                                                      const idle_progress& progress) {
   const auto found = subjects_.find(task.key);
   if (found == subjects_.end() || found->second.generation() != task.generation) return {};
+  if (progress.verified) {
+    finish(task, false);
+    results_[task.key].verified[task.disk] = *progress.verified;
+    return {};
+  }
+  const auto disks = found->second.disks();
+  const auto* target = replica_on(disks.front()->copies(), task.to);
+  if (!progress.failure.empty() && (target == nullptr || target->failing_ms() != 0)) return {};
   auto out = found->second.change(pb::CopiesChange::PROGRESS, self_, task.to);
+  out.set_failure(progress.failure);
   out.set_percent(progress.percent);
   out.set_seconds_left(progress.seconds_left);
   out.set_discarded_map(progress.discarded_map);
+  if (task.verify != 0) {
+    out.set_what(pb::CopiesChange::VERIFY);
+    out.set_percent((100 * task.index + progress.percent) / static_cast<unsigned>(disks.size()));
+    out.mutable_verified()->set_id(task.verify);
+  }
   return out;
 }
 

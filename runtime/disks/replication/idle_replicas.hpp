@@ -6,6 +6,9 @@
 //   check the local files ─► REWRITE ─► copy each disk ─► IN_SYNC
 //            └─► OUT, if they are not the files that the cluster has recorded
 //
+// Before a replica is removed, the nodes confirm their check with CHECKED. A verification
+// runs on the node that would be the source.
+//
 // REWRITE makes this node the source and starts a new generation. Any later change, including the
 // start of a guest, voids the work. For a detached disk, the leader chooses the source instead.
 //
@@ -53,9 +56,10 @@ class idle_replicas {
 
   /// Records the result of a task. `unfit` means that the local file cannot be a source.
   void finish(const idle_task& task, bool unfit);
-  /// Returns the change that reports a task's progress, unless the task is obsolete.
+  /// Records a verification's result. Returns the change that reports any other progress of a task,
+  /// unless the task is obsolete or the cluster knows.
   [[nodiscard]] std::optional<pb::CopiesChange> report(const idle_task& task,
-                                                       const idle_progress& progress) const;
+                                                       const idle_progress& progress);
   [[nodiscard]] plan next(const address_fn& address_of);
   /// Returns the UUIDs of the detached disks that have a replica here.
   [[nodiscard]] std::set<std::string> detached_ids() const;
@@ -69,6 +73,7 @@ class idle_replicas {
 
     [[nodiscard]] std::uint64_t generation() const;
     [[nodiscard]] std::vector<const pb::Disk*> disks() const;
+    [[nodiscard]] const pb::Verifying& verifying() const;
     [[nodiscard]] pb::CopiesChange change(pb::CopiesChange::What what, node_id self,
                                           node_id replica) const;
   };
@@ -76,6 +81,7 @@ class idle_replicas {
     std::uint64_t generation = 0;
     std::set<std::pair<std::string, node_id>> done;  // idle_task::disk and ::to
     bool unfit = false;
+    std::map<std::string, proposal> verified = {};  // by idle_task::disk
   };
   class planner;
 

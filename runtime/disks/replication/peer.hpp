@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "runtime/disks/replication/range_set.hpp"
 #include "runtime/disks/replication/relay.hpp"
@@ -78,9 +79,11 @@ struct peer {
   bool connected = false;
   bool dialling = false;
   std::uint32_t outstanding = 0;       // replies and jobs that are pending
+  bool awaits_repair = false;          // one of those is a repair
   std::uint64_t last_activity_ms = 0;  // last data received, or first pending request if later
   std::uint32_t failures = 0;          // consecutive failures
   std::uint64_t retry_ms = 0;          // earliest time to dial again
+  std::string failure;                 // why it has failed since its last progress, if it has
 
   // The replica's files
   std::optional<stamp> known_stamp;  // its stamp, as last reported or written
@@ -89,6 +92,13 @@ struct peer {
   std::uint64_t differs = 0;           // ranges found to differ in a complete replica
   std::optional<std::uint32_t> flush;  // the guest flush that covers ranges.syncing
   std::unique_ptr<scan> verified;      // the verification's progress; null: not started
+
+  // True if its file has every acknowledged write outside the dirty ranges, so that it can stand in
+  // for an unreadable local range even while it is out of date.
+  bool has_old_writes = false;
+  // Until it first connects: the stamp that would prove this; 0: none would.
+  std::uint64_t has_old_writes_with = 0;
+  std::vector<std::uint64_t> disputed;  // ranges that the user's repair overwrites
 
   // Asynchronous replication. first_late is the number of the oldest pending request.
   std::deque<late_op> late;

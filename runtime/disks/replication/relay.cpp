@@ -129,7 +129,9 @@ void relay::forward_late(std::size_t slot, std::uint32_t op, clock_ms now_ms) {
 /// kept as a margin for acknowledgements that are on their way to the guest.
 bool relay::may_lag(const peer& p, clock_ms now_ms) const noexcept {
   if (injected(replication_bug::late_without_end)) return true;
-  if (p.late_ranges >= late_ranges_max || p.late.size() >= late_ranges_max) return false;
+  if (drive_ != drive::works || p.late_ranges >= late_ranges_max ||
+      p.late.size() >= late_ranges_max)
+    return false;
   const auto acked_ms = p.late.empty() ? 0 : p.late.front().acked_ms;
   return acked_ms == 0 || now_ms < acked_ms + settings_.lag_ms * 3 / 4;
 }
@@ -150,7 +152,8 @@ void relay::arrived(node_id replica, std::uint32_t number, std::uint64_t now_ms)
     ++p->first_late;
   }
   release_late(slot_of(*p), now_ms);
-  if (guest_ == guest::gone || verifying_.pause_until_ms != 0) settle(now_ms);
+  if (guest_ == guest::gone || verifying_.pause_until_ms != 0 || drive_ == drive::holding)
+    settle(now_ms);
 }
 
 /// Acknowledges the delayed requests that have arrived or are now within the allowed lag.
@@ -171,6 +174,7 @@ void relay::release_late(std::size_t slot, clock_ms now_ms) {
 /// After the guest has stopped: returns true if all its writes are durable on the mirroring
 /// replicas. Otherwise starts the missing syncs.
 bool relay::has_drained(clock_ms now_ms) {
+  if (is_repairing() && drive_ != drive::given_up) return false;
   if ((settings_.lag_ms == 0 && !quiescing_) || injected(replication_bug::late_is_closed))
     return true;
   bool drained = true;
@@ -260,7 +264,7 @@ void relay::release_throttled(bool all) {
 void relay::paused(std::uint64_t now_ms) {
   if (guest_ != guest::pausing) return;
   guest_ = guest::paused;
-  if (quiescing_) return ended(true, now_ms);
+  if (quiescing_) return stop_serving(true, now_ms);
   settle(now_ms);
 }
 
@@ -268,7 +272,8 @@ void relay::quiesce(std::uint64_t now_ms) {
   if (quiescing_ || guest_ == guest::gone) return;
   quiescing_ = true;
   const bool is_paused = guest_ == guest::paused || guest_ == guest::waits;
-  if (is_paused || injected(replication_bug::rests_while_it_runs)) return ended(true, now_ms);
+  if (is_paused || injected(replication_bug::rests_while_it_runs))
+    return stop_serving(true, now_ms);
   settle(now_ms);
 }
 
@@ -284,13 +289,18 @@ void relay::suppress_pauses(bool suppressed, std::uint64_t now_ms) {
 /// Requests the pause for quiesce(). Not while a replica is held, because QMP stop would block on
 /// the waiting writes.
 void relay::pause_to_quiesce() {
-  if (!quiescing_ || guest_ != guest::runs || is_any_held()) return;
+  if (!quiescing_ || guest_ != guest::runs || is_any_held() || drive_ == drive::holding) return;
   guest_ = guest::pausing;
   release_throttled(true);
   actions_.push_back({.what = action::kind::pause_guest});
 }
 
 void relay::ended(bool clean, std::uint64_t now_ms) {
+  has_exited_ = true;
+  stop_serving(clean, now_ms);
+}
+
+void relay::stop_serving(bool clean, clock_ms now_ms) {
   const auto is_durable = [](const std::unique_ptr<peer>& p) {
     return !p || p->status != replica_status::mode::mirroring ||
            (p->ranges.unsynced.empty() && p->ranges.syncing.empty());
@@ -311,10 +321,10 @@ void relay::ended(bool clean, std::uint64_t now_ms) {
 }
 
 bool relay::is_finished() const noexcept {
-  if (guest_ != guest::gone) return false;
-  const auto* const own = recorded_replica(settings_.self);
-  if (!is_writer_ || !decision_.open || own == nullptr || own->state != replica_state::in_sync)
-    return true;
+  if (guest_ != guest::gone || is_repairing()) return false;
+  if (drive_ == drive::given_up) return has_exited_ && !can_fail_over() && !must_leave();
+  if (drive_ != drive::works) return !decision_.open;
+  if (!is_writer_ || !decision_.open || !is_own_in_sync()) return true;
   // The disks of a killed guest stay open, but its acknowledged writes still reach the replicas.
   return !clean_end_ && (settings_.lag_ms == 0 || drained_opener() != 0);
 }
@@ -331,13 +341,12 @@ std::uint64_t relay::drained_opener() const noexcept {
 // --- status
 
 std::vector<replica_status> relay::replica_statuses() const {
-  const auto* const own = recorded_replica(settings_.self);
-  const bool good = own != nullptr && own->state == replica_state::in_sync;
+  const bool good = is_own_in_sync();
   std::vector<replica_status> all{
       {.node = settings_.self,
        .status = good ? replica_status::mode::mirroring : replica_status::mode::out_of_date,
        .connected = true,
-       .why = local_stamp_error_}};
+       .why = drive_error_.empty() ? local_stamp_error_ : drive_error_}};
   for (const auto& p : peers_) {
     if (!p) continue;
     all.push_back({.node = p->node,
@@ -354,18 +363,13 @@ bool relay::may_set_mark() const noexcept {
     return !p || p->status == replica_status::mode::mirroring ||
            (p->connected && injected(replication_bug::marked_out_of_date));
   };
-  return guest_ != guest::waits && guest_ != guest::gone &&
+  return guest_ != guest::waits && guest_ != guest::gone && drive_ == drive::works &&
          std::ranges::all_of(peers_, has_all_writes);
 }
 
 bool relay::gets_all_writes(node_id replica) const noexcept {
   const auto* const p = find(replica);
   return p != nullptr && p->status == replica_status::mode::mirroring;
-}
-
-bool relay::is_mirroring(node_id replica) const noexcept {
-  const auto* const p = find(replica);
-  return p != nullptr && p->status == replica_status::mode::mirroring && p->late.empty();
 }
 
 }  // namespace blixard::replication

@@ -24,6 +24,7 @@
 #include "runtime/disks/replication/decision.hpp"
 #include "runtime/disks/replication/pace.hpp"
 #include "runtime/disks/replication/range_set.hpp"
+#include "runtime/disks/replication/repair.hpp"
 
 namespace blixard::replication {
 
@@ -46,6 +47,14 @@ inline constexpr std::uint64_t stuck_ms = 20'000;
 inline constexpr std::uint32_t pause_ranges_max = 16;
 inline constexpr std::uint64_t differences_max = 256;
 
+/// Limits of repairs: those that wait, and the unreadable ranges that one relay rewrites.
+inline constexpr std::size_t repairs_max = 256;
+inline constexpr std::size_t rewritten_max = 4'096;
+/// The local drive has failed if it leaves a request unanswered for this long.
+inline constexpr std::uint64_t hung_ms = 60'000;
+/// How long a guest waits for permission to continue without its drive, before it is killed.
+inline constexpr std::uint64_t diskless_within_ms = 5'000;
+
 /// How much acknowledged data an asynchronous replica may lack: 64 MiB.
 inline constexpr std::uint64_t late_ranges_max = 1'024;
 
@@ -61,6 +70,7 @@ struct stamp {
     // The file was complete, but is not the one that the stamp was written for
     // (storage::file_identity). It was restored from a backup, so it may be out of date.
     restored,
+    shortened,  // the file has lost its end since it was stamped
   };
   std::uint64_t generation = 0;
   condition status = condition::none;
@@ -91,6 +101,15 @@ struct action {
     pause_guest,   // send QMP stop, which waits for pending writes; then paused() or ended()
     resume_guest,  // send QMP cont, unless the guest is paused for another reason
     begin,         // let the guest run for the first time
+    kill_guest,    // kill QEMU, then call ended()
+    go_diskless,   // answer the requests that were held after drive_failed(), and all later ones
+    // Stored checksums (README.md). No write is in flight at begin_checksums.
+    begin_checksums,  // keep a new mark in all replicas, and begin a new list for it
+    keep_checksums,   // replace the stored list with the new one
+    look_up,          // call looked_up() for the one range in `ranges`
+    // These rewrite one range as `fix` says, and call repaired() even after a hang_up.
+    repair_local,   // with the data of `replica`
+    repair_remote,  // on `replica` with the local data, behind the writes that it lacks
   };
   kind what = kind::answer;
   std::uint32_t op = 0;  // for forward and answer
@@ -99,7 +118,10 @@ struct action {
   node_id replica;
   range_run ranges;
   stamp mark;
-  bool late = false;  // for forward: the replica is asynchronous
+  bool late = false;     // for forward: the replica is asynchronous
+  bool saves = false;    // for copy_ranges: the replica first saves what is overwritten
+  bool records = false;  // for verify: add the checksums that agree to the new list
+  repair fix = {};
 };
 
 /// The status of one replica, as shown to the user.
@@ -121,6 +143,8 @@ struct verify_result {
   std::uint64_t differ = 0;  // bit i is set if the i-th range differs
   bool unreadable_locally = false;
   bool unreadable_remotely = false;
+  block_sum local = 0;  // this and the next: of the first range
+  block_sum remote = 0;
 };
 
 struct peer;
@@ -138,7 +162,8 @@ class relay {
     // 0 means synchronous replication: a write is acknowledged when all mirroring replicas have it.
     // Otherwise a replica may lack the writes that were acknowledged within this time.
     std::uint64_t lag_ms = 0;
-    std::uint32_t disks = 0;  // the number of disks; included in each proposal
+    std::uint32_t disks = 0;                       // the number of disks; included in each proposal
+    std::vector<std::uint64_t> disk_starts = {0};  // the first range of each disk
   };
   explicit relay(const settings& s);
   relay(const relay&) = delete;
@@ -194,10 +219,24 @@ class relay {
   /// Reports that the replica is alive, for example because it sent a keepalive during a slow sync.
   void keepalive(node_id replica, std::uint64_t now_ms);
   /// Reports that a request failed: the replica's disk is full or unreadable, or a sync failed (the
-  /// replica must then drop its cache before any comparison). Also call this if the local file
-  /// cannot be read for that replica, or, with the local node as `replica`, if the local stamp
-  /// cannot be written. `why` is shown to the user.
+  /// replica must then drop its cache before any comparison). With the local node as `replica`, it
+  /// reports that the local stamp cannot be written. `why` is shown to the user.
   void failed(node_id replica, std::string why, std::uint64_t now_ms);
+
+  // --- the local drive
+
+  /// Reports that a local write or sync has failed for another reason than a lack of space. If this
+  /// returns true, stop using the local files and hold all answers to QEMU. Otherwise no other
+  /// replica can take over, and the guest gets the error. If the drive `hangs`, its requests cannot
+  /// be completed without it, so the guest is killed.
+  [[nodiscard]] bool drive_failed(std::string why, bool hangs, std::uint64_t now_ms);
+  /// Reports local ranges that cannot be read. They are rewritten from another replica.
+  void unreadable(range_run ranges, std::uint64_t now_ms);
+  /// Reports that a job for this replica has failed because of the local file.
+  void failed_locally(node_id replica, std::string why, std::uint64_t now_ms);
+  /// Returns true if the replica has all acknowledged writes to these ranges, or will have them
+  /// when it gets a request that is sent behind its asynchronous writes.
+  [[nodiscard]] bool can_read_from(node_id replica, range_run ranges) const noexcept;
 
   // --- jobs
 
@@ -211,7 +250,15 @@ class relay {
   /// Reports a completed job. For a comparison, bit i of `differ` is set if the i-th range differs.
   /// Cancelled jobs are ignored.
   void finished(std::uint32_t job, std::uint64_t differ, std::uint64_t now_ms);
+  /// Returns true if a comparison must not count a range with these checksums as different. A
+  /// verification has reported it, so the user is to choose.
+  [[nodiscard]] bool is_reported(std::uint64_t range, block_sum local,
+                                 block_sum remote) const noexcept;
   void verify_finished(std::uint32_t job, const verify_result& seen, std::uint64_t now_ms);
+  /// `agreed` is the range's stored checksum, if both replicas have its mark and show no write to
+  /// the range since. Otherwise it is 0.
+  void looked_up(std::uint32_t job, block_sum agreed, std::uint64_t now_ms);
+  void repaired(std::uint32_t job, bool is_done, std::uint64_t now_ms);
 
   // --- time
 
@@ -237,8 +284,6 @@ class relay {
   [[nodiscard]] bool may_set_mark() const noexcept;
   /// Returns true if every write so far has reached the replica or is on its way there.
   [[nodiscard]] bool gets_all_writes(node_id replica) const noexcept;
-  /// Returns true if the replica is mirroring and has no asynchronous writes pending.
-  [[nodiscard]] bool is_mirroring(node_id replica) const noexcept;
 
  private:
   using clock_ms = std::uint64_t;
@@ -255,6 +300,17 @@ class relay {
     node_id replica;
     range_run ranges;
     stamp mark;
+    clock_ms since_ms = 0;
+    bool saves = false;
+  };
+  /// A range that waits to be rewritten. The guest is paused while that happens.
+  struct pending_repair {
+    std::uint64_t range = 0;
+    repair fix;
+    node_id target;         // unset: the local replica, from any other that has the range
+    node_id verified;       // the replica whose verification waits for it, if any
+    std::uint32_t job = 0;  // 0: not started
+    node_id with = {};      // the other replica, once it has started
     clock_ms since_ms = 0;
   };
   /// One round of resynchronisation. It copies the ranges that were dirty at the last pause.
@@ -283,7 +339,10 @@ class relay {
     std::uint32_t timed_out_pauses = 0;  // consecutive pauses that hit their deadline
     std::uint32_t reported_percent = 0;
     clock_ms reported_ms = 0;
+    node_id recorded;  // the replica whose comparison fills the new list of checksums
+    bool has_ended_list = false;
   };
+  enum class drive : std::uint8_t { works, holding, diskless, given_up };
   enum class guest : std::uint8_t { waits, runs, pausing, paused, gone };
 
   // relay.cpp: writes and flushes
@@ -299,6 +358,7 @@ class relay {
   void sync_began(std::size_t slot, std::uint32_t op);
   void answer_if_done(std::uint32_t op);
   void release(std::size_t slot);
+  void stop_serving(bool clean, clock_ms now_ms);
   [[nodiscard]] bool may_mark_dirty(std::size_t slot, range_run s) const;
   void release_throttled(bool all);
 
@@ -313,6 +373,7 @@ class relay {
   void update_peers();
   void update_mode(std::size_t slot, clock_ms now_ms);
   void check_before_start(peer& p, clock_ms now_ms);
+  void hang_up(peer& p, std::string why, clock_ms now_ms);
   void lose(std::size_t slot, std::string why, clock_ms now_ms);
   void drop_jobs(peer& p);
   void dial(clock_ms now_ms);
@@ -338,9 +399,31 @@ class relay {
   void verify(clock_ms now_ms);
   void verify_while_paused(peer& p, clock_ms now_ms);
   void start_verify_read(const peer& p, range_run ranges, clock_ms now_ms);
+  void begin_checksums(const peer& p);
+  void note_unreadable(peer& p, range_run ranges, const verify_result& seen);
   void end_pass(peer& p, clock_ms now_ms);
+  void end_scan(peer& p, clock_ms now_ms);
   void drop_verify_reads(peer& p);
   [[nodiscard]] std::optional<proposal> verify_proposal(clock_ms now_ms);
+
+  // relay_repair.cpp: damaged and unreadable ranges
+  [[nodiscard]] std::uint64_t range_of(const difference& d) const noexcept;
+  [[nodiscard]] difference difference_at(std::uint64_t range) const noexcept;
+  [[nodiscard]] bool must_save(const peer& p, std::uint64_t range) const noexcept;
+  void add_repair(const pending_repair& r);
+  void repair_known_damage();
+  [[nodiscard]] peer* partner_for(const pending_repair& r) const noexcept;
+  [[nodiscard]] bool is_repairing() const noexcept;
+  [[nodiscard]] bool run_repairs(clock_ms now_ms);
+
+  // relay_failover.cpp: a failed local drive
+  [[nodiscard]] bool is_own_in_sync() const noexcept;
+  [[nodiscard]] bool can_fail_over() const noexcept;
+  [[nodiscard]] bool must_leave() const noexcept;
+  void give_up();
+  void handle_failed_drive(clock_ms now_ms);
+  [[nodiscard]] bool have_survivors_basis(clock_ms now_ms);
+  [[nodiscard]] std::optional<proposal> proposal_without_drive(clock_ms now_ms);
 
   // relay_proposals.cpp: proposals and stamps
   [[nodiscard]] std::optional<proposal> next_proposal(clock_ms now_ms);
@@ -360,7 +443,8 @@ class relay {
   bool has_decision_ = false;                 // at least one decision has been applied
   bool is_writer_ = false;                    // the cluster has recorded this relay as the writer
   bool clean_end_ = false;
-  bool quiescing_ = false;  // quiesce() was called
+  bool has_exited_ = false;  // QEMU has
+  bool quiescing_ = false;   // quiesce() was called
   bool pauses_suppressed_ = false;
   guest guest_ = guest::waits;
   clock_ms connect_deadline_ms_ = 0;  // at a start: deadline for in-sync replicas to connect
@@ -376,6 +460,15 @@ class relay {
   pacer pacer_;
   verification verifying_;
   std::vector<verify_read> verify_reads_;
+
+  std::vector<pending_repair> repairs_;
+  std::vector<std::uint64_t> rewritten_;  // ranges that are not repaired again without a request
+  bool is_paused_for_repair_ = false;
+  clock_ms next_repair_ms_ = 0;
+  drive drive_ = drive::works;
+  std::string drive_error_;
+  clock_ms holding_until_ms_ = 0;
+  std::uint64_t diskless_basis_ = 0;  // for the stamps of the other replicas; 0: not known yet
 
   stamp local_stamp_;
   std::string local_stamp_error_;

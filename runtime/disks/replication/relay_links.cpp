@@ -18,6 +18,9 @@ constexpr std::uint64_t retry_failed_max_ms = 60'000;
 /// A replica's failure count is reset if it was mirroring for this long.
 constexpr std::uint64_t failures_reset_after_ms = 60'000;
 
+constexpr const char* no_answer = "it does not answer";
+constexpr const char* too_slow = "its drive is too slow: a write did not complete in time";
+
 std::uint64_t retry_delay(std::uint32_t failures, std::uint64_t max_ms) {
   return std::min(retry_first_ms << std::min(failures, 16U), max_ms);
 }
@@ -58,7 +61,7 @@ bool relay::needs_stamp_first(const decision& d) const noexcept {
   const auto own = std::ranges::find(d.replicas, settings_.self, &replica::node);
   return d.open && d.opener == settings_.opener && own != d.replicas.end() &&
          own->state == replica_state::in_sync && local_stamp_.basis < basis_of(d.generation) + 1 &&
-         !injected(replication_bug::stamps_compete);
+         drive_ == drive::works && !injected(replication_bug::stamps_compete);
 }
 
 void relay::decide(const decision& d, std::uint64_t now_ms) {
@@ -72,6 +75,7 @@ void relay::decide(const decision& d, std::uint64_t now_ms) {
 }
 
 void relay::stamp_pending_decision(clock_ms now_ms) {
+  if (drive_ != drive::works) return apply(*std::exchange(pending_decision_, std::nullopt), now_ms);
   const bool is_busy = std::ranges::count(jobs_, settings_.self, &job::replica) != 0;
   if (is_busy || now_ms < local_stamp_retry_ms_) return;
   start({.what = action::kind::write_stamp,
@@ -127,6 +131,13 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
   // differ.
   const bool may_differ = !is_writer_ && decision_.open;
   if (may_differ) p.ranges.may_differ_anywhere = true;
+  if (!is_writer_) {
+    const bool has_all =
+        may_be_in_sync(p) && !decision_.is_rolled_back &&
+        (!decision_.open || (settings_.lag_ms == 0 && decision_.opener != any_may_be_newest));
+    p.has_old_writes = p.has_old_writes && has_all;
+    p.has_old_writes_with = has_all ? recorded_replica(p.node)->stamp : 0;
+  }
   if (!may_be_in_sync(p)) {
     if (p.status == replica_status::mode::held) {
       p.status = replica_status::mode::out_of_date;
@@ -147,7 +158,7 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
 // --- links
 
 void relay::dial(clock_ms now_ms) {
-  if (is_finished()) return;
+  if (is_finished() || drive_ != drive::works) return;
   for (const auto& p : peers_) {
     if (!p || p->connected || p->dialling || p->retry_ms > now_ms) continue;
     p->dialling = true;
@@ -163,10 +174,9 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
   p->outstanding = 0;
   p->is_synced = injected(replication_bug::compared_in_cache);
   p->differs = 0;
-  // An empty or restored stamp does not identify the file, so it cannot show that this is the same
-  // one.
-  const bool proves_something =
-      reported.status != stamp::condition::none && reported.status != stamp::condition::restored;
+  // No other stamp shows that the file is the same, and unchanged.
+  const bool proves_something = reported.status == stamp::condition::complete ||
+                                reported.status == stamp::condition::inconsistent;
   const bool ours = proves_something && p->known_stamp &&
                     (reported == *p->known_stamp || reported == p->requested_stamp);
   if (!ours && !injected(replication_bug::claim_believed)) {
@@ -176,6 +186,9 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
         is_writer_ && p->known_stamp && !injected(replication_bug::compared_at_once);
     p->needs_pause = p->needs_pause || was_known;
   }
+  const auto proof = std::exchange(p->has_old_writes_with, 0);
+  p->has_old_writes = (ours && p->has_old_writes) ||
+                      (proof != 0 && !p->known_stamp && proves(reported, {.stamp = proof}));
   if (injected(replication_bug::compare_skipped)) p->ranges.may_differ_anywhere = false;
   p->known_stamp = reported;
   p->requested_stamp = reported;
@@ -187,7 +200,9 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
 /// Before the start: checks the stamp of a replica that the cluster records as in sync.
 void relay::check_before_start(peer& p, clock_ms now_ms) {
   if (!proves(*p.known_stamp, *recorded_replica(p.node))) {
-    p.why = "its disk is older than expected: was it restored from a backup?";
+    p.why = p.known_stamp->status == stamp::condition::shortened
+                ? "its file has lost its end"
+                : "its disk is older than expected: was it restored from a backup?";
     p.out_ms = now_ms;
   } else if (decision_.open) {
     return;  // the "open" proposal marks it out of date
@@ -200,7 +215,9 @@ void relay::check_before_start(peer& p, clock_ms now_ms) {
     p.ranges.mark_in_sync();
     p.status = replica_status::mode::mirroring;
     p.mirroring_since_ms = now_ms;
+    p.has_old_writes = !decision_.is_rolled_back;
     p.why.clear();
+    p.failure.clear();
   }
 }
 
@@ -208,6 +225,7 @@ void relay::lost(node_id replica, std::string why, std::uint64_t now_ms) {
   auto* const p = find(replica);
   if (p == nullptr || (!p->connected && !p->dialling)) return;
   p->retry_ms = now_ms + retry_delay(p->failures, retry_lost_max_ms);
+  p->failure = why;
   lose(slot_of(*p), std::move(why), now_ms);
   settle(now_ms);
 }
@@ -221,10 +239,22 @@ void relay::failed(node_id replica, std::string why, std::uint64_t now_ms) {
   }
   auto* const p = find(replica);
   if (p == nullptr || !p->connected) return;
+  p->failure = why;
+  failed_locally(replica, std::move(why), now_ms);
+}
+
+void relay::failed_locally(node_id replica, std::string why, std::uint64_t now_ms) {
+  auto* const p = find(replica);
+  if (p == nullptr || !p->connected) return;
   p->retry_ms = now_ms + retry_delay(p->failures + 3, retry_failed_max_ms);
-  actions_.push_back({.what = action::kind::hang_up, .replica = replica});
-  lose(slot_of(*p), std::move(why), now_ms);
+  hang_up(*p, std::move(why), now_ms);
   settle(now_ms);
+}
+
+/// Precondition: p.retry_ms has been set.
+void relay::hang_up(peer& p, std::string why, clock_ms now_ms) {
+  actions_.push_back({.what = action::kind::hang_up, .replica = p.node});
+  lose(slot_of(p), std::move(why), now_ms);
 }
 
 /// Handles a closed connection. Precondition: p.retry_ms has been set.
@@ -236,6 +266,7 @@ void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
   p.connected = false;
   p.dialling = false;
   p.outstanding = 0;
+  p.awaits_repair = false;
   p.flush.reset();
   p.first_late += static_cast<std::uint32_t>(p.late.size());
   p.late.clear();
@@ -274,30 +305,31 @@ std::uint64_t relay::late_until(const peer& p) const noexcept {
 /// Returns why the replica has timed out, or an empty string if it has not.
 std::string relay::timeout_reason(const peer& p, clock_ms now_ms) const {
   if (!p.connected || p.outstanding == 0 || injected(replication_bug::silence_ignored)) return {};
-  if (now_ms >= p.last_activity_ms + silence_ms) return "it does not answer";
+  if (now_ms >= p.last_activity_ms + silence_ms) return no_answer;
   const auto its = bit(slot_of(p));
   const auto is_stuck = [&](clock_ms since) { return now_ms >= since + stuck_ms; };
   if (std::ranges::any_of(
           jobs_, [&](const job& j) { return j.replica == p.node && is_stuck(j.since_ms); }))
     return "its resynchronisation has stalled";
   if (late_until(p) <= now_ms) return "it lags further behind than allowed";
-  if (!p.late.empty() && is_stuck(p.late_progress_ms)) return "a write did not complete in time";
+  if (!p.late.empty() && is_stuck(p.late_progress_ms)) return too_slow;
+  if (p.awaits_repair && is_stuck(repairs_.front().since_ms)) return too_slow;
   if (p.status == replica_status::mode::mirroring && settings_.lag_ms == 0 &&
       std::ranges::any_of(
           ops_, [&](const op_state& o) { return (o.waits & its) != 0 && is_stuck(o.since_ms); }))
-    return "a write did not complete in time";
+    return too_slow;
   return {};
 }
 
 void relay::tick(std::uint64_t now_ms) {
-  for (std::size_t slot = 0; slot < peers_max; ++slot) {
-    if (!peers_[slot]) continue;
-    auto& p = *peers_[slot];
-    auto why = timeout_reason(p, now_ms);
+  for (const auto& p : peers_) {
+    auto why = p ? timeout_reason(*p, now_ms) : std::string{};
     if (why.empty()) continue;
-    p.retry_ms = now_ms + retry_delay(p.failures, retry_lost_max_ms);
-    actions_.push_back({.what = action::kind::hang_up, .replica = p.node});
-    lose(slot, std::move(why), now_ms);
+    // A replica that answers, but slowly, would soon hold up the guest again.
+    const auto retry_max_ms = why == no_answer ? retry_lost_max_ms : retry_failed_max_ms;
+    p->retry_ms = now_ms + retry_delay(p->failures, retry_max_ms);
+    p->failure = why;
+    hang_up(*p, std::move(why), now_ms);
   }
   settle(now_ms);
 }
@@ -309,6 +341,8 @@ std::uint64_t relay::wake_ms() const noexcept {
   };
   at(local_stamp_retry_ms_);
   at(pacer_.next_ms());
+  at(next_repair_ms_);
+  at(holding_until_ms_);
   at(verifying_.next_ms);
   at(verifying_.pause_until_ms);
   for (const auto& p : peers_) {

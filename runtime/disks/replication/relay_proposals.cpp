@@ -13,6 +13,8 @@ namespace blixard::replication {
 void relay::settle(clock_ms now_ms) {
   settled_ms_ = now_ms;
   if (!has_decision_) return;
+  if (pending_decision_ && drive_ != drive::works) return stamp_pending_decision(now_ms);
+  handle_failed_drive(now_ms);
   dial(now_ms);
   pause_to_quiesce();
   resync(now_ms);
@@ -35,6 +37,7 @@ void relay::settle(clock_ms now_ms) {
 }
 
 std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
+  if (drive_ != drive::works) return proposal_without_drive(now_ms);
   const auto* const own = recorded_replica(settings_.self);
   if (own == nullptr || own->state != replica_state::in_sync) return {};
   // Another relay may have opened the closed disks, and a stamp from this one would conflict with
@@ -58,7 +61,17 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
     return !clean_end_ || is_finished() || !has_drained(now_ms) ? std::nullopt : std::optional{w};
   }
   auto* const p = find(resyncing_);
-  if (p == nullptr) return verify_proposal(now_ms);
+  // A failure is reported while the replica waits for its next attempt. Verification goes first,
+  // because its result is not repeated.
+  if (p == nullptr) {
+    if (auto verified = verify_proposal(now_ms)) return verified;
+    const auto failing = std::ranges::find_if(peers_, [this](const auto& one) {
+      return one && !one->failure.empty() && !recorded_replica(one->node)->is_failing;
+    });
+    if (failing == peers_.end()) return {};
+    w.failure = (*failing)->failure;
+    return about(**failing, change::progress);
+  }
   const bool compared = !p->ranges.needs_comparison() && jobs_of(p->node) == 0;
   if (compared && !p->ranges.missed.empty() && !is_marked_inconsistent(*p))
     return about(*p, change::rewrite);
@@ -97,18 +110,23 @@ std::optional<proposal> relay::proposal_before_start(const replica& own, clock_m
     if (!is_newer) return {};
     if (*is_newer) return marks_self_out;
   }
-  if (local_stamp_.status == stamp::condition::inconsistent) {
+  const bool is_shortened = local_stamp_.status == stamp::condition::shortened &&
+                            !injected(replication_bug::shortened_starts);
+  if (local_stamp_.status == stamp::condition::inconsistent || is_shortened) {
     const bool is_alone = std::ranges::none_of(decision_.replicas, [&](const replica& c) {
       return c.node != settings_.self && c.state == replica_state::in_sync;
     });
     if (!is_alone) return marks_self_out;
     local_stamp_error_ =
-        "its disk was only partly resynchronised and is inconsistent, so the VM cannot start from "
-        "it";
-    return {};
+        is_shortened ? "its file has lost its end, and no other replica is in sync. `vm start NAME "
+                       "--accept-loss` starts with zeroes in its place"
+                     : "its disk was only partly resynchronised and is inconsistent, so the VM "
+                       "cannot start from it";
+    if (!is_shortened || own.stamp != 0) return {};
   }
   // The only replica is used even if its stamp is too old, because there is no better one.
   if (!proves(local_stamp_, own) && decision_.replicas.size() > 1 &&
+      local_stamp_.status != stamp::condition::shortened &&
       !injected(replication_bug::old_file_starts)) {
     local_stamp_error_ = "its disk is older than expected: was it restored from a backup?";
     if (!unsure) return marks_self_out;
@@ -135,6 +153,7 @@ std::optional<proposal> relay::progress_of(peer& p, clock_ms now_ms) const {
   // Between the phases, the ranges that are left belong to the next one.
   if (!p.ranges.unknown.empty() || round_.size != 0) p.progress.update(p.ranges.left(), now_ms);
   if (p.progress.seconds_left() == 0 && p.discarded_map.empty()) return {};
+  if (p.progress.seconds_left() != 0) p.failure.clear();
   return proposal{.what = change::progress,
                   .generation = decision_.generation,
                   .replica = p.node,
@@ -162,9 +181,9 @@ bool relay::stamp_for(proposal& w, clock_ms now_ms) {
   stamp complete{.generation = w.generation + 1,
                  .status = stamp::condition::complete,
                  .basis = local_stamp_.basis};
-  bool all = is_stamped(settings_.self, local_stamp_, complete, now_ms);
+  bool all = drive_ != drive::works || is_stamped(settings_.self, local_stamp_, complete, now_ms);
   complete.basis = basis_of(w.generation);
-  w.stamped.push_back(settings_.self);
+  if (drive_ == drive::works) w.stamped.push_back(settings_.self);
   for (const auto& p : peers_) {
     if (!p) continue;
     if (w.what == change::rewrite && w.replica == p->node) {

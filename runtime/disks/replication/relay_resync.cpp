@@ -35,8 +35,12 @@ void relay::start(job j, clock_ms now_ms) {
   j.since_ms = now_ms;
   if (auto* const p = find(j.replica); p != nullptr && p->outstanding++ == 0)
     p->last_activity_ms = now_ms;
-  actions_.push_back(
-      {.what = j.what, .job = j.number, .replica = j.replica, .ranges = j.ranges, .mark = j.mark});
+  actions_.push_back({.what = j.what,
+                      .job = j.number,
+                      .replica = j.replica,
+                      .ranges = j.ranges,
+                      .mark = j.mark,
+                      .saves = j.saves});
   jobs_.push_back(j);
 }
 
@@ -110,6 +114,13 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     case action::kind::pause_guest:
     case action::kind::resume_guest:
     case action::kind::begin:
+    case action::kind::kill_guest:
+    case action::kind::go_diskless:
+    case action::kind::begin_checksums:
+    case action::kind::keep_checksums:
+    case action::kind::look_up:
+    case action::kind::repair_local:
+    case action::kind::repair_remote:
       break;
   }
   settle(now_ms);
@@ -148,6 +159,9 @@ peer* relay::next_to_resync() noexcept {
 
 void relay::resync(clock_ms now_ms) {
   auto* const p = next_to_resync();
+  if (drive_ != drive::works) return;
+  if (p != nullptr) repair_known_damage();
+  if (run_repairs(now_ms)) return;
   if (p == nullptr) return verify(now_ms);
   auto& r = p->ranges;
   if (p->needs_pause && guest_ != guest::paused) return request_pause(*p, now_ms);
@@ -191,9 +205,16 @@ void relay::start_copy_jobs(peer& p, clock_ms now_ms) {
   const auto limit = round_.last ? 0 : decision_.resync_bandwidth;
   while (!p.ranges.todo.empty() && jobs_of(p.node) < jobs_max &&
          (limit == 0 || now_ms >= pacer_.next_ms())) {
-    const auto ranges = p.ranges.todo.take_first(copy_ranges_max);
+    auto ranges = p.ranges.todo.take_first(copy_ranges_max);
+    // A range whose old content is saved has a job of its own.
+    const bool saves = must_save(p, ranges.first);
+    std::uint32_t count = 1;
+    while (!saves && count < ranges.count && !must_save(p, ranges.first + count)) ++count;
+    p.ranges.todo.insert(range_run{ranges.first + count, ranges.count - count});
+    ranges.count = count;
     pacer_.sent(std::uint64_t{ranges.count} * range_bytes, limit, now_ms);
-    start({.what = action::kind::copy_ranges, .replica = p.node, .ranges = ranges}, now_ms);
+    start({.what = action::kind::copy_ranges, .replica = p.node, .ranges = ranges, .saves = saves},
+          now_ms);
   }
 }
 
@@ -217,15 +238,19 @@ void relay::next_round(peer& p, clock_ms now_ms) {
 void relay::start_mirroring(peer& p, clock_ms now_ms) {
   p.status = replica_status::mode::mirroring;
   p.mirroring_since_ms = now_ms;
+  p.has_old_writes = true;
+  p.disputed.clear();
   p.why.clear();
+  p.failure.clear();
   resyncing_ = {};
   round_ = {};
   end_pause();
 }
 
 void relay::end_pause() {
-  if (guest_ != guest::paused) return;
+  if (guest_ != guest::paused || is_repairing()) return;
   guest_ = guest::runs;
+  is_paused_for_repair_ = false;
   verifying_.pause_until_ms = 0;
   for (auto& one : verify_reads_) one.is_conclusive = false;
   actions_.push_back({.what = action::kind::resume_guest});

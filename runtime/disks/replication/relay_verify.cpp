@@ -5,9 +5,9 @@
 // the guest is paused and the replica has every write; only a mismatch found then counts as a
 // difference.
 //
-// Verification only reads. The replica stays in sync even if reads are slow or fail, because verify
-// reads are not jobs and have no timeout. There is no way to tell which of two differing files is
-// correct, so differences are overwritten only if the user has requested a repair.
+// The replica stays in sync even if reads are slow or fail, because verify reads are not jobs and
+// have no timeout. The stored checksums may show which side of a difference is damaged
+// (repair.hpp). Any other difference is overwritten only if the user has requested a repair.
 #include <algorithm>
 #include <bit>
 #include <memory>
@@ -56,6 +56,7 @@ void relay::reset_verification() {
   for (const auto& p : peers_)
     if (p) p->verified.reset();
   for (auto& one : verify_reads_) one.counts = false;
+  for (auto& one : repairs_) one.verified = {};
   verifying_ = {.id = decision_.verify};
 }
 
@@ -72,13 +73,34 @@ void relay::verify(clock_ms now_ms) {
   if (p == nullptr) return end_pause();
   if (!p->verified) p->verified = std::make_unique<scan>(p->node, settings_.ranges);
   auto& s = *p->verified;
-  if (guest_ == guest::paused) return verify_while_paused(*p, now_ms);
-  if (!verify_reads_.empty() || now_ms < verifying_.next_ms || guest_ != guest::runs) return;
-  if (s.passes < passes_while_running || !is_close_behind(*p, now_ms))
+  if (guest_ == guest::paused && decision_.uses_checksums && !verifying_.recorded)
+    begin_checksums(*p);
+  if (guest_ == guest::paused) verify_while_paused(*p, now_ms);
+  if (!verify_reads_.empty() || guest_ != guest::runs) return;
+  if (!s.unjudged.empty()) {
+    const range_run range{range_of(s.unjudged.back()), 1};
+    verify_reads_.push_back({.number = ++last_job_, .replica = p->node, .ranges = range});
+    return actions_.push_back(
+        {.what = action::kind::look_up, .job = last_job_, .replica = p->node, .ranges = range});
+  }
+  if (std::ranges::count(repairs_, p->node, &pending_repair::verified) != 0) return;
+  if (s.failed.empty() && (s.todo.empty() || s.left.size() >= differences_max)) {
+    end_pass(*p, now_ms);
+    return verify(now_ms);
+  }
+  if (now_ms < verifying_.next_ms) return;
+  if (!s.failed.empty()) return start_verify_read(*p, s.failed.take_first(1), now_ms);
+  const bool needs_mark = decision_.uses_checksums && !verifying_.recorded;
+  if (!needs_mark && (s.passes < passes_while_running || !is_close_behind(*p, now_ms)))
     return start_verify_read(*p, s.todo.take_first(compare_ranges_max), now_ms);
   if (pauses_suppressed_ || is_any_held()) return;  // see request_pause()
   guest_ = guest::pausing;
   actions_.push_back({.what = action::kind::pause_guest});
+}
+
+void relay::begin_checksums(const peer& p) {
+  verifying_.recorded = p.node;
+  actions_.push_back({.what = action::kind::begin_checksums});
 }
 
 void relay::verify_while_paused(peer& p, clock_ms now_ms) {
@@ -101,11 +123,9 @@ void relay::verify_while_paused(peer& p, clock_ms now_ms) {
       (p.late_ranges != 0 && !injected(replication_bug::verified_while_late)))
     return;
   v.has_read_in_pause = true;
-  for (auto left = pause_ranges_max; left != 0 && !s.todo.empty();) {
-    const auto ranges = s.todo.take_first(left);
-    left -= ranges.count;
-    start_verify_read(p, ranges, now_ms);
-  }
+  for (auto left = pause_ranges_max; left != 0 && !s.todo.empty(); --left)
+    start_verify_read(p, s.todo.take_first(1), now_ms);
+  if (verify_reads_.empty()) end_pause();
 }
 
 void relay::start_verify_read(const peer& p, range_run ranges, clock_ms now_ms) {
@@ -114,8 +134,28 @@ void relay::start_verify_read(const peer& p, range_run ranges, clock_ms now_ms) 
                            .ranges = ranges,
                            .since_ms = now_ms,
                            .is_conclusive = guest_ == guest::paused});
-  actions_.push_back(
-      {.what = action::kind::verify, .job = last_job_, .replica = p.node, .ranges = ranges});
+  actions_.push_back({.what = action::kind::verify,
+                      .job = last_job_,
+                      .replica = p.node,
+                      .ranges = ranges,
+                      .records = p.node == verifying_.recorded && p.verified->passes == 0});
+}
+
+/// A failed read is narrowed down to single ranges, unless the whole drive seems to be failing.
+void relay::note_unreadable(peer& p, range_run ranges, const verify_result& seen) {
+  auto& s = *p.verified;
+  if (ranges.count > 1 && s.unreadable_locally + s.bad.count() < differences_max)
+    return s.failed.insert(ranges);
+  if (seen.unreadable_locally) s.unreadable_locally += ranges.count;
+  if (seen.unreadable_remotely) {
+    s.found.unreadable += ranges.count;
+    s.bad.insert(ranges);
+  }
+  if (decision_.repairs_damage && ranges.count == 1 &&
+      seen.unreadable_locally != seen.unreadable_remotely)
+    add_repair({.range = ranges.first,
+                .target = seen.unreadable_remotely ? p.node : node_id{},
+                .verified = p.node});
 }
 
 void relay::verify_finished(std::uint32_t number, const verify_result& seen, std::uint64_t now_ms) {
@@ -128,61 +168,86 @@ void relay::verify_finished(std::uint32_t number, const verify_result& seen, std
   auto& s = *p.verified;
   const bool is_conclusive = (one.is_conclusive && guest_ == guest::paused) ||
                              injected(replication_bug::verified_while_it_runs);
-  if (seen.unreadable_locally) s.unreadable_locally += one.ranges.count;
-  if (seen.unreadable_remotely) {
-    s.found.unreadable += one.ranges.count;
-    s.bad.insert(one.ranges);
-  }
-  const auto differ = seen.unreadable_locally || seen.unreadable_remotely ? 0 : seen.differ;
-  for (auto bits = differ; bits != 0; bits &= bits - 1) {
+  const bool has_failed = seen.unreadable_locally || seen.unreadable_remotely;
+  if (has_failed) note_unreadable(p, one.ranges, seen);
+  for (auto bits = has_failed ? 0 : seen.differ; bits != 0; bits &= bits - 1) {
     const auto range = one.ranges.first + static_cast<unsigned>(std::countr_zero(bits));
     (is_conclusive ? s.bad : s.suspects).insert(range);
-    if (is_conclusive && (s.found.differing++ == 0 || range < s.found.first)) s.found.first = range;
+    if (!is_conclusive) continue;
+    if (s.found.differing++ == 0 || range < s.found.first) s.found.first = range;
+    auto found = difference_at(range);
+    found.first = seen.local;
+    found.second = seen.remote;
+    (decision_.uses_checksums ? s.unjudged : s.left).push_back(found);
   }
   // Leave the disks to the guest for at least half of the time.
   const auto pause_ms = s.passes < passes_while_running ? 0 : pause_gap_ms;
   verifying_.next_ms =
       std::max(verifying_.next_ms, now_ms + std::max(pause_ms, now_ms - one.since_ms));
-  if (verify_reads_.empty()) end_pass(p, now_ms);
   settle(now_ms);
 }
 
-/// Finishes the current pass if it is complete. Precondition: no verify read is pending.
+void relay::looked_up(std::uint32_t number, block_sum agreed, std::uint64_t now_ms) {
+  const auto it = std::ranges::find(verify_reads_, number, &verify_read::number);
+  if (it == verify_reads_.end()) return;
+  const auto one = *it;
+  verify_reads_.erase(it);
+  if (!one.counts) return settle(now_ms);
+  auto& s = *find(one.replica)->verified;
+  const auto found = judge(s.unjudged.back(), agreed, {settings_.self, one.replica}, s.found);
+  s.unjudged.pop_back();
+  s.left.push_back(found);
+  if (found.damaged && (decision_.repairs_damage || injected(replication_bug::verify_repairs)))
+    add_repair({.range = one.ranges.first,
+                .fix = {found.first, found.second},
+                .target = found.damaged == settings_.self ? node_id{} : found.damaged,
+                .verified = one.replica});
+  settle(now_ms);
+}
+
+/// Precondition: nothing of the current pass is pending.
 void relay::end_pass(peer& p, clock_ms now_ms) {
   auto& s = *p.verified;
-  const bool is_enough = s.found.differing >= differences_max;
-  if (!s.todo.empty() && !is_enough) return;
   s.todo.insert(s.suspects);
   s.suspects.clear();
   ++s.passes;
-  if (!s.todo.empty() && !is_enough) return;
+  if (s.todo.empty() || s.left.size() >= differences_max) end_scan(p, now_ms);
+}
+
+void relay::end_scan(peer& p, clock_ms now_ms) {
+  auto& s = *p.verified;
   s.done = true;
   s.found.more = !s.todo.empty();
   s.bad.insert(s.todo);
   verifying_.next_ms = now_ms + pause_gap_ms;
-  end_pause();
+  s.found.repaired = s.bad.empty() && s.found.differing + s.found.unreadable != 0;
   // If part of the local file is unreadable, a repair could not finish and would leave the replica
-  // inconsistent.
-  const bool repairs = decision_.repair_from == settings_.self && s.unreadable_locally == 0;
-  if (s.bad.empty() || guest_ == guest::gone ||
-      !(repairs || injected(replication_bug::verify_repairs)))
-    return;
+  // inconsistent. If part of it is damaged, the rest of the differences may be too.
+  const bool repairs =
+      decision_.repair_from == settings_.self && s.unreadable_locally == 0 && s.found.intact == 0;
+  if (s.bad.empty() || !(repairs || injected(replication_bug::verify_repairs))) return;
   s.found.repaired = true;
+  for (const auto& one : std::exchange(s.left, {}))
+    if (decision_.uses_checksums) p.disputed.push_back(range_of(one));
   p.ranges.missed.insert(s.bad);
   // Otherwise, a repair that is interrupted would be completed without these ranges.
   while (!s.bad.empty())
     actions_.push_back(
         {.what = action::kind::mark_changed, .ranges = s.bad.take_first(UINT32_MAX)});
   p.retry_ms = now_ms;
-  actions_.push_back({.what = action::kind::hang_up, .replica = p.node});
-  lose(slot_of(p), "it differs from the local disk, and is being repaired", now_ms);
+  hang_up(p, "it differs from the local disk, and is being repaired", now_ms);
+  dial(now_ms);
 }
 
 /// Called when a replica disconnects. Resynchronisation may change it, so partial results are
 /// discarded.
 void relay::drop_verify_reads(peer& p) {
   std::erase_if(verify_reads_, [&](const verify_read& one) { return one.replica == p.node; });
-  if (p.verified && !p.verified->done) p.verified.reset();
+  if (!p.verified || p.verified->done) return;
+  p.verified.reset();
+  if (verifying_.recorded == p.node) verifying_.recorded = {};
+  for (auto& one : repairs_)
+    if (one.verified == p.node) one.verified = {};
 }
 
 /// Returns a progress report, or the results once all mirroring replicas have been verified.
@@ -200,9 +265,18 @@ std::optional<proposal> relay::verify_proposal(clock_ms now_ms) {
     if (!p->verified || !p->verified->done) continue;
     w.found.push_back(p->verified->found);
     w.unreadable = std::max(w.unreadable, p->verified->unreadable_locally);
+    w.rewritten += p->verified->rewritten_locally;
+    if (decision_.uses_checksums)
+      w.differences.insert(w.differences.end(), p->verified->left.begin(), p->verified->left.end());
   }
   if (all == 0) return {};
-  if (next_to_verify() == nullptr) return w.found.empty() ? std::nullopt : std::optional{w};
+  if (next_to_verify() == nullptr) {
+    if (w.found.empty()) return {};
+    // After a difference that remains, the old checksums must stay to tell which side is right.
+    if (v.recorded && !std::exchange(v.has_ended_list, true) && have_agreed(w))
+      actions_.push_back({.what = action::kind::keep_checksums});
+    return w;
+  }
   const auto percent = static_cast<std::uint32_t>(99 * (all - left) / all);
   if (percent >= v.reported_percent + progress_percent_step &&
       now_ms >= v.reported_ms + progress_interval_ms) {

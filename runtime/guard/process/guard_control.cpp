@@ -78,6 +78,8 @@ void guard::on_disks() {
   const auto before = encode(state_);
   const bool was_halted = state_.halted;
   disks_->read_updates(state_);
+  if (!disks_->drive_error().empty() && !child_exited_)
+    kill_vm(ended_by::itself, "its drive has failed: " + disks_->drive_error());
   if (migration_ && !child_exited_) migration_->update_state();
   state_.halted = is_halted();
   const bool resumes = was_halted && !state_.halted;

@@ -17,6 +17,8 @@ namespace {
 /// Describes local read errors and problems with replicas, for the user.
 std::string describe_updates(const disks::relay_thread::updates& updates) {
   std::string out = updates.unreadable;
+  for (const auto node : updates.slow)
+    out += (out.empty() ? "" : "; ") + ("the drive on node " + to_string(node) + " is slow");
   for (const auto& c : updates.replicas) {
     if (c.why.empty()) continue;
     out += (out.empty() ? "" : "; ") + std::string{"the replica on node "} + to_string(c.node) +
@@ -113,6 +115,7 @@ void guard_disks::read_updates(guard_state& state) {
   desired_guest_state_ = updates.should;
   pause_ = updates.pause_request;
   finished_ = updates.finished;
+  drive_error_ = updates.drive_error;
   closed_ = updates.closed;
   state.halted = desired_guest_state_ != guest::runs;
   state.closed = closed_;

@@ -59,6 +59,8 @@ class guard_disks {
   /// Keeps the relay from pausing the guest during a live migration.
   void suppress_pauses(bool suppressed) { relay_->suppress_pauses(suppressed); }
   void keep_mark(std::uint64_t mark, std::uint64_t spared) { relay_->keep_mark(mark, spared); }
+  /// Says how the local drive has failed, if the guest must be killed so that the VM can fail over.
+  [[nodiscard]] const std::string& drive_error() const noexcept { return drive_error_; }
   /// Returns true if the relay allows the guest to run.
   [[nodiscard]] bool allows_guest_to_run() const noexcept {
     return desired_guest_state_ == guest::runs;
@@ -88,6 +90,7 @@ class guard_disks {
   std::vector<unique_fd> locks_;  // one for each of directories_
   std::unique_ptr<disks::relay_thread> relay_;
   replication::decision decision_;  // the latest decision
+  std::string drive_error_;
   guest desired_guest_state_ = guest::waits;
   guest applied_guest_state_ =
       guest::waits;  // the value of desired_guest_state_ last applied to QEMU

@@ -43,7 +43,10 @@ qemu_disk_hotplug::qemu_disk_hotplug(guard_monitor& qemu, const launch_plan& pla
       disks_(plan.disks),
       ports_(plan.ports),
       uses_io_thread_(std::ranges::count(plan.argv, disk_thread_object) != 0) {
-  if (const auto shape = decode_shape(plan.shape)) offers_trim_ = shape->offers_trim;
+  if (const auto shape = decode_shape(plan.shape)) {
+    offers_trim_ = shape->offers_trim;
+    has_4k_blocks_ = shape->has_4k_blocks;
+  }
   for (const std::filesystem::path directory : plan.copied.directories) {
     std::error_code unknown;
     const auto bytes = std::filesystem::file_size(directory / "data", unknown);
@@ -70,7 +73,7 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
     add("blockdev-add", relay_options(relay_node(node), socket_of(node)));
     add("blockdev-add", raw_options(node, relay_node(node), true));
   } else {
-    const bool is_direct = disks::has_direct_io(disk.path);
+    const bool is_direct = disks::suits_direct_io_by_qemu(disk.path);
     add("blockdev-add", {{"driver", "file"},
                          {"cache", {{"direct", is_direct}}},
                          {"node-name", file_node(node)},
@@ -87,6 +90,7 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
               {"bus", port},
               {"serial", serial_of_disk(disk.name)}};
   if (disk.id == backup_disk) device["rerror"] = "enospc";
+  if (has_4k_blocks_) device["physical_block_size"] = device["discard_granularity"] = 4096;
   if (uses_io_thread_) device["iothread"] = disk_thread;
   add("device_add", device);
   return out;

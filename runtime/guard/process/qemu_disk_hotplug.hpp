@@ -82,6 +82,7 @@ class qemu_disk_hotplug {
   std::map<std::string, std::uint64_t> sizes_;
   std::set<std::string> on_second_node_;  // disks that have grown an odd number of times
   bool offers_trim_ = false;
+  bool has_4k_blocks_ = false;
   bool uses_io_thread_;
   std::map<std::string, std::uint64_t> unplugging_;  // deadline for each unplug; 0: timed out
   std::string why_;

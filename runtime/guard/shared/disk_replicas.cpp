@@ -22,6 +22,19 @@ Enum enum_from_json(const std::array<const char*, N>& names, const json& name) {
   throw std::out_of_range("unknown value " + name.dump());
 }
 
+json encode_differences(const std::vector<replication::difference>& all) {
+  json out = json::array();
+  for (const auto& d : all) out.push_back({d.disk, d.block, d.first, d.second, d.damaged.value()});
+  return out;
+}
+
+std::vector<replication::difference> differences_of(const json& parent) {
+  std::vector<replication::difference> out;
+  for (const auto& d : parent.value("differences", json::array()))
+    out.push_back({d.at(0), d.at(1), d.at(2), d.at(3), node_id{d.at(4).get<std::uint64_t>()}});
+  return out;
+}
+
 template <class F>
 auto catching_errors(F&& read) -> tl::expected<decltype(read()), error> try {
   return read();
@@ -40,7 +53,8 @@ std::string encode(const replication::decision& d) {
                         {"state", state_names.at(static_cast<std::size_t>(c.state))},
                         {"stamp", c.stamp},
                         {"placed", c.placed},
-                        {"address", c.address}});
+                        {"address", c.address},
+                        {"is_failing", c.is_failing}});
   return json{{"generation", d.generation},
               {"open", d.open},
               {"opener", d.opener},
@@ -48,6 +62,12 @@ std::string encode(const replication::decision& d) {
               {"verify", d.verify},
               {"repair_from", d.repair_from.value()},
               {"resync_bandwidth", d.resync_bandwidth},
+              {"uses_checksums", d.uses_checksums},
+              {"repairs_damage", d.repairs_damage},
+              {"is_ending", d.is_ending},
+              {"is_rolled_back", d.is_rolled_back},
+              {"differences", encode_differences(d.differences)},
+              {"has_more_differences", d.has_more_differences},
               {"vm", json{{"generation", d.vm.generation},
                           {"node", d.vm.node.value()},
                           {"placed", d.vm.placed},
@@ -71,13 +91,19 @@ std::string encode(const replication::proposal& w) {
                      {"more", f.more},
                      {"first", f.first},
                      {"unreadable", f.unreadable},
-                     {"repaired", f.repaired}});
+                     {"repaired", f.repaired},
+                     {"damaged", f.damaged},
+                     {"intact", f.intact}});
   return json{{"what", change_names.at(static_cast<std::size_t>(w.what))},
               {"generation", w.generation},
               {"copy", w.replica.value()},
               {"percent", w.percent},
               {"seconds_left", w.seconds_left},
               {"discarded_map", w.discarded_map},
+              {"failure", w.failure},
+              {"diskless", w.diskless},
+              {"rewritten", w.rewritten},
+              {"differences", encode_differences(w.differences)},
               {"opener", w.opener},
               {"stamped", std::move(stamped)},
               {"disks", w.disks},
@@ -100,6 +126,12 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
     d.verify = j.value("verify", std::uint64_t{0});
     d.repair_from = node_id{j.value("repair_from", std::uint64_t{0})};
     d.resync_bandwidth = j.value("resync_bandwidth", std::uint64_t{0});
+    d.uses_checksums = j.value("uses_checksums", false);
+    d.repairs_damage = j.value("repairs_damage", false);
+    d.is_ending = j.value("is_ending", false);
+    d.is_rolled_back = j.value("is_rolled_back", true);  // an earlier release does not tell
+    d.differences = differences_of(j);
+    d.has_more_differences = j.value("has_more_differences", false);
     if (const auto vm = j.find("vm"); vm != j.end())
       d.vm = {.generation = vm->at("generation").get<std::uint64_t>(),
               .node = node_id{vm->at("node").get<std::uint64_t>()},
@@ -116,7 +148,8 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
                             .state = enum_from_json<replica_state>(state_names, c.at("state")),
                             .stamp = c.at("stamp").get<std::uint64_t>(),
                             .placed = c.at("placed").get<std::uint64_t>(),
-                            .address = c.at("address").get<std::string>()});
+                            .address = c.at("address").get<std::string>(),
+                            .is_failing = c.value("is_failing", false)});
     return d;
   });
 }
@@ -132,6 +165,10 @@ tl::expected<replication::proposal, error> decode_proposal(std::string_view text
     w.opener = j.at("opener").get<std::uint64_t>();
     w.seconds_left = j.value("seconds_left", 0U);
     w.discarded_map = j.value("discarded_map", "");
+    w.failure = j.value("failure", "");
+    w.diskless = j.value("diskless", false);
+    w.rewritten = j.value("rewritten", std::uint64_t{0});
+    w.differences = differences_of(j);
     w.disks = j.value("disks", 0U);
     w.differed = j.value("differed", std::uint64_t{0});
     for (const auto& node : j.at("stamped")) w.stamped.emplace_back(node.get<std::uint64_t>());
@@ -145,7 +182,9 @@ tl::expected<replication::proposal, error> decode_proposal(std::string_view text
                          .more = f.at("more").get<bool>(),
                          .first = f.at("first").get<std::uint64_t>(),
                          .unreadable = f.at("unreadable").get<std::uint64_t>(),
-                         .repaired = f.at("repaired").get<bool>()});
+                         .repaired = f.at("repaired").get<bool>(),
+                         .damaged = f.value("damaged", std::uint64_t{0}),
+                         .intact = f.value("intact", std::uint64_t{0})});
     return w;
   });
 }

@@ -155,6 +155,7 @@ std::string encode(const machine_shape& shape) {
   if (!shape.offers_s3) out["offers_s3"] = false;
   if (shape.vhost_compatible) out["vhost_compatible"] = true;
   if (shape.offers_trim) out["offers_trim"] = true;
+  if (shape.has_4k_blocks) out["has_4k_blocks"] = true;
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -172,6 +173,7 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
     s.offers_s3 = all.value("offers_s3", true);
     s.vhost_compatible = all.value("vhost_compatible", false);
     s.offers_trim = all.value("offers_trim", false);
+    s.has_4k_blocks = all.value("has_4k_blocks", false);
   } catch (const json::exception& e) {
     return malformed(e.what());
   }

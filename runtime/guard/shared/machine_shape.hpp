@@ -80,6 +80,7 @@ struct machine_shape {
   bool offers_s3 = false;  // true in the shapes of earlier releases, which lack the key
   bool vhost_compatible = false;
   bool offers_trim = false;
+  bool has_4k_blocks = false;
   windows_machine windows;
   std::vector<qemu_link> links;
   std::vector<std::string> detached_cards;

@@ -119,7 +119,11 @@ inline constexpr std::uint32_t transfers_level = 3;
 inline constexpr std::uint32_t lans_level = 3;
 
 /// Damage that a verification or a checksum has found is recorded, and is not passed on to copies.
+/// Replicas on failed drives are not relied on.
 inline constexpr std::uint32_t damage_level = 4;
+
+/// New VMs tell their guests that their disks have blocks of 4 KiB.
+inline constexpr std::uint32_t block_size_level = 4;
 
 /// Policies cover unattached disks and renamed VMs, and manual runs have options.
 inline constexpr std::uint32_t backup_coverage_level = 4;

@@ -30,13 +30,19 @@ void update_replicas_on(pb::Vm& vm, std::uint64_t node, Change&& change) {
       if (c.node() == node) change(c);
 }
 
-void set_replica_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
-  if (c.state() == state) return;
-  c.set_state(state);
-  c.set_since_ms(now_ms);
-  c.clear_percent();
-  c.clear_seconds_left();
-  if (state != pb::Disk::COPY_REWRITTEN) c.clear_discarded_map();
+constexpr std::size_t resync_text_max_bytes = 256;
+
+/// After a failure, the next attempt has made progress only once it gets further.
+void record_progress(copy& c, const pb::CopiesChange& change, std::int64_t now_ms) {
+  if (!change.failure().empty()) {
+    if (is_in_sync(c)) return;
+    if (c.failing_ms() == 0) c.set_failing_ms(std::max<std::int64_t>(now_ms, 1));
+    return c.set_failure(bounded(change.failure(), resync_text_max_bytes));
+  }
+  if (c.failing_ms() != 0 && change.percent() <= c.percent()) return;
+  c.clear_failing_ms();
+  c.clear_failure();
+  c.set_percent(std::min(change.percent(), std::uint32_t{100}));
 }
 
 /// Returns true if a node other than `node` has an in-sync replica.
@@ -120,6 +126,7 @@ tl::expected<void, error> apply_replica_change(pb::Vm& vm, const pb::CopiesChang
     case pb::CopiesChange::PROGRESS:
     case pb::CopiesChange::VERIFY:
     case pb::CopiesChange::HAND_OVER:
+    case pb::CopiesChange::CHECKED:
     case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;
@@ -153,6 +160,9 @@ void keep_unresolved_findings(const pb::Vm& vm, const pb::Verified& before, pb::
       keep(found, found.node(), other);
     } else if (found.node() == now.node() && found.differing() != 0 && is_left_out(other)) {
       found.clear_unreadable();  // the VM has migrated to the replica that differed
+      const auto damaged = found.damaged();
+      found.set_damaged(found.intact());
+      found.set_intact(damaged);
       keep(found, other, now.node());
     }
   }
@@ -162,29 +172,28 @@ void keep_unresolved_findings(const pb::Vm& vm, const pb::Verified& before, pb::
   keep(unread, before.node(), 0);
 }
 
-/// Records the progress or result of a verification. This changes no replica, so the generation is
-/// not checked.
-tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange& change,
-                                              std::int64_t now_ms) {
-  const auto& updates = change.verified();
-  if (vm.verifying().id() != updates.id())
-    return replica_error(errc::conflict, "that verification of the VM's replicas has ended");
-  if (static_cast<std::uint32_t>(updates.copies_size()) > replicas_max)
-    return replica_error(errc::invalid_argument, "the result lists too many replicas");
-  if (updates.copies().empty()) {
-    vm.mutable_verifying()->set_begun(true);
-    vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
-    return {};
-  }
-  vm.clear_verifying();
+/// Moves the differences from the result into the disks. Those of a replica that was skipped stay.
+void record_damage(pb::Vm& vm) {
   auto& found = *vm.mutable_verified();
-  const auto before = std::exchange(found, updates);
-  found.set_time_ms(now_ms);
-  found.set_node(change.node());
-  found.clear_disks();
-  for (const auto& disk : vm.disks()) found.add_disks(disk.id());
-  keep_unresolved_findings(vm, before, found);
-  return {};
+  const bool has_skipped = std::ranges::any_of(found.copies(), &pb::Verified::Copy::earlier_ms);
+  const bool has_more =
+      std::ranges::any_of(found.copies(), [](const auto& c) { return c.more() && !c.repaired(); });
+  for (std::uint32_t index = 0; auto& disk : *vm.mutable_disks()) {
+    if (!has_skipped) disk.clear_differences();
+    disk.set_has_more_differences(has_more);
+    for (auto one : found.differences()) {
+      if (one.disk() != index) continue;
+      one.clear_disk();
+      if (disk.differences_size() < listed_differences_max)
+        *disk.add_differences() = std::move(one);
+      else
+        disk.set_has_more_differences(true);
+    }
+    disk.set_differs(needs_attention(found, disk));
+    for (auto& c : *disk.mutable_copies()) c.set_damaged(is_known_to_be_flawed(vm, c.node()));
+    ++index;
+  }
+  found.clear_differences();
 }
 
 /// Makes `source` the node that overwrites the replica on `target`.
@@ -222,6 +231,46 @@ tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t gener
 
 }  // namespace
 
+void set_replica_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
+  if (c.state() == state) return;
+  c.set_state(state);
+  c.set_since_ms(now_ms);
+  c.clear_percent();
+  c.clear_seconds_left();
+  if (state != pb::Disk::COPY_REWRITTEN) c.clear_discarded_map();
+  if (state != pb::Disk::COPY_IN_SYNC) return;
+  c.clear_failing_ms();
+  c.clear_failure();
+}
+
+/// This changes no replica, so the generation is not checked.
+tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange& change,
+                                              std::int64_t now_ms) {
+  const auto& updates = change.verified();
+  if (vm.verifying().id() != updates.id())
+    return replica_error(errc::conflict, "that verification of the VM's replicas has ended");
+  if (static_cast<std::uint32_t>(updates.copies_size()) > replicas_max)
+    return replica_error(errc::invalid_argument, "the result lists too many replicas");
+  if (updates.copies().empty()) {
+    vm.mutable_verifying()->set_begun(true);
+    vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
+    return {};
+  }
+  const bool uses_checksums = vm.verifying().uses_checksums();
+  vm.clear_verifying();
+  auto& found = *vm.mutable_verified();
+  const auto before = std::exchange(found, updates);
+  found.set_time_ms(now_ms);
+  found.set_node(change.node());
+  found.clear_disks();
+  for (const auto& disk : vm.disks()) found.add_disks(disk.id());
+  keep_unresolved_findings(vm, before, found);
+  if (!uses_checksums) return {};
+  found.set_repaired_ms(has_repaired_damage(found) ? now_ms : before.repaired_ms());
+  record_damage(vm);
+  return {};
+}
+
 tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& change,
                                           std::int64_t now_ms) {
   if (vm.node() == 0 || vm.node() != change.node())
@@ -236,15 +285,15 @@ tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& ch
   const auto* own = replica_on(vm, node_id{change.node()});
   const bool is_first = change.what() == pb::CopiesChange::REFIT && vm.disks().empty();
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
-  if (!is_first && (own == nullptr || (!is_in_sync(*own) && !gives_up)))
+  const bool is_diskless = change.diskless() && (change.what() == pb::CopiesChange::OUT ||
+                                                 change.what() == pb::CopiesChange::CLOSE);
+  if (!is_first && (own == nullptr || (!is_in_sync(*own) && !gives_up && !is_diskless)))
     return replica_error(errc::invalid_state,
                          replica_label(change.node()) + " is not in sync itself");
   if (is_about_one_replica(change.what()) && replica_on(vm, node_id{change.copy()}) == nullptr)
     return replica_error(errc::conflict, "node " + std::to_string(change.copy()) + " has no copy");
   if (change.what() == pb::CopiesChange::PROGRESS) {
-    update_replicas_on(vm, change.copy(), [&](copy& c) {
-      c.set_percent(std::min(change.percent(), std::uint32_t{100}));
-    });
+    update_replicas_on(vm, change.copy(), [&](copy& c) { record_progress(c, change, now_ms); });
     return {};
   }
   if (auto done = apply_replica_change(vm, change, now_ms); !done) return done;
@@ -258,8 +307,16 @@ tl::expected<void, error> change_idle_replicas(pb::Vm& vm, const pb::CopiesChang
       !current && !injected(replication_bug::detached_any_generation))
     return current;
   const auto* target = replica_on(vm, node_id{change.copy()});
-  if (!has_idle_disks(vm) || target == nullptr || !is_in_sync_on(vm, node_id{change.node()}))
+  const bool verifies =
+      change.what() == pb::CopiesChange::VERIFY && vm.verifying().uses_checksums();
+  if (!has_idle_disks(vm) || (target == nullptr && !verifies) ||
+      !is_in_sync_on(vm, node_id{change.node()}))
     return replica_error(errc::conflict, "the VM or its replicas have changed in the meantime");
+  if (verifies) return record_verification(vm, change, now_ms);
+  if (change.what() == pb::CopiesChange::CHECKED) {
+    update_replicas_on(vm, change.node(), [&](copy& c) { c.set_checked(change.generation()); });
+    return {};
+  }
   if (change.what() == pb::CopiesChange::PROGRESS && vm.resync_node() == change.node() &&
       !is_in_sync(*target))
     return {};  // see record_resync_details()
@@ -277,17 +334,16 @@ tl::expected<void, error> change_idle_replicas(pb::Vm& vm, const pb::CopiesChang
   return {};
 }
 
-bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change) {
-  constexpr std::size_t text_max_bytes = 256;
+bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::int64_t now_ms) {
   bool is_new = false;
   for (auto& c : *disk.mutable_copies()) {
     if (c.node() != change.copy() || is_in_sync(c)) continue;
     if (change.what() == pb::CopiesChange::PROGRESS) {
-      c.set_percent(std::min(change.percent(), std::uint32_t{100}));
+      record_progress(c, change, now_ms);
       c.set_seconds_left(change.seconds_left());
     }
     is_new = c.discarded_map().empty() && !change.discarded_map().empty();
-    if (is_new) c.set_discarded_map(bounded(change.discarded_map(), text_max_bytes));
+    if (is_new) c.set_discarded_map(bounded(change.discarded_map(), resync_text_max_bytes));
   }
   return is_new;
 }
@@ -332,6 +388,7 @@ tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request
     copies.erase(std::remove_if(copies.begin(), copies.end(),
                                 [drop](const copy& c) { return drop != 0 && c.node() == drop; }),
                  copies.end());
+    if (request.check()) disk.set_check(vm.copies_generation());
     if (!adds) continue;
     auto& fresh = *disk.add_copies();
     fresh.set_node(request.add());

@@ -27,6 +27,9 @@ namespace blixard::state {
 /// The maximum number of replicas that a VM can be configured with.
 inline constexpr std::uint32_t replicas_max = 3;
 
+/// The maximum length of pb::Disk.differences.
+inline constexpr int listed_differences_max = 512;
+
 /// Applies a decision of the node that runs the VM. An error leaves the VM unchanged: conflict (the
 /// generation differs, or another node runs the VM), invalid_state (no in-sync replica would
 /// remain, or the replica is in the wrong state).
@@ -53,8 +56,14 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation);
 [[nodiscard]] tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
                                                       std::int64_t now_ms);
 
-/// Records the progress of a resynchronisation, and why it compares everything. Returns true if
-/// that reason is new.
-bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change);
+/// Records the progress or failure of a resynchronisation, and why it compares everything. Returns
+/// true if that reason is new.
+bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::int64_t now_ms);
+/// Changes a replica's state, and clears what described the former one.
+void set_replica_state(pb::Disk::Copy& c, pb::Disk::CopyState state, std::int64_t now_ms);
+/// Records the progress or result of a verification. Errors: conflict if it has ended.
+[[nodiscard]] tl::expected<void, error> record_verification(pb::Vm& vm,
+                                                            const pb::CopiesChange& change,
+                                                            std::int64_t now_ms);
 
 }  // namespace blixard::state

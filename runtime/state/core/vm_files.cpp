@@ -6,13 +6,13 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/newest_replica.hpp"
-#include "messages/domain/pools.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/hash.hpp"
+#include "runtime/state/core/usability.hpp"
 
 namespace blixard::state {
 namespace {
@@ -143,15 +143,9 @@ std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in) {
 
 std::vector<std::uint64_t> healthy_idle_replicas(const pb::Vm& vm, const inventory& in) {
   if (!has_idle_disks(vm) || (vm.phase() != pb::PHASE_STOPPED && vm.node() != 0)) return {};
-  const auto pools = bytes_by_pool(vm);
   auto out = locations_of(vm, in.level);
   std::erase_if(out, [&](std::uint64_t node) {
-    const auto* n = in.find(node_id{node});
-    const auto lacks = [n](const auto& needed) {
-      const auto* pool = pool_on(*n->info, needed.first);
-      return pool == nullptr || !is_available(*pool);
-    };
-    return n == nullptr || !is_healthy(*n->info) || std::ranges::any_of(pools, lacks) ||
+    return usability_of(in, vm, node_id{node}) != pb::Disk::USABLE ||
            is_known_to_be_flawed(vm, node);
   });
   std::stable_partition(out.begin(), out.end(),

@@ -1,6 +1,7 @@
 #include "runtime/state/placement/replica_placement.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <string_view>
 #include <tuple>
@@ -13,8 +14,10 @@
 #include "messages/domain/labels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/mobility.hpp"
@@ -92,10 +95,46 @@ bool is_on_removed_node(const inventory& in, const pb::Disk::Copy& copy) {
   return has_left(in, copy) || in.find(node_id{copy.node()})->info->removed();
 }
 
-/// Returns true if a node that is up has an in-sync replica.
-bool has_source(const inventory& in, const pb::Vm& vm) {
-  return std::ranges::any_of(vm.disks(0).copies(), [&](const auto& c) {
-    return is_in_sync(c) && is_on_healthy_node(in, c);
+/// Returns true if the VM's guard maintains its replicas.
+bool has_guard(const pb::Vm& vm, std::uint32_t level) noexcept {
+  return vm.phase() == pb::PHASE_RUNNING ||
+         (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
+}
+
+bool was_complete(const pb::Disk::Copy& c) noexcept { return is_in_sync(c) || c.stamp() != 0; }
+
+/// Returns true if the replica's pool has been unavailable for too long, or if its
+/// resynchronisation has failed for that long.
+bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
+              const patience& limits) {
+  const auto* n = in.find(node_id{c.node()});
+  if (n == nullptr || is_expected_back(*n->info, limits.now_ms) ||
+      injected(replication_bug::failing_is_kept))
+    return false;
+  const auto is_overdue = [&limits](std::int64_t since_ms) {
+    return since_ms != 0 && limits.now_ms - since_ms >= limits.timeout_ms;
+  };
+  if (in.level < damage_level)  // failures are not reported
+    return has_guard(vm, in.level) && c.state() == pb::Disk::COPY_OUT && is_overdue(c.since_ms());
+  return is_overdue(c.failing_ms()) || std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
+           const auto* own = replica_on(disk.copies(), n->id);
+           const auto* pool = own == nullptr ? nullptr : failed_pool_of(*n->info, disk, *own);
+           return pool != nullptr && is_overdue(pool->problem_ms());
+         });
+}
+
+/// Returns true if the replica may have the only good version of a block that a verification has
+/// left different or could not read elsewhere.
+bool may_have_last_good_block(const pb::Vm& vm, std::uint64_t node) {
+  return std::ranges::any_of(vm.disks(), [node](const pb::Disk& disk) {
+    const auto* own = replica_on(disk.copies(), node_id{node});
+    if (!disk.differs() || own == nullptr || !was_complete(*own) ||
+        injected(replication_bug::differences_forgotten))
+      return false;
+    const auto is_elsewhere = [node](const pb::Difference& d) { return d.damaged() != node; };
+    return !own->damaged() || disk.has_more_differences() ||
+           std::ranges::count_if(disk.copies(), &pb::Disk::Copy::damaged) > 1 ||
+           std::ranges::any_of(disk.differences(), is_elsewhere);
   });
 }
 
@@ -166,20 +205,26 @@ class failover_check {
 /// Determines whether a VM has too few or too many replicas, and which one to remove.
 class replica_plan {
  public:
-  replica_plan(const inventory& in, const pb::Vm& vm, const node_test& is_long_down)
+  replica_plan(const inventory& in, const pb::Vm& vm, const patience& limits)
       : in_(in), vm_(vm), wanted_(configured_replicas(vm) + (vm.move_to() != 0 ? 1 : 0)) {
     for (const auto& c : vm.disks(0).copies()) {
       const auto* n = in.find(node_id{c.node()});
       const bool is_evicted = is_on_removed_node(in, c) || evicts_replicas(*n->info) || c.leaving();
-      const bool is_lost = is_long_down && is_long_down(node_id{c.node()});
+      const node_id node{c.node()};
+      const auto now = usability_of(in, vm, node);
+      const bool is_lost =
+          (limits.is_long_down && limits.is_long_down(node)) || is_stuck(in, vm, c, limits);
       const bool is_pinned = c.node() == vm.spec().placement().node() && !is_evicted;
+      const bool is_abandoned = is_lost && now == pb::Disk::POOL_UNAVAILABLE && can_leave_node(vm);
       all_.push_back({.copy = &c,
                       .stays = !is_lost && (is_in_use(vm, c) || !is_evicted),
-                      .is_needed = is_in_use(vm, c) || is_pinned,
-                      .is_up = is_on_healthy_node(in, c)});
+                      .is_needed = (is_in_use(vm, c) && !is_abandoned) || is_pinned ||
+                                   (!has_left(in, c) && may_have_last_good_block(vm, c.node())),
+                      .is_up = now < pb::Disk::POOL_UNAVAILABLE,
+                      .is_usable = now == pb::Disk::USABLE});
     }
     staying_ = count([](const replica&) { return true; });
-    available_ = count([](const replica& r) { return r.is_up && is_in_sync(*r.copy); });
+    available_ = count([](const replica& r) { return r.is_usable; });
     if (staying_ <= wanted_) return;
     const failover_check check{in, vm};
     for (auto& r : all_) r.is_misplaced = check.is_misplaced(*r.copy);
@@ -196,7 +241,8 @@ class replica_plan {
   /// Returns the node of a replica that is being replaced and can be removed early, or 0. Used when
   /// there is no room for its replacement.
   [[nodiscard]] std::uint64_t replaceable() const {
-    return worst([this](const replica& r) { return !r.stays && available_ == staying_; });
+    return worst(
+        [this](const replica& r) { return !r.stays && available_ == staying_ && available_ != 0; });
   }
 
  private:
@@ -204,7 +250,8 @@ class replica_plan {
     const pb::Disk::Copy* copy;
     bool stays;      // counts towards the wanted number
     bool is_needed;  // is never removed
-    bool is_up;
+    bool is_up;      // its node and its pool are
+    bool is_usable;
     bool is_misplaced = false;  // set only if there are too many replicas
   };
 
@@ -221,18 +268,20 @@ class replica_plan {
     return out == nullptr ? 0 : out->copy->node();
   }
   [[nodiscard]] bool can_remove(const replica& r) const {
-    if (has_left(in_, *r.copy)) return !is_in_sync(*r.copy) || has_source(in_, vm_);
+    if (has_left(in_, *r.copy)) return !is_in_sync(*r.copy) || has_readable_replica(in_, vm_);
     if (!r.stays) return available_ >= configured_replicas(vm_);
     if (staying_ <= wanted_) return false;
-    if (is_in_sync(*r.copy)) return available_ - (r.is_up ? 1 : 0) >= wanted_;
+    if (is_in_sync(*r.copy)) return available_ - (r.is_usable ? 1 : 0) >= wanted_;
+    if (available_ < (was_complete(*r.copy) ? configured_replicas(vm_) : 1)) return false;
     // Keep the replica that is being created to replace a misplaced one.
     return !r.is_up || r.is_misplaced || well_placed_ > wanted_;
   }
   /// The last criterion prefers a node that the VM has migrated from.
-  [[nodiscard]] std::tuple<bool, bool, bool, bool, std::ptrdiff_t> rank(const replica& r) const {
+  [[nodiscard]] std::pair<std::array<bool, 6>, std::ptrdiff_t> rank(const replica& r) const {
     const auto& traces = vm_.traces();
     const auto left = std::find(traces.begin(), traces.end(), r.copy->node());
-    return {!r.stays, !is_in_sync(*r.copy), !r.is_up, r.is_misplaced,
+    return {{!r.stays, !is_in_sync(*r.copy), !r.is_up, r.copy->damaged(), r.is_misplaced,
+             !was_complete(*r.copy)},
             left == traces.end() ? -1 : left - traces.begin()};
   }
 
@@ -241,7 +290,7 @@ class replica_plan {
   const std::uint32_t wanted_;
   std::vector<replica> all_;
   std::uint32_t staying_ = 0;
-  std::uint32_t available_ = 0;    // the staying replicas that are in sync on a node that is up
+  std::uint32_t available_ = 0;    // the staying replicas that are usable
   std::uint32_t well_placed_ = 0;  // the staying replicas that are not misplaced
 };
 
@@ -254,16 +303,10 @@ pb::CopyPlace replica_request(const pb::Vm& vm, node_id add, node_id drop) {
   return out;
 }
 
-/// Returns true if the VM's guard maintains its replicas.
-bool has_guard(const pb::Vm& vm, std::uint32_t level) noexcept {
-  return vm.phase() == pb::PHASE_RUNNING ||
-         (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
-}
-
 /// Returns true if some node could resynchronise a new replica now.
 bool can_resync(const inventory& in, const pb::Vm& vm) {
   if (!replicas_can_change(vm, in.level)) return false;
-  if (!has_guard(vm, in.level)) return has_source(in, vm);
+  if (!has_guard(vm, in.level)) return has_readable_replica(in, vm);
   return vm.move_to() != 0 ? can_be_replicated(vm) : is_replicated(vm);
 }
 
@@ -355,8 +398,8 @@ bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
 }
 
 std::optional<pb::CopyPlace> replica_count_change(const inventory& in, const pb::Vm& vm,
-                                                  const node_test& is_long_down) {
-  const replica_plan plan{in, vm, is_long_down};
+                                                  const patience& limits) {
+  const replica_plan plan{in, vm, limits};
   if (const node_id surplus{plan.surplus()}) return replica_request(vm, {}, surplus);
   // The target had a replica when the migration began, but an entry already in flight removed it.
   if (const auto* target = in.find(node_id{vm.move_to()});
@@ -371,18 +414,25 @@ std::optional<pb::CopyPlace> replica_count_change(const inventory& in, const pb:
 }
 
 std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& vm,
-                                             std::int64_t now_ms, std::int64_t timeout_ms,
-                                             const node_test& is_long_down) {
-  if (!can_resync(in, vm)) return std::nullopt;
-  if (auto change = replica_count_change(in, vm, is_long_down)) return change;
-  if (!has_guard(vm, in.level)) return std::nullopt;
-  for (const auto& c : vm.disks(0).copies())
-    if (c.node() != vm.node() && c.state() == pb::Disk::COPY_OUT &&
-        now_ms - c.since_ms() >= timeout_ms &&
-        (has_left(in, c) || !is_expected_back(*in.find(node_id{c.node()})->info, now_ms)) &&
-        node_for_replica(in, vm))
-      return replica_request(vm, {}, node_id{c.node()});
-  return std::nullopt;
+                                             const patience& limits) {
+  return can_resync(in, vm) ? replica_count_change(in, vm, limits) : std::nullopt;
+}
+
+std::optional<pb::CopyPlace> with_check_first(const inventory& in, const pb::Vm& vm,
+                                              std::optional<pb::CopyPlace> wanted) {
+  if (!wanted || in.level < damage_level || has_guard(vm, in.level)) return wanted;
+  const auto* dropped = replica_on(vm, node_id{wanted->drop()});
+  if (dropped == nullptr || has_left(in, *dropped) || !was_complete(*dropped)) return wanted;
+  if (vm.disks(0).check() != wanted->generation() || wanted->generation() == 0) {
+    wanted->set_check(true);
+    wanted->clear_drop();
+    return wanted;
+  }
+  const bool is_confirmed = std::ranges::any_of(vm.disks(0).copies(), [&](const auto& c) {
+    return &c != dropped && c.checked() == wanted->generation() &&
+           is_readable(usability_of(in, vm, node_id{c.node()}));
+  });
+  return is_confirmed ? wanted : std::nullopt;
 }
 
 std::optional<pb::CopyPlace> replica_relocation(const inventory& in, const pb::Vm& vm) {
@@ -419,7 +469,7 @@ bool has_settled_replicas(const inventory& in, const pb::Vm& vm) {
   return is_replicated(vm) && vm.move_to() == 0 && can_resync(in, vm) &&
          std::cmp_equal(vm.disks(0).copies_size(), configured_replicas(vm)) &&
          std::ranges::all_of(vm.disks(0).copies(), [&](const auto& c) {
-           return is_in_sync(c) && is_on_healthy_node(in, c) && !c.leaving();
+           return usability_of(in, vm, node_id{c.node()}) == pb::Disk::USABLE && !c.leaving();
          });
 }
 
@@ -441,7 +491,10 @@ bool has_removed_replica(const inventory& in, const pb::Disk& disk) {
 }
 
 void show_removed_replicas(const inventory& in, pb::Disk& disk) {
-  for (auto& c : *disk.mutable_copies()) c.set_removed(is_on_removed_node(in, c));
+  for (auto& c : *disk.mutable_copies()) {
+    c.set_removed(is_on_removed_node(in, c));
+    if (in.level >= damage_level) c.set_usability(usability_of(in, disk, c));
+  }
 }
 
 void show_removed_replicas(const inventory& in, pb::Vm& vm) {

@@ -28,20 +28,29 @@ void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 /// Returns true if new replicas can be resynchronised: the VM's guard runs, or its disks are idle.
 [[nodiscard]] bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept;
 
-/// Returns the change that brings the VM's disks closer to their number of replicas. Replicas on
-/// nodes that are draining, removed or long down do not count. Such a replica, or a misplaced one,
-/// is removed once the others are in sync. One on a node that has left is removed without waiting.
+/// When a replica is given up and replaced.
+struct patience {
+  std::int64_t now_ms = 0;
+  std::int64_t timeout_ms = INT64_MAX;  // for an unavailable pool or a failing resynchronisation
+  node_test is_long_down = {};
+};
+
+/// Returns the change that brings the VM's disks closer to their number of replicas. Replicas that
+/// are given up, or whose nodes are draining or removed, do not count. Such a replica, or a
+/// misplaced one, is removed once enough others are usable. One on a node that has left is removed
+/// without waiting. None is removed while it may hold the only good version of a block.
 [[nodiscard]] std::optional<pb::CopyPlace> replica_count_change(const inventory& in,
                                                                 const pb::Vm& vm,
-                                                                const node_test& is_long_down);
+                                                                const patience& limits);
 
-/// Returns the replica change that the leader should propose for the VM: replica_count_change(), or
-/// the replacement of a running VM's replica that has been out of date for `timeout_ms`. Returns
-/// nullopt if no change is needed or no suitable node is left.
+/// Returns replica_count_change(), if some node could resynchronise a new replica now.
 [[nodiscard]] std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& vm,
-                                                           std::int64_t now_ms,
-                                                           std::int64_t timeout_ms,
-                                                           const node_test& is_long_down = {});
+                                                           const patience& limits);
+
+/// Returns what the leader should propose for a wanted change. Nothing notices when an idle file is
+/// lost or shortened. So before a replica is removed, another node must check its own files anew.
+[[nodiscard]] std::optional<pb::CopyPlace> with_check_first(const inventory& in, const pb::Vm& vm,
+                                                            std::optional<pb::CopyPlace> wanted);
 
 /// Returns a request for an extra replica on a node where the VM could start, if one of its
 /// replicas is misplaced: on a node where the VM could not.
@@ -59,7 +68,7 @@ void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 /// Fills in pb::Vm.misplaced for a response.
 void show_misplaced_replicas(const inventory& in, pb::Vm& vm);
 [[nodiscard]] bool has_removed_replica(const inventory& in, const pb::Disk& disk);
-/// These fill in pb::Disk.Copy.removed for a response.
+/// These fill in pb::Disk.Copy.removed and usability for a response.
 void show_removed_replicas(const inventory& in, pb::Disk& disk);
 void show_removed_replicas(const inventory& in, pb::Vm& vm);
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/disk_replicas.hpp"
@@ -37,6 +38,14 @@ void snapshots_hook::handle_request(snapshot_request order, const std::string& b
     return reject(errc::unavailable, "is paused: " + vm_.lifecycle_state.reason(),
                   "try again when the guest has continued, or the VM is stopped");
   if (!busy.empty()) return reject(errc::unavailable, busy, "try again in a moment");
+  // A view reads the local file, which misses the writes since the drive has failed.
+  const auto without_drive = make_error(errc::unavailable, vm_.label() + " has lost its drive",
+                                        "try again when it has migrated");
+  if (is_diskless()) return order.done(tl::unexpected(without_drive));
+  order.done = [this, without_drive, done = std::move(order.done)](auto result) {
+    if (result && is_diskless()) result = tl::unexpected(without_drive);
+    done(std::move(result));
+  };
   if (order.memory) {
     if (const auto possible = memory_.check(); !possible) return fail(possible.error());
     return take_with_memory(std::move(order));
@@ -64,6 +73,11 @@ void snapshots_hook::take_with_memory(snapshot_request order) {
                  snapshot_ = make_snapshot(false, order);
                  snapshot_->start(order, {{.vm = vm_.id, .disks = disks_to_snapshot()}});
                });
+}
+
+bool snapshots_hook::is_diskless() const {
+  const auto* own = vm_.wanted ? replica_on(*vm_.wanted, node_id{vm_.wanted->node()}) : nullptr;
+  return own != nullptr && !is_in_sync(*own);
 }
 
 bool snapshots_hook::has_change_maps() const {

@@ -39,6 +39,7 @@ class snapshots_hook final : public vm_hook {
 
  private:
   [[nodiscard]] std::vector<disks::view_source> disks_to_snapshot() const;
+  [[nodiscard]] bool is_diskless() const;
   [[nodiscard]] bool has_change_maps() const;
   [[nodiscard]] tl::expected<disks::vm_view, error> view_stopped_vm() const;
   [[nodiscard]] tl::expected<void, error> lock_disks(disks::vm_view& of) const;

@@ -21,6 +21,7 @@
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
@@ -100,16 +101,6 @@ directory_name parse_name(const std::string& name) {
   if (failed == std::errc{} && end != last && *end == '.') result.uuid = std::string{end + 1, last};
   if (failed != std::errc{} || (end != last && uuid_of(result.uuid).empty())) return {};
   return result;
-}
-
-/// Creates or grows a sparse file to at least `bytes`.
-tl::expected<void, error> make_disk(const std::string& path, std::uint64_t bytes) {
-  const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
-  if (!fd) return tl::unexpected(system_error("cannot create " + path));
-  if (::lseek(fd.get(), 0, SEEK_END) >= static_cast<off_t>(bytes)) return {};
-  if (::ftruncate(fd.get(), static_cast<off_t>(bytes)) != 0)
-    return tl::unexpected(system_error("cannot resize " + path));
-  return {};
 }
 
 /// Creates a hard link, or renames the file if the file system does not support hard links.
@@ -372,7 +363,8 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
     if (auto taken = install_created_disk(files, files.own_disk, path); !taken)
       return tl::unexpected(taken.error());
   if (!disk || disk->st_size == 0)
-    if (auto made = make_disk(path, bytes); !made) return tl::unexpected(made.error());
+    if (auto made = disks::grow_data_file(directory, bytes); !made)
+      return tl::unexpected(made.error());
   if (!other && disks::pool_of_disk(data_dir_, files.own_disk).empty())
     (void)::link(path.c_str(), second.c_str());
   if (!disk)
@@ -381,7 +373,7 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
 }
 
 tl::expected<void, error> vm_store::grow(const std::string& disk, std::uint64_t bytes) const {
-  return make_disk(data_dir_ + "/disks/" + disk + "/" + data_name, bytes);
+  return disks::grow_data_file(data_dir_ + "/disks/" + disk, bytes);
 }
 
 std::vector<disk_base> vm_store::disks_to_create(const vm_files& files) const {
@@ -429,7 +421,8 @@ tl::expected<std::string, error> vm_store::open_attached_disk(const vm_files& fi
     if (auto taken = install_created_disk(files, disk.id, path); !taken)
       return tl::unexpected(taken.error());
   if (!is_here || file->st_size == 0)
-    if (auto made = make_disk(path, disk.bytes); !made) return tl::unexpected(made.error());
+    if (auto made = disks::grow_data_file(directory, disk.bytes); !made)
+      return tl::unexpected(made.error());
   if (!is_here)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
   return path;

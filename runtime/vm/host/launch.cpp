@@ -175,7 +175,7 @@ tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const p
   // The guard accesses the firmware disk too, through the page cache.
   for (auto& disk : r.disks)
     disk.is_direct =
-        !r.copied && disk.name != firmware_disk_name && disks::has_direct_io(disk.path);
+        !r.copied && disk.name != firmware_disk_name && disks::suits_direct_io_by_qemu(disk.path);
   if (!r.copied) return {};
   plan.copied = context.copied;
   plan.copied.lag_seconds = vm.spec().copy_lag_seconds();
@@ -368,6 +368,7 @@ tl::expected<void, error> plan_machine(launch_plan& plan, qemu_request& r, const
   r.vhost_compatible = r.accelerator == "kvm" && offer.has_queue_reset && !r.windows.e1000e &&
                        !context.has_older_nodes;
   r.offers_trim = !context.has_older_nodes;
+  r.has_4k_blocks = vm.has_4k_blocks();
   r.uses_io_thread = offer.has_safe_io_threads;
   if (auto same = apply_incoming(r, context); !same) return same;
   plan.uses_vhost = r.uses_vhost = r.vhost_compatible && !plan.taps.empty() && open_vhost_net();
@@ -418,7 +419,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
       if (disk.image() == spec.qemu().disk_image()) known = disk.format();
     if (auto chosen = choose_format(info, spec, r.disk_image, known); !chosen) return chosen;
     r.disk_format = info.image_format;
-    r.is_image_direct = disks::has_direct_io(r.disk_image);
+    r.is_image_direct = disks::suits_direct_io_by_qemu(r.disk_image);
     if (r.kernel.empty() && spec.firmware() == pb::FIRMWARE_UNKNOWN &&
         firmware_of(head_of_disk(r.disk_image, r.disk_format)) == pb::FIRMWARE_UEFI)
       return needs_uefi();

@@ -40,6 +40,7 @@ tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
   };
   if (stamp.status == replication::stamp::condition::inconsistent)
     return reject("was only partly resynchronised and is inconsistent");
+  if (stamp.status == replication::stamp::condition::shortened) return reject("has lost its end");
   // The only replica is accepted regardless of its stamp, because there is no better one.
   const auto all = replication::decision_of(vm, {}).replicas;
   const auto own = std::ranges::find(all, here, &replication::replica::node);

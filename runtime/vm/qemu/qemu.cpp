@@ -70,6 +70,8 @@ tl::expected<void, error> check(const qemu_request& r) {
 /// Blocks that the guest discards (TRIM) are freed on the host.
 constexpr const char* discard_option = ",discard=unmap";
 constexpr const char* no_trim_option = ",discard=off";
+/// Sectors keep their 512 bytes, but the guest aligns its writes and TRIMs with the host's blocks.
+constexpr const char* block_size_options = ",physical_block_size=4096,discard_granularity=4096";
 
 void add_device(arguments& argv, const std::string& node, const std::string& name, bool microvm,
                 const std::string& port = {}, const char* more = "") {
@@ -167,6 +169,7 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
     if (is_firmware_disk) continue;
     if (r.windows.is && disk.name.empty()) {
       argv.insert(argv.end(), {"-device", windows_disk_device(r, node)});
+      if (r.has_4k_blocks && !r.windows.sata_disk) argv.back() += block_size_options;
       continue;
     }
     if (is_attached && !r.disk_ports.empty())
@@ -175,6 +178,7 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
     add_device(argv, node, disk.name, microvm,
                is_attached && !microvm ? name_of_port(port++) : std::string{},
                r.copied && !r.offers_trim ? no_trim_option : "");
+    if (r.has_4k_blocks) argv.back() += block_size_options;
   }
   if (!r.seed.empty()) add_seed(argv, r, microvm);
   if (r.uses_io_thread) move_disks_to_io_thread(argv);

@@ -91,6 +91,7 @@ struct qemu_request {
   bool offers_s3 = false;
   /// Replicated virtio disks offer TRIM. Earlier releases could not receive such a guest.
   bool offers_trim = false;
+  bool has_4k_blocks = false;   // as in pb::Vm
   bool uses_io_thread = false;  // for all virtio disks; the guest cannot tell
   /// The NICs in `links` do not offer queue reset, which vhost-net lacks in older kernels. The
   /// guest then sees the same NICs with and without vhost-net, and can migrate between such hosts.

@@ -42,6 +42,7 @@ machine_shape shape_of(const qemu_request& r) {
   s.offers_s3 = r.offers_s3;
   s.vhost_compatible = r.vhost_compatible;
   s.offers_trim = r.offers_trim;
+  s.has_4k_blocks = r.has_4k_blocks;
   s.windows = r.windows;
   s.user_network = r.user_network || !r.ports.empty();
   s.links = r.links;
@@ -87,6 +88,7 @@ tl::expected<void, error> apply_shape(qemu_request& r, const machine_shape& shap
   r.offers_s3 = shape.offers_s3;
   r.vhost_compatible = shape.vhost_compatible;
   r.offers_trim = shape.offers_trim;
+  r.has_4k_blocks = shape.has_4k_blocks;
   r.ports.clear();
   for (const auto& text : shape.forwards) r.ports.push_back(forward_in(text));
   r.more_processors = shape.more_processors;

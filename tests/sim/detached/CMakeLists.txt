@@ -8,7 +8,7 @@ if(BLIXARD_PROFILE STREQUAL release)
   blixard_with_injected_bugs(injected_detached_sim blixard_detached_sim)
   add_executable(blixard-detached-sim-mutants ${BLIXARD_EMPTY_SOURCE})
   target_link_libraries(blixard-detached-sim-mutants PRIVATE injected_detached_sim injected_cluster)
-  foreach(name any_removal old_writer_stays nobody_looks detached_any_generation detached_unstamped)
+  foreach(name any_removal old_writer_stays nobody_looks drops_unchecked detached_any_generation detached_unstamped)
     blixard_add_test(detached_sim_mutants.${name} FULL
       COMMAND blixard-detached-sim-mutants --seeds 4000 --hunt --mutant ${name})
   endforeach()

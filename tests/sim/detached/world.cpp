@@ -20,8 +20,8 @@ constexpr std::uint64_t lease = 8;     // steps until the cluster declares a hos
 constexpr std::size_t event_log_lines = 80;
 using condition = replication::stamp::condition;
 
-constexpr std::array<std::string_view, 4> mutants{"none", "any_removal", "old_writer_stays",
-                                                  "nobody_looks"};
+constexpr std::array<std::string_view, 5> mutants{"none", "any_removal", "old_writer_stays",
+                                                  "nobody_looks", "drops_unchecked"};
 constexpr std::array<std::pair<std::string_view, replication_bug>, 2> bugs{
     {{"detached_any_generation", replication_bug::detached_any_generation},
      {"detached_unstamped", replication_bug::detached_unstamped}}};
@@ -150,6 +150,7 @@ void world::step() {
   if (!h.up && chance_.one_in(h.down_since + 2 * timeout > step_ ? 20 : 3)) come_back(h);
   if (!h.up && step_ > h.down_since + lease && chance_.one_in(40)) remove_host(h);
   if (chance_.one_in(30) && h.up) h.backup = h.now;
+  if (chance_.one_in(60) && h.up) lose_file(h);
   if (chance_.one_in(15)) use();
   run_nodes();
   deliver_late_command();
@@ -167,7 +168,12 @@ void world::submit(const pb::Command& c) {
 
 void world::apply(const pb::Command& c) {
   const auto before = disk();
+  const bool had_data = !proven_replicas().empty();
   f_.run(c);
+  if (c.copy_place().drop() != 0 && level_ == limits::level && had_data &&
+      proven_replicas().empty())
+    throw failure("the last good copy stays",
+                  "host " + std::to_string(c.copy_place().drop()) + " had it" + describe_state());
   if (c.copies_change().what() != pb::CopiesChange::IN_SYNC || !before) return;
   const auto target = c.copies_change().copy();
   if (disk()->generation() != before->generation() && at(target).received != before->generation())
@@ -197,11 +203,13 @@ std::optional<pb::CopyPlace> world::leader_request() {
     const auto& h = at(node.value());
     return !h.up && step_ > h.down_since + timeout;
   };
-  if (!is_own_disk_)
-    return state::next_detached_replica_change(*in, *disk(), nullptr, is_long_down);
+  const state::patience limits{f_.clock_ms, timeout * 1000, is_long_down};
+  if (!is_own_disk_) return state::next_detached_replica_change(*in, *disk(), nullptr, limits);
   const auto vm = owner();
   const auto row = deleted();
-  auto request = state::replicas_wanted(*in, vm, f_.clock_ms, timeout * 1000, is_long_down);
+  auto request = state::replicas_wanted(*in, vm, limits);
+  if (o_.environment_bug != mutant::drops_unchecked)
+    request = state::with_check_first(*in, vm, request);
   if (!request && !row) request = state::replica_relocation(*in, vm);
   if (request && row) request->set_deleted(row->key());
   return request;
@@ -326,6 +334,17 @@ void world::come_back(host& h) {
   register_host(h, is_healed_ || !chance_.one_in(4));
 }
 
+/// The file disappears while its node runs, so nothing makes the node look at it. No check can
+/// cover the moment between a check and a removal.
+void world::lose_file(host& h) {
+  const bool is_transferring = std::ranges::any_of(
+      transfers_, [&](const transfer& c) { return c.from == h.id || c.task.to == node_id{h.id}; });
+  if (level_ != limits::level || is_transferring || disk()->disk().check() == disk()->generation())
+    return;
+  note("host " + std::to_string(h.id) + " loses its file");
+  revert_file(h);
+}
+
 /// Removes at most one host from the cluster, and only if another has the data.
 void world::remove_host(host& h) {
   const auto has_data = [&](std::uint64_t id) { return id != h.id; };
@@ -400,8 +419,11 @@ void world::heal() {
   is_healed_ = true;
   note("all faults are healed");
   late_.clear();
-  for (auto& h : hosts_)
+  for (auto& h : hosts_) {
     if (!h.up) come_back(h);
+    if (o_.environment_bug != mutant::nobody_looks)
+      h.idle = replication::idle_replicas{node_id{h.id}};
+  }
   const auto may_wait = [this] { return proven_replicas().empty(); };
   constexpr int enough = 300;
   std::uint64_t settled = 0;

@@ -27,6 +27,7 @@ enum class mutant : std::uint8_t {
   any_removal,       // an old removal request also deletes a file that the node received later
   old_writer_stays,  // a replica also accepts data from an earlier writer
   nobody_looks,      // a restarted node does not check its file until the file is needed
+  drops_unchecked,   // a replica is removed although no other node has checked its file
 };
 
 struct options {
@@ -113,6 +114,7 @@ class world {
   void go_down(host& h, bool loses_power);
   void come_back(host& h);
   void revert_file(host& h);
+  void lose_file(host& h);
   void remove_host(host& h);
 
   // vm.cpp: a VM uses the disk

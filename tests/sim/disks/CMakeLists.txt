@@ -9,6 +9,8 @@ blixard_sim_test(disks_sim_verify 5 100 blixard-disks-sim --verify)
 blixard_sim_test(disks_sim_moves 5 100 blixard-disks-sim --moves)
 blixard_sim_test(disks_sim_marks 5 200 blixard-disks-sim --marks)
 blixard_sim_test(disks_sim_all 5 100 blixard-disks-sim --marks --moves --verify)
+blixard_sim_test(disks_sim_drives 10 200 blixard-disks-sim --drives)
+blixard_sim_test(disks_sim_drives_moves 5 100 blixard-disks-sim --drives --moves)
 
 if(BLIXARD_PROFILE STREQUAL release)
   blixard_with_injected_bugs(injected_disks_sim blixard_disks_sim)
@@ -22,7 +24,10 @@ if(BLIXARD_PROFILE STREQUAL release)
     gives_up_unthrottled)
   set(change_map_bugs written_before_intent intents_cleared_early intents_ignored marked_out_of_date
     mark_before_sync mark_passes_writes one_sided_changes)
-  foreach(name ${migration_bugs} ${change_map_bugs}
+  set(drive_bugs shortened_starts fails_over_while_it_runs fails_over_while_late never_fails_over
+    repairs_from_stale repairs_while_it_runs differences_forgotten pool_ignored failing_is_kept
+    checksums_outlive_writes diskless_undecided basis_on_dead_drive)
+  foreach(name ${migration_bugs} ${change_map_bugs} ${drive_bugs}
       copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_replicas
       old_writer_starts lost_is_out proposed_is_decided in_sync_proposal_is_void unsynced_forgotten
       unanswered_forgotten claim_believed compare_skipped no_pause remembered_too_late
@@ -40,6 +45,9 @@ if(BLIXARD_PROFILE STREQUAL release)
     endif()
     if(name IN_LIST change_map_bugs)
       set(more --marks)
+    endif()
+    if(name IN_LIST drive_bugs)
+      set(more --drives --moves)
     endif()
     # needs a replica that is removed and added again, which is rare among all faults
     if(name STREQUAL place_keeps_generation)

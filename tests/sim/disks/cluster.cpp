@@ -36,6 +36,7 @@ void cluster::begin(std::uint32_t copies) {
   auto& disk = *first->vm.add_disks();
   for (std::uint32_t n = 1; n <= copies; ++n) disk.add_copies()->set_node(n);
   if (!world_.has_disk) first->vm.clear_disks();
+  if (world_.o.drives) use_pools(first->vm);
   first->vm.set_phase(pb::PHASE_RUNNING);
   views_.push_back(std::move(first));
   run_leader_work();
@@ -113,7 +114,8 @@ bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
 bool cluster::execute(view& v, const pb::CopiesChange& change) {
   if (change.what() == pb::CopiesChange::HAND_OVER) return hand_over(v, change);
   const auto name = pb::CopiesChange::What_Name(change.what());
-  const auto done = state::change_replicas(v.vm, change, 1);
+  const bool was_in_sync = is_in_sync_on(v.vm, node_id{change.node()});
+  const auto done = state::change_replicas(v.vm, change, std::int64_t(world_.now() / ms));
   if (change.what() != pb::CopiesChange::PROGRESS)
     world_.note("  cluster: host %d: %s %d at %d: %s", int(change.node()), name.c_str(),
                 int(change.copy()), int(change.generation()),
@@ -123,7 +125,10 @@ bool cluster::execute(view& v, const pb::CopiesChange& change) {
   if (change.what() == pb::CopiesChange::CLOSE) world_.acknowledged.closed();
   if (change.what() == pb::CopiesChange::OUT) ++world_.counts.outs;
   if (change.what() == pb::CopiesChange::IN_SYNC) ++world_.counts.caught_up;
-  if (change.what() == pb::CopiesChange::OUT && change.copy() == change.node()) leaves_host(v);
+  if (change.what() != pb::CopiesChange::OUT || change.copy() != change.node()) return true;
+  // A VM that fails over from its drive loses no write, even if replicas may lag.
+  if (!change.failure().empty() && !change.diskless() && was_in_sync) world_.acknowledged.closed();
+  change.diskless() ? world_.migrate_from_failed_drive(v.vm) : leaves_host(v);
   return true;
 }
 
@@ -199,7 +204,8 @@ void cluster::start_somewhere() {
   if (latest().vm.node() != 0 || is_stopped_) return;
   std::vector<std::uint64_t> able;
   const auto offer = [&](std::uint64_t node) {
-    if (reaches_leader(world_.at(node_id{node})) && lease_ends_[node - 1] > world_.now())
+    const auto& h = world_.at(node_id{node});
+    if (reaches_leader(h) && !h.has_unavailable_pool() && lease_ends_[node - 1] > world_.now())
       able.push_back(node);
   };
   if (world_.has_disk) {
@@ -239,9 +245,8 @@ bool cluster::give_back(const host& h, std::uint64_t stay) {
 
 /// Keeps the requested number of replicas on live hosts. A replica on a lost host is dropped once
 /// it has a replacement.
-void cluster::place_replicas() {
+pb::CopyPlace cluster::wanted_by_model() {
   const auto& vm = latest().vm;
-  if (is_newest_replica_unknown(vm)) return;
   const auto& all = vm.disks(0).copies();
   const auto is_gone = [&](const pb::Disk::Copy& c) {
     return world_.now() - away_since_[c.node() - 1] > replaced_after;
@@ -257,6 +262,13 @@ void cluster::place_replicas() {
   if (place.drop() == 0 && all.size() - int(copies_) < gone)
     for (const auto& h : world_.hosts)
       if (replica_on(vm, h->id) == nullptr && reaches_leader(*h)) place.set_add(h->id.value());
+  return place;
+}
+
+void cluster::place_replicas() {
+  if (is_newest_replica_unknown(latest().vm)) return;
+  const auto place = world_.o.drives ? wanted_by_product(replaced_after).value_or(pb::CopyPlace{})
+                                     : wanted_by_model();
   if (place.drop() == 0 && place.add() == 0) return;
   (void)commit([&](view& v) {
     const auto done = state::place_replica(v.vm, place, 1);

@@ -6,10 +6,12 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/disks/replication/decision.hpp"
+#include "runtime/state/core/inventory.hpp"
 
 namespace blixard::sim::disks {
 
@@ -71,6 +73,11 @@ class cluster {
   void declare_down();
   void start_somewhere();
   void place_replicas();
+  [[nodiscard]] pb::CopyPlace wanted_by_model();
+  // drives.cpp
+  static void use_pools(pb::Vm& vm);
+  void update_inventory();
+  [[nodiscard]] std::optional<pb::CopyPlace> wanted_by_product(us replaced_after);
   void cancel_migration_to_down_host();
   bool hand_over(view& v, const pb::CopiesChange& change);
   bool execute(view& v, const pb::CopiesChange& change);
@@ -83,6 +90,7 @@ class cluster {
   std::vector<std::size_t> down_at_;  // by host: the entry that declared it down
   std::vector<us> away_since_;
   bool is_stopped_ = false;
+  state::inventory nodes_;
 };
 
 }  // namespace blixard::sim::disks

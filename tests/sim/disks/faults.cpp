@@ -75,9 +75,9 @@ void world::strike(fault what, host& where) {
       if (where.vm && !where.is_stalled()) where.vm->refit();
       return;
     case fault::verified:
-      return ask_to_verify(chance.one_in(3));
+      return ask_to_verify(chance.one_in(3), o.drives && chance.one_in(2));
     case fault::rotted:
-      return rot(where, chance.one_in(4));
+      return rot(where, chance.one_in(4) && !o.drives);
     case fault::moved_live:
       return (void)move_to(*hosts[chance.below(hosts.size())]);
     case fault::told_to_stay:
@@ -86,13 +86,18 @@ void world::strike(fault what, host& where) {
       where.lags_until = now_ + lasts;
       return;
     case fault::cluster_lost:
-      if (!state.restore_older_state()) return;
-      for (const auto& h : hosts) {
-        h->kill_all();
-        h->lease_until = 0;
-        after(chance.between(0, 5'000) * ms, [this, &h = *h] { restart_host(h, false); });
-      }
-      return;
+      return lose_cluster();
+    default:
+      return strike_drive(what, where, lasts);
+  }
+}
+
+void world::lose_cluster() {
+  if (!state.restore_older_state()) return;
+  for (const auto& h : hosts) {
+    h->kill_all();
+    h->lease_until = 0;
+    after(chance.between(0, 5'000) * ms, [this, &h = *h] { restart_host(h, false); });
   }
 }
 
@@ -158,6 +163,9 @@ void world::heal() {
   pass(20 * second);  // let the scheduled restarts happen
   for (const auto& h : hosts) {
     h->resume();
+    mend_drive(*h);
+    h->fails_once = false;
+    h->file.bad.clear();
     h->broken_until = h->slow_until = h->lags_until = 0;
     restart_host(*h, false);
   }

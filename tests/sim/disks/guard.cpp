@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "tests/sim/disks/guard_requests.hpp"
 #include "tests/sim/disks/host.hpp"
 #include "tests/sim/failure.hpp"
 
@@ -12,10 +13,6 @@ namespace {
 using kind = replication::action::kind;
 
 constexpr us dial_timeout = 2 * second;
-
-std::vector<record> read_on(const host& h, replication::range_run ranges) {
-  return h.file.read(ranges.first * cells_per_range, ranges.count * cells_per_range);
-}
 
 std::uint64_t differences(const std::vector<record>& here, const std::vector<record>& there) {
   std::uint64_t differ = 0;
@@ -38,7 +35,8 @@ void check_equal_outside(const replication::range_runs& runs, const std::vector<
 }
 
 bool cannot_read(const host& h, replication::range_run ranges) {
-  return h.unreadable && *h.unreadable >= ranges.first && *h.unreadable < ranges.end();
+  return !h.can_read(ranges) ||
+         (h.unreadable && *h.unreadable >= ranges.first && *h.unreadable < ranges.end());
 }
 
 }  // namespace
@@ -120,10 +118,15 @@ void guard::advance_hot_plug() {
 }
 
 void guard::change_relay() {
+  if (has_lost_drive_) {
+    (void)core_->drive_failed({}, true, now_ms());
+    return act();
+  }
   lets_run_ = false;
   for (const auto& [node, c] : links_) c->is_open = false;
   links_.clear();
   late_.clear();
+  repair_link_.reset();
   number_ = ++world_.last_process;  // discards the replies to earlier requests
   guest_.change_relay();
   if (world_.o.marks) host_.file.load_map();
@@ -141,12 +144,14 @@ void guard::tick() {
   advance_hot_plug();
   watch_stream();
   if (world_.o.marks && world_.chance.one_in(2)) checkpoint();
+  if (world_.o.drives && world_.chance.one_in(20)) read_bad_cell();
   if (core_->wake_ms() > now_ms()) return;
   core_->tick(now_ms());
   act();
 }
 
 void guard::decide(const replication::decision& d) {
+  if (d.generation >= last_decision_.generation) last_decision_ = d;
   if (d.vm.generation >= location_.generation) location_ = d.vm;
   source_.decide(d.vm, now_ms());
   if (target_) target_->decide(d.vm, now_ms());
@@ -205,8 +210,13 @@ void guard::drop_links() {
 // --- the relay's actions
 
 void guard::act() {
-  for (core_->take_actions(actions_); !actions_.empty(); core_->take_actions(actions_))
+  const auto take = [this] {
+    end_cancelled_repair();
+    core_->take_actions(actions_);
+  };
+  for (take(); !actions_.empty(); take())
     for (const auto& a : std::exchange(actions_, {})) execute(a);
+  if (world_.o.drives) share_kept_marks();
   if (world_.o.moves) move();
 }
 
@@ -232,32 +242,37 @@ void guard::execute(const replication::action& a) {
     case kind::list_changes:
       return list_changes(a);
     case kind::compare:
-      return compare(a);
+      return is_unreadable(a) ? void() : compare(a);
     case kind::verify:
       return verify(a);
     case kind::copy_ranges:
-      return replica(a);
+      return is_unreadable(a) ? void() : replica(a);
     case kind::sync:
-      return ask(
-          links_[a.replica], sync_takes(world_.at(a.replica)),
-          [](host& h) {
-            h.file.sync();
-            return true;
-          },
-          [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
     case kind::write_stamp:
-      if (a.replica == host_.id) return write_own_stamp(a);
-      return ask(
-          links_[a.replica], sync_takes(world_.at(a.replica)),
-          [mark = a.mark](host& h) {
-            h.file.sync();
-            h.file.stamp = mark;
-            h.file.is_original = true;
-            return true;
-          },
-          [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
-    case kind::mark_changed:  // the simulated repairs are not interrupted by an idle resync
+      return a.replica == host_.id ? write_own_stamp(a) : sync_or_stamp(a);
+    case kind::mark_changed:
+      return host_.file.announce(a.ranges);
+    case kind::go_diskless:
+      world_.note("host %d: the guest continues without its drive", int(host_.id.value()));
+      ++world_.counts.diskless;
+      is_holding_ = false;
+      return later(1, [this] { guest_.release_requests(); });
+    case kind::kill_guest:
+      is_holding_ = true;
+      return later(world_.takes(20 * ms), [this] {
+        is_dead_ = true;
+        guest_.runs() ? kill_guest() : ended(false);
+      });
+    case kind::begin_checksums:
+      return begin_checksums();
+    case kind::keep_checksums:
+      host_.file.checksums = new_checksums_;
       return;
+    case kind::look_up:
+      return look_up(a);
+    case kind::repair_local:
+    case kind::repair_remote:
+      return repair(a);
     case kind::pause_guest:
       check_no_writes_held();
       lets_run_ = false;
@@ -328,33 +343,6 @@ void guard::link_lost(node_id to, const connection* which, const std::string& wh
   act();
 }
 
-template <class There, class Back>
-void guard::ask(const link& c, us takes, There there, Back back, bool at_once) {
-  send_there(world_, c, [this, &w = world_, c, takes, there, back, at_once] {
-    host& h = *c->to;
-    if (c->receiver != h.daemon) return send_back(w, c, c->lost);
-    if (!c->is_taken) return;
-    ++h.in_flight;
-    if (takes > second) send_keep_alive(w, c, w.now() + takes);
-    // Overlapping requests take effect in any order: each one either at its start or at its end.
-    std::optional<decltype(there(h))> early;
-    if (at_once || w.chance.one_in(2)) early = there(h);
-    h.later(h.daemon, takes, [this, &w, c, there, back, early] {
-      --c->to->in_flight;
-      const bool breaks = w.now() < c->to->broken_until;
-      auto result = early ? *early : there(*c->to);
-      send_back(w, c, [this, c, back, breaks, result = std::move(result)] {
-        if (!c->from->lives(c->sender) || !c->is_open) return;
-        if (breaks)
-          core_->failed(c->to->id, "its disk is full", now_ms());
-        else
-          back(result);
-        act();
-      });
-    });
-  });
-}
-
 void guard::send_keep_alive(world& w, const link& c, us until) {
   c->to->later(c->receiver, 500 * ms, [this, &w, c, until] {
     if (w.now() >= until) return;
@@ -372,8 +360,21 @@ us guard::sync_takes(const host& h) {
 
 // --- jobs
 
-std::vector<record> guard::read(replication::range_run ranges) const {
-  return read_on(host_, ranges);
+std::vector<record> guard::read(replication::range_run ranges) const { return host_.read(ranges); }
+
+replication::block_sum guard::sum_at(const cell_values& ranges, std::uint32_t index) const {
+  const auto first = ranges.begin() + std::ptrdiff_t(index * cells_per_range);
+  return world_.sum_of({first, first + cells_per_range});
+}
+
+/// A copy must not silently replace an intact range with the damage that was reported for it.
+void guard::check_is_saved(const replication::action& a, const cell_values& data) const {
+  for (const auto& d : core_->decided().differences)
+    if (!a.saves && d.block - a.ranges.first < a.ranges.count && host_.file.has_flaw_in(d.block) &&
+        !world_.at(a.replica).file.has_flaw_in(d.block) &&
+        data != world_.at(a.replica).read(a.ranges))
+      throw failure("the last good copy stays", "range " + std::to_string(d.block) + " on host " +
+                                                    std::to_string(a.replica.value()));
 }
 
 void guard::forward(const replication::action& a) {
@@ -417,13 +418,14 @@ void guard::send_late(node_id to) {
 // --- change maps
 
 void guard::when_announced(replication::range_run ranges, task then) {
+  host_.file.keep_change(ranges);
   if (host_.file.map->record(ranges)) return then();
   host_.save_intents(number_, [this, ranges, then] { when_announced(ranges, then); });
 }
 
 void guard::checkpoint() {
-  if (!world_.has_disk || closing_ || hot_plugging_ || is_dead_ ||
-      host_.file.map->is_saving_periods)
+  if (!world_.has_disk || closing_ || hot_plugging_ || is_dead_ || host_.drive_failed ||
+      has_lost_drive_ || host_.file.map->is_saving_periods)
     return;
   const replication::mark_id mark = core_->may_set_mark() ? world_.chance.next() | 1 : 0;
   if (mark != 0) host_.file.map->set_mark(mark);
@@ -481,9 +483,17 @@ void guard::compare(const replication::action& a) {
   const bool reads_first = world_.chance.one_in(2);
   ask(
       links_[a.replica], world_.takes(2 * ms),
-      [ranges = a.ranges](host& h) { return read_on(h, ranges); },
-      [this, a, reads_first, before = read(a.ranges)](const std::vector<record>& there) {
-        core_->finished(a.job, differences(reads_first ? before : read(a.ranges), there), now_ms());
+      [ranges = a.ranges](host& h) { return h.can_read(ranges) ? h.read(ranges) : cell_values{}; },
+      [this, a, reads_first, before = read(a.ranges)](const cell_values& there) {
+        if (there.empty())
+          return core_->finished(a.job, ~std::uint64_t{0} >> (64 - a.ranges.count), now_ms());
+        const auto here = reads_first || host_.drive_failed ? before : read(a.ranges);
+        auto differ = differences(here, there);
+        for (std::uint32_t i = 0; i < a.ranges.count; ++i)
+          if ((differ >> i & 1) != 0 &&
+              core_->is_reported(a.ranges.first + i, sum_at(here, i), sum_at(there, i)))
+            differ &= ~(std::uint64_t{1} << i);
+        core_->finished(a.job, differ, now_ms());
         world_.maybe_strike(world_.at(a.replica));
       });
 }
@@ -499,17 +509,22 @@ void guard::verify(const replication::action& a) {
   ask(
       c, world_.takes(2 * ms),
       [ranges = a.ranges](host& h) {
-        return std::pair{read_on(h, ranges), cannot_read(h, ranges)};
+        return std::pair{h.read(ranges), cannot_read(h, ranges)};
       },
       [this, a, c, reads_first, takes_here, before = read(a.ranges)](const auto& there) {
         later(takes_here, [this, a, c, reads_first, before, there] {
           if (!c->is_open) return;
-          core_->verify_finished(
-              a.job,
-              {.differ = differences(reads_first ? before : read(a.ranges), there.first),
-               .unreadable_locally = cannot_read(host_, a.ranges),
-               .unreadable_remotely = there.second},
-              now_ms());
+          const auto here = reads_first ? before : read(a.ranges);
+          const replication::verify_result seen{.differ = differences(here, there.first),
+                                                .unreadable_locally = cannot_read(host_, a.ranges),
+                                                .unreadable_remotely = there.second,
+                                                .local = sum_at(here, 0),
+                                                .remote = sum_at(there.first, 0)};
+          const bool records = a.records && !seen.unreadable_locally && !there.second;
+          for (std::uint32_t i = 0; records && i < a.ranges.count; ++i)
+            if ((seen.differ >> i & 1) == 0)
+              new_checksums_.sums[a.ranges.first + i] = sum_at(here, i);
+          core_->verify_finished(a.job, seen, now_ms());
           act();
           world_.maybe_strike(world_.at(a.replica));
         });
@@ -522,7 +537,9 @@ void guard::replica(const replication::action& a) {
   later(world_.takes(world_.guest_is_fast ? 10 * ms : 500), [this, a, c = links_[a.replica],
                                                              before = read(a.ranges)] {
     if (!c->is_open) return;
+    if (is_unreadable(a)) return;
     auto data = read(a.ranges);
+    check_is_saved(a, data);
     std::copy(before.begin(), before.begin() + std::ptrdiff_t(before.size() / 2), data.begin());
     ask(
         c, world_.takes(1 * ms),
@@ -537,8 +554,23 @@ void guard::replica(const replication::action& a) {
   });
 }
 
+void guard::sync_or_stamp(const replication::action& a) {
+  ask(
+      links_[a.replica], sync_takes(world_.at(a.replica)),
+      [a](host& h) {
+        h.file.sync();
+        if (a.what == kind::write_stamp) {
+          h.file.stamp = a.mark;
+          h.file.is_original = true;
+        }
+        return true;
+      },
+      [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
+}
+
 void guard::write_own_stamp(const replication::action& a) {
   later(sync_takes(host_), [this, a] {
+    if (fails([this] { core_->failed(host_.id, "input/output error", now_ms()); })) return;
     if (host_.file.stamp.generation != a.mark.generation) host_.file.sync();
     host_.file.stamp = a.mark;
     host_.file.is_original = true;

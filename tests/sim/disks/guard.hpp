@@ -67,6 +67,11 @@ class guard {
   void flush(std::uint32_t op);
   /// Calls `then` once the change map allows the local write.
   void when_announced(replication::range_run ranges, task then);
+  /// Returns true if a local write or sync fails. `on_error` then runs once the relay knows.
+  [[nodiscard]] bool fails(task on_error);
+  void on_guest_error();
+  [[nodiscard]] bool has_lost_drive() const noexcept { return has_lost_drive_; }
+  [[nodiscard]] bool is_holding() const noexcept { return is_holding_; }
   void paused();
   void ended(bool clean);
 
@@ -105,16 +110,31 @@ class guard {
   void compare(const replication::action& a);
   void verify(const replication::action& a);
   void replica(const replication::action& a);
+  void sync_or_stamp(const replication::action& a);
   void write_own_stamp(const replication::action& a);
-  /// Runs `there` on the replica's host, which takes `takes`, and then runs `back` here with the
+  /// Runs `there` on the replica's host, which takes `usual`, and then runs `back` here with the
   /// result. If `at_once` is true, the request takes effect before any later request.
   template <class There, class Back>
-  void ask(const link& c, us takes, There there, Back back, bool at_once = false);
+  void ask(const link& c, us usual, There there, Back back, bool at_once = false);
   [[nodiscard]] us sync_takes(const host& h);
   /// Sends keep-alives during a slow request. Like the rest of the remote half of ask(), it runs on
   /// the replica's host, possibly after this guard has been destroyed.
   void send_keep_alive(world& w, const link& c, us until);
   [[nodiscard]] std::vector<record> read(replication::range_run ranges) const;
+  [[nodiscard]] replication::block_sum sum_at(const cell_values& ranges, std::uint32_t index) const;
+  void check_is_saved(const replication::action& a, const cell_values& data) const;
+
+  // guard_repairs.cpp
+  void read_bad_cell();
+  /// Returns true, and fails the job, if the local file cannot be read.
+  [[nodiscard]] bool is_unreadable(const replication::action& a);
+  void begin_checksums();
+  void share_kept_marks();
+  void look_up(const replication::action& a);
+  void repair(const replication::action& a);
+  void repair_locally(const replication::action& a, const cell_values& data);
+  void end_repair(bool is_done);
+  void end_cancelled_repair();
 
   // guard_migration.cpp
   /// Passes the relay's state to the migration's source and target state machines, and executes
@@ -145,6 +165,14 @@ class guard {
   us hot_plug_until_ = 0;
   std::optional<us> frozen_at_;
   us frozen_for_ = 0;  // total time spent frozen
+
+  replication::decision last_decision_;
+  bool has_lost_drive_ = false;  // the local file is no longer used
+  bool is_holding_ = false;      // no request is answered
+  replica_file::checksum_list new_checksums_;
+  std::map<node_id, link> sharing_marks_;  // the connections that have got the kept marks
+  link repair_link_;                       // set while a repair waits for the other host
+  std::uint32_t repair_job_ = 0;
 
   replication::vm_location location_;  // as last passed to source_
   replication::migration_source source_;

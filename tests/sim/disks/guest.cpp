@@ -148,7 +148,13 @@ void guest::start(std::uint32_t op) {
 
 void guest::reach_file(std::uint32_t op) {
   auto& r = requests_[op];
+  const auto on_error = [this, op, number = r.number] {
+    if (!guard_.has_lost_drive()) return guard_.on_guest_error();
+    if (requests_[op].used && requests_[op].number == number) reach_file(op);
+  };
+  if (!guard_.has_lost_drive() && guard_.fails(on_error)) return;
   r.here = true;
+  if (guard_.has_lost_drive()) return end_if_done(op);
   if (r.is_flush) host_.file.sync();
   for (auto i = r.first; i < r.first + r.count; ++i) host_.file.cached[i] = r.what;
   end_if_done(op);
@@ -166,9 +172,13 @@ void guest::answered(std::uint32_t op) {
   end_if_done(op);
 }
 
+void guest::release_requests() {
+  for (std::uint32_t op = 0; op < requests_.size(); ++op) end_if_done(op);
+}
+
 void guest::end_if_done(std::uint32_t op) {
   auto& r = requests_[op];
-  if (!r.used || !r.here || !r.there) return;
+  if (!r.used || !r.here || !r.there || guard_.is_holding()) return;
   check_replicas(r);
   if (r.is_flush)
     world_.acknowledged.synced(r.covers, world_.now());
@@ -257,7 +267,8 @@ void guest::finish_quiescing() {
 
 void guest::die() {
   for (const auto& r : requests_)
-    if (r.used && r.is_allowed && !r.here && !r.is_flush && world_.chance.one_in(2))
+    if (r.used && r.is_allowed && !r.here && !r.is_flush && !host_.drive_failed &&
+        !guard_.has_lost_drive() && world_.chance.one_in(2))
       for (auto i = r.first; i < r.first + r.count; ++i) host_.file.cached[i] = r.what;
   runs_ = false;
 }

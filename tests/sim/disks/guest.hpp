@@ -45,6 +45,8 @@ class guest {
   void count_copied_ranges(std::uint64_t ranges);
   /// Called when the relay has completed a request.
   void answered(std::uint32_t op);
+  /// Acknowledges the requests that were held after the drive had failed.
+  void release_requests();
   void shut_down();
   /// Kills QEMU. Some of its pending writes still reach the local file.
   void die();

@@ -108,6 +108,7 @@ void host::put_back() {
   file = backup_->file;
   file.sync();
   file.is_original = false;
+  file.kept.clear();
   file.periods.clear();  // the map names the file that it describes
   file.map.reset();
   applied = std::min(applied, backup_->applied);
@@ -116,7 +117,7 @@ void host::put_back() {
 /// Removes a replica that was dropped in generation `since`. A file with a newer stamp is kept: it
 /// is a new replica that this node has not learned of yet.
 void host::remove_file(std::uint64_t since) {
-  if (file.stamp.generation > since) return;
+  if (file.stamp.generation > since || drive_failed) return;
   if (writer && std::exchange(writer->is_taken, false)) send_back(world_, writer, writer->lost);
   if (in_flight != 0) return;  // try again later
   writer.reset();
@@ -137,7 +138,7 @@ void host::when_written(task then) {
 
 void host::accept(const std::shared_ptr<connection>& c, task accepted) {
   const bool is_newer_there = writer && writer->is_taken && writer->generation > c->generation;
-  if (daemon == 0 || (vm && vm->has_locks()) || starting_ || is_newer_there)
+  if (daemon == 0 || drive_failed || (vm && vm->has_locks()) || starting_ || is_newer_there)
     return send_back(world_, c, c->lost);
   const auto former = std::exchange(writer, c);
   c->receiver = daemon;

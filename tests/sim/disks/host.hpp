@@ -33,6 +33,10 @@ class host {
   us slow_until = 0;                        // its syncs take seconds
   us lags_until = 0;                        // it applies no log entries
   std::optional<std::uint64_t> unreadable;  // a range that verification cannot read
+  bool drive_failed = false;                // all I/O fails
+  bool hangs = false;                       // ... but only after a long time
+  us reported_failed_at = 0;                // when the cluster learns of that
+  bool fails_once = false;                  // its guard's next write or sync fails
   replica_file file;
   std::shared_ptr<connection> writer;  // the connection that may write to the file
   int in_flight = 0;                   // remote requests in progress
@@ -50,6 +54,18 @@ class host {
   /// it after resuming.
   void later(process p, us delay, task what);
   [[nodiscard]] bool is_up() const { return powered && !suspended && daemon != 0; }
+
+  // Its drive
+  void fail_drive(bool does_hang);
+  void shorten_file();
+  [[nodiscard]] bool has_unavailable_pool() const;
+  [[nodiscard]] bool can_read(replication::range_run ranges) const {
+    return !drive_failed &&
+           file.can_read(ranges.first * cells_per_range, ranges.count * cells_per_range);
+  }
+  [[nodiscard]] cell_values read(replication::range_run ranges) const {
+    return file.read(ranges.first * cells_per_range, ranges.count * cells_per_range);
+  }
 
   // Backups of its data directory
   void back_up();

@@ -17,11 +17,12 @@ using blixard::sim::usage_error;
 
 constexpr const char* usage =
     "blixard-disks-sim [--seed N] [--seeds K] [--faults M] [--without FAULT]...\n"
-    "                  [--verify] [--moves] [--marks] [--mutant NAME] [--hunt] [--quiet] [--list]\n"
+    "                  [--verify] [--moves] [--marks] [--drives]\n"
+    "                  [--mutant NAME] [--hunt] [--quiet] [--list]\n"
     "Simulates K VMs with replicated disks, with seeds N, N+1, ... and M faults each.\n"
     "Exits with 1 if an invariant is violated.\n"
     "--verify adds replica verification and bit rot. --moves adds live migrations.\n"
-    "--marks adds change maps.\n"
+    "--marks adds change maps. --drives adds those, verification, and failing drives.\n"
     "--mutant injects a bug. --hunt stops at the first failing seed, and exits with 1 if none "
     "fails.\n";
 
@@ -35,6 +36,7 @@ struct arguments {
 bool is_switch(arguments& a, std::string_view name) {
   if (name == "--list") list<fault>(fault_count, injectable_bugs());
   if (name == "--moves") return a.run.moves = true;
+  if (name == "--drives") return a.run.drives = a.run.marks = a.run.verifies = true;
   if (name == "--marks") return a.run.marks = true;
   if (name != "--quiet" && name != "--hunt" && name != "--verify") return false;
   (name == "--quiet" ? a.quiet : name == "--hunt" ? a.hunt : a.run.verifies) = true;
@@ -91,10 +93,10 @@ int main(int argc, char** argv) {
     if (!a.quiet)
       std::printf(
           "seed %llu hash %016llx s %llu events %llu writes %llu starts %llu decisions %llu "
-          "caught_up %llu thaws %llu arrivals %llu stays %llu\n",
+          "caught_up %llu thaws %llu arrivals %llu stays %llu diskless %llu\n",
           count(o.seed), count(r.hash), count(r.virtual_us / second), count(r.events),
           count(r.writes), count(r.starts), count(r.decisions), count(r.caught_up), count(r.thaws),
-          count(r.arrivals), count(r.stays));
+          count(r.arrivals), count(r.stays), count(r.diskless));
     std::fflush(stdout);
     if (!r.failed) continue;
     show(o);

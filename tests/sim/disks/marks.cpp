@@ -12,6 +12,7 @@ void replica_file::load_map() {
 }
 
 void replica_file::announce(replication::range_run ranges) {
+  keep_change(ranges);
   if (map && !map->record(ranges)) map->end_intents(intents = map->begin_intents());
 }
 
@@ -34,7 +35,7 @@ void host::checkpoint(process p) {
     return [this, p, map, what = std::move(what)] {
       world_.maybe_strike(*this, 2'000);
       later(p, world_.takes(10 * ms), [this, map, what] {
-        if (file.map == map) what();
+        if (file.map == map && !drive_failed) what();
       });
     };
   };

@@ -28,7 +28,7 @@ void memory::given(record number) {
 void memory::done(std::size_t first, std::size_t count, record number, us since, us now) {
   last_acknowledged_ = now;
   for (auto i = first; i < first + count; ++i) {
-    cells_[i].done = number;
+    cells_[i].done = cells_[i].acknowledged = number;
     cells_[i].done_since = since;
   }
 }
@@ -44,6 +44,7 @@ void memory::synced(const std::vector<record>& what, us now) {
   last_acknowledged_ = now;
   for (std::size_t i = 0; i < cells_.size(); ++i) {
     auto& c = cells_[i];
+    if (what[i] == c.acknowledged) c.acknowledged_and_synced = what[i];
     if (what[i] <= c.synced) continue;
     c.synced = what[i];
     if (lag_ != 0) c.was_synced.push_back({what[i], now});
@@ -97,6 +98,16 @@ void memory::check(const replica_file& file, us power_lost, node_id on) const {
   }
 }
 
+void memory::repaired(std::size_t at, record value) {
+  auto& c = cells_[at];
+  if (c.done >= first_ || value < c.acknowledged_and_synced)
+    throw failure("a repair loses no write", "cell " + std::to_string(at) + " has write " +
+                                                 std::to_string(value) + " in place of " +
+                                                 std::to_string(c.done));
+  c.possible.push_back(c.done = value);
+  c.synced = std::min(c.synced, value);
+}
+
 void memory::restart(const replica_file& file, us now, node_id on) {
   ran_on_ = on;
   closed_ = false;
@@ -106,6 +117,7 @@ void memory::restart(const replica_file& file, us now, node_id on) {
     auto& c = cells_[i];
     c.possible = {file.durable[i], file.cached[i]};
     c.done = file.cached[i];
+    c.acknowledged_and_synced = std::min(c.acknowledged_and_synced, c.done);
     c.done_since = now;
     c.written.clear();
     c.was_synced.clear();

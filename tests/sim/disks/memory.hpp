@@ -32,6 +32,8 @@ class memory {
   void check(const replica_file& file, us power_lost, node_id on) const;
   /// Checks a lagging replica. Can be called at any time.
   void check_late(const replica_file& file) const;
+  /// Records that a repair has changed a cell. Throws `failure` if it has lost a write.
+  void repaired(std::size_t cell, record value);
   /// Records that the disks were closed cleanly, so that all replicas have every write.
   void closed() noexcept { closed_ = true; }
   /// Records that the same guest has reopened the disks.
@@ -50,6 +52,9 @@ class memory {
     record synced = 0;
     record done = 0;
     us done_since = 0;
+    // Unlike the above, these ignore the unacknowledged writes that a guest finds at its start.
+    record acknowledged = 0;
+    record acknowledged_and_synced = 0;
     std::vector<record> possible{0};  // the writes that the cell may hold
     // Used only with a lag:
     std::vector<record> written;  // writes of the current or last guest

@@ -6,9 +6,11 @@ namespace blixard::sim::disks {
 namespace {
 
 constexpr std::array<std::string_view, fault_count> faults{
-    "daemon_killed", "host_killed", "power_lost",   "suspended",  "cut_off",      "put_back",
-    "disk_error",    "slow_disk",   "guest_killed", "moved",      "replaced",     "refitted",
-    "cluster_lost",  "verified",    "rotted",       "moved_live", "told_to_stay", "lags"};
+    "daemon_killed", "host_killed",  "power_lost",   "suspended",    "cut_off",
+    "put_back",      "disk_error",   "slow_disk",    "guest_killed", "moved",
+    "replaced",      "refitted",     "cluster_lost", "verified",     "rotted",
+    "moved_live",    "told_to_stay", "lags",         "drive_dies",   "drive_hangs",
+    "drive_full",    "sync_fails",   "bad_block",    "write_lost",   "truncated"};
 
 constexpr std::array<std::string_view, mutant_count> mutants{"none",
                                                              "copy_is_original",
@@ -21,7 +23,8 @@ constexpr std::array<std::string_view, mutant_count> mutants{"none",
                                                              "started_while_moving",
                                                              "mark_before_sync",
                                                              "mark_passes_writes",
-                                                             "one_sided_changes"};
+                                                             "one_sided_changes",
+                                                             "checksums_outlive_writes"};
 
 constexpr std::array<std::string_view, replication_bug_count> bugs{
     "none",
@@ -58,6 +61,17 @@ constexpr std::array<std::string_view, replication_bug_count> bugs{
     "verified_while_it_runs",
     "verified_while_late",
     "verify_repairs",
+    "shortened_starts",
+    "fails_over_while_it_runs",
+    "fails_over_while_late",
+    "never_fails_over",
+    "diskless_undecided",
+    "basis_on_dead_drive",
+    "repairs_from_stale",
+    "repairs_while_it_runs",
+    "differences_forgotten",
+    "pool_ignored",
+    "failing_is_kept",
     "any_generation",
     "open_keeps_replicas",
     "stamps_compete",
@@ -123,6 +137,7 @@ std::string replay_command(const options& o) {
     if (o.without[i]) command += " --without " + std::string{faults[i]};
   if (o.verifies) command += " --verify";
   if (o.moves) command += " --moves";
+  if (o.drives) command += " --drives";
   if (o.marks) command += " --marks";
   if (const auto name = injected_in(o); !name.empty()) command += " --mutant " + std::string{name};
   return command;

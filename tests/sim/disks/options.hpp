@@ -33,34 +33,44 @@ enum class fault : std::uint8_t {
   moved_live,    // an operator starts a live migration
   told_to_stay,  // an operator cancels the migration, makes it cold, or sends another command
   lags,          // a host applies no entries for a while, and then catches up in one step
+  // With options::drives:
+  drive_dies,   // all I/O fails, until the host is rebooted with the same drive or a new one
+  drive_hangs,  // the same, but each error takes up to a minute
+  drive_full,   // the replica rejects writes, possibly for long enough to be replaced
+  sync_fails,   // one write or sync fails on the VM's host
+  bad_block,    // cells cannot be read until they are written
+  write_lost,   // a cell returns what it held at the last verification
+  truncated,    // a host is killed, and its file loses its end
 };
-inline constexpr std::size_t fault_count = 18;
+inline constexpr std::size_t fault_count = 25;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs that are injected into the simulated hosts and cluster rather than into product code.
 enum class mutant : std::uint8_t {
   none,
-  copy_is_original,      // a file that was restored from a backup is trusted to match its stamp
-  old_writer_stays,      // a replica accepts writes from a connection that was replaced
-  old_writer_starts,     // a VM starts while another host still writes to its disk
-  lease_outlived,        // a VM keeps running after its host's lease has expired
-  started_anywhere,      // the cluster starts a VM from any replica, even an out-of-date one
-  started_early,         // a restarted node starts a VM before it has caught up with the log
-  back_after_use,        // a host gets a frozen VM back although it has run elsewhere since
-  started_while_moving,  // a host starts a new guest while a handover may still be committed
-  mark_before_sync,      // a mark is saved although the writes before it are not durable
-  mark_passes_writes,    // the local writes that are in flight at a mark count as before it
-  one_sided_changes,     // only the writer's changes are compared
+  copy_is_original,          // a file that was restored from a backup is trusted to match its stamp
+  old_writer_stays,          // a replica accepts writes from a connection that was replaced
+  old_writer_starts,         // a VM starts while another host still writes to its disk
+  lease_outlived,            // a VM keeps running after its host's lease has expired
+  started_anywhere,          // the cluster starts a VM from any replica, even an out-of-date one
+  started_early,             // a restarted node starts a VM before it has caught up with the log
+  back_after_use,            // a host gets a frozen VM back although it has run elsewhere since
+  started_while_moving,      // a host starts a new guest while a handover may still be committed
+  mark_before_sync,          // a mark is saved although the writes before it are not durable
+  mark_passes_writes,        // the local writes that are in flight at a mark count as before it
+  one_sided_changes,         // only the writer's changes are compared
+  checksums_outlive_writes,  // a stored checksum counts although its range was written since
 };
-inline constexpr std::size_t mutant_count = 12;
+inline constexpr std::size_t mutant_count = 13;
 
 struct options {
   std::uint64_t seed = 1;
   std::uint64_t faults = 30;                // the number of faults to inject
   std::array<bool, fault_count> without{};  // faults disabled with --without
   bool verifies = false;                    // enables verification and bit rot
-  bool moves = false;  // enables live migration; a third of the seeds then have no disk
-  bool marks = false;  // enables change maps
+  bool moves = false;   // enables live migration; a third of the seeds then have no disk
+  bool marks = false;   // enables change maps
+  bool drives = false;  // enables drive faults and stored checksums; needs `verifies` and `marks`
   mutant environment_bug = mutant::none;
   replication_bug decisions = replication_bug::none;
 

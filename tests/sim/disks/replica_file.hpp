@@ -3,9 +3,11 @@
 // changed it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "runtime/disks/replication/relay.hpp"
@@ -15,6 +17,7 @@ namespace blixard::sim::disks {
 
 /// The number of a write. Numbers increase, and 0 means never written.
 using record = std::uint64_t;
+using cell_values = std::vector<record>;
 inline constexpr std::uint64_t cells_per_range = 2;
 inline constexpr unsigned noise_shift = 40;  // noise is stored above the bits of any write number
 
@@ -48,6 +51,29 @@ struct replica_file {
     std::uint64_t noise = 0;
   };
   std::map<std::size_t, flaw> flaws;  // by cell
+  std::map<std::size_t, record> bad;  // the cell cannot be read for as long as it holds that write
+
+  // Stored checksums (guard_repairs.cpp)
+  struct checksum_list {
+    replication::mark_id mark = 0;
+    std::map<std::uint64_t, replication::block_sum> sums = {};  // by range
+  };
+  checksum_list checksums;
+  std::map<replication::mark_id, std::set<std::uint64_t>> kept;  // the changes since each mark
+  void keep_change(replication::range_run ranges) {
+    for (auto& [mark, changed] : kept)
+      for (auto range = ranges.first; range < ranges.end(); ++range) changed.insert(range);
+  }
+
+  [[nodiscard]] bool can_read(std::size_t first, std::size_t count) const {
+    for (auto b = bad.lower_bound(first); b != bad.end() && b->first < first + count; ++b)
+      if (cached[b->first] == b->second) return false;
+    return true;
+  }
+  [[nodiscard]] bool has_flaw_in(std::uint64_t range) const {
+    return std::ranges::any_of(read(range * cells_per_range, cells_per_range),
+                               [](record r) { return r >> noise_shift != 0; });
+  }
 
   [[nodiscard]] std::vector<record> read(std::size_t first, std::size_t count) const {
     const auto begin = cached.begin() + std::ptrdiff_t(first);
@@ -61,6 +87,7 @@ struct replica_file {
     for (const auto r : what) {
       cached[first] = r & ((record{1} << noise_shift) - 1);
       flaws.erase(first);
+      bad.erase(first);
       if (r != cached[first]) flaws[first] = {.of = cached[first], .noise = r >> noise_shift};
       ++first;
     }

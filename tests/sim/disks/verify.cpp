@@ -23,10 +23,12 @@ std::uint64_t ranges_that_differ(const replica_file& a, const replica_file& b) {
 
 }  // namespace
 
-void world::ask_to_verify(bool repair) {
+void world::ask_to_verify(bool repair, bool is_scheduled) {
   (void)state.commit([&](view& v) {
     v.vm.mutable_verifying()->Clear();
     v.vm.mutable_verifying()->set_id(state.index() + 1);
+    v.vm.mutable_verifying()->set_uses_checksums(o.drives);
+    v.vm.mutable_verifying()->set_repairs_damage(o.drives && (repair || is_scheduled));
     if (repair) v.vm.mutable_verifying()->set_repair_from(v.vm.node());
     return true;
   });

@@ -22,7 +22,7 @@ world::world(const options& opt, bool keeps_log)
       cells(cells_per_range * chance.between(40, 300)),
       keeps_log_(keeps_log) {
   if (o.seed % 4 == 1) lag = (1 + o.seed / 4 % 5 * 2) * second;
-  has_disk = !o.moves || o.seed % 3 != 0;
+  has_disk = !o.moves || o.drives || o.seed % 3 != 0;
   guest_writes = has_disk;
   acknowledged = memory(cells, lag);
   guest_is_fast = chance.one_in(12);
@@ -30,7 +30,9 @@ world::world(const options& opt, bool keeps_log)
     hosts.push_back(std::make_unique<host>(*this, node_id{n}));
   for (std::size_t i = 0; i < fault_count; ++i) {
     const auto f = static_cast<fault>(i);
-    const bool drawn = f >= fault::moved_live     ? o.moves
+    if (f == fault::replaced && o.drives) continue;  // it bypasses the product's placement
+    const bool drawn = f >= fault::drive_dies     ? o.drives && chance.one_in(2)
+                       : f >= fault::moved_live   ? o.moves
                        : f == fault::cluster_lost ? o.seed % 4 == 0
                        : f == fault::verified     ? o.verifies
                        : f == fault::rotted       ? o.verifies && chance.one_in(2)
@@ -186,7 +188,7 @@ void world::check_end() {
   const auto runs = [this] { return is_healthy_and_in_sync() || needs_operator(); };
   until(runs, 300 * second, "the VM and its replicas recover");
   if (needs_operator()) return;
-  if (o.verifies) check_verification();
+  if (o.verifies) o.drives ? check_drives() : check_verification();
   guest_writes = false;
   pass(3 * second);
   check_equal(false);

@@ -4,6 +4,7 @@
 
 #include <cstdarg>
 #include <functional>
+#include <map>
 #include <memory>
 #include <queue>
 #include <set>
@@ -41,6 +42,7 @@ struct outcome {
   std::uint64_t arrivals = 0;   // guests that resumed on the target of a live migration
   /// Guests that resumed on the source although all their memory had been sent.
   std::uint64_t stays = 0;
+  std::uint64_t diskless = 0;  // guests that continued without their drive
   std::vector<std::string> event_log;
 };
 
@@ -82,6 +84,8 @@ class world {
   void maybe_strike(host& where, std::uint64_t one_in = 40);
   /// Provoke the worst cases when a handover is proposed, and when it is applied.
   void contradict_hand_over();
+  /// Starts the migration of a VM that has lost its drive, if the run has migrations.
+  void migrate_from_failed_drive(pb::Vm& vm);
   void follow_hand_over(host& source, host& target);
   /// Returns true if two hosts can reach each other.
   [[nodiscard]] bool reach(const host& a, const host& b) const;
@@ -90,6 +94,12 @@ class world {
   [[nodiscard]] std::vector<const host*> proven_replicas() const;
   /// Checks that every difference that a verification reports is due to bit rot.
   void check_found(const replication::proposal& w) const;
+
+  /// Checks that a replica may be removed.
+  void check_drop(const host& dropped) const;
+  /// Returns the checksum of one range.
+  [[nodiscard]] replication::block_sum sum_of(const cell_values& range) const;
+  cell_values at_last_mark;  // the disk when the last verification began
 
   /// Describes the state of the replicas, for a failure message.
   [[nodiscard]] std::string describe_state() const;
@@ -112,6 +122,7 @@ class world {
   // Faults
   void inject_next_fault();
   void strike(fault what, host& where);
+  void lose_cluster();
   void cut(host& where);
   void replace(const host& where);
   void restart_host(host& where, bool may_be_older);
@@ -119,10 +130,19 @@ class world {
   void heal();
 
   // Verification
-  void ask_to_verify(bool repair);
+  void ask_to_verify(bool repair, bool is_scheduled = false);
   void rot(host& where, bool unreadable);
   void verify_to_end(bool repair);
   void check_verification();
+
+  // Failing drives
+  void strike_drive(fault what, host& where, us lasts);
+  void mend_drive(host& where);
+  void lose_a_write(host& where);
+  void repair_everything();
+  void check_damage_is_repaired();
+  void check_bad_block_after_crash();
+  void check_drives();
 
   // Live migration
   bool move_to(const host& target);
@@ -142,6 +162,7 @@ class world {
   std::vector<fault> drawn_;
   std::set<std::uint64_t> rotted_;  // ranges that have been corrupted on any host
   std::uint64_t last_noise_ = 0;
+  std::map<std::uint64_t, record> looks_like_;  // by noise: the old write that a lost one reads as
   bool keeps_log_;
 };
 

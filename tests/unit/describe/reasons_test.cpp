@@ -245,6 +245,13 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::MADE_FROM_DAMAGE, {3}),
        "its disk was made from an image or snapshot whose file on node 3 has turned out to be "
        "damaged: create the VM again"},
+      {make(reason::DRIVE_FAILED, {3}), "its drive on node 3 has failed: "},
+      {make(reason::REPLICA_DAMAGED, {3, 1}),
+       "the replica on node 3 is damaged in 1 block of 64 KiB; a verification with --repair "
+       "repairs it"},
+      {make(reason::REPLICA_REPAIRED, {3, 2}),
+       "the replica on node 3 was damaged in 2 blocks of 64 KiB, and has been repaired; check its "
+       "drive"},
       {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
       {make(reason::TIME_IS_UP), "being deleted: its TTL has expired"},
       {make(reason::GOES_ON_EXIT), "being deleted: it has exited"},

@@ -4,10 +4,11 @@ import { clock, duration } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { badge } from './widgets.js';
 
-function replicaBadge({ node, state, percent, since_ms, seconds_left, move }) {
+function replicaBadge({ node, state, percent, since_ms, seconds_left, move, problem }) {
   const text = detail => `${nodeName(node)}: ${detail}`;
   if (move?.problem) return badge('warn', 'warning', text(`cannot leave pool ${move.from}: ${move.problem}`));
   if (move) return badge('busy', 'spinner', text(`leaving pool ${move.from}, ${move.percent} %`));
+  if (problem) return badge('warn', 'warning', text(problem));
   if (state === 'sync') return badge('good', 'check', nodeName(node));
   if (state === 'removed') return badge('warn', 'warning', text('node removed'));
   const since = since_ms ? ` since ${clock(since_ms)}` : '';

@@ -202,7 +202,7 @@ class removal final : public procedure {
 
   [[nodiscard]] bool has_sole_replica_on_node(const pb::Vm& vm) const {
     return is_in_sync_on(vm, node_id{node_}) &&
-           std::ranges::count_if(vm.disks(0).copies(), is_in_sync) == 1;
+           std::ranges::count_if(vm.disks(0).copies(), holds_the_data) <= 1;
   }
 
   [[nodiscard]] task::step send(const pb::Query& q, task_clock now) const {

@@ -35,7 +35,7 @@ inline constexpr std::array undelete_flags{
     tenant};
 inline constexpr std::array verify_flags{
     flag_spec{.name = "--repair",
-              .help = "overwrite differing blocks with the replica on the node that runs the VM"},
+              .help = "rewrite damaged blocks, and other differing ones from the VM's node"},
     flag_spec{.name = "--no-wait",
               .help = "start the comparison and return; `disk show` reports the result"},
     flag_spec{.name = "--abort", .help = "cancel the comparison in progress"}, tenant};

@@ -30,6 +30,9 @@ std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
   const bool is_earlier = c.earlier_ms() != 0;
   const auto from = "node " + names.of(is_earlier ? c.earlier_node() : found.node());
   std::string out = "node " + names.of(c.node());
+  if (!is_flawed(c) && c.unsettled() != 0)
+    return out + " is identical to " + from + " except in " + blocks_text(c.unsettled()) +
+           " that the guest was writing when it was killed; the next start settles those";
   if (!is_flawed(c))
     return out + " is identical to " + from +
            (found.unreadable() == 0 ? "" : " in all other blocks");
@@ -42,9 +45,14 @@ std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
   if (c.unreadable() != 0)
     out += (c.differing() != 0 ? ", and" : "") +
            (" has read errors in " + blocks_text(c.unreadable()));
+  if (c.damaged() != 0)
+    out += "; node " + names.of(c.node()) + " is damaged in " + blocks_text(c.damaged());
+  if (c.intact() != 0) out += "; " + from + " is damaged in " + blocks_text(c.intact());
   if (is_earlier)
     return out + ", detected " + format_utc(c.earlier_ms()) +
            "; the replica was not in sync for the latest comparison";
+  if (c.repaired() && c.intact() != 0) return out + "; repaired";
+  if (!c.repaired() && c.damaged() + c.intact() != 0) return out;
   return out +
          (c.repaired() ? "; repaired with the data from " + from : "; nothing was overwritten");
 }
@@ -56,6 +64,9 @@ std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names
   if (found.unreadable() != 0)
     out.push_back("node " + names.of(found.node()) + " has read errors in " +
                   blocks_text(found.unreadable()));
+  if (found.rewritten() != 0)
+    out.push_back("node " + names.of(found.node()) + " had read errors in " +
+                  blocks_text(found.rewritten()) + "; repaired");
   for (const auto& c : found.copies()) out.push_back(finding_text(found, c, names));
   for (const auto& c : disk.disk().copies())
     if (c.node() != found.node() &&
@@ -69,18 +80,23 @@ std::string verify_progress_text(const pb::NamedDisk& disk) {
   const auto& replicas = disk.disk().copies();
   if (std::ranges::count_if(replicas, [](const auto& c) { return is_in_sync(c); }) < 2)
     return "waiting until another replica is in sync";
-  if (!disk.verifying().begun()) return "waiting for the node that runs " + disk.vm();
+  if (!disk.verifying().begun()) return "waiting for the node that compares them";
   return std::to_string(disk.verifying().percent()) + " %";
 }
 
-/// Returns the hint on how to repair the disk. With two replicas there is no way to determine which
-/// is correct, so the user must choose.
+/// Returns the hint on how to repair the disk. Unless the stored checksums show which replica is
+/// correct, the user must choose.
 std::string repair_hint(const pb::NamedDisk& disk, const node_names& names) {
   const auto& found = disk.verified();
   const auto quoted_command = [&](const char* command, const std::string& name) {
     return "`" + command_about(command, tenant_of_disk(disk), name);
   };
   const auto repair = quoted_command("disk verify", disk.disk().name()) + " --repair`";
+  const auto is_undecided = [](const auto& c) { return c.differing() > c.damaged() + c.intact(); };
+  if (disk.disk().differs() && std::ranges::none_of(found.copies(), is_undecided))
+    return "to rewrite these blocks, run " + repair;
+  if (disk.vm().empty())
+    return "to choose the replica to keep, attach the disk to a VM and verify it there";
   const auto other = std::ranges::find_if(found.copies(), is_flawed);
   const auto& to = other == found.copies().end() ? found.copies(0) : *other;
   // Migrate cold: after a live migration the guest would still have cached data from the other
@@ -129,7 +145,7 @@ class verification final : public procedure {
     if (!disk.has_verifying())
       return finish_with(
           make_error(errc::cancelled, "the comparison ended without a result",
-                     "the comparison was aborted, the VM was stopped, or the disk was detached"));
+                     "the comparison was aborted, or the disk was attached or detached"));
     return wait(now, "comparing the replicas of " + name_ + ": " + verify_progress_text(disk));
   }
 
@@ -216,22 +232,28 @@ std::string verify_text(const pb::NamedDisk& disk, const node_names& names) {
   for (const auto& line : findings_of(disk, names)) out += "  " + line + "\n";
   if (needs_attention(disk.verified(), disk.disk()) && !disk.verified().copies().empty())
     out += "fix: " + repair_hint(disk, names) + "\n";
+  if (disk.disk().differs()) out += "until then, no replica that may be the good one is removed\n";
   return out;
 }
 
 void add_verify_json(const pb::NamedDisk& disk, json& to) {
   const auto& running = disk.verifying();
   const auto& found = disk.verified();
-  to["verifying"] = !disk.has_verifying() ? json(nullptr)
-                                          : json{{"id", running.id()},
-                                                 {"since_ms", running.since_ms()},
-                                                 {"by", running.by()},
-                                                 {"percent", running.percent()},
-                                                 {"repair", running.repair_from() != 0}};
+  to["verifying"] = !disk.has_verifying()
+                        ? json(nullptr)
+                        : json{{"id", running.id()},
+                               {"since_ms", running.since_ms()},
+                               {"by", running.by()},
+                               {"percent", running.percent()},
+                               {"repair", running.repair_from() != 0 ||
+                                              (running.repairs_damage() && !running.scheduled())}};
   json replicas = json::array();
   for (const auto& c : found.copies())
     replicas.push_back({{"node", c.node()},
                         {"differing_blocks", c.differing()},
+                        {"damaged_blocks", c.damaged()},
+                        {"intact_blocks", c.intact()},
+                        {"unsettled_blocks", c.unsettled()},
                         {"more", c.more()},
                         {"unreadable_blocks", c.unreadable()},
                         {"repaired", c.repaired()},
@@ -242,6 +264,7 @@ void add_verify_json(const pb::NamedDisk& disk, json& to) {
                                                {"ok", !needs_attention(found)},
                                                {"node", found.node()},
                                                {"unreadable_blocks", found.unreadable()},
+                                               {"rewritten_blocks", found.rewritten()},
                                                {"copies", std::move(replicas)}};
 }
 

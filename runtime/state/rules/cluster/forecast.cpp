@@ -12,6 +12,7 @@
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
@@ -271,7 +272,9 @@ void forecast::check_redundancy(const subject& vm) {
     const auto* n = simulation_.nodes().find(node_id{copy.node()});
     if (contains_node(query_.drain(), copy.node()))
       is_affected = true;
-    else if (is_in_sync(copy) && n != nullptr && is_healthy(*n->info) && !n->info->draining())
+    else if (usability_of(simulation_.nodes(), vm.now(), node_id{copy.node()}) ==
+                 pb::Disk::USABLE &&
+             !n->info->draining())
       left.push_back(copy.node());
   }
   if (is_affected && left.size() < 2)
@@ -285,9 +288,8 @@ void forecast::lose(subject& vm) {
 }
 
 std::optional<pb::Fate> forecast::outcome_of_disk(const pb::NamedDisk& disk) const {
-  const auto is_left = [this](const pb::Disk::Copy& c) {
-    const auto* n = simulation_.nodes().find(node_id{c.node()});
-    return is_in_sync(c) && n != nullptr && is_healthy(*n->info);
+  const auto is_left = [&](const pb::Disk::Copy& c) {
+    return is_readable(usability_of(simulation_.nodes(), disk.disk(), c));
   };
   const auto& copies = disk.disk().copies();
   const auto good_among = [&](const auto& nodes) {

@@ -9,6 +9,7 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/forecast.hpp"
@@ -85,11 +86,12 @@ class step_check {
   }
 
   /// Returns true if there are other replicas, but none that could take over from this node's.
-  [[nodiscard]] bool depends_on_node(const disk_replicas& copies) const {
+  [[nodiscard]] bool depends_on_node(const pb::Disk& disk) const {
+    const auto& copies = disk.copies();
     return copies.size() > 1 && is_in_sync_on(copies, id_) &&
            std::ranges::none_of(copies, [&](const pb::Disk::Copy& c) {
              const node_id holder{c.node()};
-             return holder != id_ && is_in_sync(c) && all_.is_present(holder) &&
+             return holder != id_ && is_readable(usability_of(all_.inventory(), disk, c)) &&
                     !all_.node(holder)->draining();
            });
   }
@@ -99,14 +101,16 @@ class step_check {
   void wait_for_disks(reason::Code why, const Test& test) {
     all_.vms().for_each([&](const vm_item& i) {
       const auto& vm = *i.vm;
-      if (vm.disks().empty() || vm.disks(0).format().empty() || !test(vm.disks(0).copies())) return;
+      if (vm.disks().empty() || vm.disks(0).format().empty() ||
+          std::ranges::none_of(vm.disks(), test))
+        return;
       const bool is_starting =
           vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
       if (is_starting || replicas_can_change(vm, t_.level())) wait(about_vm(vm, about_node(why)));
     });
     all_.detached_disks().items().for_each([&](const disk_table::item& i) {
       const auto& disk = i.message->disk();
-      if (test(disk.copies()))
+      if (test(disk))
         wait(make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(*i.message), disk.name()}));
     });
   }
@@ -114,7 +118,7 @@ class step_check {
   void check_rest_of_cluster() {
     check_majority();
     wait_for_disks(reason::ONLY_GOOD_REPLICA,
-                   [this](const disk_replicas& copies) { return depends_on_node(copies); });
+                   [this](const pb::Disk& disk) { return depends_on_node(disk); });
   }
 
   void check_before_drain() {
@@ -172,7 +176,8 @@ class step_check {
   void check_caught_up() {
     if (node_condition() != condition::draining && node_condition() != condition::ready)
       return wait(about_node(reason::NODE_NOT_READY));
-    wait_for_disks(reason::LACKS_COPY, [this](const disk_replicas& copies) {
+    wait_for_disks(reason::LACKS_COPY, [this](const pb::Disk& disk) {
+      const auto& copies = disk.copies();
       return replica_on(copies, id_) != nullptr && !is_in_sync_on(copies, id_);
     });
   }

@@ -8,11 +8,13 @@
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/drains.hpp"
 #include "messages/domain/pools.hpp"
+#include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/text.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/notifications.hpp"
 
@@ -38,6 +40,8 @@ class problem_search {
     t_.vms_and_nodes.detached_disks().items().for_each([&](const disk_table::item& i) {
       const auto& disk = i.message->disk();
       check_replicas("disk ", {tenant_of_disk(*i.message), disk.name()}, disk, i.message->copies());
+      check_damage("disk ", {tenant_of_disk(*i.message), disk.name()}, disk.differs(),
+                   i.message->verified());
     });
     std::get<coverage_table>(t_.all).frozen().items.for_each(
         [&](const coverage_table::rows::item& i) { check_backup(*i.message); });
@@ -130,6 +134,8 @@ class problem_search {
     };
     if (!vm.disks().empty() && can_be_replicated(vm))
       check_replicas("VM ", about(), vm.disks(0), vm.spec().copies());
+    if (vm.has_verified() && nodes_.level >= stored_checksums_level)
+      check_damage("VM ", about(), has_unrepaired_difference(vm), vm.verified());
     if (vm.desired() == pb::DESIRED_STOPPED) return;
     const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
     if (vm.phase() == pb::PHASE_FAILED)
@@ -150,11 +156,11 @@ class problem_search {
     bool has_lost_one = false;
     for (const auto& copy : disk.copies()) {
       const auto* n = nodes_.find(node_id{copy.node()});
-      const bool is_up = n != nullptr && is_healthy(*n->info);
-      if ((is_up && is_in_sync(copy)) || (n != nullptr && is_excused(*n->info)))
+      const auto now = usability_of(nodes_, disk, copy);
+      if (is_readable(now) || (n != nullptr && is_excused(*n->info)))
         ++good;
       else
-        has_lost_one = has_lost_one || !is_up || copy.stamp() != 0;
+        has_lost_one = has_lost_one || now != pb::Disk::OUT_OF_DATE || copy.stamp() != 0;
     }
     const auto wanted =
         configured != 0 ? configured : static_cast<std::uint32_t>(disk.copies_size());
@@ -164,6 +170,18 @@ class problem_search {
       add(alert_kinds::redundancy_lost, std::move(key), about,
           noun + about.text() + " has " + std::to_string(good) + " of " + std::to_string(wanted) +
               " replicas in sync");
+  }
+
+  /// Repaired damage is a problem for a day, because the drive that caused it is still in use.
+  void check_damage(const char* noun, const subject& about, bool differs,
+                    const pb::Verified& found) {
+    constexpr std::int64_t day_ms = 86'400'000;
+    if (!differs && (found.repaired_ms() == 0 || now_ms_ - found.repaired_ms() >= day_ms)) return;
+    add(alert_kinds::disk_damaged, "damage/" + about.tenant + "/" + about.name, about,
+        noun + about.text() +
+            (differs ? " has replicas that differ or cannot be read"
+                     : " had damage in a replica, which was repaired; check the drive") +
+            ": see `event list`");
   }
 
   void check_backup(const pb::Cover& row) {

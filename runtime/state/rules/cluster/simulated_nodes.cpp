@@ -8,6 +8,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/network_status.hpp"
 #include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
@@ -27,8 +28,16 @@ void mark_replica_in_sync(pb::Vm& vm, std::uint64_t node) {
 pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm, plan_options options) {
   const auto locations = locations_of(vm, in);
   options.avoid = gave_up(vm);
-  options.locations = locations;
   options.resident = reserved_node_of(vm);
+  auto undamaged = locations;
+  std::erase_if(undamaged, [&](std::uint64_t node) {
+    return usability_of(in, vm, node_id{node}) == pb::Disk::DAMAGED;
+  });
+  if (!undamaged.empty() && undamaged.size() < locations.size()) {
+    options.locations = undamaged;
+    if (auto best = plan(in, vm.spec(), options); best.node() != 0) return best;
+  }
+  options.locations = locations;
   auto out = plan(in, vm.spec(), options);
   if (out.node() != 0 || !vm.outgrown()) return out;
   // If an oversized VM fits nowhere, running with its previous spec is better than not running
@@ -146,7 +155,7 @@ void simulated_nodes::settle_replicas(pb::Vm& vm) {
   constexpr std::uint32_t steps_max =
       2 * (replicas_max + 1);  // each replica is added and dropped at most once
   for (std::uint32_t step = 0; step < steps_max; ++step) {
-    const auto wanted = replicas_wanted(nodes(), vm, 0, INT64_MAX);
+    const auto wanted = replicas_wanted(nodes(), vm, {});
     const pb::Vm old = vm;
     if (!wanted || !place_replica(vm, *wanted, 0)) return;
     mark_replica_in_sync(vm, wanted->add());

@@ -12,10 +12,12 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/verify.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -23,27 +25,16 @@ namespace {
 
 using disk_replica = pb::Disk::Copy;
 
-/// Wraps the disk in an otherwise empty, unnamed VM, because replica placement works only on VMs.
-pb::Vm as_vm(const pb::NamedDisk& disk) {
-  pb::Vm vm;
-  vm.mutable_spec()->set_tenant(tenant_of_disk(disk));
-  vm.mutable_spec()->set_attached_bytes(disk.disk().bytes());
-  vm.mutable_spec()->set_copies(disk.copies());
-  vm.set_uuid(disk.disk().id());
-  vm.set_created_index(hash_of(object_kind::named, 0, disk.key()).low);
-  *vm.add_disks() = disk.disk();
-  update_pools_in_spec(vm);
-  return vm;
-}
-
-/// Returns a healthy node with an in-sync replica, preferring the current source; 0 if there is
-/// none.
+/// Returns a node with a usable replica, or else a damaged one, preferring the current source; 0 if
+/// there is none.
 std::uint64_t source_of(const inventory& in, const pb::NamedDisk& disk) {
   std::uint64_t best = 0;
+  auto best_usability = pb::Disk::DAMAGED;
   for (const auto& c : disk.disk().copies()) {
-    const auto* n = in.find(node_id{c.node()});
-    if (!is_in_sync(c) || n == nullptr || !is_healthy(*n->info)) continue;
-    if (best == 0 || c.node() == disk.node()) best = c.node();
+    const auto now = usability_of(in, disk.disk(), c);
+    if (!is_readable(now) || now > best_usability) continue;
+    if (best == 0 || now < best_usability || c.node() == disk.node()) best = c.node();
+    best_usability = now;
   }
   return best;
 }
@@ -146,15 +137,40 @@ void mark_detached_replica_stale(const command_context& w, const pb::NamedDisk& 
   answer.mutable_done();
 }
 
+void record_check(const command_context& w, pb::NamedDisk disk, const pb::CopiesChange& change,
+                  pb::Answer& answer) {
+  if (change.what() == pb::CopiesChange::VERIFY)
+    return record_detached_verification(w, std::move(disk), change, answer);
+  for (auto& c : *disk.mutable_disk()->mutable_copies())
+    if (c.node() == change.node()) c.set_checked(change.generation());
+  w.vms_and_nodes.put_disk(std::move(disk));
+  answer.mutable_done();
+}
+
 }  // namespace
+
+pb::Vm as_vm(const pb::NamedDisk& disk) {
+  pb::Vm vm;
+  vm.mutable_spec()->set_tenant(tenant_of_disk(disk));
+  vm.mutable_spec()->set_attached_bytes(disk.disk().bytes());
+  vm.mutable_spec()->set_copies(disk.copies());
+  vm.set_uuid(disk.disk().id());
+  vm.set_created_index(hash_of(object_kind::named, 0, disk.key()).low);
+  *vm.add_disks() = disk.disk();
+  update_pools_in_spec(vm);
+  if (disk.has_verifying()) *vm.mutable_verifying() = disk.verifying();
+  if (disk.has_verified()) *vm.mutable_verified() = disk.verified();
+  return vm;
+}
 
 bool can_add_detached_replica(const inventory& in, const pb::NamedDisk& disk) {
   return !disk.doubted() && node_for_replica(in, as_vm(disk));
 }
 
-std::optional<pb::CopyPlace> next_detached_replica_change(
-    const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
-    const std::function<bool(node_id)>& is_long_down) {
+std::optional<pb::CopyPlace> next_detached_replica_change(const inventory& in,
+                                                          const pb::NamedDisk& disk,
+                                                          const pb::Vm* vm,
+                                                          const patience& limits) {
   const auto& all = disk.disk().copies();
   if (all.empty()) return std::nullopt;  // never used, so it is empty on any node
   if (disk.doubted()) return std::nullopt;
@@ -162,12 +178,15 @@ std::optional<pb::CopyPlace> next_detached_replica_change(
   if (source == 0) return std::nullopt;
   auto request = request_for(disk);
   if (needs_resync(in, disk) && disk.node() != source) return request;
-  if (vm != nullptr) return disk.open() ? request : replica_change_for_vm(*vm, disk, source);
-  const auto change = replica_count_change(in, as_vm(disk), is_long_down);
+  const auto wrapped = as_vm(disk);
+  if (vm != nullptr)
+    return disk.open() ? request
+                       : with_check_first(in, wrapped, replica_change_for_vm(*vm, disk, source));
+  const auto change = replica_count_change(in, wrapped, limits);
   if (!change) return std::nullopt;
   request.set_add(change->add());
   request.set_drop(change->drop());
-  return request;
+  return with_check_first(in, wrapped, request);
 }
 
 void place_detached_replica(const command_context& w, const pb::CopyPlace& request,
@@ -189,7 +208,10 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
   const auto others = [&](const disk_replica& c) {
     return c.node() != request.drop() && is_in_sync(c);
   };
-  if (request.drop() != 0 && std::none_of(all.begin(), all.end(), others))
+  const bool has_no_other =
+      w.level() >= damage_level &&
+      !has_readable_replica(fleet.inventory(), as_vm(*old), node_id{request.drop()});
+  if (request.drop() != 0 && (has_no_other || std::none_of(all.begin(), all.end(), others)))
     return reject(errc::invalid_state,
                   w.worded("there is no other in-sync replica", "there is no other good copy"));
   next.set_generation(old->generation() + 1);
@@ -210,7 +232,8 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
     fresh.set_since_ms(w.time_ms);
     withdraw_removals(fleet, as_vm(next), node_id{request.add()});
   }
-  const bool only_resyncs = request.add() == 0 && request.drop() == 0;
+  if (request.check()) next.mutable_disk()->set_check(next.generation());
+  const bool only_resyncs = request.add() == 0 && request.drop() == 0 && !request.check();
   if (next.open() && only_resyncs && !next.waits_for().empty())
     keep_one_in_sync(fleet.inventory(), next, w.time_ms);
   assign_resync_source(fleet, next);
@@ -231,9 +254,12 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
   const auto* old = fleet.detached_disks().find(change.disk());
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
   const auto node = fleet.node(node_id{change.node()});
-  const bool is_current = old != nullptr && old->generation() == change.generation() && node &&
-                          node->incarnation() == change.incarnation() &&
-                          (old->node() == change.node() || gives_up);
+  const bool is_recent = old != nullptr && old->generation() == change.generation() && node &&
+                         node->incarnation() == change.incarnation();
+  if (is_recent && w.level() >= damage_level &&
+      (change.what() == pb::CopiesChange::VERIFY || change.what() == pb::CopiesChange::CHECKED))
+    return record_check(w, *old, change, answer);
+  const bool is_current = is_recent && (old->node() == change.node() || gives_up);
   const bool is_progress =
       change.what() == pb::CopiesChange::PROGRESS && w.level() >= transfers_level;
   if (old == nullptr || (!is_current && !injected(replication_bug::detached_any_generation)) ||
@@ -248,17 +274,15 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
     return refuse(answer, errc::conflict,
                   w.worded("there is no such replica", "there is no such copy"));
   pb::NamedDisk next = *old;
-  if (w.level() >= transfers_level && record_resync_details(*next.mutable_disk(), change))
+  if (w.level() >= transfers_level &&
+      record_resync_details(*next.mutable_disk(), change, w.time_ms))
     emit_event(w, {"disk", tenant_of_disk(next), next.disk().name(), change.copy()},
                discarded_map_reason(change));
   for (auto& c : *next.mutable_disk()->mutable_copies()) {
     if (c.node() != change.copy() || is_progress) continue;
-    c.set_state(pb::Disk::COPY_IN_SYNC);
+    set_replica_state(c, pb::Disk::COPY_IN_SYNC, w.time_ms);
     c.set_since_ms(w.time_ms);
     if (!injected(replication_bug::detached_unstamped)) c.set_stamp(from->stamp());
-    c.clear_percent();
-    c.clear_seconds_left();
-    c.clear_discarded_map();
   }
   if (!needs_resync(fleet.inventory(), next)) next.set_node(0);
   fleet.put_disk(std::move(next));

@@ -10,26 +10,30 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/inventory.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/tables/table.hpp"
 
 namespace blixard::state {
+
+/// Wraps the disk in an otherwise empty, unnamed VM, for the rules that work on VMs.
+[[nodiscard]] pb::Vm as_vm(const pb::NamedDisk& disk);
 
 /// Returns true if some node could take another replica of the disk.
 [[nodiscard]] bool can_add_detached_replica(const inventory& in, const pb::NamedDisk& disk);
 
 /// Returns the next replica change that the leader should propose, or nullopt if none is needed or
 /// no node is available. `vm` is the VM that the disk is waiting for (NamedDisk.waits_for), or
-/// null; the disk needs a replica on every node where that VM has an in-sync one. `is_long_down`
+/// null; the disk needs a replica on every node where that VM has an in-sync one. `limits`
 /// returns true for a node that has been down for so long that its replicas are replaced.
-[[nodiscard]] std::optional<pb::CopyPlace> next_detached_replica_change(
-    const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
-    const std::function<bool(node_id)>& is_long_down);
+[[nodiscard]] std::optional<pb::CopyPlace> next_detached_replica_change(const inventory& in,
+                                                                        const pb::NamedDisk& disk,
+                                                                        const pb::Vm* vm,
+                                                                        const patience& limits);
 
 /// These apply pb::CopyPlace and pb::CopiesChange to a detached disk.
 void place_detached_replica(const command_context& w, const pb::CopyPlace& request,

@@ -19,6 +19,7 @@
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
@@ -81,8 +82,8 @@ std::uint64_t node_for_vm(const machine::tables& t, const pb::Vm& vm, const pb::
   if (vm.disks().empty()) return 0;
   const auto& disk = vm.disks(0);
   for (const auto& replica : disk.copies())
-    if ((is_in_sync(replica) || injected(policy_bug::backup_of_old_replica)) &&
-        all.is_present(node_id{replica.node()}))
+    if (is_readable(usability_of(all.inventory(), vm, node_id{replica.node()})) ||
+        (injected(policy_bug::backup_of_old_replica) && all.is_present(node_id{replica.node()})))
       return replica.node();
   if (!disk.copies().empty() || t.level() < unstarted_backups_level) return 0;
   const auto* image = std::get<image_table>(t.all).find(vm.spec().image());

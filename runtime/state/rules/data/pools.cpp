@@ -296,6 +296,9 @@ void pool_commands::record_pool(const pb::Pool& reported, pb::Node& node) const 
   pool.set_directory(before.directory());
   pool.set_size_bytes(std::min(reported.size_bytes(), pool_size_max));
   pool.set_problem(bounded(reported.problem(), pool_text_max_bytes));
+  const bool was_available = before.problem_ms() == 0;
+  const bool keeps_time = level() >= damage_level && !pool.problem().empty();
+  pool.set_problem_ms(!keeps_time ? 0 : was_available ? time_ms : before.problem_ms());
   pool.set_file_system(bounded(reported.file_system(), limits::name_max_bytes));
   const auto name = shown_pool(pool.name());
   const auto emit = [&](reason::Code code) {

@@ -4,12 +4,14 @@
 #include <algorithm>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/removals.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
@@ -44,11 +46,20 @@ reason event_for_replica_change(const pb::CopiesChange& change) {
     case pb::CopiesChange::REFIT:
     case pb::CopiesChange::VERIFY:
     case pb::CopiesChange::HAND_OVER:
+    case pb::CopiesChange::CHECKED:
     case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;
   }
   return {};
+}
+
+reason reason_to_leave(const pb::CopiesChange& change, std::uint32_t level) {
+  if (level < damage_level || change.failure().empty())
+    return make_reason(reason::COPY_OLDER, {change.copy()});
+  auto out = make_reason(reason::DRIVE_FAILED, {change.copy()});
+  out.set_said(bounded(change.failure(), limits::reason_max_bytes));
+  return out;
 }
 
 class replica_commands : command_context {
@@ -60,7 +71,11 @@ class replica_commands : command_context {
   void move(const pb::ReplicaMove& request, pb::Answer& answer);
 
  private:
-  void leave_stale_replica(pb::Vm& vm, reason::Code why) const;
+  void leave_stale_replica(pb::Vm& vm, const reason& why) const;
+  void continue_without_drive(pb::Vm& vm, reason why) const {
+    emit_event(vm, now(), std::move(why));
+    migrate_from_failed_drive(*this, vm);
+  }
   [[nodiscard]] bool mark_all_replicas_uncertain(const pb::Vm& old, const pb::CopiesChange& change,
                                                  pb::Vm& vm) const;
   void delete_replica_files(const pb::Vm& vm, node_id node);
@@ -89,16 +104,14 @@ void replica_commands::store(pb::Vm vm, const std::string& deleted, pb::Answer& 
 
 /// Unassigns the VM from a node whose replica turned out to be out of date, so that the VM is
 /// placed on a node with an in-sync replica.
-void replica_commands::leave_stale_replica(pb::Vm& vm, reason::Code what) const {
-  const auto from = vm.node();
-  lose_memory(vm, now(), make_reason(what, {from}));
+void replica_commands::leave_stale_replica(pb::Vm& vm, const reason& why) const {
+  lose_memory(vm, now(), why);
   leave_files(vm, false);
   vm.set_generation(vm.generation() + 1);
   vm.set_node(0);
   vm.set_pid(0);
   const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
   enter_phase(vm, now(), stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
-  const auto why = make_reason(what, {from});
   set_why(vm, now(), why);
   emit_event(vm, now(), why);
 }
@@ -109,7 +122,8 @@ void replica_commands::leave_stale_replica(pb::Vm& vm, reason::Code what) const 
 bool replica_commands::mark_all_replicas_uncertain(const pb::Vm& old,
                                                    const pb::CopiesChange& change,
                                                    pb::Vm& vm) const {
-  const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
+  const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node() &&
+                        change.failure().empty();
   const auto is_other_good = [&](const auto& c) { return c.node() != old.node() && is_in_sync(c); };
   if (level() < restored_replicas_level || !gives_up || change.node() != old.node() ||
       old.node() == 0 || change.generation() != old.copies_generation() ||
@@ -134,7 +148,7 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
                   node_label(change.node()) + " is not up with that incarnation");
   pb::Vm next = *old;
   if (!is_idle && mark_all_replicas_uncertain(*old, change, next)) {
-    leave_stale_replica(next, reason::COPIES_OLDER);
+    leave_stale_replica(next, make_reason(reason::COPIES_OLDER, {old->node()}));
     vms_and_nodes.put_vm(std::move(next));
     answer.mutable_done();
     return;
@@ -143,7 +157,7 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
   bool is_map_discarded = false;
   if (level() >= transfers_level)
     for (auto& disk : *next.mutable_disks())
-      is_map_discarded |= record_resync_details(disk, change);
+      is_map_discarded |= record_resync_details(disk, change, time_ms);
   const auto done = (is_idle ? change_idle_replicas : change_replicas)(next, change, time_ms);
   if (!done) return refuse(answer, done.error().code, done.error().message);
   if (is_map_discarded) emit_event(next, now(), discarded_map_reason(change));
@@ -151,8 +165,11 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
     apply_disk_changes(*this, next);
   else if (old->has_verifying() && !next.has_verifying())
     conclude_verification(*this, next);
+  else if (change.what() == pb::CopiesChange::OUT && change.copy() == old->node() &&
+           change.diskless())
+    continue_without_drive(next, reason_to_leave(change, level()));
   else if (change.what() == pb::CopiesChange::OUT && change.copy() == old->node())
-    leave_stale_replica(next, reason::COPY_OLDER);
+    leave_stale_replica(next, reason_to_leave(change, level()));
   else if (auto event = event_for_replica_change(change); event.code() != reason::NOTHING)
     emit_observation(next, now(), std::move(event));
   // A cold migration can proceed: a new generation makes the source node stop the VM.
@@ -181,6 +198,17 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
       vms_and_nodes.node(node_id{request.add()})->trash_size() >= node_trash_max)
     return refuse(answer, errc::conflict, "the trash of " + node_label(request.add()) + " is full");
   pb::Vm next = *old;
+  if (const node_id dropped{request.drop()}; dropped && level() >= damage_level) {
+    // A drive may have failed since the request was made.
+    if (!has_readable_replica(vms_and_nodes.inventory(), next, dropped))
+      return refuse(answer, errc::conflict, "no other replica is usable");
+    if (dropped.value() == next.node() && can_leave_node(next) &&
+        usability_of(vms_and_nodes.inventory(), next, dropped) == pb::Disk::POOL_UNAVAILABLE) {
+      leave_files(next, false);
+      next.set_generation(next.generation() + 1);
+      next.set_node(0);
+    }
+  }
   if (const auto done = place_replica(next, request, time_ms); !done)
     return refuse(answer, done.error().code, done.error().message);
   add_replicas(vms_and_nodes.inventory(), next, time_ms);

@@ -5,13 +5,18 @@
 #include <cstdlib>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/trash.hpp"
@@ -29,12 +34,59 @@ std::uint32_t verify_every(const machine::tables& t) {
   return all.has_verify_every_seconds() ? all.verify_every_seconds() : default_verify_every_seconds;
 }
 
-pb::Verifying& begin_verifying(const command_context& w, pb::Vm& vm) {
-  auto& out = *vm.mutable_verifying();
+enum class purpose : std::uint8_t { report, repair, schedule };
+
+/// `owner` is a VM or a detached disk.
+template <class Owner>
+pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose why) {
+  auto& out = *owner.mutable_verifying();
   out.Clear();
   out.set_id(w.applied.value());
   out.set_since_ms(w.time_ms);
+  out.set_scheduled(why == purpose::schedule);
+  out.set_uses_checksums(w.level() >= stored_checksums_level);
+  out.set_repairs_damage(out.uses_checksums() && why != purpose::report);
+  if (const auto& who = w.tables.who;
+      why != purpose::schedule && (!who.name().empty() || who.node() != 0))
+    out.set_by(name_of(who));
   return out;
+}
+
+bool has_comparable_files(const pb::NamedDisk& disk) {
+  const auto& stored = disk.disk();
+  return !disk.doubted() && stored.copies_size() > 1 && !stored.has_rollback() &&
+         (stored.base().empty() || !stored.format().empty());
+}
+
+/// Nothing would ever end the verification of idle disks that cannot be read.
+bool check_has_two_replicas(const command_context& w, const pb::Vm& vm, const std::string& name,
+                            pb::Answer& answer) {
+  const auto is_left = [&](const pb::Disk::Copy& c) {
+    return is_readable(usability_of(w.vms_and_nodes.inventory(), vm, node_id{c.node()}));
+  };
+  if (std::ranges::count_if(vm.disks(0).copies(), is_left) > 1) return true;
+  refuse(
+      answer, errc::invalid_state,
+      "fewer than two replicas of " + quote(name) + " are usable, so there is nothing to compare",
+      "`disk show " + name + "` shows their state");
+  return false;
+}
+
+void verify_detached(const command_context& w, pb::NamedDisk disk, const pb::DiskVerify& request,
+                     pb::Answer& answer) {
+  if (request.abort()) {
+    disk.clear_verifying();
+  } else if (!check_has_two_replicas(w, as_vm(disk), request.name(), answer)) {
+    return;
+  } else if (!has_comparable_files(disk)) {
+    return refuse(answer, errc::invalid_state,
+                  "the replicas of " + quote(request.name()) +
+                      " cannot be compared until a VM has started with the disk");
+  } else if (!disk.has_verifying() || (request.repair() && !disk.verifying().repairs_damage())) {
+    begin_verifying(w, disk, request.repair() ? purpose::repair : purpose::report);
+  }
+  *answer.mutable_disks()->add_items() = disk;
+  w.vms_and_nodes.put_disk(std::move(disk));
 }
 
 /// Returns the VM that has the named disk, or else the VM with that name. Returns null and sets the
@@ -60,13 +112,17 @@ vm_ptr vm_to_verify(const command_context& w, const pb::DiskVerify& request, pb:
   return nullptr;
 }
 
-void refuse_to_verify(const pb::Vm& vm, pb::Answer& answer) {
+void refuse_to_verify(const pb::Vm& vm, std::uint32_t level, pb::Answer& answer) {
+  const bool has_idle_rules = level >= stored_checksums_level;
   const auto& name = vm.spec().name();
   const auto reject = [&](const std::string& why, std::string hint) {
     refuse(answer, errc::invalid_state, "VM " + quote(name) + " " + why, std::move(hint));
   };
   if (!can_be_replicated(vm))
     return reject("has a disk that can only be on one node, so there is nothing to compare", {});
+  if (vm.disks(0).copies_size() > 1 && vm.desired() == pb::DESIRED_STOPPED && has_idle_rules)
+    return reject("has replicas that cannot be compared before its next start",
+                  "`vm start " + name + "`");
   if (vm.spec().copies() <= 1 && vm.disks(0).copies_size() <= 1)
     return reject("has only one replica of its disk, so there is nothing to compare",
                   "`vm set " + name + " --replicas 2` adds another one");
@@ -77,11 +133,17 @@ void refuse_to_verify(const pb::Vm& vm, pb::Answer& answer) {
 /// Returns true if the last verification found that the replica on the VM's current node differs
 /// from all the others.
 bool has_outvoted_replica(const pb::Vm& vm) {
-  return vm.verified().node() == vm.node() && is_outvoted(vm.verified()) && needs_attention(vm);
+  return vm.verified().node() == vm.node() && is_outvoted(vm.verified()) && needs_attention(vm) &&
+         vm.verified().copies(0).intact() == 0;
 }
 
 void verify_on_request(const command_context& w, const pb::DiskVerify& request,
                        pb::Answer& answer) {
+  const auto* detached = w.vms_and_nodes.detached_disks().find(
+      disk_key(tenant_or_default(request.tenant()), request.name()));
+  if (detached != nullptr && w.level() >= stored_checksums_level &&
+      (!request.abort() || detached->has_verifying()))
+    return verify_detached(w, *detached, request, answer);
   const auto old = vm_to_verify(w, request, answer);
   if (!old) return;
   pb::Vm vm = *old;
@@ -91,8 +153,11 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
   } else if (!check_allowed(request.repair() ? operation::repair : operation::verify, vm, w.level(),
                             answer)) {
     return;
-  } else if (!can_be_verified(vm)) {
-    return refuse_to_verify(vm, answer);
+  } else if (!can_be_verified(vm, w.level())) {
+    return refuse_to_verify(vm, w.level(), answer);
+  } else if (vm.desired() == pb::DESIRED_STOPPED &&
+             !check_has_two_replicas(w, vm, request.name(), answer)) {
+    return;
   } else if (request.repair() && has_outvoted_replica(vm)) {
     const auto other = std::to_string(vm.verified().copies(0).node());
     return refuse(answer, errc::invalid_state,
@@ -101,11 +166,11 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
                       "overwrite them with it",
                   "`vm migrate " + vm.spec().name() + " --to " + other + " --cold` first");
   } else if (!vm.has_verifying() ||
-             (request.repair() && vm.verifying().repair_from() != repair_from)) {
-    auto& verifying = begin_verifying(w, vm);
-    verifying.set_repair_from(repair_from);
-    if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
-      verifying.set_by(name_of(who));
+             (request.repair() &&
+              (vm.verifying().repair_from() != repair_from ||
+               vm.verifying().uses_checksums() != vm.verifying().repairs_damage()))) {
+    begin_verifying(w, vm, request.repair() ? purpose::repair : purpose::report)
+        .set_repair_from(repair_from);
     emit_event(vm, w.now(), make_reason(reason::TOLD_TO_VERIFY, {repair_from}));
   }
   *answer.mutable_disks()->add_items() =
@@ -116,7 +181,7 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
 /// Starts a verification that is due, or aborts one that cannot continue.
 void verify_by_schedule(const command_context& w, const pb::Command& command, applied_result& out) {
   const auto old = w.vms_and_nodes.vm(vm_id{command.verify_due()});
-  const bool must_abort = old && old->has_verifying() && !can_be_verified(*old);
+  const bool must_abort = old && old->has_verifying() && !can_be_verified(*old, w.level());
   if (!must_abort &&
       (!old || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms, w.level())))
     return refuse(*out.answer, errc::conflict, "no verification of the VM's replicas is due");
@@ -124,18 +189,70 @@ void verify_by_schedule(const command_context& w, const pb::Command& command, ap
   if (must_abort)
     vm.clear_verifying();
   else
-    begin_verifying(w, vm).set_scheduled(true);
+    begin_verifying(w, vm, purpose::schedule);
   emit_event(vm, w.now(), must_abort ? reason::VERIFY_ABORTED : reason::VERIFY_DUE);
   w.vms_and_nodes.put_vm(std::move(vm));
   out.answer->mutable_done();
+}
+
+void verify_detached_by_schedule(const command_context& w, const pb::Command& command,
+                                 applied_result& out) {
+  const auto* old = w.vms_and_nodes.detached_disks().find(command.disk_verify_due());
+  if (old == nullptr || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms, w.level()))
+    return refuse(*out.answer, errc::conflict, "no verification of the disk's replicas is due");
+  pb::NamedDisk disk = *old;
+  begin_verifying(w, disk, purpose::schedule);
+  w.vms_and_nodes.put_disk(std::move(disk));
+  out.answer->mutable_done();
+}
+
+/// Damage that the checksums have located is reported for the damaged replica alone.
+std::vector<reason> events_of(const pb::Verified& found) {
+  std::vector<reason> out;
+  const auto add_damage = [&out](std::uint64_t node, std::uint64_t blocks, bool is_repaired) {
+    const auto what = is_repaired ? reason::REPLICA_REPAIRED : reason::REPLICA_DAMAGED;
+    if (blocks != 0) out.push_back(make_reason(what, {node, blocks}));
+  };
+  auto equal = make_reason(reason::COPIES_EQUAL, {found.node()});
+  if (found.unreadable() != 0)
+    out.push_back(make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
+  add_damage(found.node(), found.rewritten(), true);
+  for (const auto& c : found.copies()) {
+    if (c.earlier_ms() != 0) continue;  // already recorded by an earlier verification
+    const std::uint64_t repaired = c.repaired() ? 1 : 0;
+    if (!is_flawed(c) && c.unsettled() == 0) equal.add_n(c.node());
+    if (c.unreadable() != 0)
+      out.push_back(make_reason(reason::COPY_UNREADABLE, {c.node(), c.unreadable(), repaired}));
+    add_damage(c.node(), c.damaged(), c.repaired());
+    add_damage(found.node(), c.intact(), c.repaired());
+    if (const auto undecided = c.differing() - c.damaged() - c.intact(); undecided != 0)
+      out.push_back(make_reason(reason::COPY_DIFFERS,
+                                {c.node(), found.node(), undecided, c.more() ? 1U : 0U, repaired}));
+  }
+  if (equal.n_size() > 1 && found.unreadable() + found.rewritten() == 0)
+    out.push_back(std::move(equal));
+  return out;
+}
+
+void record_when_they_differed(const command_context& w, pb::Vm& vm) {
+  const auto& found = vm.verified();
+  const auto differs_now = [](const auto& c) { return c.earlier_ms() == 0 && is_flawed(c); };
+  for (auto& disk : *vm.mutable_disks()) {
+    if (std::ranges::any_of(found.copies(), differs_now))
+      disk.set_differed_index(w.applied.value());
+    disk.set_differs(needs_attention(found, disk));
+  }
 }
 
 }  // namespace
 
 bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_t now_ms,
                       std::uint32_t level) noexcept {
-  if (every_seconds == 0 || vm.has_verifying() || vm.phase() != pb::PHASE_RUNNING ||
-      vm.move_to() != 0 || !can_be_verified(vm))
+  const bool is_stopped = level >= stored_checksums_level && vm.phase() == pb::PHASE_STOPPED &&
+                          vm.desired() == pb::DESIRED_STOPPED;
+  if (every_seconds == 0 || vm.has_verifying() ||
+      (vm.phase() != pb::PHASE_RUNNING && !is_stopped) || vm.move_to() != 0 ||
+      !can_be_verified(vm, level))
     return false;
   const bool allows_steps = level >= clock_steps_level;
   const auto distance_ms = [&](std::int64_t then_ms) {
@@ -149,6 +266,15 @@ bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_
          std::ranges::all_of(vm.disks(0).copies(), [](const auto& c) { return is_in_sync(c); });
 }
 
+bool is_due_to_verify(const pb::NamedDisk& disk, std::uint32_t every_seconds, std::int64_t now_ms,
+                      std::uint32_t level) {
+  const auto last_ms = disk.has_verified() ? disk.verified().time_ms() : disk.since_ms();
+  return level >= stored_checksums_level && every_seconds != 0 && !disk.has_verifying() &&
+         has_comparable_files(disk) &&
+         std::abs(now_ms - last_ms) >= std::int64_t{every_seconds} * 1000 &&
+         std::ranges::all_of(disk.disk().copies(), [](const auto& c) { return is_in_sync(c); });
+}
+
 void abort_verifying(const command_context& w, pb::Vm& vm) {
   vm.clear_verifying();
   vm.set_verify_aborted_ms(w.time_ms);
@@ -156,31 +282,29 @@ void abort_verifying(const command_context& w, pb::Vm& vm) {
 }
 
 void conclude_verification(const command_context& w, pb::Vm& vm) {
-  const pb::Verified found = vm.verified();
-  const auto differs_now = [](const auto& c) { return c.earlier_ms() == 0 && is_flawed(c); };
-  for (auto& disk : *vm.mutable_disks()) {
-    if (w.level() < damage_level) break;
-    if (std::ranges::any_of(found.copies(), differs_now))
-      disk.set_differed_index(w.applied.value());
-    disk.set_differs(needs_attention(found, disk));
+  if (w.level() >= damage_level) record_when_they_differed(w, vm);
+  for (auto& event : events_of(vm.verified())) emit_event(vm, w.now(), std::move(event));
+}
+
+void record_detached_verification(const command_context& w, pb::NamedDisk disk,
+                                  const pb::CopiesChange& change, pb::Answer& answer) {
+  auto vm = as_vm(disk);
+  if (!disk.has_verifying()) return refuse(answer, errc::conflict, "that verification has ended");
+  if (const auto done = record_verification(vm, change, w.time_ms); !done)
+    return refuse(answer, done.error().code, done.error().message);
+  if (vm.has_verifying()) {
+    *disk.mutable_verifying() = vm.verifying();
+  } else {
+    record_when_they_differed(w, vm);
+    disk.clear_verifying();
+    *disk.mutable_verified() = vm.verified();
+    *disk.mutable_disk() = vm.disks(0);
+    for (auto& event : events_of(vm.verified()))
+      emit_event(w, {"disk", tenant_of_disk(disk), disk.disk().name(), change.node()},
+                 std::move(event));
   }
-  auto equal = make_reason(reason::COPIES_EQUAL, {found.node()});
-  if (found.unreadable() != 0)
-    emit_event(vm, w.now(),
-               make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
-  for (const auto& c : found.copies()) {
-    if (c.earlier_ms() != 0) continue;  // already recorded by an earlier verification
-    const std::uint64_t repaired = c.repaired() ? 1 : 0;
-    if (!is_flawed(c)) equal.add_n(c.node());
-    if (c.unreadable() != 0)
-      emit_event(vm, w.now(),
-                 make_reason(reason::COPY_UNREADABLE, {c.node(), c.unreadable(), repaired}));
-    if (c.differing() != 0)
-      emit_event(vm, w.now(),
-                 make_reason(reason::COPY_DIFFERS, {c.node(), found.node(), c.differing(),
-                                                    c.more() ? 1U : 0U, repaired}));
-  }
-  if (equal.n_size() > 1 && found.unreadable() == 0) emit_event(vm, w.now(), std::move(equal));
+  w.vms_and_nodes.put_disk(std::move(disk));
+  answer.mutable_done();
 }
 
 std::uint32_t machine::verify_every_seconds() const { return verify_every(*t_); }
@@ -192,7 +316,9 @@ const rule_set& verify_rules() {
           {c::kDiskVerifyFieldNumber, verify_level, proposer::client, size_check::not_needed,
            needs::tenant_operator, run<&c::disk_verify, verify_on_request>},
           {c::kVerifyDueFieldNumber, verify_level, proposer::node, size_check::not_needed,
-           needs::nodes_only, verify_by_schedule}}};
+           needs::nodes_only, verify_by_schedule},
+          {c::kDiskVerifyDueFieldNumber, stored_checksums_level, proposer::node,
+           size_check::not_needed, needs::nodes_only, verify_detached_by_schedule}}};
   return all;
 }
 

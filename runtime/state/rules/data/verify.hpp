@@ -4,8 +4,8 @@
 //   `disk verify`, or the leader once a month ─► pb::Vm.verifying ─► the VM's relay compares
 //   (runtime/disks/replication) ─► CopiesChange.VERIFY: progress, then result ─► pb::Vm.verified
 //
-// Only the relay of a running VM can compare replicas, because only the relay tracks the writes
-// that are in flight.
+// While no guest uses the disks, a node with an in-sync replica compares them instead
+// (runtime/disks/replication/idle_replicas.hpp). A detached disk has both fields itself.
 #pragma once
 
 #include <cstdint>
@@ -19,14 +19,18 @@ namespace blixard::state {
 inline constexpr std::uint32_t verify_level = 2;
 inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
 
-/// Returns true if a scheduled verification is due: the VM is running, all of its replicas are in
-/// sync, and the last verification was at least `every_seconds` ago (0 means never verify). After
-/// an aborted verification, the next one waits for a day.
+/// Returns true if a scheduled verification is due: the VM is running or stopped, all of its
+/// replicas are in sync, and the last verification was at least `every_seconds` ago (0 means never
+/// verify). After an aborted verification, the next one waits for a day.
 [[nodiscard]] bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds,
                                     std::int64_t now_ms, std::uint32_t level) noexcept;
+[[nodiscard]] bool is_due_to_verify(const pb::NamedDisk& disk, std::uint32_t every_seconds,
+                                    std::int64_t now_ms, std::uint32_t level);
 /// Ends the verification in progress without a result. The caller stores the VM.
 void abort_verifying(const command_context& w, pb::Vm& vm);
 /// Adds the result in pb::Vm.verified to the VM's history, and updates Disk.differed_index.
 void conclude_verification(const command_context& w, pb::Vm& vm);
+void record_detached_verification(const command_context& w, pb::NamedDisk disk,
+                                  const pb::CopiesChange& change, pb::Answer& answer);
 
 }  // namespace blixard::state

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/verification.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
@@ -14,9 +15,18 @@ namespace {
 
 using model::vm_state;
 
+/// Below stored_checksums_level, a verification needs a guest, as a restart does.
+std::optional<vm_state> obstacle_at(std::uint32_t level, operation what, const pb::Vm& vm) {
+  const auto obstacle = model::obstacle_to(what, vm);
+  const bool needs_guest =
+      level < stored_checksums_level && (what == operation::verify || what == operation::repair);
+  const auto lacks_guest = needs_guest ? model::obstacle_to(operation::restart, vm) : std::nullopt;
+  return lacks_guest ? std::min(*lacks_guest, obstacle.value_or(*lacks_guest)) : obstacle;
+}
+
 /// Returns the obstacle below operations_level, where the released versions differ from the table.
 std::optional<vm_state> released_obstacle(operation what, const pb::Vm& vm) {
-  const auto obstacle = model::obstacle_to(what, vm);
+  const auto obstacle = obstacle_at(0, what, vm);
   const auto is = [&](vm_state state) { return obstacle == state; };
   if (what == operation::pause && !is(vm_state::deleting) && !vm.has_suspension()) {
     if (vm.desired() == pb::DESIRED_PAUSED) return std::nullopt;
@@ -59,7 +69,7 @@ std::pair<std::string, std::string> released_refusal(operation what, const pb::V
 
 bool check_allowed(operation what, const pb::Vm& vm, std::uint32_t level, pb::Answer& answer) {
   const auto obstacle =
-      level < operations_level ? released_obstacle(what, vm) : model::obstacle_to(what, vm);
+      level < operations_level ? released_obstacle(what, vm) : obstacle_at(level, what, vm);
   if (!obstacle) return true;
   if (level < describe::codes_level) {
     auto [why, hint] = released_refusal(what, vm);

@@ -16,6 +16,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/mobility.hpp"
@@ -387,6 +388,28 @@ void restart_on_other_node(const command_context& w, const pb::Vm& vm, pb::Answe
   request.set_anywhere(true);
   request.set_cold(true);
   migrate_vm(w, request, answer);
+}
+
+void migrate_from_failed_drive(const command_context& w, pb::Vm& vm) {
+  const auto has_disks = [&](std::uint64_t node) {
+    return is_readable(usability_of(w.vms_and_nodes.inventory(), vm, node_id{node}));
+  };
+  if (vm.move_to() != 0 && has_disks(vm.move_to())) return;
+  vm.clear_move_to();
+  const pb::Vm before = vm;
+  for (const bool may_be_damaged : {false, true})
+    for (const auto& c : before.disks(0).copies()) {
+      pb::VmMove request;
+      request.set_to(c.node());
+      request.set_only_live(true);
+      request.set_else_cold(true);
+      pb::Answer refusal;
+      if (!has_disks(c.node()) || c.damaged() != may_be_damaged ||
+          !start_vm_migration(w, request, vm, refusal))
+        continue;
+      vm.mutable_moving()->set_urgent(vm.moving().max_downtime_ms() != 0);
+      return vm.mutable_moving()->clear_bandwidth();
+    }
 }
 
 void plan_migration(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer) {

@@ -28,6 +28,10 @@ void plan_migration(const machine::tables& t, const pb::VmMove& request, pb::Ans
 /// Restarts the VM on the best other node, as a cold migration.
 void restart_on_other_node(const command_context& w, const pb::Vm& vm, pb::Answer& answer);
 
+/// Starts the live migration of a VM whose drive has failed, to a node that has its disks. Without
+/// one, the VM is left without a migration, and its guard then ends the guest.
+void migrate_from_failed_drive(const command_context& w, pb::Vm& vm);
+
 /// Applies CopiesChange.HAND_OVER: assigns the VM to the target node, or fails the migration if the
 /// target is down or cannot take the VM.
 void apply_handover(const command_context& w, const pb::Vm& vm, const pb::CopiesChange& change,

@@ -271,6 +271,10 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   set_new_vm_file_ids(w, create, vm);
   if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
   if (!spec.image().empty()) set_base_image(w, vm, image);
+  // A guest that has run before keeps what it has seen.
+  const bool is_new_guest = !create.has_restored() && !image.has_source() && !image.passing();
+  vm.set_has_4k_blocks(w.level() >= block_size_level && is_new_guest &&
+                       spec.backend() != pb::BACKEND_PROCESS && spec.qemu().disk_image().empty());
   add_firmware_disk(w, vm);
   put_disks_into_pool(w, vm);
   if (!is_restored)

@@ -16,6 +16,7 @@
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/mobility.hpp"
@@ -292,6 +293,13 @@ bool vm_commands::may_still_run(const pb::Vm& vm) const {
   return level() >= return_vms_level && !ended && vms_and_nodes.is_present(node_id{vm.node()});
 }
 
+/// Returns true if the VM's replica on its node is in an unavailable pool, and another one is not.
+bool has_lost_its_pool(const inventory& in, const pb::Vm& vm) {
+  return !vm.has_suspension() &&
+         usability_of(in, vm, node_id{vm.node()}) == pb::Disk::POOL_UNAVAILABLE &&
+         has_readable_replica(in, vm);
+}
+
 void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) {
   // A VM that should be running but has failed or exited is started again. A pending VM is placed
   // immediately, whatever it was waiting for, or the caller gets the reason why it cannot be
@@ -317,8 +325,8 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   const bool is_on_disk_node =
       locations.empty() || std::ranges::find(locations, vm->node()) != locations.end();
   if (level() != 0 && next.node() != 0 &&
-      (failed_on || !is_on_disk_node || vm->outgrown() ||
-       !vms_and_nodes.is_present(node_id{vm->node()}))) {
+      (failed_on || !is_on_disk_node || has_lost_its_pool(vms_and_nodes.inventory(), *vm) ||
+       vm->outgrown() || !vms_and_nodes.is_present(node_id{vm->node()}))) {
     leave_files(next, false);
     next.set_node(0);
   }

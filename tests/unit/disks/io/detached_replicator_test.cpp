@@ -1,6 +1,7 @@
 // Tests the replication of detached disks (disks that no running VM has open). A new replica is
 // created only from a local replica that is in sync.
 #include "runtime/disks/io/detached_replicator.hpp"
+#include "runtime/consensus/storage/file_identity.hpp"
 
 #include <gtest/gtest.h>
 
@@ -43,7 +44,13 @@ struct detached : ::testing::Test {
   /// Replaces the data file with a copy of itself, as restoring a backup with `cp` and `mv` does.
   void restore_from_backup() const {
     const auto path = data_in(local);
-    std::filesystem::copy_file(path, path + ".backup");
+    const auto identity_of = [](const std::string& file) {
+      return storage::identity_of(unique_fd{::open(file.c_str(), O_RDONLY | O_CLOEXEC)}.get());
+    };
+    do {  // birth times have the resolution of the kernel's tick
+      std::filesystem::remove(path + ".backup");
+      std::filesystem::copy_file(path, path + ".backup");
+    } while (!storage::differ(identity_of(path), identity_of(path + ".backup")));
     std::filesystem::rename(path + ".backup", path);
   }
   /// Runs the task and returns the first outcome that it reports.

@@ -7,6 +7,7 @@
 #include <fstream>
 #include <optional>
 
+#include "runtime/base/faults/fault.hpp"
 #include "tests/unit/disks/guarded_vm.hpp"
 #include "tests/unit/disks/guest.hpp"
 #include "tests/unit/net/tls_fixture.hpp"
@@ -162,18 +163,22 @@ TEST(relay, a_full_local_disk_is_reported_to_qemu_as_full) {
   EXPECT_EQ(one.inside.client().write(0, std::string(4096, 'a')), 0);
 }
 
-TEST(relay, data_that_is_unreadable_locally_is_read_from_the_replica) {
+TEST(relay, data_that_is_unreadable_locally_is_read_from_the_replica_and_rewritten) {
+  if (!fault::compiled_in) GTEST_SKIP() << "this build has no fault points";
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   t.one->inside.write(65'536, std::string(4096, 'a'));
-  std::filesystem::resize_file(data_in(t.local), 4096);
+  std::fstream{data_in(t.local), std::ios::in | std::ios::out}.seekp(65'536) << "lost";
+  ASSERT_TRUE(fault::arm("file.read:" + data_in(t.local) + "=error:EIO", 0));
   std::string data;
   EXPECT_EQ(t.one->inside.client().read(65'536, 8192, data), 0);
   EXPECT_TRUE(data == std::string(4096, 'a') + std::string(4096, '\0'));
-  ASSERT_TRUE(t.one->vm.await([](const auto&) { return true; }));
+  EXPECT_TRUE(t.one->vm.await_note("cannot read byte 65536"));
+  EXPECT_TRUE(t.one->vm.await_note("repaired the block at byte 65536"));
+  EXPECT_TRUE(t.is_equal());
   t.other.reset();
   EXPECT_EQ(t.one->inside.client().read(65'536, 8192, data), EIO);
-  EXPECT_TRUE(t.one->vm.await_note("cannot read byte 65536"));
+  (void)fault::arm("", 0);
 }
 
 TEST(relay, a_lost_replica_is_marked_out_and_resynchronises_the_writes_it_missed) {

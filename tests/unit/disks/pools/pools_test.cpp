@@ -81,6 +81,7 @@ TEST_F(node_pools, a_disk_moves_between_any_two_pools_with_its_stamp_and_holes) 
 
 TEST_F(node_pools, a_file_that_was_restored_from_a_backup_stays_suspect_after_a_move) {
   fs::resize_file(disk() + "/data", 4096);
+  ASSERT_TRUE(write_stamp(disk(), {5, replication::stamp::condition::complete}));
   fs::copy_file(disk() + "/data", disk() + "/backup");
   fs::rename(disk() + "/backup", disk() + "/data");
   ASSERT_TRUE(move_to("ssd"));

@@ -131,10 +131,9 @@ TEST_F(lag, a_replica_that_is_lost_after_a_kill_must_be_out_of_date_before_the_d
   EXPECT_EQ(r->drained_opener(), own_opener);
 }
 
-TEST_F(lag, nothing_is_read_from_a_replica_that_lags) {
-  EXPECT_TRUE(r->is_mirroring(remote_id));
+TEST_F(lag, a_replica_that_lags_can_be_read_behind_its_writes) {
   r->write(0, {1, 1}, r.now());
-  EXPECT_FALSE(r->is_mirroring(remote_id));
+  EXPECT_TRUE(r->can_read_from(remote_id, {1, 1}));
 }
 
 TEST(send_order, requests_after_a_flush_are_sent_only_once_the_flush_is_acknowledged) {

@@ -151,7 +151,7 @@ TEST(replica_verify, does_not_repair_from_another_node_or_from_an_unreadable_fil
     return verify_result{.differ = bit_of(a, 700), .unreadable_locally = a.ranges.first == 0};
   });
   EXPECT_EQ(r.mode_of(remote_id), mode::mirroring);
-  EXPECT_EQ(r->wanted()->unreadable, compare_ranges_max);
+  EXPECT_EQ(r->wanted()->unreadable, 1U);
 }
 
 }  // namespace

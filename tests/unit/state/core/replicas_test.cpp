@@ -262,14 +262,20 @@ TEST_F(vm_replicas, the_leader_replaces_a_replica_whose_node_stays_down) {
   const auto lost = other();
   ASSERT_EQ(change_replicas(change::OUT, lost), errc::ok);
   f.node_down(lost);
-  const auto now = f.vm("db").disks(0).copies(1).since_ms();
-  EXPECT_FALSE(replicas_wanted(*f.sm.inventory(), f.vm("db"), now + 999, 1000));
-  const auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), now + 1000, 1000);
-  ASSERT_TRUE(request);
-  pb::Command c;
-  *c.mutable_copy_place() = *request;
-  ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  EXPECT_THAT(replica_nodes(), ElementsAre(1, lost == 2 ? 3 : 2));
+  EXPECT_FALSE(replicas_wanted(*f.sm.inventory(), f.vm("db"), {}));
+  const auto follow_the_leader = [&] {
+    const patience limits{.is_long_down = [lost](node_id node) { return node.value() == lost; }};
+    pb::Command c;
+    const auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), limits);
+    if (request) *c.mutable_copy_place() = *request;
+    return request && code_of(f.run(c)) == errc::ok;
+  };
+  const std::uint64_t third = lost == 2 ? 3 : 2;
+  ASSERT_TRUE(follow_the_leader());
+  EXPECT_FALSE(follow_the_leader()) << "the old replica stays until the new one is in sync";
+  ASSERT_EQ(change_replicas(change::IN_SYNC, third), errc::ok);
+  ASSERT_TRUE(follow_the_leader());
+  EXPECT_THAT(replica_nodes(), ElementsAre(1, third));
 }
 
 TEST_F(vm_replicas, a_pending_removal_does_not_cover_a_newer_replica_on_the_same_node) {
@@ -312,7 +318,7 @@ TEST_F(vm_replicas, a_cold_migration_syncs_a_replica_stops_the_vm_and_starts_it_
   EXPECT_EQ(vm.phase(), pb::PHASE_SCHEDULED);
   EXPECT_EQ(vm.move_to(), 0u);
   f.observe("db", pb::PHASE_RUNNING);
-  const auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
+  const auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), {});
   ASSERT_TRUE(request) << "three replicas are one too many";
   EXPECT_EQ(request->drop(), 1u) << "the replica on the source node";
 }
@@ -337,7 +343,7 @@ TEST_F(vm_replicas, a_vm_with_one_replica_is_restarted_to_migrate_and_ends_up_wi
   ASSERT_EQ(f.vm("db").node(), 3u);
   ASSERT_EQ(change_replicas(change::OPEN), errc::ok);
   f.observe("db", pb::PHASE_RUNNING);
-  auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
+  auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), {});
   ASSERT_TRUE(request);
   EXPECT_EQ(request->drop(), 1u);
   pb::Command drop;

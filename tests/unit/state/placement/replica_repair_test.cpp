@@ -55,6 +55,12 @@ class replica_repair : public testing::live_cluster {
     guard_proposes(f.vm(name), pb::CopiesChange::CLOSE);
     f.observe(name, pb::PHASE_STOPPED);
   }
+  void report_pool(std::uint64_t id, const std::string& problem) {
+    const auto report = "node_pools { node: " + std::to_string(id) +
+                        " incarnation: " + std::to_string(f.node(id).incarnation()) +
+                        " pools { size_bytes: 107374182400 problem: '" + problem + "' } }";
+    ASSERT_EQ(f.run(testing::from_text<pb::Command>(report)).message(), "");
+  }
   void node_fails(std::uint64_t id) { f.node_down(id, f.node(id).incarnation()); }
   void remove_node(std::uint64_t id) {
     node_fails(id);
@@ -289,6 +295,35 @@ TEST_F(replica_repair, a_stopped_vm_replaces_a_replica_on_a_node_that_stays_down
   EXPECT_THAT(replicas("db"), ElementsAre(1, 2, -3));
   settle();
   EXPECT_THAT(replicas("db"), ElementsAre(1, 3));
+}
+
+TEST_F(replica_repair, a_replica_in_an_unavailable_pool_stays_in_sync_but_is_not_relied_on) {
+  if (testing::tested_level() < damage_level) GTEST_SKIP() << "requires a higher feature level";
+  create("db", 1);
+  settle();
+  stop("db");
+  report_pool(2, "not mounted");
+  settle();
+  EXPECT_THAT(replicas("db"), ElementsAre(1, 2));
+  EXPECT_EQ(shown("db").disks(0).copies(1).usability(), pb::Disk::POOL_UNAVAILABLE);
+  report_pool(2, "");
+  f.clock_ms += timeout_ms;
+  settle();
+  EXPECT_THAT(replicas("db"), ElementsAre(1, 2)) << "the pool has returned in time";
+
+  report_pool(1, "not mounted");
+  f.clock_ms += timeout_ms;
+  lead();
+  EXPECT_THAT(replicas("db"), ElementsAre(1, 2, -3));
+  settle();
+  EXPECT_THAT(replicas("db"), ElementsAre(2, 3));
+
+  report_pool(2, "not mounted");
+  report_pool(3, "not mounted");
+  report_pool(1, "");
+  f.clock_ms += timeout_ms;
+  settle();
+  EXPECT_THAT(replicas("db"), ElementsAre(2, 3)) << "either may be the last good one";
 }
 
 TEST_F(replica_repair, two_of_three_replicas_are_replaced_although_only_four_can_exist) {

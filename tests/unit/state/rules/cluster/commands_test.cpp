@@ -22,14 +22,15 @@ using testing::fixture;
 using testing::random_log;
 
 /// The field numbers of the commands introduced by feature level 0 (release d13cc1e) and level 1
-/// (release f3ebe34), and level 3. All others were introduced by level 2. Command 150 raises the
-/// level.
+/// (release f3ebe34), and levels 3 and 4. All others were introduced by level 2. Command 150 raises
+/// the level.
 const std::array<std::vector<int>, 2> released{
     {{10, 11, 12, 20, 21, 22, 23, 30, 31, 32, 34, 150},
      {100, 101, 102, 103, 104, 105, 110, 111, 112, 113, 114, 151, 160,
       161, 170, 180, 190, 191, 192, 193, 200, 201, 202, 203, 204}}};
 const std::vector<int> of_level_3{116, 117, 118, 119, 174, 175, 176, 177, 178, 181, 182,
                                   183, 184, 185, 205, 206, 207, 208, 215, 216, 217, 218};
+const std::vector<int> of_level_4{241};
 
 TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -41,7 +42,8 @@ TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
     const auto contains_field = [&](const auto& numbers) {
       return std::ranges::count(numbers, field.number()) == 1;
     };
-    EXPECT_EQ(rule->level, contains_field(of_level_3)
+    EXPECT_EQ(rule->level, contains_field(of_level_4) ? 4
+                           : contains_field(of_level_3)
                                ? 3
                                : std::ranges::find_if(released, contains_field) - released.begin())
         << field.name() << ": members of a lower feature level do not support it";

@@ -59,7 +59,13 @@ struct disk_hotplug : testing::named_disks {
       EXPECT_EQ(code_of(f.run(c)), errc::ok);
       out.push_back(std::move(c));
     }
-    return out;
+    if (out.size() != 1 || !out[0].copy_place().check()) return out;
+    auto checked = *f.sm.disk(out[0].copy_place().disk());
+    for (const auto& c : checked.disk().copies()) {
+      checked.set_node(c.node());
+      (void)change_detached_replicas(checked, change::CHECKED, c.node());
+    }
+    return run_leader();
   }
   errc report_in_sync(const std::string& name, std::uint64_t to) {
     return change_detached_replicas(name, change::IN_SYNC, to);

@@ -20,6 +20,7 @@ struct verifying : testing::named_disks {
   static constexpr std::int64_t day_ms = 86'400'000;
   consensus::housekeeping_controller leader;
   std::uint64_t now_ns = 0;
+  const bool verifies_idle_disks = testing::tested_level() >= stored_checksums_level;
 
   void SetUp() override {
     if (testing::tested_level() < verify_level)
@@ -164,12 +165,13 @@ TEST_F(verifying, a_repair_names_its_source_node) {
 
 TEST_F(verifying, explains_why_a_disk_cannot_be_verified) {
   create_disk("data");
-  EXPECT_THAT(verify("data").message(), HasSubstr("disk 'data' is detached"));
+  EXPECT_THAT(verify("data").message(),
+              HasSubstr(verifies_idle_disks ? "nothing to compare" : "disk 'data' is detached"));
   create_vm("one", GiB, 'c', 1);
   run_in_sync("one");
   EXPECT_THAT(verify("one").hint(), HasSubstr("`vm set one --replicas 2`"));
   stop("db");
-  EXPECT_EQ(verify("db").hint(), "`vm start db` first");
+  EXPECT_EQ(verify("db").hint(), verifies_idle_disks ? "" : "`vm start db` first");
   EXPECT_EQ(code_of(verify("none")), errc::not_found);
 }
 
@@ -201,7 +203,7 @@ TEST_F(verifying, a_result_with_a_future_date_does_not_stop_the_schedule) {
   EXPECT_TRUE(f.vm("db").has_verifying());
 }
 
-TEST_F(verifying, the_schedule_waits_a_day_after_an_abort_and_stopping_the_vm_ends_a_verification) {
+TEST_F(verifying, the_schedule_waits_a_day_after_an_abort_and_continues_when_the_vm_stops) {
   f.clock_ms += 30 * day_ms;
   run_leader();
   ASSERT_EQ(code_of(verify("db", false, true)), errc::ok);
@@ -212,7 +214,7 @@ TEST_F(verifying, the_schedule_waits_a_day_after_an_abort_and_stopping_the_vm_en
   EXPECT_TRUE(f.vm("db").has_verifying());
   stop("db");
   run_leader();
-  EXPECT_FALSE(f.vm("db").has_verifying());
+  EXPECT_EQ(f.vm("db").has_verifying(), verifies_idle_disks);
 }
 
 }  // namespace

@@ -241,11 +241,11 @@ TEST_F(live_migration, recreates_the_targets_replica_if_it_was_about_to_be_dropp
   auto late = f.vm("db");
   ASSERT_TRUE(place_replica(late, drop, 0));
   late.mutable_spec()->set_copies(1);  // the dropped replica was surplus
-  const auto wanted = replicas_wanted(*f.sm.inventory(), late, 0, 1000);
+  const auto wanted = replicas_wanted(*f.sm.inventory(), late, {});
   ASSERT_TRUE(wanted);
   EXPECT_EQ(wanted->add(), to);
   ASSERT_TRUE(place_replica(late, *wanted, 0));
-  EXPECT_FALSE(replicas_wanted(*f.sm.inventory(), late, 0, 1000));
+  EXPECT_FALSE(replicas_wanted(*f.sm.inventory(), late, {}));
 }
 
 TEST_F(live_migration, fails_if_the_target_is_down_at_the_handover) {

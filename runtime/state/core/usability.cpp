@@ -1,0 +1,45 @@
+#include "runtime/state/core/usability.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/pools.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/state/core/level.hpp"
+
+namespace blixard::state {
+
+const pb::Pool* failed_pool_of(const pb::Node& node, const pb::Disk& disk,
+                               const pb::Disk::Copy& replica) {
+  const auto* pool = pool_on(node, replica.has_move() ? replica.move().from() : disk.pool());
+  return pool == nullptr || pool->problem().empty() || injected(replication_bug::pool_ignored)
+             ? nullptr
+             : pool;
+}
+
+usability usability_of(const inventory& in, const pb::Disk& disk, const pb::Disk::Copy& replica) {
+  const auto* n = in.find(node_id{replica.node()});
+  if (n == nullptr || !is_healthy(*n->info)) return pb::Disk::NODE_UNAVAILABLE;
+  if (in.level >= damage_level && failed_pool_of(*n->info, disk, replica) != nullptr)
+    return pb::Disk::POOL_UNAVAILABLE;
+  if (!is_in_sync(replica)) return pb::Disk::OUT_OF_DATE;
+  return replica.damaged() ? pb::Disk::DAMAGED : pb::Disk::USABLE;
+}
+
+usability usability_of(const inventory& in, const pb::Vm& vm, node_id node) {
+  auto worst = vm.disks().empty() ? pb::Disk::OUT_OF_DATE : pb::Disk::USABLE;
+  for (const auto& disk : vm.disks()) {
+    const auto* replica = replica_on(disk.copies(), node);
+    worst = std::max(worst,
+                     replica == nullptr ? pb::Disk::OUT_OF_DATE : usability_of(in, disk, *replica));
+  }
+  return worst;
+}
+
+bool has_readable_replica(const inventory& in, const pb::Vm& vm, node_id except) {
+  return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [&](const auto& c) {
+    return c.node() != except.value() && is_readable(usability_of(in, vm, node_id{c.node()}));
+  });
+}
+
+}  // namespace blixard::state
