@@ -81,12 +81,13 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
 /// Returns whether any in-sync replica has a newer stamp than the local one, or nothing until all
 /// of them have connected.
 std::optional<bool> relay::has_newer_peer() const {
-  // Between equal stamps, prefer the file that was not restored from a backup.
+  // Between equal stamps, prefer the file that was not restored from a backup. A shortened file
+  // is better only than one that is lost or inconsistent.
   const auto age = [](const stamp& s) {
     const bool is_complete = s.status == stamp::condition::complete;
     return is_complete || s.status == stamp::condition::restored
                ? std::tuple{s.basis, s.generation + 1, is_complete}
-               : std::tuple{0UL, 0UL, false};
+               : std::tuple{0UL, 0UL, s.status == stamp::condition::shortened};
   };
   bool is_newer = false;
   for (const auto& p : peers_) {
@@ -116,9 +117,9 @@ std::optional<proposal> relay::proposal_before_start(const replica& own, clock_m
     const bool is_alone = std::ranges::none_of(decision_.replicas, [&](const replica& c) {
       return c.node != settings_.self && c.state == replica_state::in_sync;
     });
-    if (!is_alone) return marks_self_out;
+    if (!is_alone && !(unsure && is_shortened)) return marks_self_out;
     local_stamp_error_ =
-        is_shortened ? "its file has lost its end, and no other replica is in sync. `vm start NAME "
+        is_shortened ? "its file has lost its end, and no other replica is intact. `vm start NAME "
                        "--accept-loss` starts with zeroes in its place"
                      : "its disk was only partly resynchronised and is inconsistent, so the VM "
                        "cannot start from it";

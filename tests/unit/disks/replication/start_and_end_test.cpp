@@ -129,6 +129,20 @@ TEST(replica_start, after_recovery_a_partly_resynchronised_replica_is_never_the_
   EXPECT_TRUE(r.proposes(change::open));
 }
 
+TEST(replica_start, a_shortened_replica_yields_to_a_complete_one_but_not_to_a_lost_one) {
+  const stamp shortened{5, stamp::condition::shortened, 11};
+  const auto yields = [](stamp local, stamp remote) {
+    rig r(states{replica_state::in_sync, replica_state::in_sync}, false, 5, 1'000, local);
+    r.recover_cluster();
+    r.connect(remote_id, remote);
+    r.finish_jobs();
+    return r.proposes(change::out, local_id);
+  };
+  EXPECT_TRUE(yields(shortened, complete_stamp(5, 9)));
+  EXPECT_FALSE(yields(shortened, {}));
+  EXPECT_TRUE(yields({}, shortened));
+}
+
 /// Returns the stamp of a replica restored from a backup: the stamp was written for a different
 /// file.
 stamp restored_stamp(std::uint64_t generation, std::uint64_t basis) {
