@@ -1,5 +1,7 @@
 """Simulates full and failing disks for the nodes of a test."""
+import contextlib
 import os
+import pathlib
 import shutil
 import subprocess
 
@@ -71,3 +73,24 @@ class FailingDisk:
 
     def end(self, what):
         (self.directory / what).unlink()
+
+
+class FailingFiles:
+    """Fails file I/O on demand, through the fault points of nodes and guards that were started with `env`."""
+
+    def __init__(self, directory):
+        self.directory = pathlib.Path(directory)
+        rules = [f"file.{point}:<{self.directory}/failing.{point}=error:EIO" for point in ("read", "write", "sync")]
+        self.env = {"BLIXARD_FAULTS": ",".join([*rules, f"file.write:<{self.directory}/failing.slow=sleep:3000"])}
+
+    @contextlib.contextmanager
+    def below(self, path, faults=("read", "write", "sync")):
+        """Applies the faults to all files whose path begins with `path`. The fault "slow" delays each write."""
+        for fault in faults:
+            (self.directory / "failing.new").write_text(str(path.resolve()))
+            (self.directory / "failing.new").rename(self.directory / f"failing.{fault}")
+        try:
+            yield
+        finally:
+            for fault in faults:
+                (self.directory / f"failing.{fault}").unlink()

@@ -10,6 +10,7 @@ import time
 
 import marker_guest
 import restic
+from disk import FailingFiles
 from harness import BIN, Cluster, Node, environment, eventually
 from session import Session
 
@@ -31,7 +32,8 @@ class Rig:
         self.directory = pathlib.Path(directory)
         self.script = []  # every command that changes something, and what was done to the nodes
         self.restic = restic.Restic(directory)
-        self.cluster = Cluster(directory, NODE_FLAGS, self.restic.env)
+        self.failing = FailingFiles(directory)
+        self.cluster = Cluster(directory, NODE_FLAGS, {**self.restic.env, **self.failing.env})
         self.removed = set()  # node ids
         self.session = None
 
@@ -126,6 +128,9 @@ class Rig:
 
     def members(self):
         return [node for node in self.cluster if node.number not in self.removed]
+
+    def has_fault_points(self):
+        return self.cluster[0].ready["fault_points"]
 
     def up(self):
         return {node.number for node in self.cluster.running()}

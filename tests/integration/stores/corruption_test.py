@@ -1,0 +1,154 @@
+#!/usr/bin/env python3
+"""Tests that corrupt, unreadable and lost replicas are found and repaired, and that the good one is never lost."""
+import mmap
+import os
+import shutil
+import subprocess
+
+from modelled_vm import BLOCK, MIB, ModelledVm, blocks_of, damage
+from harness import TIMEOUT, eventually, main
+from receiver import Receiver
+
+CONFLICT = 6
+RANGE = 64 << 10  # what verification calls a block
+
+
+class Corruption(ModelledVm):
+    EXTENTS_MIB = (0, 20)
+    DISK_MIB = 64
+
+    def begin(self, file_system="ext4", nodes=2):
+        self.start_on(file_system, nodes, 4, 1024)
+        own = self.nodes.ok("vm", "show", "web")["node"]
+        self.own, self.other = sorted(self.replica_files(), key=lambda file: self.node_of(file) != own)
+
+    def node_of(self, file):
+        return next(node.number for node in self.nodes.nodes if node.data in file.parents)
+
+    def verify(self, *flags, name="web"):
+        code, answer = self.nodes.ctl("disk", "verify", name, *flags)
+        self.assertIn("result", answer, answer)
+        return code, answer["result"]
+
+    def damaged_nodes(self, shown):
+        return [copy["node"] for copy in shown["copies"] if copy.get("problem") == "damaged"]
+
+    def assert_intact(self):
+        for file in (self.own, self.other):
+            self.assert_content(file, self.model, "a replica")
+
+    def check_repair(self, file, offset, name="web"):
+        """Damages the file. A plain verification must name it and change nothing, and a repair must fix it."""
+        damage(file, offset)
+        damaged = blocks_of(file)
+        code, shown = self.verify(name=name)
+        self.assertEqual((code, self.damaged_nodes(shown)), (CONFLICT, [self.node_of(file)]), shown)
+        self.assert_content(file, damaged, "after a plain verification")
+        self.assertEqual(self.damaged_nodes(self.verify("--repair", name=name)[1]), [])
+        self.assert_intact()
+        self.assertEqual(blocks_of(file.with_name("overwritten.1"))[offset // BLOCK], damaged[offset // BLOCK])
+        self.assertEqual(self.verify(name=name)[0], 0)
+
+    def make_unreadable(self, file, content):
+        """Damages the block with this content in the image of the file system. Other files have that content too."""
+        with open(f"{self.mount}.img", "r+b") as image, mmap.mmap(image.fileno(), 0) as device, open(file) as cached:
+            at = -1
+            while (at := device.find(content, at + 1)) >= 0:
+                device[at] ^= 1
+                os.posix_fadvise(cached.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                try:
+                    blocks_of(file)
+                except OSError:
+                    return
+                device[at] ^= 1
+        self.fail(f"{file} is still readable")
+
+    def test_either_replica_is_repaired_while_the_vm_runs_is_stopped_or_is_gone(self):
+        self.begin()
+        self.assertEqual(self.verify()[0], 0)
+        self.assertLess(self.own.with_name("checksums").stat().st_size, self.data_bytes / 1000)
+        self.write((40, 3))
+        self.check_repair(self.own, 5 * RANGE)
+        self.check_repair(self.other, 6 * RANGE)
+        self.stop()
+        self.check_repair(self.own, 7 * RANGE)
+        self.check_repair(self.other, 8 * RANGE)
+        self.nodes.ok("vm", "delete", "web", "--keep-disk")
+        self.nodes.ok("wait", "vm", "web", "--for=deleted", timeout=TIMEOUT)
+        self.assertEqual(self.verify()[0], 0)
+        self.check_repair(self.own, 9 * RANGE)
+        self.check_repair(self.other, 10 * RANGE)
+
+    def test_a_block_that_was_written_since_or_has_lost_its_checksum_is_only_reported(self):
+        self.begin(nodes=3)
+        self.assertEqual(self.verify()[0], 0)
+        self.write((5 * RANGE // BLOCK, 1))
+        damage(self.other, 5 * RANGE)
+        damage(self.other, 6 * RANGE)
+        damage(self.own.with_name("checksums"), 0)
+        damaged = blocks_of(self.other)
+        self.nodes.ok("cluster", "set", "--verify-every", "2s")
+        eventually("the schedule finds the difference",
+                   lambda: not (shown := self.nodes.ok("disk", "show", "web"))["verified"]["ok"] and shown)
+        self.nodes.ok("cluster", "set", "--verify-every", "0")
+        self.assertEqual(self.damaged_nodes(self.verify()[1]), [])
+
+        # A crash makes the nodes compare these blocks, and still neither version is lost.
+        self.fail_over()
+        self.assert_content(self.own, self.model, "the good replica")
+        self.assert_content(self.other, damaged, "the damaged replica")
+
+    def test_the_schedule_repairs_replicas_and_snapshots_and_notifies(self):
+        self.begin()
+        self.nodes.ok("snapshot", "create", "web@good")
+        snapshot = self.snapshot_files("web@good")[0]
+        self.assertEqual(self.verify()[0], 0)
+        with Receiver() as receiver:
+            self.nodes.ok("notify", "create", "hook", "--webhook", f"{receiver.url}/json", "--format", "json")
+            damage(self.own, 5 * RANGE)
+            damage(snapshot)
+            self.nodes.ok("cluster", "set", "--verify-every", "5s")
+            eventually("the admin is notified", lambda: "disk.damaged" in [a[1] for a in receiver.alerts()],
+                       2 * TIMEOUT)
+        eventually("the snapshot is repaired", lambda: blocks_of(snapshot) == self.model, 2 * TIMEOUT)
+        self.assert_intact()
+        self.assertTrue(self.nodes.ok("event", "list", "--kind", "disk.repaired")["events"])
+
+    def test_a_block_that_cannot_be_read_comes_from_the_other_replica_and_is_rewritten(self):
+        """btrfs fails the read of a block that does not have its checksum."""
+        self.begin("btrfs")
+        first = 5 * RANGE // BLOCK
+        self.write((first, 1))
+        self.shell("echo 3 >/proc/sys/vm/drop_caches")
+        self.make_unreadable(self.own, self.model[first])
+        read = self.shell(f"dd if=/dev/vda bs={BLOCK} skip={first} count=1 2>&-")
+        self.assertEqual(read.encode(), self.model[first])
+        eventually("the block is rewritten", lambda: subprocess.call(["cmp", "-s", self.own, self.other]) == 0)
+        self.assert_intact()
+
+    def test_the_last_good_replica_stays_if_the_other_file_is_lost(self):
+        self.begin()
+        self.stop()
+        shutil.rmtree(self.own.parent)
+        self.nodes.ok("vm", "set", "web", "--replicas", "1")
+        eventually("one replica is left", lambda: len(self.nodes.ok("disk", "show", "web")["copies"]) == 1)
+        self.nodes.ok("vm", "start", "web")
+        self.nodes.ok("wait", "vm", "web", timeout=TIMEOUT)
+        self.assert_content(*self.replica_files(), self.model, "the remaining replica")
+
+    def test_a_shortened_file_is_used_only_if_its_loss_is_accepted(self):
+        self.begin()
+        self.stop()
+        shutil.rmtree(self.other.parent)
+        os.truncate(self.own, 10 * MIB)
+        self.nodes.ok("vm", "start", "web")
+        eventually(lambda: f"the start fails: {self.nodes.ok('vm', 'show', 'web')}",
+                   lambda: "--accept-loss" in str(self.nodes.ok("vm", "show", "web")["reason"]))
+        self.nodes.ok("vm", "start", "web", "--accept-loss")
+        self.wait_for_guest()
+        self.model = {number: block for number, block in self.model.items() if number < 10 * MIB // BLOCK}
+        self.assert_intact()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,86 @@
+"""The operations in which a drive fails or corrupts data. The model does not change: nothing may be lost."""
+import os
+import shutil
+
+import checks
+import pattern
+from expected import UNKNOWN
+from step import Refused
+from steps import operation, resume, revive_all, start, verify_disk
+
+
+def replicated_vm(s):
+    """Returns the VM and one of its replicas' nodes, which is usually its own, after all nodes are up."""
+    revive_all(s)
+    shown = s.vm and s.shown()
+    if not shown or not all(disk["format"] and len(checks.in_sync(disk)) > 1 for disk in shown["disks"]):
+        raise Refused
+    nodes = sorted(checks.in_sync(shown["disks"][0]))
+    return shown, shown["node"] if shown["node"] in nodes and s.random.random() < 0.7 else s.random.choice(nodes)
+
+
+def system_disk_file(s, shown, node):
+    return checks.replica_path(s.rig, node, next(disk for disk in shown["disks"] if not disk["name"]))
+
+
+def drive_of(s, node, file):
+    """Returns the pool of the file if nothing is only there, and otherwise the file's own directory."""
+    pool = (s.rig.cluster.node(node).data / "pools/ssd").resolve()
+    is_needed = any(checks.in_sync(disk) == {node} for disk in s.rig.read("disk", "list")["disks"] if "copies" in disk)
+    return pool if pool in file.resolve().parents and not is_needed else file.parent
+
+
+@operation
+def fail_drive(s):
+    """All I/O fails until the VM runs without that replica. Then the drive works again."""
+    shown, node = replicated_vm(s)
+    if not s.rig.has_fault_points() or s.has_partner():  # the partner may have the only other node
+        raise Refused
+    s.hurry_guest()
+    for slot, vm in s.world.vms.items():
+        if vm.state != "stopped" and s.shown(slot)["node"] == node:
+            vm.memory = UNKNOWN  # a VM that cannot continue without its drive in time fails over
+
+    def uses_drive():
+        vm = s.shown()
+        if vm["phase"] != "running" or vm["node"] == node or node in checks.in_sync(vm["disks"][0]):
+            yield "a VM does not leave a failed drive", f"{vm['phase']} on node {vm['node']}: {vm['reason']}"
+
+    with s.rig.failing.below(drive := drive_of(s, node, system_disk_file(s, shown, node))):
+        s.rig.script.append(f"# all I/O fails below {drive}")
+        if s.vm.state != "running":
+            (resume if s.vm.state == "paused" else start)(s)
+        checks.wait_until_equal(uses_drive)
+    s.rig.script.append("# the drive works again")
+
+
+@operation
+def lose_file(s):
+    """The replica of a stopped VM is deleted or shortened, and then the VM starts."""
+    shown, node = replicated_vm(s)
+    if s.vm.state != "stopped" or s.has_partner():
+        raise Refused
+    file = system_disk_file(s, shown, node)
+    if s.random.random() < 0.5:
+        s.rig.script.append(f"rm -r {file.parent}")
+        shutil.rmtree(file.parent.resolve())
+    else:
+        s.rig.script.append(f"truncate -s 1M {file}")
+        os.truncate(file, 1 << 20)
+    start(s)
+
+
+@operation
+def rot_block(s):
+    """A block that never changes is damaged between two verifications, and the second one repairs it."""
+    shown, node = replicated_vm(s)
+    verify_disk(s)
+    file, offset = system_disk_file(s, shown, node), 2 * s.random.randrange(1, pattern.LEVELS) * pattern.CLUSTER
+    s.rig.script.append(f"# damage byte {offset + pattern.SECTOR} of {file}")
+    times = file.stat()
+    with open(file, "r+b", buffering=0) as data:
+        os.pwrite(data.fileno(), b"rot", offset + pattern.SECTOR)
+        os.fsync(data.fileno())
+    os.utime(file, ns=(times.st_atime_ns, times.st_mtime_ns))
+    s.hurry_guest()
+    verify_disk(s, "--repair")
