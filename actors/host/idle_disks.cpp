@@ -7,6 +7,7 @@
 #include "runtime/disks/io/detached_replicator.hpp"
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/core/usability.hpp"
 
 namespace blixard::actors {
 
@@ -69,7 +70,11 @@ void idle_disks::plan() {
     const auto* n = nodes_->find(id);
     return n != nullptr && state::is_healthy(*n->info) ? &n->info->address() : nullptr;
   };
-  auto next = incarnation_ == 0 ? replication::idle_replicas::plan{} : replicas_.next(address_of);
+  const auto usability_of = [this](const pb::Disk& disk, const pb::Disk::Copy& replica) {
+    return state::usability_of(*nodes_, disk, replica);
+  };
+  auto next = incarnation_ == 0 ? replication::idle_replicas::plan{}
+                                : replicas_.next(address_of, usability_of);
   changes_ = std::move(next.changes);
   // An older version would take a change of an idle VM for one from its guard.
   if (!changes_.empty() && nodes_->level < state::replica_repair_level)

@@ -245,7 +245,7 @@ tl::expected<replication::proposal, error> verify_idle_disk(const idle_disk& dis
     if (!done) return tl::unexpected(done.error());
   }
   if (result.found.empty() || disk.cancelled) return tl::unexpected(skipped);
-  if (replication::have_agreed(result)) list->keep();
+  if (replication::have_agreed(result, task.others_with_data)) list->keep();
   return result;
 }
 

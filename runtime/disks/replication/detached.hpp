@@ -31,6 +31,7 @@ struct idle_task {
   std::uint64_t verify = 0;          // pb::Verifying.id
   std::uint32_t index = 0;           // of the disk, among those of its VM
   std::vector<replica> others = {};  // the replicas to compare with
+  std::size_t others_with_data = 0;  // these, and those that are down or out of date
   bool repairs_damage = false;
   bool overwrites = false;  // any other difference is repaired with the local data
   bool is_open = false;     // the last guest was killed

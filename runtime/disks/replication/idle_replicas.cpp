@@ -64,7 +64,8 @@ pb::CopiesChange idle_replicas::subject::change(pb::CopiesChange::What what, nod
 /// Builds one plan, a subject at a time.
 class idle_replicas::planner {
  public:
-  planner(node_id self, const address_fn& address_of) : self_(self), address_of_(address_of) {}
+  planner(node_id self, const address_fn& address_of, const usability_fn& usability_of)
+      : self_(self), address_of_(address_of), usability_of_(usability_of) {}
 
   void visit(const std::string& key, const subject& s, const results& known) {
     const auto disks = s.disks();
@@ -120,12 +121,20 @@ class idle_replicas::planner {
   /// that an asynchronous replica lacks.
   [[nodiscard]] node_id source_of(const item& it) const {
     if (!it.of.vm) return node_id{it.of.detached->node()};
-    return first_in_sync(it, {it.of.vm->resync_node(), it.of.vm->node()});
+    const auto preferred = {it.of.vm->resync_node(), it.of.vm->node()};
+    const auto intact = first_in_sync(it, preferred, pb::Disk::USABLE);
+    return intact ? intact : first_in_sync(it, preferred, pb::Disk::DAMAGED);
   }
   [[nodiscard]] node_id first_in_sync(const item& it,
-                                      std::initializer_list<std::uint64_t> preferred) const {
+                                      std::initializer_list<std::uint64_t> preferred,
+                                      pb::Disk::Usability worst) const {
     const auto is_usable = [&](std::uint64_t node) {
-      return is_in_sync_on(it.replicas, node_id{node}) && is_up(node);
+      return is_in_sync_on(it.replicas, node_id{node}) && is_up(node) &&
+             std::ranges::all_of(it.disks, [&](const pb::Disk* disk) {
+               const auto* replica = replica_on(disk->copies(), node_id{node});
+               return !usability_of_ || replica == nullptr ||
+                      usability_of_(*disk, *replica) <= worst;
+             });
     };
     for (const auto node : preferred)
       if (is_usable(node)) return node_id{node};
@@ -158,7 +167,7 @@ class idle_replicas::planner {
   void verify(const item& it) {
     const auto& wanted = it.of.verifying();
     if (!wanted.uses_checksums() || !it.of.trash_key.empty() ||
-        first_in_sync(it, {it.of.vm ? it.of.vm->node() : 0}) != self_ ||
+        first_in_sync(it, {it.of.vm ? it.of.vm->node() : 0}, pb::Disk::DAMAGED) != self_ ||
         std::ranges::any_of(it.disks, &pb::Disk::has_rollback))
       return;
     proposal all{.what = change::verify, .generation = it.of.generation(), .verify = wanted.id()};
@@ -191,6 +200,8 @@ class idle_replicas::planner {
         task.stamp = c.stamp();
       else if (is_in_sync(c) && is_up(c.node()))
         task.others.push_back({.node = node, .stamp = c.stamp(), .address = *address_of_(node)});
+    for (const auto& c : disk.copies())
+      if (c.node() != self_.value() && (is_in_sync(c) || c.stamp() != 0)) ++task.others_with_data;
     // A disk that was never written to may have no file yet.
     if (task.stamp == 0 && disk.format().empty()) task.fresh_bytes = disk.bytes();
     task.pool = disk.pool();
@@ -202,6 +213,7 @@ class idle_replicas::planner {
 
   const node_id self_;
   const address_fn& address_of_;
+  const usability_fn& usability_of_;
   std::vector<idle_task> checks_;
   std::vector<idle_task> copies_;
   std::vector<idle_task> verifications_;
@@ -271,12 +283,13 @@ std::optional<pb::CopiesChange> idle_replicas::report(const idle_task& task,
   return out;
 }
 
-idle_replicas::plan idle_replicas::next(const address_fn& address_of) {
+idle_replicas::plan idle_replicas::next(const address_fn& address_of,
+                                        const usability_fn& usability_of) {
   std::erase_if(results_, [this](const auto& r) {
     const auto found = subjects_.find(r.first);
     return found == subjects_.end() || found->second.generation() != r.second.generation;
   });
-  planner out{self_, address_of};
+  planner out{self_, address_of, usability_of};
   const results none;
   for (const auto& [key, s] : subjects_) {
     const auto known = results_.find(key);

@@ -38,6 +38,8 @@ class idle_replicas {
 
   /// Returns the address of a node that is up, or null.
   using address_fn = std::function<const std::string*(node_id)>;
+  /// As state::usability_of(). If it is not set, only the replica's state and node count.
+  using usability_fn = std::function<pb::Disk::Usability(const pb::Disk&, const pb::Disk::Copy&)>;
   struct plan {
     std::vector<idle_task> tasks;  // checks come first, because copies take a long time
     /// To be proposed, with this node's incarnation, until a new plan replaces this one.
@@ -60,7 +62,7 @@ class idle_replicas {
   /// unless the task is obsolete or the cluster knows.
   [[nodiscard]] std::optional<pb::CopiesChange> report(const idle_task& task,
                                                        const idle_progress& progress);
-  [[nodiscard]] plan next(const address_fn& address_of);
+  [[nodiscard]] plan next(const address_fn& address_of, const usability_fn& usability_of = {});
   /// Returns the UUIDs of the detached disks that have a replica here.
   [[nodiscard]] std::set<std::string> detached_ids() const;
 

@@ -396,6 +396,7 @@ class relay {
   // relay_verify.cpp: verifying mirroring replicas
   void reset_verification();
   [[nodiscard]] peer* next_to_verify() const noexcept;
+  [[nodiscard]] std::size_t others_with_data() const noexcept;
   void verify(clock_ms now_ms);
   void verify_while_paused(peer& p, clock_ms now_ms);
   void start_verify_read(const peer& p, range_run ranges, clock_ms now_ms);

@@ -250,6 +250,12 @@ void relay::drop_verify_reads(peer& p) {
     if (one.verified == p.node) one.verified = {};
 }
 
+std::size_t relay::others_with_data() const noexcept {
+  return static_cast<std::size_t>(std::ranges::count_if(decision_.replicas, [this](const auto& c) {
+    return c.node != settings_.self && (c.state == replica_state::in_sync || c.stamp != 0);
+  }));
+}
+
 /// Returns a progress report, or the results once all mirroring replicas have been verified.
 std::optional<proposal> relay::verify_proposal(clock_ms now_ms) {
   auto& v = verifying_;
@@ -272,8 +278,7 @@ std::optional<proposal> relay::verify_proposal(clock_ms now_ms) {
   if (all == 0) return {};
   if (next_to_verify() == nullptr) {
     if (w.found.empty()) return {};
-    // After a difference that remains, the old checksums must stay to tell which side is right.
-    if (v.recorded && !std::exchange(v.has_ended_list, true) && have_agreed(w))
+    if (v.recorded && !std::exchange(v.has_ended_list, true) && have_agreed(w, others_with_data()))
       actions_.push_back({.what = action::kind::keep_checksums});
     return w;
   }

@@ -44,9 +44,12 @@ struct compared_replicas {
   return seen;
 }
 
-/// Returns true if the result of a verification leaves nothing different or unread.
-[[nodiscard]] inline bool have_agreed(const proposal& result) noexcept {
-  return result.unreadable == 0 && std::ranges::all_of(result.found, [](const finding& f) {
+/// Returns true if a verification has covered all `others` that are or were in sync, and has left
+/// nothing different or unread. Otherwise the old checksums must stay to tell which side is right:
+/// a replica that was skipped may have the only good version of a block.
+[[nodiscard]] inline bool have_agreed(const proposal& result, std::size_t others) noexcept {
+  return result.found.size() >= others && result.unreadable == 0 &&
+         std::ranges::all_of(result.found, [](const finding& f) {
            return f.repaired || f.differing + f.unreadable + f.unsettled == 0;
          });
 }

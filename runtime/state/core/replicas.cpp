@@ -190,7 +190,8 @@ void record_damage(pb::Vm& vm) {
         disk.set_has_more_differences(true);
     }
     disk.set_differs(needs_attention(found, disk));
-    for (auto& c : *disk.mutable_copies()) c.set_damaged(is_known_to_be_flawed(vm, c.node()));
+    for (auto& c : *disk.mutable_copies())
+      c.set_damaged(is_known_to_be_flawed(vm, c.node()) || (has_skipped && c.damaged()));
     ++index;
   }
   found.clear_differences();
@@ -369,6 +370,15 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation) {
       if (vm.spec().copies() > 1 || is_in_sync(c)) set_replica_state(c, pb::Disk::COPY_IN_SYNC, 0);
 }
 
+void forget_settled_differences(const pb::Verified& found, pb::Disk& disk) {
+  const bool is_verified = std::ranges::count(found.disks(), disk.id()) != 0;
+  if (!disk.differs() || (is_verified ? needs_attention(found, disk) : disk.copies_size() > 1))
+    return;
+  disk.clear_differs();
+  disk.clear_differences();
+  disk.clear_has_more_differences();
+}
+
 tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
                                         std::int64_t now_ms) {
   if (auto current = check_generation(vm, request.generation()); !current) return current;
@@ -389,6 +399,7 @@ tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request
                                 [drop](const copy& c) { return drop != 0 && c.node() == drop; }),
                  copies.end());
     if (request.check()) disk.set_check(vm.copies_generation());
+    if (drop != 0) forget_settled_differences(vm.verified(), disk);
     if (!adds) continue;
     auto& fresh = *disk.add_copies();
     fresh.set_node(request.add());

@@ -59,6 +59,8 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation);
 /// Records the progress or failure of a resynchronisation, and why it compares everything. Returns
 /// true if that reason is new.
 bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::int64_t now_ms);
+/// Call this after a replica was dropped, which may have been the one that differed.
+void forget_settled_differences(const pb::Verified& found, pb::Disk& disk);
 /// Changes a replica's state, and clears what described the former one.
 void set_replica_state(pb::Disk::Copy& c, pb::Disk::CopyState state, std::int64_t now_ms);
 /// Records the progress or result of a verification. Errors: conflict if it has ended.

@@ -42,4 +42,15 @@ bool has_readable_replica(const inventory& in, const pb::Vm& vm, node_id except)
   });
 }
 
+void inherit_damage(const inventory& in, pb::Disk& disk, node_id source, node_id target) {
+  const auto* from = replica_on(disk.copies(), source);
+  const auto could_repair = [&](const pb::Disk::Copy& c) {
+    return c.node() != target.value() && usability_of(in, disk, c) == pb::Disk::USABLE;
+  };
+  if (from == nullptr || !from->damaged() || std::ranges::any_of(disk.copies(), could_repair))
+    return;
+  for (auto& c : *disk.mutable_copies())
+    if (c.node() == target.value()) c.set_damaged(true);
+}
+
 }  // namespace blixard::state

@@ -25,6 +25,10 @@ using usability = pb::Disk::Usability;
 /// Returns true if a VM could start from a replica on another node than `except`.
 [[nodiscard]] bool has_readable_replica(const inventory& in, const pb::Vm& vm, node_id except = {});
 
+/// Call this when the replica on `target` has become in sync. If it has been copied from a damaged
+/// one, because no other was usable, it is damaged too.
+void inherit_damage(const inventory& in, pb::Disk& disk, node_id source, node_id target);
+
 /// Returns the pool that holds the replica's files, if the node has reported it as unavailable.
 [[nodiscard]] const pb::Pool* failed_pool_of(const pb::Node& node, const pb::Disk& disk,
                                              const pb::Disk::Copy& replica);

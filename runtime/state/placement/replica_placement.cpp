@@ -114,9 +114,12 @@ bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
   const auto is_overdue = [&limits](std::int64_t since_ms) {
     return since_ms != 0 && limits.now_ms - since_ms >= limits.timeout_ms;
   };
-  if (in.level < damage_level)  // failures are not reported
-    return has_guard(vm, in.level) && c.state() == pb::Disk::COPY_OUT && is_overdue(c.since_ms());
-  return is_overdue(c.failing_ms()) || std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
+  // The guards of earlier releases do not report failures.
+  const bool is_left_out =
+      has_guard(vm, in.level) && c.state() == pb::Disk::COPY_OUT && is_overdue(c.since_ms());
+  if (in.level < damage_level) return is_left_out;
+  return (is_left_out && c.percent() == 0 && c.seconds_left() == 0) || is_overdue(c.failing_ms()) ||
+         std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
            const auto* own = replica_on(disk.copies(), n->id);
            const auto* pool = own == nullptr ? nullptr : failed_pool_of(*n->info, disk, *own);
            return pool != nullptr && is_overdue(pool->problem_ms());
@@ -393,6 +396,18 @@ void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms) {
   }
 }
 
+std::vector<std::uint64_t> preferred_locations(const inventory& in, const pb::Vm& vm,
+                                               plan_options options) {
+  auto all = locations_of(vm, in);
+  auto undamaged = all;
+  std::erase_if(undamaged, [&](std::uint64_t node) {
+    return usability_of(in, vm, node_id{node}) == pb::Disk::DAMAGED;
+  });
+  if (undamaged.empty() || undamaged.size() == all.size()) return all;
+  options.locations = undamaged;
+  return plan(in, vm.spec(), options).node() != 0 ? undamaged : all;
+}
+
 bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
   return has_guard(vm, level) || (level >= replica_repair_level && has_idle_disks(vm));
 }
@@ -485,9 +500,12 @@ void show_misplaced_replicas(const inventory& in, pb::Vm& vm) {
     if (check.is_misplaced(c)) check.explain(*in.find(node_id{c.node()}), *vm.add_misplaced());
 }
 
-bool has_removed_replica(const inventory& in, const pb::Disk& disk) {
-  return std::ranges::any_of(disk.copies(),
-                             [&](const auto& c) { return is_on_removed_node(in, c); });
+bool has_replica_to_explain(const inventory& in, const pb::Vm& vm) {
+  return std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
+    return std::ranges::any_of(disk.copies(), [&](const auto& c) {
+      return is_on_removed_node(in, c) || usability_of(in, disk, c) != pb::Disk::USABLE;
+    });
+  });
 }
 
 void show_removed_replicas(const inventory& in, pb::Disk& disk) {

@@ -28,6 +28,10 @@ void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 /// Returns true if new replicas can be resynchronised: the VM's guard runs, or its disks are idle.
 [[nodiscard]] bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept;
 
+/// Returns locations_of() without the damaged replicas, if the VM fits on one of the others.
+[[nodiscard]] std::vector<std::uint64_t> preferred_locations(const inventory& in, const pb::Vm& vm,
+                                                             plan_options options);
+
 /// When a replica is given up and replaced.
 struct patience {
   std::int64_t now_ms = 0;
@@ -67,7 +71,8 @@ struct patience {
 
 /// Fills in pb::Vm.misplaced for a response.
 void show_misplaced_replicas(const inventory& in, pb::Vm& vm);
-[[nodiscard]] bool has_removed_replica(const inventory& in, const pb::Disk& disk);
+/// Returns true if show_removed_replicas() has anything to add.
+[[nodiscard]] bool has_replica_to_explain(const inventory& in, const pb::Vm& vm);
 /// These fill in pb::Disk.Copy.removed and usability for a response.
 void show_removed_replicas(const inventory& in, pb::Disk& disk);
 void show_removed_replicas(const inventory& in, pb::Vm& vm);

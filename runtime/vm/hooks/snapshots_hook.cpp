@@ -220,6 +220,7 @@ void snapshots_hook::on_qmp_connected() {
 }
 
 void snapshots_hook::reconcile() {
+  if (snapshot_ && is_diskless()) snapshot_->revoke(true);
   if (vm_.wanted &&
       (vm_.wanted->move_to() != 0 || vm_.wanted->desired() == pb::DESIRED_DELETED ||
        !vm_.wanted->joining().empty() || (vm_.is_up() && vm_.wanted->has_suspension())))

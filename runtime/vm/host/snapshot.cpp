@@ -286,9 +286,9 @@ tl::expected<void, error> disk_snapshot::copy_small_disks() {
   return {};
 }
 
-void disk_snapshot::revoke() {
+void disk_snapshot::revoke(bool insists) {
   const auto lease = lease_.lock();
-  if (stage_ != stage::serving || !lease || !lease->is_revocable) return;
+  if (stage_ != stage::serving || !lease || (!lease->is_revocable && !insists)) return;
   lease->is_revoked = true;
   end();
 }

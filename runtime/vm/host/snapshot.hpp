@@ -95,8 +95,8 @@ class disk_snapshot {
   void tick(std::uint64_t now_ms);
   /// Returns nullopt once the snapshot has finished and its result has been delivered.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
-  /// Ends the snapshot early if its reader allows that (view_lease::is_revocable).
-  void revoke();
+  /// Ends the snapshot early if its reader allows that (view_lease::is_revocable), or if `insists`.
+  void revoke(bool insists = false);
   /// Resumes and thaws the guest, if this snapshot has paused or frozen it.
   void release_guest();
   /// Returns true while this snapshot keeps the guest paused.

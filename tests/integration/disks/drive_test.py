@@ -134,6 +134,17 @@ class Drives(Case):
         self.assert_has_rebooted(acknowledged)
         self.assert_nothing_is_lost([self.other], acknowledged)
 
+    def test_the_replica_of_a_stopped_vm_is_replaced_from_the_other_one(self):
+        self.start(node_flags=("--replicas-after", "8s"))
+        acknowledged = self.wait_for_writes()
+        self.nodes.ok("vm", "stop", "db", "--force")
+        self.nodes.ok("wait", "vm", "db", "--for=stopped", timeout=TIMEOUT)
+        shut_down(self.drives[self.own])
+        eventually("the plan relies on the other replica",
+                   lambda: "waits_for_disk" in str(self.nodes.ok("cluster", "plan", "--fail", str(self.other))["vms"]))
+        for node in self.wait_for_replicas(2, without=self.own):
+            self.assertEqual(writing_guest.records(self.file_on(node), acknowledged), [])
+
     def test_a_snapshot_is_not_taken_from_the_dead_drive(self):
         self.start()
         shut_down(self.drives[self.own])

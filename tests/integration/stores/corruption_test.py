@@ -98,6 +98,51 @@ class Corruption(ModelledVm):
         self.assert_content(self.own, self.model, "the good replica")
         self.assert_content(self.other, damaged, "the damaged replica")
 
+    def wait_for_three_replicas(self, in_sync=3):
+        eventually("the replicas are in sync", lambda: [
+            c["state"] for c in self.nodes.ok("disk", "show", "web")["copies"]].count("sync") == in_sync, 2 * TIMEOUT)
+
+    def test_copies_of_a_damaged_replica_never_outvote_the_good_one_that_was_away(self):
+        self.begin(nodes=3)
+        self.assertEqual(self.verify()[0], 0)
+        damage(self.own, 5 * RANGE)
+        self.verify()
+        good = self.nodes.node(self.node_of(self.other))
+        good.end()
+        self.nodes.leader()
+        self.write((40, 1))
+        self.nodes.ok("vm", "set", "web", "--replicas", "3")
+        self.wait_for_three_replicas(in_sync=2)
+        self.assertEqual(len(self.damaged_nodes(self.verify()[1])), 2)
+        good.start()
+        self.wait_for_three_replicas()
+        self.assertNotIn(good.number, self.damaged_nodes(self.verify()[1]))
+        for _ in range(2):  # the first repair leaves the new replica different from the two others
+            self.verify("--repair")
+            self.wait_for_three_replicas()
+        for file in self.replica_files():
+            self.assert_content(file, self.model, "a replica")
+
+    def test_a_stopped_vm_is_neither_copied_nor_started_from_its_damaged_replica(self):
+        self.begin(nodes=3)
+        self.stop()
+        self.assertEqual(self.verify()[0], 0)
+        damage(self.own, 5 * RANGE)
+        self.verify()
+        self.assertEqual(self.damaged_nodes(self.nodes.ok("disk", "list")["disks"][0]), [self.node_of(self.own)])
+        self.nodes.ok("vm", "set", "web", "--replicas", "3")
+        self.wait_for_three_replicas()
+        self.assert_content(self.replica_files()[2], self.model, "the new replica")
+        self.assertNotEqual(self.nodes.ok("vm", "start", "web")["node"], self.node_of(self.own))
+
+    def test_the_verification_of_a_stopped_vm_finds_and_replaces_a_lost_file(self):
+        self.begin()
+        self.stop()
+        self.assertEqual(self.verify()[0], 0)
+        self.other.unlink()
+        self.assertEqual(self.verify()[0], 0)
+        self.assert_intact()
+
     def test_the_schedule_repairs_replicas_and_snapshots_and_notifies(self):
         self.begin()
         self.nodes.ok("snapshot", "create", "web@good")

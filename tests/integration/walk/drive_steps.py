@@ -36,6 +36,8 @@ def fail_drive(s):
     shown, node = replicated_vm(s)
     if not s.rig.has_fault_points() or s.has_partner():  # the partner may have the only other node
         raise Refused
+    if shown["copy_lag_seconds"] and s.vm.state != "running":  # it waits, because the others may lack writes
+        raise Refused
     s.hurry_guest()
     for slot, vm in s.world.vms.items():
         if vm.state != "stopped" and s.shown(slot)["node"] == node:

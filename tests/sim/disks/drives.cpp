@@ -143,9 +143,11 @@ void cluster::update_inventory() {
     if (known != nullptr && state::is_healthy(*known->info) == is_up &&
         known->info->pools(0).problem_ms() == failed_ms)
       continue;
-    nodes_.nodes.put({.id = h->id,
-                      .info = std::make_shared<const pb::Node>(node_of(*h, is_up, failed_ms)),
-                      .capacity = state::resources::of_disk(pool_name, limits::GiB)});
+    state::node_usage usage;
+    usage.id = h->id;
+    usage.info = std::make_shared<const pb::Node>(node_of(*h, is_up, failed_ms));
+    usage.capacity = state::resources::of_disk(pool_name, limits::GiB);
+    nodes_.nodes.put(std::move(usage));
   }
 }
 

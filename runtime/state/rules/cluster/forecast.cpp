@@ -94,7 +94,8 @@ bool forecast::concerns(const pb::WhatIf& question, const pb::Vm& vm) {
   if (contains_node(question.fail(), vm.node()) || contains_node(question.drain(), vm.node()))
     return true;
   return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [&](const auto& copy) {
-    return contains_node(question.drain(), copy.node());
+    return contains_node(question.drain(), copy.node()) ||
+           (vm.phase() == pb::PHASE_STOPPED && contains_node(question.fail(), copy.node()));
   });
 }
 
@@ -282,9 +283,20 @@ void forecast::check_redundancy(const subject& vm) {
 }
 
 void forecast::lose(subject& vm) {
-  if (!contains_node(query_.fail(), vm.now().node())) return;
-  simulation_.lose_node(vm.to_change());
-  vm.lost_node = true;
+  if (contains_node(query_.fail(), vm.now().node())) {
+    simulation_.lose_node(vm.to_change());
+    vm.lost_node = true;
+    return;
+  }
+  const auto& in = simulation_.nodes();
+  const auto locations = locations_of(vm.now(), in.level);
+  const auto lost = std::ranges::find_first_of(locations, query_.fail());
+  // The replica on the VM's own node may be on a failed drive.
+  if (vm.outcome || lost == locations.end() || has_readable_replica(in, vm.now()) ||
+      usability_of(in, vm.now(), node_id{vm.now().node()}) != pb::Disk::POOL_UNAVAILABLE)
+    return;
+  vm.outcome = outcome_of(*vm.was, pb::Fate::WAITS_FOR_DISK);
+  vm.outcome->set_note("no remaining node has a usable replica");
 }
 
 std::optional<pb::Fate> forecast::outcome_of_disk(const pb::NamedDisk& disk) const {

@@ -26,17 +26,9 @@ void mark_replica_in_sync(pb::Vm& vm, std::uint64_t node) {
 }  // namespace
 
 pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm, plan_options options) {
-  const auto locations = locations_of(vm, in);
   options.avoid = gave_up(vm);
   options.resident = reserved_node_of(vm);
-  auto undamaged = locations;
-  std::erase_if(undamaged, [&](std::uint64_t node) {
-    return usability_of(in, vm, node_id{node}) == pb::Disk::DAMAGED;
-  });
-  if (!undamaged.empty() && undamaged.size() < locations.size()) {
-    options.locations = undamaged;
-    if (auto best = plan(in, vm.spec(), options); best.node() != 0) return best;
-  }
+  const auto locations = preferred_locations(in, vm, options);
   options.locations = locations;
   auto out = plan(in, vm.spec(), options);
   if (out.node() != 0 || !vm.outgrown()) return out;

@@ -217,6 +217,7 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
   next.set_generation(old->generation() + 1);
   if (request.drop() != 0 && replica_on(all, node_id{request.drop()}) != nullptr) {
     all.erase(std::remove_if(all.begin(), all.end(), is_on(request.drop())), all.end());
+    forget_settled_differences(next.verified(), *next.mutable_disk());
     request_removals(fleet, {{node_id{request.drop()},
                               {encode_replica_removal(old->disk().id(), next.generation())}}});
   }
@@ -280,6 +281,9 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
                discarded_map_reason(change));
   for (auto& c : *next.mutable_disk()->mutable_copies()) {
     if (c.node() != change.copy() || is_progress) continue;
+    if (c.stamp() == 0)
+      inherit_damage(fleet.inventory(), *next.mutable_disk(), node_id{change.node()},
+                     node_id{c.node()});
     set_replica_state(c, pb::Disk::COPY_IN_SYNC, w.time_ms);
     c.set_since_ms(w.time_ms);
     if (!injected(replication_bug::detached_unstamped)) c.set_stamp(from->stamp());

@@ -123,7 +123,7 @@ bool replica_commands::mark_all_replicas_uncertain(const pb::Vm& old,
                                                    const pb::CopiesChange& change,
                                                    pb::Vm& vm) const {
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node() &&
-                        change.failure().empty();
+                        (level() < damage_level || change.failure().empty());
   const auto is_other_good = [&](const auto& c) { return c.node() != old.node() && is_in_sync(c); };
   if (level() < restored_replicas_level || !gives_up || change.node() != old.node() ||
       old.node() == 0 || change.generation() != old.copies_generation() ||
@@ -160,6 +160,11 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
       is_map_discarded |= record_resync_details(disk, change, time_ms);
   const auto done = (is_idle ? change_idle_replicas : change_replicas)(next, change, time_ms);
   if (!done) return refuse(answer, done.error().code, done.error().message);
+  if (const auto* target = replica_on(*old, node_id{change.copy()});
+      change.what() == pb::CopiesChange::IN_SYNC && target != nullptr && target->stamp() == 0)
+    for (auto& disk : *next.mutable_disks())
+      inherit_damage(vms_and_nodes.inventory(), disk, node_id{change.node()},
+                     node_id{change.copy()});
   if (is_map_discarded) emit_event(next, now(), discarded_map_reason(change));
   if (change.what() == pb::CopiesChange::REFIT)
     apply_disk_changes(*this, next);

@@ -36,6 +36,12 @@ std::uint32_t verify_every(const machine::tables& t) {
 
 enum class purpose : std::uint8_t { report, repair, schedule };
 
+/// A new generation makes the nodes check their idle files again, which finds a lost one.
+void check_files_again(pb::NamedDisk& disk) { disk.set_generation(disk.generation() + 1); }
+void check_files_again(pb::Vm& vm) {
+  if (has_idle_disks(vm)) vm.set_copies_generation(vm.copies_generation() + 1);
+}
+
 /// `owner` is a VM or a detached disk.
 template <class Owner>
 pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose why) {
@@ -45,6 +51,7 @@ pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose w
   out.set_since_ms(w.time_ms);
   out.set_scheduled(why == purpose::schedule);
   out.set_uses_checksums(w.level() >= stored_checksums_level);
+  if (out.uses_checksums()) check_files_again(owner);
   out.set_repairs_damage(out.uses_checksums() && why != purpose::report);
   if (const auto& who = w.tables.who;
       why != purpose::schedule && (!who.name().empty() || who.node() != 0))
@@ -137,6 +144,12 @@ bool has_outvoted_replica(const pb::Vm& vm) {
          vm.verified().copies(0).intact() == 0;
 }
 
+bool has_undecided_difference(const pb::Vm& vm) {
+  return std::ranges::any_of(vm.disks(), [](const pb::Disk& disk) {
+    return std::ranges::count(disk.differences(), 0, &pb::Difference::damaged) != 0;
+  });
+}
+
 void verify_on_request(const command_context& w, const pb::DiskVerify& request,
                        pb::Answer& answer) {
   const auto* detached = w.vms_and_nodes.detached_disks().find(
@@ -158,6 +171,10 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
   } else if (vm.desired() == pb::DESIRED_STOPPED &&
              !check_has_two_replicas(w, vm, request.name(), answer)) {
     return;
+  } else if (request.repair() && vm.node() == 0 && has_undecided_difference(vm)) {
+    return refuse(answer, errc::invalid_state,
+                  "VM " + quote(vm.spec().name()) + " is on no node, so no replica is preferred",
+                  "`vm start " + vm.spec().name() + "` first");
   } else if (request.repair() && has_outvoted_replica(vm)) {
     const auto other = std::to_string(vm.verified().copies(0).node());
     return refuse(answer, errc::invalid_state,

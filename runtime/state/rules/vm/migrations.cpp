@@ -394,7 +394,11 @@ void migrate_from_failed_drive(const command_context& w, pb::Vm& vm) {
   const auto has_disks = [&](std::uint64_t node) {
     return is_readable(usability_of(w.vms_and_nodes.inventory(), vm, node_id{node}));
   };
-  if (vm.move_to() != 0 && has_disks(vm.move_to())) return;
+  const auto hurry = [&vm] {
+    vm.mutable_moving()->set_urgent(vm.moving().max_downtime_ms() != 0);
+    vm.mutable_moving()->clear_bandwidth();
+  };
+  if (vm.move_to() != 0 && has_disks(vm.move_to())) return vm.has_moving() ? hurry() : void();
   vm.clear_move_to();
   const pb::Vm before = vm;
   for (const bool may_be_damaged : {false, true})
@@ -407,8 +411,7 @@ void migrate_from_failed_drive(const command_context& w, pb::Vm& vm) {
       if (!has_disks(c.node()) || c.damaged() != may_be_damaged ||
           !start_vm_migration(w, request, vm, refusal))
         continue;
-      vm.mutable_moving()->set_urgent(vm.moving().max_downtime_ms() != 0);
-      return vm.mutable_moving()->clear_bandwidth();
+      return hurry();
     }
 }
 

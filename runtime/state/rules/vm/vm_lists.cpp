@@ -153,14 +153,13 @@ const pb::Vm& vm_presenter::shown(const pb::Vm& vm) {
   return corrected_;
 }
 
-// Copies the VM only if it has a reason to turn into text, a replica on a removed node, or secrets
+// Copies the VM only if it has a reason to turn into text, a replica that is not usable, or secrets
 // that the caller may not see.
 std::string_view vm_presenter::encode(const pb::Vm& vm) {
   encoded_.clear();
   const bool hides_secrets =
       has_secrets(vm) && !options_.caller_permissions.changes(vm.spec().tenant());
-  if (hides_secrets || describe::has_reasons(vm) ||
-      (!vm.disks().empty() && has_removed_replica(*inventory_, vm.disks(0)))) {
+  if (hides_secrets || describe::has_reasons(vm) || has_replica_to_explain(*inventory_, vm)) {
     described_ = vm;
     show_removed_replicas(*inventory_, described_);
     if (hides_secrets) redact_secrets(described_);

@@ -135,13 +135,13 @@ pb::Vm vm_commands::with_next_generation(const pb::Vm& vm, reason::Code what) co
 bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict) {
   const auto& in = vms_and_nodes.inventory();
   const auto& spec = vm.spec();
-  const auto locations = locations_of(vm, vms_and_nodes.inventory());
   plan_options options;
   options.avoid = gave_up(vm);
-  options.locations = locations;
   // The VM's current share is still counted on the node that it had before this command.
   if (const auto before = vms_and_nodes.vm(vm_id{vm.id()}))
     options.resident = reserved_node_of(*before);
+  const auto locations = preferred_locations(in, vm, options);
+  options.locations = locations;
   options.listed_max = options.rejected_max = limits::reasons_max_nodes;
   // Do not list every node that lacks the disk: the VM's reason states that once.
   if (!locations.empty()) options.rejected_max = locations.size();
@@ -293,11 +293,14 @@ bool vm_commands::may_still_run(const pb::Vm& vm) const {
   return level() >= return_vms_level && !ended && vms_and_nodes.is_present(node_id{vm.node()});
 }
 
-/// Returns true if the VM's replica on its node is in an unavailable pool, and another one is not.
-bool has_lost_its_pool(const inventory& in, const pb::Vm& vm) {
-  return !vm.has_suspension() &&
-         usability_of(in, vm, node_id{vm.node()}) == pb::Disk::POOL_UNAVAILABLE &&
-         has_readable_replica(in, vm);
+/// Returns true if the VM's replica on its node is damaged or in an unavailable pool, and another
+/// one is better. After an unclean stop, lagging replicas may lack writes, so damage is no reason.
+bool has_better_replica(const inventory& in, const pb::Vm& vm) {
+  const auto own = usability_of(in, vm, node_id{vm.node()});
+  if (vm.has_suspension()) return false;
+  if (own == pb::Disk::POOL_UNAVAILABLE) return has_readable_replica(in, vm);
+  return own == pb::Disk::DAMAGED && (!vm.disks_open() || vm.spec().copy_lag_seconds() == 0) &&
+         std::ranges::count(preferred_locations(in, vm, {}), vm.node()) == 0;
 }
 
 void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) {
@@ -325,7 +328,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   const bool is_on_disk_node =
       locations.empty() || std::ranges::find(locations, vm->node()) != locations.end();
   if (level() != 0 && next.node() != 0 &&
-      (failed_on || !is_on_disk_node || has_lost_its_pool(vms_and_nodes.inventory(), *vm) ||
+      (failed_on || !is_on_disk_node || has_better_replica(vms_and_nodes.inventory(), *vm) ||
        vm->outgrown() || !vms_and_nodes.is_present(node_id{vm->node()}))) {
     leave_files(next, false);
     next.set_node(0);
