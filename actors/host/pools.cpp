@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/disk_description.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
@@ -38,6 +40,11 @@ void add_wanted(const pb::Disk& disk, node_id self, disks::wanted_replica wanted
   to.push_back(std::move(wanted));
 }
 
+/// A state that may be older than the files must not describe them.
+std::string description_for(const pb::Vm& vm) {
+  return is_surveyed(vm) || !can_be_replicated(vm) ? "" : description_of(vm).SerializeAsString();
+}
+
 }  // namespace
 
 pools::pools(const shared_info& info)
@@ -46,17 +53,28 @@ pools::pools(const shared_info& info)
       unavailable_(info.registry->gauge<metrics::metric::pools_unavailable>()) {}
 
 void pools::set_node(const pb::Node& node) {
-  info_.pools->set_pools(info_.cluster, {node.pools().begin(), node.pools().end()});
+  info_.pools->set_pools(info_.cluster, {node.pools().begin(), node.pools().end()}, node.survey());
+}
+
+void pools::set_members(const state::inventory& nodes) {
+  if (nodes.level < state::survey_level) return;
+  std::set<node_id> members;
+  nodes.nodes.for_each([&](const state::node_usage& n) {
+    if (n.info->state() != pb::NODE_LEFT) members.insert(n.id);
+  });
+  info_.pools->set_members(std::move(members));
 }
 
 /// On the VM's own node, a start requests the move itself (runtime/vm/vm_start.cpp).
 void pools::set_vm(std::uint64_t id, const pb::Vm* vm) {
   std::vector<disks::wanted_replica> all;
   if (vm != nullptr) {
-    const bool may_move = is_stopped_without_memory(*vm) ||
+    const bool may_move = (is_stopped_without_memory(*vm) && !is_surveyed(*vm)) ||
                           (vm->node() != info_.self.value() && is_start_waiting(*vm));
+    const auto description = description_for(*vm);
     for (const auto& disk : vm->disks())
-      add_wanted(disk, info_.self, {.vm = vm_id{id}, .may_move = may_move}, all);
+      add_wanted(disk, info_.self,
+                 {.vm = vm_id{id}, .may_move = may_move, .description = description}, all);
   }
   info_.pools->set_replicas("VM " + std::to_string(id), std::move(all));
 }
@@ -65,16 +83,22 @@ void pools::sync(const consensus::vm_sync& all) {
   if (info_.pools == nullptr) return;
   info_.pools->forget_replicas();  // an update with the other replicas follows
   for (const auto& vm : all.list) set_vm(vm->id(), vm.get());
+  if (all.nodes) set_members(*all.nodes);
   if (all.node) set_node(*all.node);
 }
 
 void pools::update(const consensus::vm_update& u) {
   if (info_.pools == nullptr) return;
+  if (u.nodes) set_members(*u.nodes);
   if (u.node) set_node(*u.node);
   for (const auto& one : u.list) set_vm(one.id, one.vm.get());
   for (const auto& [key, disk] : u.disks) {
     std::vector<disks::wanted_replica> all;
-    if (disk) add_wanted(disk->disk(), info_.self, {.may_move = disk->waits_for().empty()}, all);
+    if (disk)
+      add_wanted(disk->disk(), info_.self,
+                 {.may_move = disk->waits_for().empty() && !disk->disk().has_survey(),
+                  .description = description_for(disk_as_vm(*disk))},
+                 all);
     info_.pools->set_replicas("disk " + key, std::move(all));
   }
   if (!u.trash) return;
@@ -95,6 +119,13 @@ std::optional<pb::Command> pools::tick(std::uint64_t incarnation, std::uint64_t 
   if (incarnation == 0 || info_.level.load(std::memory_order_relaxed) < state::pools_level)
     return {};
   pb::Command c;
+  if (auto page = info_.pools->next_page()) {
+    page->set_node(info_.self.value());
+    page->set_incarnation(incarnation);
+    *c.mutable_node_disks() = std::move(*page);
+    c.set_time_ms(unix_time_ms());
+    return c;
+  }
   auto& report = *c.mutable_node_pools() = info_.pools->changes();
   if (report.pools().empty() && report.replicas().empty()) return {};
   next_check_ns_ = now_ns + pool_report_interval_ns;

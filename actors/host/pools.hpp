@@ -25,6 +25,7 @@ class pools {
 
  private:
   void set_node(const pb::Node& node);
+  void set_members(const state::inventory& nodes);
   void set_vm(std::uint64_t id, const pb::Vm* vm);
 
   const shared_info& info_;

@@ -315,7 +315,14 @@ void vm_manager::report_files() {
   auto& file_report = *c.mutable_node_files();
   file_report.set_node(info_.self.value());
   file_report.set_incarnation(local_lease_.incarnation());
-  for (const auto& kept : files->list) *file_report.add_kept() = kept;
+  for (auto kept : files->list) {
+    // After a recovery, a disk without a description may be newer than the state.
+    const cluster_id by{kept.found().cluster()};
+    if (kept.has_found() && (by ? by != info_.cluster : node_->has_survey()))
+      kept.mutable_found()->set_is_foreign(true);
+    if (info_.level.load(std::memory_order_relaxed) < state::survey_level) kept.clear_found();
+    *file_report.add_kept() = std::move(kept);
+  }
   for (const auto& id : files->removed)
     if (const auto it = removals_.find(id); it != removals_.end())
       file_report.add_removed(it->second);

@@ -27,7 +27,7 @@ struct kind_of_result {
 constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm",
      "vm show|vm create|vm set|vm rename|vm migrate|wait vm|disk attach|snapshot restore|"
-     "vm undelete|backup restore"},
+     "vm undelete|backup restore|disk recover"},
     {"VmList", "vms", "vm list"},
     {"VmSearch", "vms", "vm search"},
     {"Explanation", "decision", "vm explain"},

@@ -25,7 +25,47 @@ std::string without_text(const reason& why) {
   return "restored without its settings for " + out + ": see `help vm set`";
 }
 
+std::string nodes_text(const text_context& v, const reason& why, int count) {
+  std::string out;
+  for (int i = 0; i < count; ++i) out += (i == 0 ? "" : ", ") + v.node(why.n(i));
+  return out;
+}
+
 }  // namespace
+
+std::string survey_sentence(const text_context& v, const reason& why) {
+  const std::string accept_loss = "`vm start NAME --accept-loss`";
+  const int last = why.n().empty() ? 0 : why.n_size() - 1;
+  switch (why.code()) {
+    case reason::AWAITS_REPLICAS:
+      return "waits for " + nodes_text(v, why, why.n_size()) +
+             ", which may have the newest replica of its disk; " + accept_loss + " does not wait";
+    case reason::AWAITS_OTHER_NODES:
+      return "waits up to a minute for " + nodes_text(v, why, why.n_size()) +
+             ", which may have got a replica of its disk after this state was saved";
+    case reason::DISK_NOT_FOUND:
+      return "no node has a complete replica of disk " + quote(name_of(why, 0)) +
+             ": add the host that has it, or detach it; " + accept_loss + " gives it up";
+    case reason::ROLLBACK_UNDECIDED:
+      return "its disks do not show whether a pending rollback was completed: restore the snapshot "
+             "again, or keep the disks as they are with " +
+             accept_loss;
+    case reason::DISKS_APART:
+      return "no node has the newest version of all its disks: stop it, and detach those that "
+             "another VM has had since this state was saved";
+    case reason::FOUND_NEWEST:
+      return "continues from the newest replica, on " + v.node(number_of(why, last)) +
+             (last == 0 ? "" : "; no report from " + nodes_text(v, why, last));
+    case reason::FILE_DIVERGED:
+      return v.node(number_of(why, 0)) +
+             " has a file of it that may hold other writes; it is kept as " + name_of(why, 0) +
+             ": see `disk recover`";
+    case reason::FROM_ITS_DISKS:
+      return "recovered from the files that the nodes have found";
+    default:
+      return {};
+  }
+}
 
 std::string data_safety_sentence(const text_context& v, const reason& why) {
   const auto first = number_of(why, 0);

@@ -540,6 +540,7 @@ std::string sentence_for(const reason& why, std::uint32_t level, const namer& na
   if (out.empty()) out = firmware_sentence(why);
   if (out.empty()) out = memory_sentence(v, why);
   if (out.empty()) out = data_safety_sentence(v, why);
+  if (out.empty()) out = survey_sentence(v, why);
   if (out.empty()) out = service_sentence(v, why);
   if (out.empty()) out = job_sentence(why, cause);
   if (out.empty()) out = policy_sentence(why, cause);

@@ -47,7 +47,8 @@ checked check_can_copy(const pb::Vm& vm, node_id here) {
   if (is_newest_replica_unknown(vm))
     return vm_error(errc::invalid_state, vm,
                     "has several disk replicas, and it is not known which is the newest",
-                    "start the VM to determine the newest replica");
+                    is_surveyed(vm) ? "`vm show` says what it waits for"
+                                    : "start the VM to determine the newest replica");
   const auto is_elsewhere = [&](const pb::Disk& disk) {
     return disk.copies().empty() ? !disk.format().empty() : !is_in_sync_on(disk.copies(), here);
   };
@@ -75,7 +76,7 @@ tl::expected<disks::vm_view, error> image_store::view_offline_disks(const pb::Vm
     const auto base = std::ranges::find(files.bases, disk.id, &vm::disk_base::disk);
     const bool has_base = base != files.bases.end();
     const bool awaits_rollback =
-        has_base && base->rollback != 0 && !disks::has_had_rollback(directory, base->rollback);
+        has_base && base->rollback != 0 && disks::last_rollback_of(directory) != base->rollback;
     std::error_code unknown;
     std::string file;
     if (std::filesystem::exists(directory + "/data", unknown) && !awaits_rollback) {

@@ -62,9 +62,26 @@ struct disk_row {
   std::uint64_t guest_bytes = 0;  // pb::Disk.guest_bytes
   std::string pool = {};          // empty for a leftover and for a user's image file
   pb::ObjectMeta meta = {};
+  bool is_surveyed = false;  // the cluster still looks for its newest replica
+};
+/// A VM or a disk whose files the nodes have found, and for which no replica accounts.
+struct found_row {
+  std::vector<std::string> ids = {};  // of its disks
+  std::string name = {};
+  std::string tenant = {};
+  bool is_vm = false;
+  std::vector<std::string> networks = {};
+  std::uint64_t bytes = 0;
+  std::vector<std::uint64_t> nodes = {};
+  bool is_locked = false;
+  bool is_foreign = false;      // otherwise it is also listed as a leftover
+  bool is_old_replica = false;  // of a disk of the cluster
+  bool is_sought = false;       // the cluster has the disk, and looks for its files
 };
 struct disk_items {
   std::vector<disk_row> rows;
+  std::vector<found_row> found;
+  bool has_only_found = false;  // for `disk recover`
   bool truncated = false;
   std::string next;  // the value for --after; empty on the last page
 };

@@ -7,6 +7,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::consensus {
@@ -24,6 +25,12 @@ slice disk_controller::command_for(const state::machine& m, const pb::NamedDisk&
   const auto vm = disk.waits_for().empty() ? nullptr : m.vm(tenant, disk.waits_for());
   pb::Command c;
   c.set_time_ms(unix_ms);
+  if (disk.disk().has_survey()) {
+    const auto why = state::survey_waits_for(*inventory, state::as_vm(disk),
+                                             {unix_ms, m.former_nodes_may_run()});
+    c.mutable_survey_end()->set_disk(disk.key());
+    return why.code() == pb::Why::NOTHING ? to_slice(c) : slice{};
+  }
   if (!disk.waits_for().empty() && !vm) {
     c.mutable_disk_detach()->set_tenant(tenant);
     c.mutable_disk_detach()->set_name(disk.disk().name());

@@ -55,6 +55,8 @@ entry_subject subject_of(const pb::Command& c) {
   if (c.has_policy_sweep()) return about(c.policy_sweep().name(), c.policy_sweep().after());
   if (c.has_run_begin()) return about(c.run_begin().cover(), c.run_begin().node());
   if (c.has_run_end()) return about(c.run_end().id());
+  if (c.has_node_disks()) return about(c.node_disks().index(), c.node_disks().after());
+  if (c.has_survey_end()) return about(c.survey_end().vm(), c.survey_end().disk());
   if (c.has_verify_due()) return about(c.verify_due());
   if (c.has_disk_verify_due()) return about(c.disk_verify_due());
   if (c.has_maintenance_update())

@@ -4,10 +4,12 @@
 #include <iterator>
 #include <utility>
 
+#include "messages/domain/newest_replica.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/consensus/controllers/stamped.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/tables/machine.hpp"
 
@@ -15,6 +17,13 @@ namespace blixard::consensus {
 namespace {
 
 constexpr std::uint64_t replica_retry_ns = 2'000'000'000;
+
+/// Returns true if the survey of the VM's disks can end, or waits for something new.
+bool is_survey_due(const state::machine& m, const pb::Vm& vm, std::int64_t unix_ms) {
+  const auto why = state::survey_waits_for(*m.inventory(), vm, {unix_ms, m.former_nodes_may_run()});
+  return vm.desired() != pb::DESIRED_DELETED &&
+         (why.code() == pb::Why::NOTHING || !state::is_same(why, vm.why()));
+}
 
 }  // namespace
 
@@ -66,6 +75,13 @@ std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t
   for (const auto& vm : vms) {
     const vm_id id{vm->id()};
     if (proposed_.contains(id)) continue;
+    if (is_surveyed(*vm)) {
+      if (!is_survey_due(m, *vm, unix_ms)) continue;
+      pb::Command end;
+      end.mutable_survey_end()->set_vm(vm->id());
+      out.push_back(stamped(std::move(end), unix_ms));
+      continue;
+    }
     const auto* target = inventory->find(node_id{vm->move_to()});
     if (target != nullptr && !state::is_healthy(*target->info)) {
       proposed_[id] = now_ns;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/disks/files/disk_view.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/replica_file.hpp"
@@ -63,8 +64,8 @@ tl::expected<void, error> record_rollback(const std::string& directory, std::uin
       [&] { return write_file(directory + rollback_name, std::to_string(index), true); });
 }
 
-bool has_had_rollback(const std::string& directory, std::uint64_t index) {
-  return read_file(directory + rollback_name) == std::to_string(index);
+std::uint64_t last_rollback_of(const std::string& directory) {
+  return parse_unsigned(read_file(directory + rollback_name).value_or("")).value_or(0);
 }
 
 void forget_rollback(const std::string& directory) {

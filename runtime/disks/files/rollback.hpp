@@ -30,7 +30,8 @@ struct rollback {
 /// `index` is pb::Disk::Rollback.index. Errors: those of system_error.
 [[nodiscard]] tl::expected<void, error> record_rollback(const std::string& directory,
                                                         std::uint64_t index);
-[[nodiscard]] bool has_had_rollback(const std::string& directory, std::uint64_t index);
+/// Returns 0 if there is no record.
+[[nodiscard]] std::uint64_t last_rollback_of(const std::string& directory);
 /// Call this before another node or another rollback overwrites the replica.
 void forget_rollback(const std::string& directory);
 

@@ -10,6 +10,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::disks {
@@ -47,6 +48,12 @@ move_result copy_record(const std::string& from, const std::string& to, const ch
   const auto text = read_file(from + name);
   if (text) return write_file(to + name, *text, true);
   return text.error().code == errc::not_found ? move_result{} : tl::unexpected(text.error());
+}
+
+move_result copy_records(const std::string& from, const std::string& to) {
+  for (const char* name : disk_records)
+    if (auto copied = copy_record(from, to, name); !copied) return copied;
+  return copy_record(from, to, "/vm.json");
 }
 
 /// A stamp that did not match the old file must not match the new one.
@@ -88,7 +95,7 @@ move_result move_disk(const disk_move& move, const std::function<bool(std::uint3
                   .and_then([&] { return make_directory(root + "/moving"); })
                   .and_then([&] { return make_directory(to); })
                   .and_then([&] { return copy_data(from + "/data", to + "/data", progress); })
-                  .and_then([&] { return copy_record(from, to, "/vm.json"); })
+                  .and_then([&] { return copy_records(from, to); })
                   .and_then([&] { return copy_stamp(from, to); })
                   .and_then([&] {
                     drop_link_to(from + "/data", vm_directory);

@@ -113,11 +113,14 @@ pool_result move_to_trash(const std::string& root, const std::string& disk) {
 }
 
 /// A recovered or restored cluster keeps the high bits of its id, and so keeps its pools.
-std::string root_name_of(const pool_address& pool) {
+std::string root_prefix_of(cluster_id cluster) {
   std::ostringstream out;
-  out << "blixard-" << std::hex << (pool.cluster.value() >> generation_bits) << std::dec << "-node"
-      << pool.node.value() << '-' << pool.name;
+  out << "blixard-" << std::hex << (cluster.value() >> generation_bits) << "-node";
   return out.str();
+}
+
+std::string root_name_of(const pool_address& pool) {
+  return root_prefix_of(pool.cluster) + to_string(pool.node) + '-' + pool.name;
 }
 
 /// The node cleans up its own directories, and would delete a pool inside them.
@@ -294,6 +297,49 @@ pool_result discard_disk(const std::string& data_dir, const std::string& disk) {
   if (const auto pool = pool_of_disk(data_dir, disk); !pool.empty() && is_reachable(link))
     if (auto moved = move_to_trash(pool_root(data_dir, pool), disk); !moved) return moved;
   return rename_entry(link, new_trash_path(data_dir));
+}
+
+pool_result rename_disk(const std::string& data_dir, const std::string& disk,
+                        const std::string& new_id) {
+  const auto pool = pool_of_disk(data_dir, disk);
+  const auto all = pool_root(data_dir, pool) + "/disks/";
+  auto done = rename_entry(all + disk, all + new_id, RENAME_NOREPLACE).and_then([&] {
+    return sync_path(all);
+  });
+  if (!done || pool.empty()) return done;
+  (void)::unlink((data_dir + "/disks/" + disk).c_str());
+  return link_disks(data_dir, pool);
+}
+
+std::vector<std::string> other_roots(const std::string& data_dir, const std::string& directory) {
+  auto names = names_in(directory);
+  std::erase_if(names, [&](const std::string& name) {
+    return !name.starts_with("blixard-") || !is_reachable(directory + "/" + name + pool_marker);
+  });
+  for (const auto& pool : linked_pools(data_dir))
+    std::erase(names, std::filesystem::path{link_target_of(pool_root(data_dir, pool))}.filename());
+  std::ranges::sort(names);
+  for (auto& name : names) name.insert(0, directory + "/");
+  return names;
+}
+
+node_id node_of_root(const std::string& root, cluster_id cluster) {
+  const auto name = std::filesystem::path{root}.filename().string();
+  const auto prefix = root_prefix_of(cluster);
+  return node_id{name.starts_with(prefix) ? std::strtoull(&name[prefix.size()], nullptr, 10) : 0};
+}
+
+pool_result take_over_disk(const std::string& data_dir, const std::string& pool,
+                           const std::string& directory) {
+  const std::filesystem::path from{directory};
+  const auto disk = from.filename().string();
+  if (is_reachable(data_dir + "/disks/" + disk))
+    return tl::unexpected(make_error(errc::conflict, "this node has " + disk + " already"));
+  const auto all = pool_root(data_dir, pool) + "/disks/";
+  return rename_entry(directory, all + disk, RENAME_NOREPLACE)
+      .and_then([&] { return sync_path(all); })
+      .and_then([&] { return sync_path(from.parent_path()); })
+      .and_then([&] { return link_disks(data_dir, pool); });
 }
 
 pool_result check_local_directory(const std::string& directory) {

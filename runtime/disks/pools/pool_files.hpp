@@ -71,6 +71,22 @@ void detach_pool(const std::string& data_dir, const std::string& pool);
 [[nodiscard]] tl::expected<void, error> discard_disk(const std::string& data_dir,
                                                      const std::string& disk);
 
+/// Gives a disk another id. Precondition: the caller holds its lock.
+[[nodiscard]] tl::expected<void, error> rename_disk(const std::string& data_dir,
+                                                    const std::string& disk,
+                                                    const std::string& new_id);
+
+/// Returns the roots in a pool's `directory` that this node does not use.
+[[nodiscard]] std::vector<std::string> other_roots(const std::string& data_dir,
+                                                   const std::string& directory);
+/// Returns the node of `cluster` for which the root was made, or 0.
+[[nodiscard]] node_id node_of_root(const std::string& root, cluster_id cluster);
+/// Moves a disk's `directory` from one of the other_roots() into the pool. Errors: also conflict if
+/// the node has that disk already.
+[[nodiscard]] tl::expected<void, error> take_over_disk(const std::string& data_dir,
+                                                       const std::string& pool,
+                                                       const std::string& directory);
+
 struct file_system {
   std::string type;  // such as "xfs"
   bool is_network = false;

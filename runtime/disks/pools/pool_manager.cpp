@@ -18,6 +18,7 @@
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/pools/disk_move.hpp"
+#include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::disks {
@@ -28,6 +29,9 @@ constexpr std::uint64_t filling_free_percent = 10;
 constexpr std::uint64_t recovered_free_percent = 12;
 constexpr std::uint32_t move_step_percent = 5;
 constexpr std::uint64_t lock_retry_ms = 200;
+constexpr int listing_page_max = 512;
+/// A replica's files may have been recreated, so its description is checked now and then.
+constexpr std::uint64_t describe_every_checks = 30;
 constexpr std::chrono::milliseconds replica_record_timeout{1'500};
 /// Below the state's limit, so that the recorded text equals the reported one.
 constexpr std::size_t problem_max_bytes = 400;
@@ -53,7 +57,9 @@ bool is_close_to(std::uint64_t a, std::uint64_t b, std::uint64_t percent) {
 /// The node has registered with the size of "default", so only a larger change causes a report.
 bool is_as_recorded(const pb::Pool& now, const pb::Pool& recorded, std::uint64_t registered_bytes) {
   if (now.problem() != recorded.problem() || now.is_filling() != recorded.is_filling() ||
-      !is_close_to(now.used_bytes(), recorded.used_bytes(), 1))
+      !is_close_to(now.used_bytes(), recorded.used_bytes(), 1) ||
+      !std::ranges::equal(now.found(), recorded.found(), {}, &pb::FoundDisk::SerializeAsString,
+                          &pb::FoundDisk::SerializeAsString))
     return false;
   if (now.name().empty())
     return is_close_to(now.size_bytes(),
@@ -81,17 +87,27 @@ void pool_manager::stop() {
     if (thread->joinable()) thread->join();
 }
 
-void pool_manager::set_pools(cluster_id cluster, std::vector<pb::Pool> pools) {
+void pool_manager::set_pools(cluster_id cluster, std::vector<pb::Pool> pools,
+                             const pb::NodeSurvey& survey) {
   if (find_pool(pools, {}) == nullptr) pools.emplace(pools.begin());
   const std::scoped_lock lock{mutex_};
   is_check_due_ = is_check_due_ || !std::ranges::equal(pools, recorded_, {}, &pb::Pool::added_index,
                                                        &pb::Pool::added_index);
+  // A listing that has to be repeated waits for the regular check.
+  is_check_due_ = is_check_due_ || (survey.is_wanted() && !survey_.is_wanted());
+  survey_ = survey;
+  if (!survey_.is_wanted()) listing_.Clear();
   cluster_ = cluster;
   recorded_ = std::move(pools);
   if (is_check_due_) changed_.notify_all();
   if (checker_.joinable() || stopping_) return;
   checker_ = std::thread{[this] { run_checker(); }};
   mover_ = std::thread{[this] { run_mover(); }};
+}
+
+void pool_manager::set_members(std::set<node_id> members) {
+  const std::scoped_lock lock{mutex_};
+  members_ = std::move(members);
 }
 
 void pool_manager::set_replicas(const std::string& owner, std::vector<wanted_replica> replicas) {
@@ -104,7 +120,10 @@ void pool_manager::set_replicas(const std::string& owner, std::vector<wanted_rep
     auto& r = at->second;
     if (r.wanted.pool != wanted.pool) r = {};
     r.owner = owner;
+    r.is_described = r.is_described && r.wanted.description == wanted.description;
     r.wanted = std::move(wanted);
+    has_new_descriptions_ =
+        has_new_descriptions_ || (!r.is_described && !r.wanted.description.empty());
     if (r.wanted.recorded || !r.wanted.pool.empty()) locate(r);
     has_news = has_news || is_new || r.found_in;
   }
@@ -114,7 +133,7 @@ void pool_manager::set_replicas(const std::string& owner, std::vector<wanted_rep
       const bool stays = !replicas.empty() && std::ranges::count(owned_[owner], disk) != 0;
       if (!stays && old != replicas_.end() && old->second.owner == owner) replicas_.erase(old);
     }
-  if (has_news) changed_.notify_all();
+  if (has_news || has_new_descriptions_) changed_.notify_all();
 }
 
 void pool_manager::forget_replicas() {
@@ -200,6 +219,21 @@ pb::NodePools pool_manager::changes() const {
   return out;
 }
 
+std::optional<pb::NodeDisks> pool_manager::next_page() const {
+  const std::scoped_lock lock{mutex_};
+  if (!survey_.is_wanted() || listing_.index() != survey_.index()) return std::nullopt;
+  const auto& all = listing_.held();
+  auto at = std::ranges::upper_bound(all, survey_.after(), {}, &pb::HeldDisk::id);
+  pb::NodeDisks out;
+  for (; at != all.end() && out.held_size() < listing_page_max; ++at) *out.add_held() = *at;
+  out.set_index(survey_.index());
+  out.set_after(survey_.after());
+  out.set_is_last(at == all.end());
+  out.set_is_partial(listing_.is_partial());
+  *out.mutable_pools() = listing_.pools();
+  return out;
+}
+
 // ---------------------------------------------------------------- checking the pools
 
 /// `before` is the previous result, or null. `devices` collects the file systems seen so far.
@@ -244,22 +278,67 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
   return out;
 }
 
+void pool_manager::look_for_former_disks(cluster_id cluster, std::vector<pb::Pool>& pools) const {
+  std::unique_lock lock{mutex_};
+  const auto members = members_;
+  lock.unlock();
+  for (auto& pool : pools) {
+    pool.clear_found();
+    if (members.empty() || pool.name().empty() || !is_available(pool)) continue;
+    const pool_address where{pool.name(), pool.directory(), cluster, settings_.self};
+    for (auto& disk : disks_of_former_nodes(settings_.data_dir, where, members))
+      *pool.add_found() = std::move(disk);
+  }
+}
+
+void pool_manager::list_if_wanted(std::unique_lock<std::mutex>& lock) {
+  if (!survey_.is_wanted() || listing_.index() == survey_.index() || is_check_due_) return;
+  const auto request = survey_;
+  const auto pools = measured_;
+  lock.unlock();
+  auto all = list_disks(settings_.data_dir, request, pools);
+  settings_.on_files_changed();
+  lock.lock();
+  listing_ = std::move(all);
+}
+
+void pool_manager::describe_replicas(std::unique_lock<std::mutex>& lock) {
+  has_new_descriptions_ = false;
+  std::vector<std::pair<std::string, std::string>> due;
+  for (const auto& [disk, r] : replicas_)
+    if (!r.is_described && !r.wanted.description.empty())
+      due.emplace_back(disk, r.wanted.description);
+  const auto cluster = cluster_;
+  lock.unlock();
+  std::erase_if(due, [&](const auto& one) {
+    return stopping_ ||
+           !describe_disk(directory_of(settings_.data_dir, one.first), cluster, one.second);
+  });
+  lock.lock();
+  for (const auto& [disk, description] : due)
+    if (const auto r = replicas_.find(disk); r != replicas_.end())
+      r->second.is_described = r->second.wanted.description == description;
+}
+
 void pool_manager::run_checker() {
   std::unique_lock lock{mutex_};
-  while (!stopping_) {
+  for (std::uint64_t checks = 1; !stopping_; ++checks) {
     is_check_due_ = false;
     const auto cluster = cluster_;
     const auto recorded = recorded_;
     const auto before = measured_;
+    const bool may_lack_pools = survey_.is_wanted();  // the listing adds them to the record
     lock.unlock();
     std::vector<pb::Pool> now;
     std::vector<std::uint64_t> devices{file_system_of("/").value_or(file_system{}).device};
     now.reserve(recorded.size());
     for (const auto& pool : recorded)
       now.push_back(check(cluster, pool, find_pool(before, pool.name()), devices));
+    look_for_former_disks(cluster, now);
     const auto linked = linked_pools(settings_.data_dir);
     for (const auto& name : linked)
-      if (find_pool(recorded, name) == nullptr) detach_pool(settings_.data_dir, name);
+      if (find_pool(recorded, name) == nullptr && !may_lack_pools)
+        detach_pool(settings_.data_dir, name);
     if (!linked.empty() &&
         !std::ranges::equal(now, before, {}, &pb::Pool::problem, &pb::Pool::problem))
       settings_.on_files_changed();
@@ -270,8 +349,18 @@ void pool_manager::run_checker() {
       for (auto& [disk, r] : replicas_) locate(r);
       changed_.notify_all();
     }
-    changed_.wait_for(lock, std::chrono::milliseconds{settings_.check_every_ms},
-                      [this] { return stopping_ || is_check_due_; });
+    list_if_wanted(lock);
+    if (checks % describe_every_checks == 0)
+      for (auto& [disk, r] : replicas_) r.is_described = false;
+    const auto next =
+        std::chrono::steady_clock::now() + std::chrono::milliseconds{settings_.check_every_ms};
+    const auto is_due = [&] {
+      return stopping_ || is_check_due_ || std::chrono::steady_clock::now() >= next;
+    };
+    do {
+      describe_replicas(lock);
+      changed_.wait_until(lock, next, [&] { return is_due() || has_new_descriptions_; });
+    } while (!is_due());
   }
 }
 

@@ -14,6 +14,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <tl/expected.hpp>
@@ -33,6 +34,7 @@ struct wanted_replica {
   bool may_move = false;                      // no guest uses the disk
   bool is_deleted = false;                    // it is in the trash, where no move is recorded
   std::optional<pb::PoolMove> recorded = {};  // pb::Disk.Copy.move
+  std::string description = {};               // disk_description.hpp; empty: leave it as it is
 };
 
 class pool_manager {
@@ -59,8 +61,12 @@ class pool_manager {
   /// Cancels the current move, and joins the threads.
   void stop();
 
-  /// Passes pb::Node.pools.
-  void set_pools(cluster_id cluster, std::vector<pb::Pool> pools);
+  /// Passes pb::Node.pools and pb::Node.survey.
+  void set_pools(cluster_id cluster, std::vector<pb::Pool> pools,
+                 const pb::NodeSurvey& survey = {});
+  /// Passes the cluster's nodes, which may share a pool's directory. Until this is called, the
+  /// disks of former nodes are not looked for.
+  void set_members(std::set<node_id> members);
   /// Replaces the replicas that were last passed for `owner`: a VM, a detached disk or the trash.
   void set_replicas(const std::string& owner, std::vector<wanted_replica> replicas);
   void forget_replicas();
@@ -81,6 +87,8 @@ class pool_manager {
   [[nodiscard]] std::vector<pb::Pool> pools() const;
   /// Returns what differs from the cluster's record by enough to be worth a log entry.
   [[nodiscard]] pb::NodePools changes() const;
+  /// Returns the page of the listing that the cluster expects next, if it is ready.
+  [[nodiscard]] std::optional<pb::NodeDisks> next_page() const;
 
  private:
   struct replica {
@@ -89,6 +97,7 @@ class pool_manager {
     std::optional<std::string> found_in;  // the pool that has it, if that is not the wanted one
     bool is_located = false;              // `found_in` is valid
     bool is_awaited = false;              // a start waits for the move
+    bool is_described = false;
     std::uint32_t percent = 0;
     std::string problem;
     std::uint64_t failed_ms = 0;
@@ -99,6 +108,9 @@ class pool_manager {
   void run_checker();
   [[nodiscard]] pb::Pool check(cluster_id cluster, const pb::Pool& recorded, const pb::Pool* before,
                                std::vector<std::uint64_t>& devices) const;
+  void look_for_former_disks(cluster_id cluster, std::vector<pb::Pool>& pools) const;
+  void list_if_wanted(std::unique_lock<std::mutex>& lock);
+  void describe_replicas(std::unique_lock<std::mutex>& lock);
   void locate(replica& r) const;
   void run_mover();
   [[nodiscard]] replica* next_to_move();
@@ -113,7 +125,11 @@ class pool_manager {
   std::vector<pb::Pool> measured_;
   std::uint64_t registered_bytes_ = 0;  // the first measured size of "default"
   bool is_check_due_ = false;
-  std::map<std::string, replica> replicas_;                // by disk
+  bool has_new_descriptions_ = false;
+  std::set<node_id> members_;
+  pb::NodeSurvey survey_;
+  pb::NodeDisks listing_;                    // complete, if it has the index of `survey_`
+  std::map<std::string, replica> replicas_;  // by disk
   std::map<std::string, std::vector<std::string>> owned_;  // the disks, by owner
   std::string moving_;                                     // the disk; empty if there is none
   bool is_cancelled_ = false;                              // applies to `moving_`

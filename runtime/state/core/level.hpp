@@ -122,6 +122,9 @@ inline constexpr std::uint32_t lans_level = 3;
 /// Replicas on failed drives are not relied on.
 inline constexpr std::uint32_t damage_level = 4;
 
+/// After a recovery the nodes list their disks, and VMs can be recreated from their disks.
+inline constexpr std::uint32_t survey_level = 4;
+
 /// New VMs tell their guests that their disks have blocks of 4 KiB.
 inline constexpr std::uint32_t block_size_level = 4;
 

@@ -12,6 +12,7 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
+#include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
@@ -43,6 +44,7 @@ void for_each_in_turn(const inventory& in, node_id begin, F&& f) {
 /// overwritten. If the node's list is full, the file may be missing from it; any node on which the
 /// VM once ran is then assumed to have one.
 bool keeps_file_of(const pb::Node& node, const pb::Vm& vm) {
+  if (may_hold_diverged_file(node, vm)) return true;
   const auto& traces = vm.traces();
   if (static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max &&
       std::find(traces.begin(), traces.end(), node.id()) != traces.end())

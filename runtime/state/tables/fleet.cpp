@@ -8,6 +8,7 @@
 
 #include "messages/check.hpp"
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -101,7 +102,7 @@ void add_to_count(Count& n, int by) {
 }  // namespace
 
 bool is_pending(const pb::Vm& vm) noexcept {
-  return vm.node() == 0 && vm.phase() == pb::PHASE_PENDING;
+  return vm.node() == 0 && vm.phase() == pb::PHASE_PENDING && !is_surveyed(vm);
 }
 
 hash128 fleet::hash(const pb::Vm& vm) {
@@ -535,9 +536,9 @@ hash128 fleet::sum_from_scratch() const {
 }
 
 std::vector<const rule_set*> fleet::rule_sets() {
-  return {&vm_rules(),     &vm_set_rules(), &report_rules(),  &node_rules(),
-          &file_rules(),   &disk_rules(),   &replica_rules(), &cluster_rules(),
-          &verify_rules(), &job_rules(),    &pool_rules(),    &stack_rules()};
+  return {&vm_rules(),     &vm_set_rules(), &report_rules(),  &node_rules(),    &file_rules(),
+          &survey_rules(), &disk_rules(),   &replica_rules(), &cluster_rules(), &verify_rules(),
+          &job_rules(),    &pool_rules(),   &stack_rules()};
 }
 
 }  // namespace blixard::state

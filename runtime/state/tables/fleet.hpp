@@ -95,7 +95,7 @@ using tenant_tree = cow_tree<tenant_usage, tenant_order>;
 using vm_name_tree = cow_tree<vm_ptr, vm_name_order>;
 using node_tree = cow_tree<node_usage, node_order>;
 
-/// Returns true if the VM is waiting for a node.
+/// Returns true if the VM is waiting for a node, and for nothing else.
 [[nodiscard]] bool is_pending(const pb::Vm& vm) noexcept;
 
 /// An immutable copy of the table.
@@ -252,6 +252,7 @@ class fleet {
 [[nodiscard]] const rule_set& job_rules();
 [[nodiscard]] const rule_set& verify_rules();
 [[nodiscard]] const rule_set& file_rules();
+[[nodiscard]] const rule_set& survey_rules();
 [[nodiscard]] const rule_set& pool_rules();
 [[nodiscard]] const rule_set& stack_rules();
 

@@ -13,6 +13,7 @@
 #include <tuple>
 #include <utility>
 
+#include "messages/domain/disk_description.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/limits.hpp"
@@ -24,6 +25,7 @@
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/guard/shared/record.hpp"
@@ -369,6 +371,7 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
     (void)::link(path.c_str(), second.c_str());
   if (!disk)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
+  if (files.unrelayed_at) disks::record_opened(directory, *files.unrelayed_at);
   return path;
 }
 
@@ -383,8 +386,8 @@ std::vector<disk_base> vm_store::disks_to_create(const vm_files& files) const {
            stat_of(path_of_created_disk(data_dir_, disk)).has_value();
   };
   std::ranges::copy_if(files.bases, std::back_inserter(out), [&](const disk_base& b) {
-    return !is_here(b.disk) || (b.rollback != 0 && !disks::has_had_rollback(
-                                                       data_dir_ + "/disks/" + b.disk, b.rollback));
+    return !is_here(b.disk) || (b.rollback != 0 && disks::last_rollback_of(data_dir_ + "/disks/" +
+                                                                           b.disk) != b.rollback);
   });
   return out;
 }
@@ -425,6 +428,7 @@ tl::expected<std::string, error> vm_store::open_attached_disk(const vm_files& fi
       return tl::unexpected(made.error());
   if (!is_here)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
+  if (files.unrelayed_at) disks::record_opened(directory, *files.unrelayed_at);
   return path;
 }
 
@@ -659,10 +663,22 @@ void vm_store::list() {
     return std::tuple{b.disk(), b.bytes(), a.id()} < std::tuple{a.disk(), a.bytes(), b.id()};
   });
   if (now->list.size() > limits::kept_files_max) now->list.resize(limits::kept_files_max);
+  examine_disks(now->list);
   for (const auto& id : requested)
     if (!present.contains(uuid_text(removal_file_id(id)))) now->removed.push_back(id);
   scan_trash(*now);
   publish(std::move(now), std::move(set_aside));
+}
+
+void vm_store::examine_disks(std::vector<pb::KeptFiles>& all) {
+  auto room = listed_descriptions_max_bytes;
+  for (auto& files : all) {
+    const auto disk = uuid_text(files.id());
+    auto found = disks::examine_disk(disks::directory_of(data_dir_, disk), room);
+    found.set_pool(disks::pool_of_disk(data_dir_, disk));
+    if (found.is_locked()) wake();  // nothing else would report its release
+    if (found.bytes() != 0) *files.mutable_found() = std::move(found);
+  }
 }
 
 std::vector<std::string> vm_store::to_remove() const {

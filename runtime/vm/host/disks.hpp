@@ -120,11 +120,12 @@ struct vm_files {
   std::vector<attached_disk> attached;  // all other disks
   /// Ids of files that the user gave up; removed when the VM is deleted.
   std::vector<std::string> given_up;
-  std::vector<disk_base> bases;              // the disks that are created from images
-  std::map<std::string, std::string> pools;  // by disk id; without the pool "default"
-  bool keeps_disks = false;                  // the disks are kept when the VM is deleted
-  bool keeps_directory = false;              // the work directory is kept too, without its secrets
-  bool moves_to_trash = false;               // the `given_up` files are kept too
+  std::vector<disk_base> bases;                    // the disks that are created from images
+  std::map<std::string, std::string> pools;        // by disk id; without the pool "default"
+  std::optional<std::uint64_t> unrelayed_at = {};  // pb::Vm.copies_generation, without a relay
+  bool keeps_disks = false;                        // the disks are kept when the VM is deleted
+  bool keeps_directory = false;  // the work directory is kept too, without its secrets
+  bool moves_to_trash = false;   // the `given_up` files are kept too
 };
 [[nodiscard]] vm_files files_of(const pb::Vm& vm, cluster_id cluster);
 
@@ -225,6 +226,7 @@ class vm_store {
   void discard_set_aside(const stored_directory& one);
   void drop_hard_links(const stored_directory& disk) const;
   void list();
+  void examine_disks(std::vector<pb::KeptFiles>& all);
   void scan_trash(set_aside_files& into);
   void rescan_trash();
   void publish(std::shared_ptr<set_aside_files> now, std::string set_aside);

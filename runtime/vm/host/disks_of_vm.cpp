@@ -1,6 +1,7 @@
 // Derives the list of a VM's files on this node, and their pools, from the VM's replicated state.
 #include <utility>
 
+#include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
@@ -41,6 +42,7 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0) files.disks.push_back(files.own_disk);
   for (const auto& id : vm.given_up_files())
     if (auto known = uuid_text(id); !known.empty()) files.given_up.push_back(std::move(known));
+  if (!is_replicated(vm)) files.unrelayed_at = vm.copies_generation();
   files.moves_to_trash = vm.has_trashing();
   files.keeps_disks = vm.keep_disks() || files.moves_to_trash;
   files.keeps_directory = vm.trashing().folder();

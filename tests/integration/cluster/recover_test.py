@@ -170,11 +170,8 @@ class Recover(Case):
         with self.assertRaises(Exited) as wrong:
             second.start("--join", first.address)
         self.assertEqual(wrong.exception.code, 6)
-        self.assertIn("delete everything except the disks and vms", str(wrong.exception))
-        for path in second.data.iterdir():
-            if path.name not in ("disks", "vms"):
-                shutil.rmtree(path) if path.is_dir() else path.unlink()
-        second.start("--join", first.address)
+        self.assertIn("--join HOST:PORT --rejoin", str(wrong.exception))
+        second.start("--join", first.address, "--rejoin")
 
         def voters():
             nodes = first.ok("cluster", "status")["nodes"]

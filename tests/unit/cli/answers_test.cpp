@@ -62,7 +62,11 @@ std::string printed_by(const resource& n) {
       r.answer = std::move(answer);
       invocation inv;
       inv.spec = &c;
-      if (c.name() == "disk list") r.disks = std::make_shared<disk_items>(disk_items{{disk_row{}}});
+      if (c.name() == "disk list") {
+        disk_items listed{{disk_row{}}};
+        listed.found.push_back({.ids = {"x"}, .is_foreign = true});
+        r.disks = std::make_shared<disk_items>(std::move(listed));
+      }
       out += render_json(r, &inv);
     }
   return out;

@@ -79,7 +79,8 @@ export function leftoverCard(ofNodes) {
     nameOf: file => `${file.uuid} on ${file.node.name}`,
     actions: file => [action('Delete', 'disk delete', CLUSTER_OPERATOR, {
       of: `the files of ${owner(file)}`,
-      text: 'They may hold writes that no other replica has, and are deleted permanently.',
+      text: 'They may hold writes that no other replica has, and are deleted permanently. '
+        + 'An admin can use them again with `disk recover` instead.',
       targets: [{ disk: file.uuid, node: file.node.name }],
       without: ['tenant'],
       danger: true,

@@ -132,8 +132,8 @@ std::string leftovers_text(const pb::Node& n) {
   return "\n" + table.str() +
          (has_more_leftovers(n) ? "only the largest leftovers are listed; there may be more\n"
                                 : "") +
-         "`disk delete ID --node " + std::to_string(n.id()) +
-         "` deletes a leftover from this node only\n";
+         "`disk recover` shows which leftovers an admin can use again\n`disk delete ID --node " +
+         std::to_string(n.id()) + "` deletes a leftover from this node only\n";
 }
 
 /// Returns the host's resources if they differ from the capacity offered to VMs.

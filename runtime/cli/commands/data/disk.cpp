@@ -8,6 +8,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
+#include "runtime/cli/commands/data/disk_recover.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_devices.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -58,15 +59,6 @@ constexpr std::array disk_delete_flags{
               .help = "delete leftover files only on this node [all nodes]",
               .kind = completes::node},
     tenant};
-
-/// Parses a disk id, with or without its dashes. Returns an empty string if `text` is not an id.
-std::string parse_disk_id(std::string_view text) {
-  std::string digits{text};
-  std::erase(digits, '-');
-  for (const std::size_t at : {8U, 13U, 18U, 23U})
-    if (digits.size() > at) digits.insert(at, "-");
-  return uuid_of(digits);
-}
 
 template <class Message>
 checked fill_disk_name(const invocation& i, Message& message) {
@@ -212,7 +204,7 @@ std::string disk_state_text(const disk_row& row) {
   if (row.is_leftover) return row.disk ? "leftover disk" : "leftover work directory";
   if (!row.waits_for.empty()) return "attaching to " + row.waits_for;
   if (row.leaving) return "detaching from " + row.vm;
-  if (row.vm.empty()) return "detached";
+  if (row.vm.empty()) return row.is_surveyed ? "detached, seeking its newest replica" : "detached";
   if (row.guest_bytes != 0)
     return "in use, " + format_size(row.guest_bytes) + " until the next start";
   return std::ranges::all_of(row.replicas, &disk_row::replica::set_aside) ? "not used yet"
@@ -241,10 +233,27 @@ std::string pending_move_text(const pb::NamedDisk& disk, const node_names& names
          command_about("vm restart", shown_disk(disk).tenant, disk.vm()) + "'\n";
 }
 
+std::vector<found_row> foreign_rows(const disk_items& disks) {
+  auto out = disks.found;
+  std::erase_if(out, [](const found_row& row) { return !row.is_foreign; });
+  return out;
+}
+
 }  // namespace
 
+std::string parse_disk_id(std::string_view text) {
+  std::string digits{text};
+  std::erase(digits, '-');
+  for (const std::size_t at : {8U, 13U, 18U, 23U})
+    if (digits.size() > at) digits.insert(at, "-");
+  return uuid_of(digits);
+}
+
 std::string disks_text(const disk_items& disks, const invocation& inv, std::size_t columns) {
-  if (disks.rows.empty()) return "no disks\n";
+  if (disks.has_only_found) return found_text(disks.found, inv.names());
+  const auto foreign = foreign_rows(disks);
+  const auto found = foreign.empty() ? "" : found_text(foreign, inv.names());
+  if (disks.rows.empty()) return found.empty() ? "no disks\n" : found;
   const bool with_ids = shows_all_columns(inv, columns);
   std::vector<std::string> titles{"DISK", "VM", ">SIZE", "NODES", "STATE"};
   const bool with_pools = std::ranges::any_of(disks.rows, [](const disk_row& row) {
@@ -273,14 +282,19 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
   }
   const std::string column = with_ids ? "ID" : "DISK";  // the column that shows the leftovers' ids
   return table.str() +
-         (is_leftover ? "'disk delete " + column +
-                            "' deletes only the leftover files, not the replicas in use\n"
-                      : "") +
-         truncation_note(disks.truncated, disks.next);
+         (is_leftover
+              ? "'disk recover' shows which leftovers an admin can use again\n'disk delete " +
+                    column + "' deletes only the leftover files, not the replicas in use\n"
+              : "") +
+         truncation_note(disks.truncated, disks.next) + (found.empty() ? "" : "\n" + found);
 }
 
 json disks_json(const disk_items& disks) {
-  return page_json("disks", disks.rows, disk_row_json, disks.truncated, disks.next);
+  if (disks.has_only_found) return {{"found", found_json(disks.found)}};
+  auto out = page_json("disks", disks.rows, disk_row_json, disks.truncated, disks.next);
+  if (const auto foreign = foreign_rows(disks); !foreign.empty())
+    out["found"] = found_json(foreign);
+  return out;
 }
 
 namespace {
@@ -327,6 +341,7 @@ const resource& disk_resource() {
            command_spec{"disk", "list", no_args, disk_list_flags,
                         "list disks, and leftover files on nodes", "disk list", action::request,
                         vm_list, make_disk_list},
+           disk_recover_command(),
            command_spec{"disk", "delete", disk_arg, disk_delete_flags,
                         "delete a detached disk by name, or leftover files by id",
                         "disk delete data", action::request, disk_delete}},

@@ -16,6 +16,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/disk_recover.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
@@ -262,6 +263,7 @@ class disk_list final : public procedure {
 
   void add_leftovers(const pb::Node& node) {
     if (node.state() == pb::NODE_LEFT) return;  // its files have left the cluster with it
+    found_.add(node);
     leftovers_truncated_ = leftovers_truncated_ || has_more_leftovers(node);
     for (const auto& k : node.kept()) {
       auto& row = leftovers_[uuid_text(k.id())];
@@ -284,6 +286,7 @@ class disk_list final : public procedure {
 
   /// Offers a disk, merged with any leftover replicas of it.
   void offer_disk(disk_row row) {
+    found_.mark_as_known(row);
     if (const auto old = leftovers_.extract(row.id)) {
       const auto known = row.replicas;
       std::ranges::copy_if(
@@ -303,6 +306,7 @@ class disk_list final : public procedure {
   command_result final_result() {
     auto items = std::make_shared<disk_items>();
     items->rows = selected_.take();
+    if (!cursor_) items->found = found_.rows();
     items->truncated =
         selected_.more() || vms_.truncated() || nodes_.truncated() || leftovers_truncated_;
     if (selected_.more()) items->next = list_cursor_text(items->rows.back());
@@ -322,6 +326,7 @@ class disk_list final : public procedure {
   stage stage_ = stage::nodes;
   // Leftover files by id that match no disk seen so far.
   std::map<std::string, disk_row, std::less<>> leftovers_;
+  found_files found_;
   bool leftovers_truncated_ = false;  // A node has more leftover files than it lists.
   first_items<disk_row, disk_less> selected_;
 };

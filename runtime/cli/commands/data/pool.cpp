@@ -181,6 +181,8 @@ std::string pool_notes(const pb::PoolItems& pools, const invocation& inv) {
     const auto label = "pool '" + shown_pool(pool.name()) + "'";
     if (!pool.problem().empty()) add(label + " is unavailable: " + pool.problem());
     if (!is_available(pool)) continue;
+    if (!pool.found().empty())
+      add(label + " has disks of a former node or cluster: see `disk recover`");
     if (pool.shares_file_system())
       add(label + " shares its space with / or another pool; is a mount missing?");
     if (inv.spec->verb == "add" && !pool.has_reflinks())
@@ -223,7 +225,8 @@ json pool_json(const pb::PoolItems::Item& item) {
           {"allocated_bytes", item.allocated_bytes()},
           {"used_bytes", pool.used_bytes()},
           {"file_system", pool.file_system()},
-          {"reflinks", pool.has_reflinks()}};
+          {"reflinks", pool.has_reflinks()},
+          {"found_disks", pool.found_size()}};
 }
 
 }  // namespace

@@ -344,7 +344,8 @@ std::vector<view> vm_views() {
           import_report_view(),
           {pb::Answer::kVmFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
-             if (inv.spec->verb == "undelete") return undeleted_text(r, inv.names());
+             if (inv.spec->verb == "undelete" || inv.spec->verb == "recover")
+               return undeleted_text(r, inv.names());
              const auto& vm = r.answer->vm();
              return inv.spec->verb == "show" ? vm_text(vm, inv.names()) : vm_line(vm, inv.names());
            },

@@ -61,9 +61,20 @@ void redact_secrets(pb::Vm& vm) {
 
 void redact_files(const permissions& caller, pb::Node& node) {
   node.clear_trash();  // shown by `trash list` instead
+  node.clear_survey();
+  auto& kept = *node.mutable_kept();
+  for (auto& pool : *node.mutable_pools()) {
+    node.mutable_found()->MergeFrom(pool.found());
+    pool.clear_found();
+  }
+  for (const auto& files : kept)
+    if (files.has_found()) *node.add_found() = files.found();
+  const auto is_foreign = [](const pb::KeptFiles& files) { return files.found().is_foreign(); };
+  kept.erase(std::remove_if(kept.begin(), kept.end(), is_foreign), kept.end());
+  for (auto& files : kept) files.clear_found();
+  if (caller.in(everywhere) < pb::ROLE_ADMIN) node.clear_found();
   if (caller.sees(everywhere)) return;
   for (auto& pool : *node.mutable_pools()) pool.clear_directory();
-  auto& kept = *node.mutable_kept();
   const auto is_hidden = [&](const pb::KeptFiles& files) {
     return !caller.sees(tenant_or_default(files.tenant()));
   };
@@ -112,6 +123,7 @@ std::string_view action_text(const pb::Command& c) {
   if (c.has_node_cordon()) return c.node_cordon().cordon() ? "`node cordon`" : "`node uncordon`";
   if (c.has_node_drain()) return "`node drain`";
   if (c.has_disk_remove()) return "`disk delete ID`";
+  if (c.has_disk_recover()) return "`disk recover`";
   if (c.has_pool_add()) return "`pool add`";
   if (c.has_pool_remove()) return "`pool remove`";
   if (c.has_quota_set()) return "`quota set`";

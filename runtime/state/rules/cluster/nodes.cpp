@@ -24,6 +24,7 @@
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -126,6 +127,7 @@ class node_commands : command_context {
  private:
   void check_registration(const pb::Node* old, const pb::Node& now, pb::Answer& answer) const;
   void carry_over_files(const pb::Node* old, pb::Node& now);
+  void carry_over_survey(const pb::Node* old, pb::Node& now) const;
   void release_vms_of(node_id node, bool removed);
   void return_vms_to_node(node_id node);
   [[nodiscard]] bool has_replica_and_capacity(const pb::Vm& vm, node_id node) const;
@@ -144,6 +146,16 @@ void node_commands::carry_over_files(const pb::Node* old, pb::Node& now) {
   if (old->disk() == now.disk()) return;
   if (old->disk() != 0) invalidate_replicas(*this, node_id{now.id()}, [](auto&) { return true; });
   replace_disk(old, now.disk(), now);
+}
+
+/// Once the cluster has been recovered, any data directory that is new to it may hold newer files.
+void node_commands::carry_over_survey(const pb::Node* old, pb::Node& now) const {
+  now.clear_survey();
+  if (!has_had_survey(vms_and_nodes.inventory())) return;
+  if (old != nullptr) *now.mutable_survey() = old->survey();
+  if (old == nullptr || old->disk() != now.disk() || now.survey().is_wanted() ||
+      now.survey().index() == 0)
+    request_listing(now, applied, time_ms);
 }
 
 /// Sets the error in `answer` if `now` may not replace the node's record `old`, which may be null.
@@ -217,6 +229,7 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   // A node cannot set its own key.
   if (level() >= permissions_level) now.set_key(old ? old->key() : "");
   if (level() != 0) carry_over_files(old.get(), now);
+  if (level() >= survey_level) carry_over_survey(old.get(), now);
   if (level() >= node_update_level) now.set_updated_index(applied.value());
   if (level() >= pools_level) {
     now.clear_pools();
@@ -461,6 +474,10 @@ void node_commands::record_address(const pb::ConfChange& change) {
   if (!old && vms_and_nodes.inventory().nodes.size() >= limits::nodes_max) return;
   pb::Node now;
   if (old && old->state() != pb::NODE_LEFT) now = *old;
+  if (old && old->survey().is_wanted()) {  // a recovery has removed it
+    *now.mutable_survey() = old->survey();
+    *now.mutable_pools() = old->pools();
+  }
   const bool other_disk = who.disk() != 0 && (!old || old->disk() != who.disk());
   const bool other_name = level() >= witness_name_level && !who.name().empty() &&
                           who.name().size() <= text_max_bytes && who.name() != now.name();

@@ -1,7 +1,7 @@
 // Turns the state of one cluster into the initial state of a new one. The source is either a
 // surviving node after the majority was lost (`recover`) or a backup (`restore`).
 //
-// The former cluster may have continued beyond this state, so three things are unknown:
+// The former cluster may have continued beyond this state, so four things are unknown:
 // - Which numbers it issued. None may be reused: nodes identify a VM's directory by its id and a
 //   run by its generation, and a client may still hold a log index as the version of a key. So all
 //   three counters restart at a higher value (recovery.hpp).
@@ -9,6 +9,8 @@
 //   leader tracks them as the lease of an extra node with id 0 (lease_table.hpp).
 // - Which of its members will come back. After `recover` they must not continue, so each is
 //   labelled with the former cluster's id until it registers with this one.
+// - What it did to the disks. They are surveyed (survey.hpp), and nothing that would destroy data
+//   stays pending.
 #include <algorithm>
 #include <cstdlib>
 
@@ -27,8 +29,10 @@
 #include "runtime/state/rules/cluster/recovery.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/network/services.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -52,7 +56,7 @@ class recovery_builder : command_context {
     hold_trash();
     if (!how_.keeps_directory) clear_enrollment(*this);
     for (const node_id id : all_nodes()) {
-      resolve_removal_ids(id);
+      ask_for_disks(id);
       label_former_cluster(id);
       if (id == how_.member)
         readmit(id);
@@ -83,7 +87,10 @@ class recovery_builder : command_context {
     if (!vm.joining().empty()) emit_event(vm, now(), reason::GETS_NO_DISK);
     vm.clear_joining();
     vm.clear_verifying();  // the authoritative replica may have changed
+    if (vm.desired() == pb::DESIRED_DELETED && !vm.keep_disks() && has_any_disk(vm))
+      send_to_trash(vm);
     if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
+    if (!vm.tpm_disk().empty()) vm.mutable_spec()->clear_new_tpm();
     discard_saved_memory(vm);
     clear_job_settings(vm,
                        now());  // a user may have cleared these settings after this state was saved
@@ -107,21 +114,23 @@ class recovery_builder : command_context {
     enter_phase(vm, now(), pb::PHASE_PENDING);
   }
 
-  /// Records that the newest replica is unknown. The nodes compare their replica files
-  /// (runtime/disks/replication) once all of them are up.
+  /// The replicas are also marked as uncertain, for the case that the survey is given up.
   void recheck_replicas(pb::Vm& vm) const {
-    if (!is_replicated(vm)) return;
-    mark_replicas_uncertain(vm, first_number(vm.copies_generation(), how_.unix_ms));
-    const bool is_up = vm.desired() != pb::DESIRED_STOPPED && vm.desired() != pb::DESIRED_DELETED;
-    if (node_id{vm.node()} != how_.member || vm.disks(0).copies_size() < 2 || !is_up) return;
+    if (!can_be_replicated(vm)) return;
+    for (auto& disk : *vm.mutable_disks()) begin_survey(disk, vm.copies_generation());
+    if (is_replicated(vm))
+      mark_replicas_uncertain(vm, first_number(vm.copies_generation(), how_.unix_ms));
+    if (vm.node() == 0 || vm.desired() == pb::DESIRED_DELETED) return;
     leave_files(vm, false);
     vm.set_node(0);
     vm.set_pid(0);
-    enter_phase(vm, now(), pb::PHASE_PENDING);
+    vm.clear_move_to();
+    vm.clear_moving();
+    const bool is_stopped = vm.desired() == pb::DESIRED_STOPPED;
+    enter_phase(vm, now(), is_stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
   }
 
-  /// Like recheck_replicas(), for detached disks. The newest replica is determined when a VM next
-  /// uses the disk.
+  /// Like recheck_replicas(), for detached disks.
   void mark_detached_disks_uncertain() const {
     std::vector<pb::NamedDisk> all;
     vms_and_nodes.detached_disks().items().for_each(
@@ -130,7 +139,8 @@ class recovery_builder : command_context {
       disk.set_open(true);
       disk.set_node(0);
       disk.clear_waits_for();
-      disk.set_doubted(disk.disk().copies_size() > 1);
+      disk.set_doubted(true);
+      begin_survey(*disk.mutable_disk(), disk.generation());
       disk.set_generation(first_number(disk.generation(), how_.unix_ms));
       vms_and_nodes.put_disk(std::move(disk));
     }
@@ -154,12 +164,16 @@ class recovery_builder : command_context {
     }
   }
 
-  void resolve_removal_ids(node_id id) {
-    const auto old = vms_and_nodes.node(id);
-    if (old->removals().empty()) return;
-    pb::Node now = *old;
-    for (auto& file : *now.mutable_removals()) file = id_of_removal(file, how_.former);
-    vms_and_nodes.put_node(std::move(now));
+  /// The node's pending removals are dropped: the former cluster may have used those files again.
+  void ask_for_disks(node_id id) {
+    pb::Node node = *vms_and_nodes.node(id);
+    node.clear_removals();
+    node.clear_kept();
+    const bool may_return = node.survey().is_wanted() || node.state() != pb::NODE_LEFT;
+    node.clear_survey();
+    if (node.incarnation() != 0 && may_return) request_listing(node, applied, 0);
+    node.mutable_survey();  // see has_had_survey()
+    vms_and_nodes.put_node(std::move(node));
   }
 
   void label_former_cluster(node_id id) {

@@ -156,7 +156,7 @@ pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms) {
   out.set_key(disk_key(spec.tenant(), disk.name()));
   out.set_generation(vm.copies_generation());
   out.set_open(vm.disks_open());
-  out.set_doubted(is_newest_replica_unknown(vm) && disk.copies_size() > 1);
+  out.set_doubted(disk.has_survey() || (is_newest_replica_unknown(vm) && disk.copies_size() > 1));
   out.set_since_ms(now_ms);
   out.set_copies(spec.copies());
   disk.clear_leaving();

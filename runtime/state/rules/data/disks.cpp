@@ -84,6 +84,12 @@ void invalidate_disk_changes(pb::Vm& vm) { vm.set_copies_generation(vm.copies_ge
 
 bool disk_commands::check_newest_replica_known(const pb::Vm& vm, pb::Answer& answer) const {
   if (!is_newest_replica_unknown(vm)) return true;
+  if (is_surveyed(vm)) {
+    refuse(answer, errc::invalid_state,
+           "the newest replica of the disks of " + vm_label(vm) + " has not been found yet",
+           "`vm show " + vm.spec().name() + "` gives the reason");
+    return false;
+  }
   refuse(
       answer, errc::invalid_state,
       worded("the newest replica of the disks of " + vm_label(vm) +
@@ -158,7 +164,9 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
   if (found->doubted() && (!vm->disks().empty() || !is_fully_stopped(*vm)))
     return refuse(answer, errc::invalid_state,
                   worded("the newest replica of " + disk_label(request.name()) +
-                             " is not known until a VM starts with it as its only disk",
+                             (found->disk().has_survey()
+                                  ? " has not been found yet"
+                                  : " is not known until a VM starts with it as its only disk"),
                          "which copy of " + disk_label(request.name()) +
                              " is the newest shows when a VM starts from it alone"),
                   worded("attach it to a stopped VM that has no disk, and start that VM",
@@ -277,8 +285,9 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   const int index = index_of_disk(*vm, request.name());
   const auto what =
       vm->disks(index).name().empty() ? operation::detach_system_disk : operation::detach_disk;
-  if (!check_newest_replica_known(*vm, answer) || !check_supports_disks(*vm, answer) ||
-      !check_allowed(what, *vm, level(), answer))
+  const bool is_surveyed_alone = is_surveyed(*vm) && is_fully_stopped(*vm);
+  if ((!is_surveyed_alone && !check_newest_replica_known(*vm, answer)) ||
+      !check_supports_disks(*vm, answer) || !check_allowed(what, *vm, level(), answer))
     return;
   pb::Vm next = *vm;
   record_disk_change(*this, next, index);

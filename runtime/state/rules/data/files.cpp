@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "messages/domain/newest_replica.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
@@ -174,7 +175,8 @@ vm_ptr file_commands::user_of(node_id node, const pb::KeptFiles& files) const {
   if (is_bare_directory && level() >= left_directories_level)
     return vm->node() == node.value() ? vm : nullptr;
   const auto locations = locations_of(*vm, level());
-  const bool used = vm->node() == node.value() || replica_on(*vm, node) != nullptr ||
+  const bool used = is_surveyed(*vm) || may_hold_diverged_file(*vms_and_nodes.node(node), *vm) ||
+                    vm->node() == node.value() || replica_on(*vm, node) != nullptr ||
                     std::ranges::find(locations, node.value()) != locations.end();
   return used ? vm : nullptr;
 }

@@ -16,6 +16,7 @@
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -300,6 +301,9 @@ void pool_commands::record_pool(const pb::Pool& reported, pb::Node& node) const 
   const bool keeps_time = level() >= damage_level && !pool.problem().empty();
   pool.set_problem_ms(!keeps_time ? 0 : was_available ? time_ms : before.problem_ms());
   pool.set_file_system(bounded(reported.file_system(), limits::name_max_bytes));
+  if (pool.found_size() > static_cast<int>(limits::kept_files_max)) pool.clear_found();
+  if (node.has_survey() && is_available(pool) && !is_available(before))
+    request_listing(node, applied, time_ms);
   const auto name = shown_pool(pool.name());
   const auto emit = [&](reason::Code code) {
     auto why = make_reason(code, {}, {name});
@@ -378,7 +382,7 @@ void list_pools(const machine::tables& t, const pb::PoolList& q, const permissio
     pb::Node node;
     *node.mutable_pools() = n.info->pools();
     (void)pool_entry(node, {});
-    redact_files(caller, node);
+    if (caller.in(everywhere) < pb::ROLE_ADMIN) redact_files(caller, node);
     for (const auto& pool : node.pools())
       if (q.name().empty() || q.name() == shown_pool(pool.name())) add_pool_item(n, pool, list);
     return true;

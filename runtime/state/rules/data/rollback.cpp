@@ -114,6 +114,8 @@ removal_lists disk_rollback::replace_disks(pb::Vm& vm, const pb::SnapshotRestore
     disk.clear_copies();
     disk.clear_rollback();
     disk.clear_differs();
+    disk.clear_survey();
+    disk.clear_origin();
   }
   vm.clear_disks_open();
   return lists;
@@ -164,6 +166,7 @@ void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answ
   next.clear_variables_index();
   next.mutable_spec()->clear_new_tpm();  // so does the TPM state
   removal_lists lists;
+  if (is_surveyed(*vm)) clear_why(next);
   if (can_keep_disks(*vm, *image))
     plan_in_place(next, *image);
   else

@@ -190,10 +190,14 @@ void decide_trashing(const command_context& w, const pb::VmAction& how, pb::Vm& 
   const auto seconds = keep_deleted_seconds(w.tables);
   // With --keep-disk no data is lost, and the VM could not be undeleted with its disks.
   if (w.level() < trash_level || how.now() || how.keep_disks() || seconds == 0) return;
-  auto& trashing = *vm.mutable_trashing();
-  trashing.set_seconds(seconds);
+  send_to_trash(vm);
+  vm.mutable_trashing()->set_seconds(seconds);
   if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
-    trashing.set_by(name_of(who));
+    vm.mutable_trashing()->set_by(name_of(who));
+}
+
+void send_to_trash(pb::Vm& vm) {
+  auto& trashing = *vm.mutable_trashing();
   // Keep the work directory if a process has its data there, or if it records which files of the
   // user's --disk-image the node may open.
   const bool is_qemu = vm.backend() == pb::BACKEND_QEMU || vm.spec().backend() == pb::BACKEND_QEMU;

@@ -81,4 +81,11 @@ void apply_trash_report(const pb::NodeFiles& report, pb::Node& node);
 /// Applies `vm undelete`. Defined in undelete.cpp.
 void undelete_vm(const command_context& w, const pb::VmUndelete& request, pb::Answer& answer);
 
+/// Has a VM that is being deleted go to the trash.
+void send_to_trash(pb::Vm& vm);
+/// Stores a VM that the cluster does not have, stopped, by the rules of `vm undelete`. `name` is a
+/// new name, or empty.
+void bring_back_vm(const command_context& w, pb::Vm vm, const std::string& name,
+                   pb::Answer& answer);
+
 }  // namespace blixard::state

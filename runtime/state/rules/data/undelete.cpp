@@ -23,6 +23,7 @@
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
@@ -60,9 +61,11 @@ class undeletion : command_context {
 
  private:
   [[nodiscard]] const pb::VmSpec& spec() const { return vm_.spec(); }
+  [[nodiscard]] bool is_from_trash() const { return !deleted_.key().empty(); }
   [[nodiscard]] std::string label() const { return "VM " + quote(deleted_.vm().spec().name()); }
   /// Formats the same command with other flags, for a hint.
   [[nodiscard]] std::string command_hint(const std::string& as, bool force) const {
+    if (!is_from_trash()) return "--as " + as;
     const auto id = request_.which().vm();
     return "`vm undelete " + deleted_.vm().spec().name() +
            (id == 0 ? "" : " --id " + std::to_string(id)) + (as.empty() ? "" : " --as " + as) +
@@ -132,7 +135,7 @@ void undeletion::reset_to_stopped() {
   vm_.clear_health_ms();
   clear_why(vm_);
   reset_give_ups(vm_);
-  auto back = make_reason(reason::UNDELETED);
+  auto back = make_reason(is_from_trash() ? reason::UNDELETED : reason::FROM_ITS_DISKS);
   if (!request_.name().empty() && request_.name() != spec().name()) back.add_names(spec().name());
   emit_event(vm_, now(), std::move(back));
   // If a VM restored from a backup has taken the UUID, generate a new one.
@@ -164,7 +167,8 @@ bool undeletion::find_data() {
   const auto& in = vms_and_nodes.inventory();
   const auto locations = locations_of(vm_, level());
   ready_nodes_ = ready_nodes(in, deleted_);
-  if (locations.empty()) return true;  // the VM has no data on any node
+  // Either the VM has no data on any node, or the survey will show where it is.
+  if (locations.empty() || is_surveyed(vm_)) return true;
   if (ready_nodes_.empty() && !request_.force()) {
     // Prefer to report a node that may still have the disk.
     const auto unseen = std::ranges::find_if(locations, [&](std::uint64_t location) {
@@ -299,7 +303,7 @@ bool undeletion::check_capacity_on(node_id node, const resources& needs) {
 /// Reserves capacity on a node with the VM's disk, which a VM holds even while it is stopped.
 bool undeletion::reserve_node(const pb::VmSpec& without_attached) {
   auto locations = locations_of(vm_, level());
-  if (locations.empty()) return true;
+  if (locations.empty() || !is_from_trash()) return true;
   const bool has_own_files = !locations_of(deleted_.vm(), level()).empty();
   std::erase_if(locations, [&](std::uint64_t location) {
     return has_own_files ? std::ranges::find(ready_nodes_, location) == ready_nodes_.end()
@@ -323,7 +327,12 @@ bool undeletion::reserve_node(const pb::VmSpec& without_attached) {
 }
 
 void undeletion::store() {
-  remove_from_trash(*this, deleted_.key());
+  if (is_from_trash()) remove_from_trash(*this, deleted_.key());
+  if (is_from_trash() && is_surveyed(vm_)) {
+    // The trash records no files, and the surveys of the reattached disks may have ended.
+    for (auto& disk : *vm_.mutable_disks()) begin_survey(disk, vm_.copies_generation());
+    request_all_listings(*this);
+  }
   for (const auto& key : reattached_) vms_and_nodes.remove_disk(key);
   if (target_node_) {
     assign(*this, vm_, target_node_);
@@ -334,6 +343,15 @@ void undeletion::store() {
 }
 
 }  // namespace
+
+void bring_back_vm(const command_context& w, pb::Vm vm, const std::string& name,
+                   pb::Answer& answer) {
+  pb::VmUndelete request;
+  request.set_name(name);
+  pb::DeletedVm found;
+  *found.mutable_vm() = std::move(vm);
+  undeletion{w, request, found, answer}.run();
+}
 
 void undelete_vm(const command_context& w, const pb::VmUndelete& request, pb::Answer& answer) {
   if (const auto* deleted = find_deleted(w.tables, request.which(), answer))

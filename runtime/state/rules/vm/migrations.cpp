@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/migration_state.hpp"
@@ -270,6 +271,11 @@ bool start_vm_migration(const command_context& w, const pb::VmMove& request, pb:
     return false;
   }
   const node_id to{plan->to()};
+  if (replica_on(vm, to) == nullptr && may_hold_diverged_file(*w.vms_and_nodes.node(to), vm)) {
+    refuse(answer, errc::invalid_state, "node " + to_string(to) + " is still listing its disks",
+           "try again in a few seconds");
+    return false;
+  }
   if (to.value() != vm.move_to()) {
     vm.set_move_to(to.value());
     vm.clear_moving();

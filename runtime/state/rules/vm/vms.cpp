@@ -30,6 +30,7 @@
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/network/nics.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
@@ -106,6 +107,7 @@ class vm_commands : command_context {
   [[nodiscard]] reason pending_reason(const pb::Vm& vm, const pb::Decision& verdict) const;
   [[nodiscard]] bool may_still_run(const pb::Vm& vm) const;
   void start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer);
+  void start_surveyed(pb::Vm vm, bool accept_loss, pb::Answer& answer);
   void stop(const vm_ptr& vm, bool force, pb::Answer& answer);
   [[nodiscard]] bool fits_only_elsewhere(const pb::Vm& vm) const;
   void restart(const vm_ptr& vm, pb::Answer& answer);
@@ -133,6 +135,7 @@ pb::Vm vm_commands::with_next_generation(const pb::Vm& vm, reason::Code what) co
 /// again. Returns false if the VM fits nowhere; `verdict` then has the reasons and the VM is
 /// unchanged.
 bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict) {
+  if (is_surveyed(vm)) return false;
   const auto& in = vms_and_nodes.inventory();
   const auto& spec = vm.spec();
   plan_options options;
@@ -198,7 +201,8 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   if (vm = apply_action_to_saved_memory(*this, vm, action, answer); !vm) return;
   switch (action.action()) {
     case pb::VM_START:
-      start(vm, action.accept_loss(), answer);
+      is_surveyed(*vm) ? start_surveyed(*vm, action.accept_loss(), answer)
+                       : start(vm, action.accept_loss(), answer);
       return move_disks_at_start(*this, *vm);
     case pb::VM_STOP:
       return stop(vm, action.force(), answer);
@@ -352,6 +356,19 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   if (accept_loss && old_disks.empty()) list_abandoned_disks(vms_and_nodes, *vm, next);
   request_removals(vms_and_nodes, old_disks);
   store(std::move(next), answer);
+}
+
+/// The VM is placed when the survey of its disks has ended.
+void vm_commands::start_surveyed(pb::Vm vm, bool accept_loss, pb::Answer& answer) {
+  if (accept_loss && !end_survey(*this, vm))
+    return start(std::make_shared<const pb::Vm>(std::move(vm)), true, answer);
+  if (vm.desired() == pb::DESIRED_STOPPED) {
+    vm = with_next_generation(vm, reason::TOLD_TO_START);
+    vm.set_desired(pb::DESIRED_RUNNING);
+    vm.set_force_stop(false);
+    enter_phase(vm, now(), pb::PHASE_PENDING);
+  }
+  store(std::move(vm), answer);
 }
 
 void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {

@@ -14,6 +14,7 @@
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/disk_move.hpp"
+#include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/disks/pools/pool_manager.hpp"
 #include "tests/unit/disks/remote_node.hpp"
@@ -77,6 +78,52 @@ TEST_F(node_pools, a_disk_moves_between_any_two_pools_with_its_stamp_and_holes) 
     ASSERT_TRUE(moved) << moved.error().message;
     expect_whole_in(pool);
   }
+}
+
+TEST_F(node_pools, a_listing_has_each_disk_and_pool_and_says_if_a_pool_is_missing) {
+  record_opened(disk(), 20);
+  ASSERT_TRUE(move_to("ssd"));
+  const auto listed = list_disks(data_.path(), {}, {});
+  ASSERT_EQ(listed.held_size(), 1);
+  EXPECT_EQ(listed.held(0).generation(), 21U) << "a guest has run on it without a relay";
+  EXPECT_EQ(listed.held(0).bytes(), disk_size);
+  EXPECT_EQ(listed.held(0).pool(), "ssd");
+  ASSERT_EQ(listed.pools_size(), 2);
+  EXPECT_EQ(listed.pools(0).directory(), drive_.path());
+  EXPECT_FALSE(listed.is_partial());
+  set_mounted("ssd", false);
+  EXPECT_TRUE(list_disks(data_.path(), {}, {}).is_partial());
+}
+
+TEST_F(node_pools, a_diverged_file_gets_a_new_id_unless_it_has_changed_since_it_was_reported) {
+  ASSERT_TRUE(move_to("ssd"));
+  pb::NodeSurvey request;
+  auto& file = *request.add_diverged() = list_disks(data_.path(), {}, {}).held(0);
+  file.set_new_id(std::string(uuid_bytes, 'n'));
+  file.set_generation(file.generation() - 1);
+  EXPECT_EQ(list_disks(data_.path(), request, {}).held(0).id(), file.id());
+  file.set_generation(file.generation() + 1);
+  const auto listed = list_disks(data_.path(), request, {});
+  ASSERT_EQ(listed.held_size(), 1);
+  EXPECT_EQ(listed.held(0).id(), file.new_id());
+  auto room = std::size_t{0};
+  const auto kept = examine_disk(directory_of(data_.path(), uuid_text(file.new_id())), room);
+  EXPECT_EQ(kept.bytes(), disk_size);
+  EXPECT_TRUE(kept.is_foreign()) << "scripts may delete leftovers";
+}
+
+TEST_F(node_pools, a_bounded_number_of_disks_is_found_and_none_of_a_member) {
+  const directory of_node_2;
+  ASSERT_TRUE(attach_pool(of_node_2.path(), {"ssd", drive_.path(), cluster, node_id{2}}, true));
+  const auto other = pool_root(of_node_2.path(), "ssd");
+  for (std::size_t n = 0; n <= limits::kept_files_max; ++n) {
+    const auto one = other + "/disks/" + uuid_text("disk number " + std::to_string(1'000 + n));
+    fs::create_directories(one);
+    ASSERT_TRUE(write_file(one + "/data", "data", false));
+  }
+  const pool_address pool{"ssd", drive_.path(), cluster, node_id{1}};
+  EXPECT_EQ(disks_of_former_nodes(data_.path(), pool, {}).size(), limits::kept_files_max);
+  EXPECT_THAT(disks_of_former_nodes(data_.path(), pool, {node_id{2}}), IsEmpty());
 }
 
 TEST_F(node_pools, a_file_that_was_restored_from_a_backup_stays_suspect_after_a_move) {

@@ -280,6 +280,8 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
   check(level_2());
   ASSERT_EQ(code_as("", "cluster_level { level: 3 }"), errc::ok);
   check(level_3());
+  ASSERT_EQ(code_as("", "cluster_level { level: 4 }"), errc::ok);
+  check({{"disk_recover { id: 'x' }", admins_of_all}});
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(all.field(i)->number()));
@@ -387,6 +389,18 @@ TEST_F(locked, a_removed_node_has_no_permissions_even_if_it_is_authenticated) {
 }
 
 // ---------------------------------------------------------------- visibility
+
+TEST_F(locked, only_cluster_admins_see_found_disks) {
+  run_as_root("cluster_level { level: 4 }");
+  run_as_root(
+      "node_files { node: 1 incarnation: 1 kept { id: '0123456789abcdef' tenant: 'shop' disk: true "
+      "found { id: '0123456789abcdef' name: 'old-db' tenant: 'shop' is_foreign: true } } }");
+  for (const std::string name : {"admin-shop", "operator-all", "admin-all"})
+    for (const auto* query : {"node_list {}", "node_show { id: 1 }"})
+      EXPECT_EQ(query_as(name, query).DebugString().find("0123456789abcdef") != std::string::npos,
+                name == "admin-all")
+          << name << ": " << query;
+}
 
 TEST_F(locked, lists_show_nothing_from_other_tenants_on_any_page) {
   run_as_root(

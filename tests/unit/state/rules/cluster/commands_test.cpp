@@ -30,7 +30,7 @@ const std::array<std::vector<int>, 2> released{
       161, 170, 180, 190, 191, 192, 193, 200, 201, 202, 203, 204}}};
 const std::vector<int> of_level_3{116, 117, 118, 119, 174, 175, 176, 177, 178, 181, 182,
                                   183, 184, 185, 205, 206, 207, 208, 215, 216, 217, 218};
-const std::vector<int> of_level_4{241};
+const std::vector<int> of_level_4{241, 242, 243, 244};
 
 TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -67,6 +67,7 @@ constexpr std::array storing{
     R"(policy_set { policy { name: "old" vms: "old" } fields: 5 })",
     R"(service_create { name: "new" selector { key: "a" } ports { host: 81 guest: 80 } })",
     R"(service_set { name: "old" selector { key: "b" } })",
+    R"(disk_recover { id: "0123456789abcdef" name: "found" })",
     R"(rule_create { name: "new" })"};
 
 TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
@@ -84,6 +85,8 @@ TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
       "policy_create { policy { name: 'old' action: STOP zone: 'UTC' } }"));
   f.run(testing::from_text<pb::Command>(
       "service_create { name: 'old' selector { key: 'a' } ports { host: 80 guest: 80 } }"));
+  f.run(testing::from_text<pb::Command>(R"(node_files { node: 1 incarnation: 1 kept {
+      disk: true id: "0123456789abcdef" found { id: "0123456789abcdef" bytes: 512 } } })"));
   f.put("old", "");
   f.put("rest", "");
   testing::fill(f.sm);

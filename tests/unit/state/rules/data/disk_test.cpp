@@ -315,8 +315,7 @@ TEST_F(named_disks, after_a_cluster_restore_any_replica_may_be_the_newest) {
   f.sm.begin_cluster({cluster_id{7}, node_id{nodes[1]}});
   EXPECT_EQ(in_sync_nodes(disk("db")), nodes) << "any replica may have newer writes";
   ASSERT_EQ(code_of(create_vm("with", GiB, 'm')), errc::ok);
-  EXPECT_THAT(attach("db", "with").message(),
-              HasSubstr("not known until a VM starts with it as its only disk"));
+  EXPECT_THAT(attach("db", "with").message(), HasSubstr("has not been found yet"));
   ASSERT_EQ(code_of(create_vm("without", 0, 'x')), errc::ok);
   ASSERT_EQ(code_of(attach("db", "without")), errc::ok);
   EXPECT_TRUE(is_newest_replica_unknown(f.vm("without")));

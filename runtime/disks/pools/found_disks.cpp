@@ -1,0 +1,195 @@
+#include "runtime/disks/pools/found_disks.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "messages/domain/disk_description.hpp"
+#include "messages/domain/pools.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/rollback.hpp"
+#include "runtime/disks/files/stamp.hpp"
+
+namespace blixard::disks {
+namespace {
+
+constexpr auto description_name = disk_records[0];
+constexpr auto opened_name = disk_records[1];
+constexpr auto diverged_name = disk_records[2];
+
+std::string header_of(cluster_id cluster) { return hex_digits(cluster.value()) + "\n"; }
+
+std::string last_part_of(const std::string& path) { return path.substr(path.rfind('/') + 1); }
+
+/// Both QEMU and the relay lock a byte of the file that they write to.
+bool is_file_in_use(const std::string& directory) {
+  const unique_fd data{::open((directory + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
+  struct flock all {};
+  all.l_type = F_WRLCK;
+  return data && ::fcntl(data.get(), F_OFD_GETLK, &all) == 0 && all.l_type != F_UNLCK;
+}
+
+/// Earlier releases have left only the VM's name and tenant.
+void read_owner(const std::string& directory, pb::FoundDisk& into) {
+  const auto owner = nlohmann::json::parse(owner_in(directory).value_or(""), nullptr, false);
+  const auto name_at = [&](const char* key) {
+    const auto text =
+        owner.contains(key) && owner[key].is_string() ? owner[key].get<std::string>() : "";
+    return is_dns_label(text) ? text : "";
+  };
+  into.set_name(name_at("name"));
+  into.set_tenant(name_at("tenant"));
+}
+
+pb::HeldDisk::Condition condition_of(const replication::stamp& mark) {
+  using condition = replication::stamp::condition;
+  return mark.status == condition::inconsistent ? pb::HeldDisk::INCONSISTENT
+         : mark.status == condition::shortened  ? pb::HeldDisk::SHORTENED
+         : mark.status == condition::restored   ? pb::HeldDisk::COPIED
+                                                : pb::HeldDisk::COMPLETE;
+}
+
+pb::HeldDisk held_disk(const std::string& data_dir, const std::string& disk) {
+  const auto directory = directory_of(data_dir, disk);
+  auto room = description_max_bytes;
+  const auto found = examine_disk(directory, room);
+  const auto mark = read_stamp(directory);
+  const auto opened = parse_unsigned(read_file(directory + opened_name).value_or(""));
+  pb::HeldDisk out;
+  out.set_id(found.id());
+  out.set_condition(condition_of(mark));
+  // The writer's basis also counts the decisions that have needed no new stamp.
+  out.set_generation(std::max({mark.generation, mark.basis / 2, opened ? *opened + 1 : 0}));
+  out.set_stamp(mark.generation);
+  out.set_basis(mark.basis);
+  out.set_rollback(last_rollback_of(directory));
+  out.set_has_data(allocated_bytes_of(directory + "/data") != 0);
+  out.set_bytes(found.bytes());
+  out.set_pool(pool_of_disk(data_dir, disk));
+  if (const auto vm = described_vm(found)) {
+    out.set_vm(vm->uuid());
+    out.set_name(std::ranges::find(vm->disks(), found.id(), &pb::Disk::id)->name());
+  }
+  return out;
+}
+
+/// A failure shows in the listing, which then has the file under its old id.
+void keep_under_new_id(const std::string& data_dir, const pb::HeldDisk& file) {
+  const auto disk = uuid_text(file.id());
+  const auto directory = directory_of(data_dir, disk);
+  const auto lock = lock_replica(directory);
+  if (lock && held_disk(data_dir, disk).generation() == file.generation() &&
+      write_file(directory + diverged_name, {}, true))
+    (void)rename_disk(data_dir, disk, uuid_text(file.new_id()));
+}
+
+void adopt(const std::string& data_dir, const pb::Pool& pool, const std::string& disk) {
+  for (const auto& root : other_roots(data_dir, pool.directory())) {
+    const auto directory = root + "/disks/" + disk;
+    if (const auto lock = lock_replica(directory); lock && !is_file_in_use(directory))
+      (void)take_over_disk(data_dir, pool.name(), directory);
+  }
+}
+
+}  // namespace
+
+bool describe_disk(const std::string& directory, cluster_id cluster,
+                   const std::string& description) {
+  if (::access((directory + "/data").c_str(), F_OK) != 0) return false;
+  const auto text = header_of(cluster) + description;
+  return read_file(directory + description_name) == text ||
+         write_file(directory + description_name, text, true);
+}
+
+void record_opened(const std::string& directory, std::uint64_t generation) {
+  // A full disk must not prevent the start.
+  if (const auto text = std::to_string(generation); read_file(directory + opened_name) != text)
+    (void)write_file(directory + opened_name, text, true);
+}
+
+pb::FoundDisk examine_disk(const std::string& directory, std::size_t& room) {
+  pb::FoundDisk out;
+  out.set_id(uuid_of(last_part_of(directory)));
+  struct stat file {};
+  if (::stat((directory + "/data").c_str(), &file) == 0)
+    out.set_bytes(static_cast<std::uint64_t>(file.st_size));
+  out.set_is_locked(is_file_in_use(directory));
+  read_owner(directory, out);
+  const auto header = header_of({});
+  const auto text = read_file(directory + description_name, header.size() + description_max_bytes);
+  pb::Vm vm;
+  const bool is_described = text && text->size() > header.size() &&
+                            vm.ParseFromString(text->substr(header.size())) &&
+                            is_dns_label(vm.spec().name()) && is_dns_label(vm.spec().tenant());
+  out.set_is_foreign(::access((directory + diverged_name).c_str(), F_OK) == 0);
+  if (!is_described) return out;
+  out.set_cluster(std::strtoull(text->c_str(), nullptr, 16));
+  out.set_name(vm.spec().name());
+  out.set_tenant(vm.spec().tenant());
+  if (::stat((directory + description_name).c_str(), &file) == 0)
+    out.set_described_ms(file.st_mtim.tv_sec * 1000 + file.st_mtim.tv_nsec / 1'000'000);
+  if (text->size() - header.size() > room) return out;
+  out.set_description(text->substr(header.size()));
+  room -= out.description().size();
+  return out;
+}
+
+std::vector<pb::FoundDisk> disks_of_former_nodes(const std::string& data_dir,
+                                                 const pool_address& pool,
+                                                 const std::set<node_id>& members) {
+  std::vector<pb::FoundDisk> out;
+  auto room = listed_descriptions_max_bytes / 4;
+  for (const auto& root : other_roots(data_dir, pool.directory)) {
+    if (members.contains(node_of_root(root, pool.cluster))) continue;
+    auto names = names_in(root + "/disks");
+    std::ranges::sort(names);
+    for (const auto& name : names) {
+      // The others are listed when these have been recovered.
+      if (out.size() == limits::kept_files_max || room < description_max_bytes) return out;
+      auto found = examine_disk(root + "/disks/" + name, room);
+      if (found.id().empty() || found.bytes() == 0) continue;
+      found.set_pool(pool.name);
+      found.set_is_foreign(true);
+      out.push_back(std::move(found));
+    }
+  }
+  return out;
+}
+
+pb::NodeDisks list_disks(const std::string& data_dir, const pb::NodeSurvey& request,
+                         const std::vector<pb::Pool>& pools) {
+  for (const auto& file : request.diverged()) keep_under_new_id(data_dir, file);
+  pb::NodeDisks out;
+  out.set_index(request.index());
+  for (const auto& pool : pools) {
+    if (pool.name().empty()) continue;
+    if (!is_available(pool)) out.set_is_partial(out.is_partial() || pool.size_bytes() != 0);
+    for (const auto& id : request.adopted()) adopt(data_dir, pool, uuid_text(id));
+  }
+  for (const auto& name : linked_pools(data_dir)) {
+    std::error_code no_link;
+    auto& pool = *out.add_pools();
+    pool.set_name(name);
+    pool.set_directory(
+        std::filesystem::read_symlink(pool_root(data_dir, name), no_link).parent_path());
+    if (!check_pool(data_dir, name)) out.set_is_partial(true);
+  }
+  for (const auto& disk : names_in(data_dir + "/disks"))
+    if (!uuid_of(disk).empty())
+      if (auto file = held_disk(data_dir, disk); file.bytes() != 0)
+        *out.add_held() = std::move(file);
+  std::sort(out.mutable_held()->pointer_begin(), out.mutable_held()->pointer_end(),
+            [](const auto* a, const auto* b) { return a->id() < b->id(); });
+  return out;
+}
+
+}  // namespace blixard::disks
