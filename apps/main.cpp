@@ -56,7 +56,9 @@ int check_node(const node_config& config) {
 
 int start_node(strings args) {
   const bool check = std::erase(args, "--check") != 0;
-  const auto parsed = parse_node_config(args, system_sources());
+  const bool rejoin = std::erase(args, "--rejoin") != 0;
+  auto parsed = parse_node_config(args, system_sources());
+  if (parsed) parsed->config.rejoin = rejoin;
   if (!parsed) {
     const int code = static_cast<int>(parsed.error().code);
     if (parsed.error().code != exit_code::usage)

@@ -40,8 +40,12 @@ inline constexpr unsigned generation_bits = 24;
 /// The advice shown when two related clusters meet. Only an operator can decide which one to keep.
 inline constexpr const char* related_clusters_advice =
     "one was recovered or restored from the other, and only one may run. Choose the one to keep. "
-    "Stop the nodes of the other one, delete everything except the disks and vms subdirectories "
-    "from their data directories, "
-    "and start them with --join HOST:PORT of a member of the cluster that you keep";
+    "Stop each node of the other one, and add it to the one that you keep: with `node invite --id "
+    "N` and `blixard join`, or with --join HOST:PORT --rejoin. Its disks stay";
+
+/// The advice for a node that cannot continue with its log.
+inline constexpr const char* rejoin_advice =
+    "run `node invite --id N` on a member and `blixard join TOKEN --rejoin` here, or start this "
+    "node once with --join HOST:PORT --rejoin. That sets its log aside, and keeps its disks";
 
 }  // namespace blixard

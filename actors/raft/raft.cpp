@@ -37,6 +37,7 @@ status_role role_of(raft::role r, bool voter) noexcept {
 
 consensus::options consensus_options(raft_options& o, const shared_info& info,
                                      const raft::config& core, bool has_loop) {
+  constexpr std::uint64_t day_ns = 86'400'000'000'000;
   if (const auto& in = o.incoming)
     spdlog::info("already received {} of {} bytes of the snapshot at index {}", in->received,
                  in->name.total, in->name.index.value());
@@ -51,6 +52,8 @@ consensus::options consensus_options(raft_options& o, const shared_info& info,
           .lease_ns = to_ns(limits::lease_duration),
           .lease_margin_ns = to_ns(limits::lease_margin),
           .snapshot_entries = o.snapshot_entries,
+          .snapshot_every_ticks = day_ns / std::max<std::uint64_t>(o.tick_ns, 1),
+          .snapshot_age_ticks = o.snapshot_age_ns / std::max<std::uint64_t>(o.tick_ns, 1),
           .snapshot_log_bytes = o.snapshot_log_bytes,
           .snapshot_rate = o.snapshot_rate,
           .incoming = std::exchange(o.incoming, std::nullopt)};

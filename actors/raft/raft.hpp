@@ -24,6 +24,7 @@ namespace blixard::actors {
 struct raft_options {
   std::uint64_t tick_ns = 0;           // period of the timer that sends tick_atom
   std::uint64_t snapshot_entries = 0;  // take a snapshot after this many applied entries
+  std::uint64_t snapshot_age_ns = 0;   // of the newest snapshot on disk
   std::uint64_t snapshot_log_bytes = limits::snapshot_log_bytes;
   std::uint64_t snapshot_rate = 0;  // bytes per second, for all peers together; 0 means unlimited
   /// The partial snapshot that a previous process received.

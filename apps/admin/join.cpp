@@ -13,18 +13,17 @@
 #include <array>
 #include <chrono>
 #include <cstdio>
-#include <filesystem>
 #include <thread>
 #include <utility>
 
 #include "apps/admin/setup.hpp"
 #include "apps/cli/commands.hpp"
+#include "apps/node/cluster_files.hpp"
 #include "apps/node/node_disk.hpp"
 #include "messages/generation.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
-#include "runtime/consensus/member/surviving_state.hpp"
 #include "runtime/net/io/socket.hpp"
 #include "runtime/net/tls/tls_directory.hpp"
 #include "runtime/net/tls/token.hpp"
@@ -41,7 +40,8 @@ constexpr const char* join_usage =
     "Adds this host to a cluster and starts the service. `blixard init` and `blixard node invite`\n"
     "print join tokens. If TOKEN is omitted or is -, it is read from standard input.\n"
     "\n"
-    "  --witness                  join as a voter that has no data and runs no VMs\n";
+    "  --witness                  join as a voter that has no data and runs no VMs\n"
+    "  --rejoin                   set this host's log aside even if it looks usable\n";
 
 constexpr auto answer_timeout = 15s;  // the cluster may be electing a leader
 constexpr auto ready_timeout = 60s;
@@ -92,50 +92,20 @@ or_error<pb::Answer> ask_members(client::options options, frame_kind kind, pb::Q
   }
 }
 
-/// Returns true if the directory holds a single-node cluster without keys, VMs, disks or images.
-bool is_empty_cluster(const std::string& dir, node_id self) {
-  if (std::ranges::any_of(load_peers(dir), [&](const auto& member) { return member.id != self; }))
-    return false;
-  storage::posix_file_system files;
-  auto found = storage::store::examine(files, dir);
-  if (!found || found->corrupt) return false;
-  const auto left = consensus::replay(std::move(*found));
-  if (!left) return false;
-  pb::Query images;
-  images.mutable_who()->set_node(self.value());
-  images.mutable_image_list();
-  const auto& state = left->machine;
-  return state.size().keys + state.size().vms == 0 && state.disks_after({}, 1).empty() &&
-         state.answer(images).images().items().empty();
-}
-
-/// Moves the log to a new directory former-N. VM disks stay in place, where the node finds them
-/// again. If the move is interrupted, former.tmp remains as a marker.
 or_error<void> move_log_aside(const std::string& dir) {
-  const auto temporary = dir + "/former.tmp";
-  if (auto made = make_directory(temporary); !made) return made;
-  for (const std::string name :
-       {"node.json", "meta", "wal", "snap", "peers.json", "peer-keys", "lease", "status", "tls"})
-    if (::rename((dir + "/" + name).c_str(), (temporary + "/" + name).c_str()) != 0 &&
-        errno != ENOENT)
-      return tl::unexpected(system_error("cannot move " + name + " to " + temporary));
-  int number = 1;
-  const auto numbered = [&] { return dir + "/former-" + std::to_string(number); };
-  while (::access(numbered().c_str(), F_OK) == 0) ++number;
-  const auto to = numbered();
-  if (::rename(temporary.c_str(), to.c_str()) != 0)
-    return tl::unexpected(system_error("cannot rename to " + to));
-  std::printf("moved the log of this host's previous node to %s\n", to.c_str());
-  return sync_path(dir);
+  return set_cluster_files_aside(dir, with_keys::yes).map([](const std::string& to) {
+    std::printf("moved the log of this host's previous node to %s\n", to.c_str());
+  });
 }
 
 class new_host {
  public:
-  new_host(host_setup host, net::token token, std::optional<storage::identity> data)
+  new_host(host_setup host, net::token token, std::optional<storage::identity> data, bool rejoins)
       : host_(std::move(host)),
         token_(std::move(token)),
         directory_(host_.data_dir),
-        data_owner_(data) {}
+        data_owner_(data),
+        rejoins_(rejoins) {}
 
   or_error<void> run();
 
@@ -155,9 +125,11 @@ class new_host {
   const net::token token_;
   const net::tls_directory directory_;
   const std::optional<storage::identity> data_owner_;
+  const bool rejoins_;
   const std::string key_path_ = host_.data_dir + "/join.key";
   node_config config_;
   std::string key_;
+  bool keeps_id_ = false;   // the data is of this cluster, or of the one that it was recovered from
   bool keeps_log_ = false;  // the existing log belongs to the cluster being joined
   pb::HostAdmission admission_;
 };
@@ -168,7 +140,7 @@ or_error<pb::HostAdmission> new_host::request_admission(bool only_checks) const 
   wanted.set_public_key(net::public_key_der(key_).value_or(""));
   wanted.set_only_checks(only_checks);
   if (!only_checks) wanted.set_address(to_string(address_of(config_)));
-  if (keeps_log_) wanted.set_data_of(data_owner_->node.value());
+  if (keeps_id_) wanted.set_data_of(data_owner_->node.value());
   return ask_members({.addresses = token_.addresses,
                       .tls = net::tls_credentials::trusting(token_.authority),
                       .token = token_.secret},
@@ -213,18 +185,17 @@ or_error<void> new_host::check_token() {
 or_error<void> new_host::check_data(cluster_id token_cluster) {
   if (!data_owner_ || !data_owner_->cluster) return {};
   keeps_log_ = data_owner_->cluster == token_cluster;
-  if (keeps_log_) return request_admission(true).map([](const auto&) {});
-  const bool is_half_moved = ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
-  if (is_half_moved || is_empty_cluster(host_.data_dir, data_owner_->node)) return {};
+  keeps_id_ = keeps_log_ || are_related_clusters(data_owner_->cluster, token_cluster);
+  if (keeps_id_) return request_admission(true).map([](const auto&) {});
+  if (are_cluster_files_half_moved(host_.data_dir) ||
+      is_empty_cluster(host_.data_dir, data_owner_->node))
+    return {};
   return state_error(
       host_.data_dir + " holds the data of node " + to_string(data_owner_->node) + " of cluster " +
           hex_digits(data_owner_->cluster.value()) + ", but the join token is for cluster " +
           hex_digits(token_cluster.value()),
-      are_related_clusters(data_owner_->cluster, token_cluster)
-          ? "one was recovered or restored from the other. Stop this node, delete everything "
-            "except disks and vms from its data directory, and run this command again"
-          : "stop that node and move its data away, or choose another directory with --data-dir. "
-            "The join token was not used");
+      "stop that node and move its data away, or choose another directory with --data-dir. "
+      "The join token was not used");
 }
 
 or_error<void> new_host::redeem_token() {
@@ -265,8 +236,9 @@ or_error<void> new_host::install() {
   host_.settings.set("id", {to_string(config_.id)});
   host_.settings.set("join", {admission_.members().begin(), admission_.members().end()});
   const bool is_own_data = data_owner_ && !data_owner_->cluster && data_owner_->node == config_.id;
-  const bool must_move_log = (data_owner_ && !keeps_log_ && !is_own_data) ||
-                             ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
+  const bool must_move_log =
+      has_cluster_files(host_.data_dir) &&
+      (rejoins_ || (!keeps_log_ && !is_own_data) || are_cluster_files_damaged(host_.data_dir));
   return host_
       .as_owner([&] {
         return (must_move_log ? move_log_aside(host_.data_dir) : or_error<void>{}).and_then([&] {
@@ -334,14 +306,18 @@ or_error<void> new_host::run() {
 
 }  // namespace
 
-int run_join(const strings& args) {
-  if (shows_help(args, join_usage)) return 0;
+int run_join(const strings& all) {
+  if (shows_help(all, join_usage)) return 0;
+  auto args = all;
+  const bool rejoins = std::erase(args, "--rejoin") != 0;
   auto host = host_setup::of("join", args, {"id", "bind", "bootstrap", "join", "repl"});
   if (!host) return report_error(host.error());
   auto token = read_join_token(host->words);
   if (!token) return report_error(token.error());
-  const auto done = host->data_owner().and_then([&](const auto& data) {
-    return new_host{std::move(*host), std::move(*token), data}.run();
+  auto owner = host->data_owner();
+  if (!owner && are_cluster_files_damaged(host->data_dir)) owner = std::nullopt;
+  const auto done = owner.and_then([&](const auto& data) {
+    return new_host{std::move(*host), std::move(*token), data, rejoins}.run();
   });
   return done ? 0 : report_error(done.error());
 }

@@ -12,12 +12,16 @@
 #include <algorithm>
 #include <cstdio>
 #include <future>
+#include <set>
 
 #include "apps/admin/setup.hpp"
 #include "apps/cli/commands.hpp"
+#include "apps/node/cluster_files.hpp"
 #include "messages/generation.hpp"
 #include "messages/proto.hpp"
+#include "messages/uuid.hpp"
 #include "runtime/base/config/flags.hpp"
+#include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -26,8 +30,10 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/consensus/member/recovery.hpp"
+#include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/guard/shared/lease.hpp"
 #include "runtime/net/tls/tls_directory.hpp"
+#include "runtime/state/tables/fleet.hpp"
 
 namespace blixard::apps {
 namespace {
@@ -159,7 +165,26 @@ std::string uncommitted_entries_text(const surviving_state& r) {
          "succeeded";
 }
 
-void print_report(const surviving_state& r, const std::vector<probe_result>& others) {
+/// Names the VMs and disks that have files on this host, but would be missing from the new state.
+std::string missing_vms_text(const surviving_state& r, const std::string& dir) {
+  std::set<std::string> names;
+  for (const auto& disk : names_in(dir + "/disks")) {
+    std::size_t room = 0;
+    const auto found = disks::examine_disk(dir + "/disks/" + disk, room);
+    if (!found.name().empty() && !r.machine.vm(found.tenant(), found.name()) &&
+        !r.machine.disk(state::disk_key(found.tenant(), found.name())))
+      names.insert((found.tenant() == default_tenant ? "" : found.tenant() + "/") + found.name());
+  }
+  std::string out;
+  for (std::size_t n = 0; const auto& name : names)
+    if (++n <= shown_max) out += (out.empty() ? "" : ", ") + name;
+  if (names.size() > shown_max) out += " and " + std::to_string(names.size() - shown_max) + " more";
+  return out.empty() ? out
+                     : out + ": their disks stay on this host, and `disk recover` brings them back";
+}
+
+void print_report(const surviving_state& r, const std::vector<probe_result>& others,
+                  const std::string& dir) {
   text_fields head;
   head.add("cluster", hex_digits(r.owner.cluster.value()));
   head.add("node", to_string(r.owner.node));
@@ -167,9 +192,13 @@ void print_report(const surviving_state& r, const std::vector<probe_result>& oth
            to_string(r.last) + " of term " + to_string(r.last_term) + ", " + age_text(r.last_ms));
   head.add("in doubt", uncommitted_entries_text(r));
   head.add("damage", r.damage);
+  if (r.dropped != 0)
+    head.add("lost", std::to_string(r.dropped) +
+                         " entries from the damage on: all changes since the newest entry above");
   head.add("lost",
            "any writes that the other members acknowledged and this node never received; this node "
            "cannot tell whether there are any");
+  head.add("missing VMs", missing_vms_text(r, dir));
   head.add("keys", std::to_string(r.machine.size().keys));
   std::fputs(head.str().c_str(), stdout);
   text_table table({">ID", "ADDRESS", "ANSWERS"});
@@ -300,11 +329,11 @@ int recover_cluster(const recover_flags& flags) {
   auto found = examine_directory(fs, dir);
   if (!found) return failed(dir, found.error());
   if (found->corrupt && !found->corrupt->repairable)
-    return report_error(ctl_exit::failed,
-                        dir + "/" + found->corrupt->file + ": " + found->corrupt->what,
-                        "the log cannot be read without it. Run `blixard restore` with a backup, "
-                        "or with the newest file in " +
-                            dir + "/snap");
+    return report_error(
+        ctl_exit::failed, dir + "/" + found->corrupt->file + ": " + found->corrupt->what,
+        "the log cannot be read without it. Run `blixard restore` on this directory, with a backup "
+        "or with the newest file in " +
+            dir + "/snap");
   auto left = consensus::replay(std::move(*found));
   if (!left) return report_error(ctl_exit::failed, dir + ": " + left.error());
   const auto owner = left->owner;
@@ -318,12 +347,15 @@ int recover_cluster(const recover_flags& flags) {
   if (const auto why = why_unrecoverable(*left); !why.empty())
     return report_error(ctl_exit::failed, dir + ": " + why);
   const auto others = probe_members(*left, *tls);
-  print_report(*left, others);
+  print_report(*left, others, dir);
   print_outcomes(consensus::outcomes_of_vms(std::move(*left)));
   if (const int code = refuse_if_any_responds(others); code != 0) return code;
   if (flags.dry_run) return 0;
   std::fflush(stdout);
   if (const int code = confirm_recovery(flags, owner.cluster); code != 0) return code;
+  const auto kept = copy_cluster_files(dir);
+  if (!kept) return report_error(ctl_exit::failed, kept.error().message, "nothing was changed");
+  std::printf("\nThe original files are kept in %s.\n", kept->c_str());
   revoke_lease(dir);
   const auto now = consensus::recover(fs, dir, owner,
                                       {.random = random_bits(),

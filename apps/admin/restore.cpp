@@ -1,4 +1,5 @@
-// `blixard restore` creates a single-node cluster from a backup, in an empty data directory.
+// `blixard restore` creates a single-node cluster from a backup. A former node's log is set aside,
+// and its disks stay.
 //
 // A backup has the same format as the files in `snap` (runtime/consensus/storage/README.md), so
 // those can be restored too. It can also be fetched from a policy's backup target
@@ -13,7 +14,10 @@
 #include "apps/admin/restore_source.hpp"
 #include "apps/admin/setup.hpp"
 #include "apps/cli/commands.hpp"
+#include "apps/node/cluster_files.hpp"
+#include "messages/generation.hpp"
 #include "runtime/base/config/flags.hpp"
+#include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -36,8 +40,8 @@ constexpr const char* restore_usage =
     "  --secrets FILE             file with its passphrase and keys (-: standard input)\n"
     "  --cluster ID               the cluster to restore, if the target holds several\n"
     "  --taken TIME               time of the backup, in UTC, such as 2026-12-26 [newest]\n"
-    "  --data-dir D               must be empty, except for disks and vms of a former node N\n"
-    "  --id N                     id of the node that will run there [1]\n"
+    "  --data-dir D               the data directory; its log is set aside, and its disks stay\n"
+    "  --id N                     id of the node that will run there [its former id, or 1]\n"
     "  --others-are-off           all hosts of the backup's cluster are off, so VMs can start\n"
     "                             immediately\n";
 
@@ -45,7 +49,7 @@ struct restore_flags {
   std::string file;  // empty if the backup comes from `source`
   restore_source source;
   std::string data_dir;
-  std::uint64_t id = 1;
+  std::uint64_t id = 0;
   bool others_are_off = false;
   bool help = false;
 };
@@ -62,7 +66,7 @@ std::string problem_with_source(const strings& words, const restore_source& from
 
 int parse_restore_flags(const strings& args, restore_flags& flags) {
   flag_parser parser;
-  std::string id = "1";
+  std::string id;
   parser.option("--data-dir", flags.data_dir);
   parser.option("--id", id);
   parser.option("--from", flags.source.url);
@@ -77,6 +81,11 @@ int parse_restore_flags(const strings& args, restore_flags& flags) {
   const auto& words = *rest;
   for (const auto& word : words)
     if (word.starts_with("-")) return unknown_flag(word, parser.names(), "blixard restore --help");
+  flags.data_dir = expand_home(flags.data_dir, home_directory());
+  storage::posix_file_system fs;
+  auto former = storage::stored_owner(fs, flags.data_dir);
+  if (!former) former = storage::stored_owner(fs, flags.data_dir + half_moved_name);
+  if (id.empty()) id = former ? to_string(former->node) : "1";
   const auto number = parse_unsigned(id, UINT64_MAX);
   if (!number)
     return report_error(ctl_exit::usage, "--id: " + number.error().message,
@@ -87,22 +96,41 @@ int parse_restore_flags(const strings& args, restore_flags& flags) {
   if (problem.empty() && flags.id == 0) problem = "--id: a node's id cannot be 0";
   if (!problem.empty()) return report_error(ctl_exit::usage, problem, "see blixard restore --help");
   if (!words.empty()) flags.file = expand_home(words[0], home_directory());
-  flags.data_dir = expand_home(flags.data_dir, home_directory());
   return 0;
 }
 
-/// Returns the name of an entry that must not be in a new node's directory, or an empty string if
-/// there is none or the directory does not exist.
+/// Returns the name of an entry that shows that the directory is not a node's, or an empty string.
 std::string unexpected_entry(const std::string& dir) {
-  constexpr std::array<std::string_view, 3> harmless{"disks", "vms", "lost+found"};
-  std::error_code failed;
-  for (const auto& entry : std::filesystem::directory_iterator{dir, failed})
-    if (std::ranges::find(harmless, entry.path().filename().string()) == harmless.end())
-      return entry.path().filename().string();
-  return {};
+  auto names = names_in(dir);
+  std::erase(names, "lost+found");
+  const auto is_of_node = [](const std::string& name) {
+    return name == "disks" || name == "vms" || name == "LOCK" || name.starts_with("former");
+  };
+  return names.empty() || std::ranges::any_of(names, is_of_node) || has_cluster_files(dir)
+             ? ""
+             : names.front();
 }
 
-/// Cleans up after a failed restore, because the next attempt needs an empty directory.
+/// Only files that are damaged, or of the backup's cluster or a related one, are set aside.
+int make_room(const std::string& dir, cluster_id restored) {
+  if (!has_cluster_files(dir)) return 0;
+  storage::posix_file_system fs;
+  const auto owner = storage::stored_owner(fs, dir);
+  if (!owner && !are_cluster_files_damaged(dir))
+    return report_error(ctl_exit::failed, owner.error().message);
+  if (owner && !may_be_same_cluster(owner->cluster, restored) &&
+      !are_related_clusters(owner->cluster, restored) && !is_empty_cluster(dir, owner->node))
+    return report_error(ctl_exit::failed,
+                        dir + " holds the data of cluster " + hex_digits(owner->cluster.value()) +
+                            ", but the backup is of cluster " + hex_digits(restored.value()),
+                        "choose another directory with --data-dir");
+  const auto moved = set_cluster_files_aside(dir, with_keys::yes);
+  if (!moved) return report_error(ctl_exit::failed, moved.error().message, moved.error().hint);
+  std::printf("Moved the former log to %s.\n", moved->c_str());
+  return 0;
+}
+
+/// Cleans up after a failed restore. The former files have been set aside before.
 void remove_restored_files(const std::string& dir) {
   std::error_code ignored;
   for (const char* made : {"node.json", "meta", "snap", "wal", "tls", "LOCK"})
@@ -135,6 +163,7 @@ int create_cluster(const restore_flags& flags, storage::file_system& fs, consens
   const auto& dir = flags.data_dir;
   if (const auto owned = become_owner_of(dir); !owned) return report_error(owned.error());
   const auto former = from.cluster;
+  if (const int code = make_room(dir, former); code != 0) return code;
   const auto size = from.machine.size();
   const bool signs = had_own_authority(from.machine);
   const auto id = restore(fs, flags, std::move(from));
@@ -148,7 +177,8 @@ int create_cluster(const restore_flags& flags, storage::file_system& fs, consens
       "Restored %zu keys and %zu VMs of cluster %s into %s as cluster %s. Start it:\n"
       "  blixard node --id %llu --data-dir %s\n"
       "The cluster that the backup was taken from must not run any more. %s\n"
-      "VMs with a disk wait for the node that has it.\n",
+      "A VM with a disk waits until the nodes have reported their replicas. `disk recover` lists\n"
+      "the VMs that are newer than the backup.\n",
       size.keys, size.vms, hex_digits(former.value()).c_str(), dir.c_str(),
       hex_digits(id->value()).c_str(), static_cast<unsigned long long>(flags.id), dir.c_str(),
       vm_start_notice(flags.others_are_off).c_str());
@@ -181,7 +211,7 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
 int restore_cluster(const restore_flags& flags) {
   if (const auto name = unexpected_entry(flags.data_dir); !name.empty())
     return report_error(ctl_exit::failed, flags.data_dir + " is not empty: it contains " + name,
-                        "a backup is restored into an empty directory");
+                        "choose a node's data directory, or a new one");
   storage::posix_file_system fs;
   if (!flags.source.url.empty()) return run_from_target(flags, fs);
   auto from = consensus::read_backup(fs, flags.file);

@@ -242,7 +242,9 @@ or_error<std::optional<storage::identity>> host_setup::data_owner() const {
   const auto owner = storage::stored_owner(files, data_dir);
   if (owner) return std::optional{*owner};
   if (owner.error().code == storage::storage_errc::not_found) return std::nullopt;
-  return tl::unexpected(make_error(errc::invalid_state, owner.error().message));
+  return tl::unexpected(make_error(
+      errc::invalid_state, owner.error().message,
+      "`blixard join` and `blixard restore` set damaged files aside, and keep the disks"));
 }
 
 bool host_setup::has_tls() const { return has_own_tls(data_dir, system_sources()); }

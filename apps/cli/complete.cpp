@@ -25,7 +25,7 @@ strings fetch_live_names(const cli::completion& wanted) {
 }
 
 strings flags_of_node() {
-  strings out{"--config", "--check", "--help"};
+  strings out{"--config", "--check", "--rejoin", "--help"};
   for (const auto& s : setting_table()) out.push_back("--" + std::string(s.name));
   return out;
 }

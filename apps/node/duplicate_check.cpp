@@ -71,7 +71,7 @@ start_result<void> already_running_error(const node_config& config, const endpoi
       static_cast<int>(exit_code::foreign_data),
       fmt::format(
           "node {} is already running at {}: {} holds a copy of its data. To replace that node, "
-          "stop it first. To add a new node, use another --id and an empty data directory",
+          "stop it first. To add a new node, use another --id and another --data-dir",
           config.id.value(), to_string(place), config.data_dir)});
 }
 

@@ -224,6 +224,8 @@ start_result<void> node::load_certificates() {
 }
 
 start_result<void> node::open() {
+  if (auto ok = config_.rejoin ? prepare_to_rejoin(config_, tls_) : start_result<void>{}; !ok)
+    return ok;
   auto disk = open_disk(config_);
   if (!disk) return tl::unexpected(disk.error());
   disk_ = std::move(*disk);
@@ -430,6 +432,7 @@ void node::spawn() {
       sys, *raft_host_, links_, info_, loop_.get(),
       actors::raft_options{.tick_ns = config_.tick_ms * ms_ns,
                            .snapshot_entries = config_.snapshot_entries,
+                           .snapshot_age_ns = age_of_newest_snapshot_ns(config_.data_dir),
                            .snapshot_rate = config_.snapshot_rate,
                            .incoming = std::exchange(disk_.incoming, std::nullopt),
                            .advertise = advertise_,

@@ -6,11 +6,13 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
 #include <thread>
 
 #include "actors/frames.hpp"
+#include "apps/node/cluster_files.hpp"
 #include "apps/node/node_check.hpp"
 #include "messages/generation.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -30,7 +32,15 @@ tl::unexpected<start_error> fail(exit_code code, std::string message) {
   return tl::unexpected(start_error{static_cast<int>(code), std::move(message)});
 }
 
+tl::unexpected<start_error> fail_beyond_repair(const std::string& what) {
+  return fail(exit_code::corruption,
+              what + ". If the cluster has other nodes, " + rejoin_advice +
+                  ". If not, `blixard restore` a backup or the newest file in snap into this data "
+                  "directory, which keeps the disks too");
+}
+
 tl::unexpected<start_error> fail(const storage::storage_error& e) {
+  if (e.code == storage::storage_errc::corrupt) return fail_beyond_repair(e.message);
   return tl::unexpected(start_error{storage::exit_code(e.code), e.message});
 }
 
@@ -75,16 +85,13 @@ start_result<void> accept_damage(const node_config& config, storage::store::open
   const auto& found = opened.found;
   const auto what = fmt::format("{} is damaged at offset {}: {}", found.corrupt->file,
                                 found.corrupt->offset, found.corrupt->what);
-  if (!found.corrupt->repairable)
-    return fail(exit_code::corruption,
-                what +
-                    ". Remove this node from the cluster and let it join again with an empty "
-                    "data directory");
+  if (!found.corrupt->repairable) return fail_beyond_repair(what);
   if (found.owner.cluster.value() == 0 || !has_other_members(config, found))
     return fail(exit_code::corruption,
                 what +
                     ". No other member is known that could repair it: restore the file from a "
-                    "copy of the disk");
+                    "copy of the disk, or run `blixard recover --dry-run --data-dir " +
+                    config.data_dir + "` to see what continuing without it would lose");
   spdlog::error("{}. Until the other members have repaired it, this node does not vote", what);
   if (auto r = opened.disk->accept_damage(); !r) return fail(r.error());
   return {};
@@ -111,7 +118,7 @@ start_result<bool> is_witness(const node_config& config, const storage::recovery
   if (!config.witness || !has_data) return config.witness;
   return fail(exit_code::configuration,
               "this node is a member with data: it cannot become a witness. Omit --witness, or "
-              "remove the node and join with another id and an empty data directory");
+              "remove the node and join with another --id and another --data-dir");
 }
 
 // Warns because the original may have kept running after the copy was made.
@@ -212,6 +219,9 @@ admission_ticket ticket_from(const pb::Answer& a, bool was_member) {
 
 start_result<node_disk> open_disk(const node_config& config) {
   if (auto ok = check_data_is_local(config); !ok) return tl::unexpected(ok.error());
+  if (are_cluster_files_half_moved(config.data_dir))
+    return fail(exit_code::corruption,
+                "a `blixard join`, `blixard restore` or --rejoin was interrupted: run it again");
   auto files = std::make_unique<storage::posix_file_system>();
   auto opened = storage::store::open(*files, config.data_dir,
                                      {.owner = {config.id, cluster_id{}},
@@ -238,10 +248,9 @@ start_result<node_disk> open_disk(const node_config& config) {
   disk.incoming = std::move(found.incoming);
   if (!found.snap.empty()) {
     auto loaded = consensus::load_state(found.snap.data);
-    if (!loaded)
-      return fail(loaded.error().code == errc::unsupported ? exit_code::format_too_new
-                                                           : exit_code::corruption,
-                  "snapshot: " + loaded.error().message);
+    if (!loaded && loaded.error().code == errc::unsupported)
+      return fail(exit_code::format_too_new, "snapshot: " + loaded.error().message);
+    if (!loaded) return fail_beyond_repair("snapshot: " + loaded.error().message);
     disk.machine = std::move(loaded->machine);
     const auto snapshot_cluster = loaded->context.cluster;
     // Detects a directory that was assembled from the files of two different clusters.
@@ -265,6 +274,17 @@ start_result<node_disk> open_disk(const node_config& config) {
     return fail(exit_code::configuration, no_cluster_message(config));
   }
   return disk;
+}
+
+std::uint64_t age_of_newest_snapshot_ns(const std::string& data_dir) {
+  using clock = std::filesystem::file_time_type::clock;
+  std::optional<clock::time_point> newest;
+  std::error_code unknown;
+  for (const auto& file : std::filesystem::directory_iterator{data_dir + "/snap", unknown})
+    if (file.path().extension() == ".snap")
+      newest = std::max(newest, {file.last_write_time(unknown)});
+  const auto now = clock::now();
+  return static_cast<std::uint64_t>((now - std::min(newest.value_or(now), now)) / 1ns);
 }
 
 std::vector<actors::member_address> load_peers(const std::string& data_dir) {
@@ -319,7 +339,33 @@ start_result<void> check_join(const node_config& config, const tls_ptr& tls,
                           config.data_dir, own_cluster.value(), remote_cluster,
                           are_related_clusters(own_cluster, cluster_id{remote_cluster})
                               ? related_clusters_advice
-                              : "give this node an empty data directory"));
+                              : "give this node another --data-dir"));
+}
+
+start_result<void> prepare_to_rejoin(const node_config& config, const tls_ptr& tls) {
+  if (config.join.empty())
+    return fail(exit_code::usage, "--rejoin needs --join HOST:PORT of a member");
+  if (!has_cluster_files(config.data_dir)) return {};
+  pb::Query status;
+  status.mutable_cluster_status();
+  const auto got = query_members({config.join, tls}, frame_kind::query, to_slice(status));
+  if (!got.answer)
+    return fail(exit_code::configuration,
+                "--rejoin needs a cluster with a majority, so nothing was changed: " + got.why);
+  storage::posix_file_system files;
+  const auto owner = storage::owner_for(files, config.data_dir, config.id);
+  if (!owner && owner.error().code != storage::storage_errc::corrupt) return fail(owner.error());
+  const cluster_id theirs{got.answer->status().cluster_id()};
+  if (const auto own = owner && *owner ? (*owner)->cluster : cluster_id{};
+      !may_be_same_cluster(own, theirs) && !are_related_clusters(own, theirs))
+    return check_join(config, tls, own);
+  const auto moved = set_cluster_files_aside(config.data_dir, with_keys::no);
+  if (!moved)
+    return fail(
+        moved.error().code == errc::conflict ? exit_code::data_dir_locked : exit_code::write_failed,
+        moved.error().message);
+  spdlog::info("moved this node's former log to {}", *moved);
+  return {};
 }
 
 start_result<void> check_witness(const node_config& config) {

@@ -56,6 +56,9 @@ struct node_disk {
 /// are lost, this fails with exit code 10 and leaves the directory unchanged.
 [[nodiscard]] start_result<node_disk> open_disk(const node_config& config);
 
+/// Returns 0 if there is none.
+[[nodiscard]] std::uint64_t age_of_newest_snapshot_ns(const std::string& data_dir);
+
 /// Returns the members' last known addresses from `peers.json`, which lets a restarted node find
 /// its peers. Returns an empty list if the file is missing or damaged.
 [[nodiscard]] std::vector<actors::member_address> load_peers(const std::string& data_dir);
@@ -102,6 +105,10 @@ struct admission_ticket {
 /// 6 if the node at that address belongs to a different cluster. No response is not an error.
 [[nodiscard]] start_result<void> check_join(const node_config& config, const tls_ptr& tls,
                                             cluster_id own_cluster);
+
+/// For --rejoin: sets the cluster files aside, if the members in `config.join` have a majority
+/// without this node and are of its cluster, or of one that was recovered from it.
+[[nodiscard]] start_result<void> prepare_to_rejoin(const node_config& config, const tls_ptr& tls);
 
 /// Fails with exit code 3 if --witness is given for a member that has data. Takes no lock and
 /// changes nothing.

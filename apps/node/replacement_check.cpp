@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "actors/frames.hpp"
+#include "messages/generation.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/net/io/loop.hpp"
 
@@ -155,11 +156,7 @@ std::string replacement_check::query_members() {
              " has started with another data directory while this process was offline: this "
              "process "
              "is no longer a member. " +
-             (info_.witness
-                  ? "Remove its data directory"
-                  : "The disks of its VMs are still in the subdirectories disks and vms of its "
-                    "data directory. To keep using them, stop the other process, delete everything "
-                    "except these two subdirectories, and start this node with --join");
+             "To use this data directory again, stop the other process, and " + rejoin_advice;
     if (shows_other_address(*answer, info_.self, disk_, address_)) update_address(*where, question);
   }
   return {};

@@ -49,7 +49,7 @@ tl::unexpected<config_error> unknown_flag(const std::string& argument) {
   if (!argument.starts_with("-"))
     return config_failure(exit_code::usage, "unexpected argument \"" + argument + "\"",
                           "see blixard node --help");
-  std::vector<std::string> names{"--config", "--check", "--help"};
+  std::vector<std::string> names{"--config", "--check", "--rejoin", "--help"};
   for (const auto& s : setting_table()) names.push_back("--" + std::string(s.name));
   const auto flag = argument.substr(0, argument.find('='));
   auto hint = did_you_mean(flag, names);
@@ -397,6 +397,7 @@ std::string node_usage() {
   };
   row("--config FILE", "read settings from a TOML file (BLIXARD_CONFIG)");
   row("--check", "validate the settings without starting the node");
+  row("--rejoin", "with --join, once: set the node's log aside, and keep its disks");
   for (const auto& s : setting_table()) {
     if (const auto heading = heading_before(s); !heading.empty())
       out += "\n" + std::string(heading) + "\n";

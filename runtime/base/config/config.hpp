@@ -103,6 +103,7 @@ struct node_config {
   bool adaptive_window = true;             // adapt the amount of unacknowledged data per follower
   bool lease_reads = false;                // as leader, answer reads from the lease
   std::uint32_t clock_drift_percent = 10;  // maximum drift between two nodes, for lease_reads
+  bool rejoin = false;                     // not a setting, because it applies to one start
   std::uint64_t snapshot_entries = limits::snapshot_entries;  // entries between snapshots
   std::uint64_t snapshot_rate = 64 * limits::MiB;  // bytes per second to all peers; 0 for no limit
   std::uint64_t segment_bytes = limits::segment_bytes;

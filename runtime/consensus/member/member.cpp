@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "messages/generation.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -454,10 +455,10 @@ void member::exit_if_beyond_repair() {
   if (ctx_.core.has_diverged())
     return ctx_.env.end(
         static_cast<int>(exit_code::foreign_data),
-        "the cluster was restored from older copies, and this node has writes that are newer than "
-        "those copies, so it cannot follow the leader. Keep a copy of its data directory if you "
-        "still need those writes. Then delete everything in it except disks and vms, and start the "
-        "node with --join HOST:PORT of a member");
+        std::string{"the cluster was restored from older copies, and this node has writes that are "
+                    "newer than "
+                    "those copies, so it cannot follow the leader. To give up those writes, "} +
+            rejoin_advice);
   if (!ctx_.core.beyond_repair()) {
     beyond_repair_ns_ = 0;
     return;

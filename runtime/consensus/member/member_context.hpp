@@ -42,6 +42,10 @@ struct options {
 
   /// Take a snapshot after this many applied entries; 0 disables this trigger.
   std::uint64_t snapshot_entries = 0;
+  /// Also when the newest one is this old and anything has changed, because it is the way back
+  /// from a damaged log. 0 disables this trigger.
+  std::uint64_t snapshot_every_ticks = 0;
+  std::uint64_t snapshot_age_ticks = 0;  // of the newest one at the start
   std::uint64_t snapshot_log_bytes = limits::snapshot_log_bytes;
   std::uint64_t snapshot_rate = 0;           // bytes per second to all peers; 0 means unlimited
   std::uint32_t snapshot_retry_ticks = 100;  // delay after a snapshot could not be stored

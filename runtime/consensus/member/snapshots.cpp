@@ -67,6 +67,7 @@ void snapshots::stored(snapshot s) {
     return;
   }
   ctx_.note(member_event::snapshot_taken);
+  taken_at_ = ctx_.ticks;
   const auto index = s.index;
   const auto written = callers.empty() ? std::string{} : ctx_.env.describe(s);
   bytes_ = s.data.size();
@@ -111,7 +112,9 @@ void snapshots::shorten_log() {
   const auto s = ctx_.status();
   const auto shorter =
       raft::shorten(s, marks_, {ctx_.core.id(), ctx_.applied, sendable_, bytes_}, ctx_.opts.log);
-  needed_ = shorter.snapshot_needed && ctx_.ticks >= not_before_;
+  const auto every = ctx_.opts.snapshot_every_ticks;
+  const auto age = taken_at_ ? ctx_.ticks - *taken_at_ : ctx_.ticks + ctx_.opts.snapshot_age_ticks;
+  needed_ = (shorter.snapshot_needed || (every != 0 && age >= every)) && ctx_.ticks >= not_before_;
   if (needed_) maybe_take();
   if (shorter.first > s.first && ctx_.core.compact(shorter.first)) marks_.compacted(shorter.first);
 }

@@ -49,6 +49,7 @@ class snapshots {
   log_index newest_;    // applied index at the last snapshot attempt
   log_index sendable_;  // index of the core's newest snapshot
   std::uint64_t bytes_ = 0;
+  std::optional<std::uint64_t> taken_at_;  // the tick of this process's last snapshot
   bool taking_ = false;
   bool needed_ = false;           // a lagging member or the disk needs a snapshot
   std::uint64_t not_before_ = 0;  // earliest tick for a retry after a failure

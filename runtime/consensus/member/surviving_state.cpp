@@ -111,15 +111,17 @@ class recovery_dry_run {
 }  // namespace
 
 tl::expected<surviving_state, std::string> replay(storage::recovery found) {
-  surviving_state out{.owner = found.owner,
-                      .snapshot_of = {},
-                      .machine = {},
-                      .conf = found.snap.conf,
-                      .last = found.last_index,
-                      .last_term = found.last_term,
-                      .commit = found.hard.commit,
-                      .last_ms = newest_time(found.entries),
-                      .damage = damage_in(found)};
+  surviving_state out{
+      .owner = found.owner,
+      .snapshot_of = {},
+      .machine = {},
+      .conf = found.snap.conf,
+      .last = found.last_index,
+      .last_term = found.last_term,
+      .commit = found.hard.commit,
+      .last_ms = newest_time(found.entries),
+      .damage = damage_in(found),
+      .dropped = found.corrupt ? found.highest_known.value() - found.last_index.value() : 0};
   if (!found.snap.empty()) {
     auto loaded = load_state(std::exchange(found.snap.data, {}));
     if (!loaded) return tl::unexpected("snapshot: " + loaded.error().message);

@@ -19,9 +19,10 @@ struct surviving_state {
   conf_state conf;          // also with the whole log applied
   log_index last;           // last index of this node's log
   blixard::term last_term;
-  log_index commit;          // later entries may or may not be committed
-  std::int64_t last_ms = 0;  // Unix time of the newest command in ms; 0 if unknown
-  std::string damage;        // why entries may be missing; empty if the log is intact
+  log_index commit;           // later entries may or may not be committed
+  std::int64_t last_ms = 0;   // Unix time of the newest command in ms; 0 if unknown
+  std::string damage;         // why entries may be missing; empty if the log is intact
+  std::uint64_t dropped = 0;  // the entries after the damage, as far as they can be counted
 };
 
 /// Applies the snapshot and log that were found on disk. On failure, returns the reason why this

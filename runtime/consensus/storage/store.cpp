@@ -132,6 +132,9 @@ result<scan_result> scan_directory(file_system& fs, const scan_target& at, snaps
   f.found.owner = at.owner;
   f.found.fresh = at.fresh;
   f.found.repair_to = f.meta.state.repair_to;
+  f.found.highest_known =
+      std::max({f.meta.state.repair_to, f.meta.state.hard.commit, f.meta.state.last_index,
+                f.walk.highest_seen, f.found.last_index});
   detect_restored_copy(f);
   return f;
 }

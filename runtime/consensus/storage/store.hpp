@@ -78,6 +78,7 @@ struct recovery {
   /// True at the first start of a copied (and possibly outdated) directory. From then on, repair_to
   /// and hard.floor record that acknowledged entries and votes may be missing.
   bool copied = false;
+  log_index highest_known;  // the highest index of which any file has a trace, also beyond damage
   std::vector<std::string> warnings;  // damage that redundancy repaired; to be logged
   /// A partially received snapshot that is newer than `snap`. Not set by examine().
   std::optional<incoming_snapshot> incoming;

@@ -197,7 +197,8 @@ class Backup(Case):
         self.assertIn("No such file", self.restore(self.directory / "none", "nothing")[1])
         code, _, err = run("restore", str(file), "--data-dir", str(node.data))
         self.assertEqual(code, 1)
-        self.assertIn("is not empty: it contains", err)
+        self.assertIn("stop the node first", err)
+        self.assertIn("is not empty: it contains", run("restore", str(file), "--data-dir", str(file.parent))[2])
         for words, message in (
             ((), "there is no file to restore"),
             ((str(file),), "--data-dir is missing"),
