@@ -151,6 +151,7 @@ void world::step() {
   if (!h.up && step_ > h.down_since + lease && chance_.one_in(40)) remove_host(h);
   if (chance_.one_in(30) && h.up) h.backup = h.now;
   if (chance_.one_in(60) && h.up) lose_file(h);
+  if (chance_.one_in(100) && is_own_disk_ && level_ == limits::level) change_replica_count();
   if (chance_.one_in(15)) use();
   run_nodes();
   deliver_late_command();
@@ -343,6 +344,16 @@ void world::lose_file(host& h) {
     return;
   note("host " + std::to_string(h.id) + " loses its file");
   revert_file(h);
+}
+
+void world::change_replica_count() {
+  pb::Command c;
+  auto& set = *c.mutable_vm_set();
+  set.set_name("db");
+  set.add_fields(pb::VmSpec::kCopiesFieldNumber);
+  set.mutable_spec()->set_copies(static_cast<std::uint32_t>(chance_.between(1, 3)));
+  note("the VM asks for " + std::to_string(set.spec().copies()) + " replicas");
+  f_.run(c);
 }
 
 /// Removes at most one host from the cluster, and only if another has the data.

@@ -115,6 +115,7 @@ class world {
   void come_back(host& h);
   void revert_file(host& h);
   void lose_file(host& h);
+  void change_replica_count();
   void remove_host(host& h);
 
   // vm.cpp: a VM uses the disk

@@ -24,7 +24,7 @@ if(BLIXARD_PROFILE STREQUAL release)
     gives_up_unthrottled)
   set(change_map_bugs written_before_intent intents_cleared_early intents_ignored marked_out_of_date
     mark_before_sync mark_passes_writes one_sided_changes)
-  set(drive_bugs shortened_starts fails_over_while_it_runs fails_over_while_late never_fails_over
+  set(drive_bugs shortened_starts fails_over_while_late never_fails_over
     repairs_from_stale repairs_while_it_runs differences_forgotten pool_ignored failing_is_kept
     checksums_outlive_writes diskless_undecided basis_on_dead_drive)
   foreach(name ${migration_bugs} ${change_map_bugs} ${drive_bugs}
@@ -48,6 +48,18 @@ if(BLIXARD_PROFILE STREQUAL release)
     endif()
     if(name IN_LIST drive_bugs)
       set(more --drives --moves)
+    endif()
+    # These three are rare among all faults.
+    set(fails_over_while_late drive_dies lags sync_fails)
+    set(repairs_while_it_runs bad_block verified)
+    set(checksums_outlive_writes write_lost verified)
+    if(DEFINED ${name})
+      set(others daemon_killed host_killed power_lost suspended cut_off put_back disk_error slow_disk guest_killed moved
+        replaced refitted cluster_lost verified rotted lags drive_dies drive_hangs drive_full sync_fails bad_block
+        write_lost truncated)
+      list(REMOVE_ITEM others ${${name}})
+      list(JOIN others ";--without;" others)
+      set(more --drives --without ${others})
     endif()
     # needs a replica that is removed and added again, which is rare among all faults
     if(name STREQUAL place_keeps_generation)

@@ -46,7 +46,7 @@ void world::strike_drive(fault what, host& where, us lasts) {
   if (what == fault::truncated) {
     where.kill_all();
     after(lasts, [this, &where] {
-      if (where.daemon == 0 && has_other_proven_replica(where)) where.shorten_file();
+      if (where.daemon == 0 && !where.vm && has_other_proven_replica(where)) where.shorten_file();
       restart_host(where, false);
     });
   }
