@@ -31,6 +31,28 @@ std::string nodes_text(const text_context& v, const reason& why, int count) {
   return out;
 }
 
+std::string damage_sentence(const text_context& v, const reason& why) {
+  const auto first = number_of(why, 0);
+  switch (why.code()) {
+    case reason::FILE_DAMAGED:
+      return "its file on " + v.node(first) +
+             " is damaged, and is replaced if another node has an intact one";
+    case reason::MADE_FROM_DAMAGE:
+      return "its disk was made from an image or snapshot whose file on " + v.node(first) +
+             " has turned out to be damaged: create the VM again";
+    case reason::DRIVE_FAILED:
+      return "its drive on " + v.node(first) + " has failed: " + why.said();
+    case reason::REPLICA_DAMAGED:
+      return "the replica on " + v.node(first) + " is damaged in " +
+             blocks_text(number_of(why, 1)) + "; a verification with --repair repairs it";
+    case reason::REPLICA_REPAIRED:
+      return "the replica on " + v.node(first) + " was damaged in " +
+             blocks_text(number_of(why, 1)) + ", and has been repaired; check its drive";
+    default:
+      return {};
+  }
+}
+
 }  // namespace
 
 std::string survey_sentence(const text_context& v, const reason& why) {
@@ -88,20 +110,6 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
     case reason::MAP_DISCARDED:
       return "the replica on " + v.node(first) +
              " is compared in full, because a change map was discarded: " + why.said();
-    case reason::FILE_DAMAGED:
-      return "its file on " + v.node(first) +
-             " is damaged, and is replaced if another node has an intact one";
-    case reason::MADE_FROM_DAMAGE:
-      return "its disk was made from an image or snapshot whose file on " + v.node(first) +
-             " has turned out to be damaged: create the VM again";
-    case reason::DRIVE_FAILED:
-      return "its drive on " + v.node(first) + " has failed: " + why.said();
-    case reason::REPLICA_DAMAGED:
-      return "the replica on " + v.node(first) + " is damaged in " +
-             blocks_text(number_of(why, 1)) + "; a verification with --repair repairs it";
-    case reason::REPLICA_REPAIRED:
-      return "the replica on " + v.node(first) + " was damaged in " +
-             blocks_text(number_of(why, 1)) + ", and has been repaired; check its drive";
     case reason::TOLD_TO_VERIFY:
       return "told to verify its replicas" +
              (first == 0 ? "" : " and repair them from " + v.node(first));
@@ -140,7 +148,7 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
       return "deleted from the trash: " +
              (first == 0 ? "the trash was full" : v.node(first) + " needed the disk space");
     default:
-      return {};
+      return damage_sentence(v, why);
   }
 }
 

@@ -11,6 +11,7 @@
 #include "runtime/disks/files/disk_view.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::disks {
 namespace {

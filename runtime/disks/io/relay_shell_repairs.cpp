@@ -217,7 +217,7 @@ void relay_shell::on_range_result(job& j, local_result& r) {
 }
 
 void relay_shell::end_range_job(const job& ended, bool is_done) {
-  const auto j = ended;
+  const auto j = ended;  // NOLINT(performance-unnecessary-copy-initialization): it is erased next
   std::erase_if(jobs_, [&j](const job& one) { return one.number == j.number; });
   may_have_updates_ = true;
   if (j.what == action::kind::look_up)

@@ -10,6 +10,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
 namespace blixard::cli {
@@ -183,6 +184,7 @@ void found_files::mark_as_known(const disk_row& disk) {
 /// Files of a VM that its newest description does not list are disks of their own.
 std::vector<found_row> found_files::rows() const {
   std::vector<const file*> newest_first;
+  newest_first.reserve(by_id_.size());
   for (const auto& [id, one] : by_id_) newest_first.push_back(&one);
   std::ranges::stable_sort(newest_first, std::greater{},
                            [](const file* one) { return one->newest.described_ms(); });
@@ -218,6 +220,7 @@ std::string found_text(const std::vector<found_row>& rows, const node_names& nam
   text_table table({"ID", "FOUND", "TENANT", "NETWORKS", ">SIZE", "NODES"});
   for (const auto& row : rows) {
     std::vector<std::string> nodes;
+    nodes.reserve(row.nodes.size());
     for (const auto node : row.nodes) nodes.push_back(names.of(node));
     table.add({row.ids.front(),
                (row.is_vm ? "VM " : "disk ") + row.name +
