@@ -8,11 +8,11 @@ function replicaBadge({ node, state, percent, since_ms, seconds_left, move, prob
   const text = detail => `${nodeName(node)}: ${detail}`;
   if (move?.problem) return badge('warn', 'warning', text(`cannot leave pool ${move.from}: ${move.problem}`));
   if (move) return badge('busy', 'spinner', text(`leaving pool ${move.from}, ${move.percent} %`));
-  if (problem) return badge('warn', 'warning', text(problem));
+  if (problem && state !== 'out') return badge('warn', 'warning', text(problem));
   if (state === 'sync') return badge('good', 'check', nodeName(node));
   if (state === 'removed') return badge('warn', 'warning', text('node removed'));
   const since = since_ms ? ` since ${clock(since_ms)}` : '';
-  if (state !== 'resync') return badge('warn', 'warning', text(`out of date${since}`));
+  if (state !== 'resync') return badge('warn', 'warning', text(`out of date${since}${problem ? `: ${problem}` : ''}`));
   const left = seconds_left ? `, ${duration(1000 * seconds_left)} left` : '';
   return badge('busy', 'spinner', text(`resynchronising, ${percent} %${left}`));
 }
