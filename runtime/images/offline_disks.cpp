@@ -47,7 +47,7 @@ checked check_can_copy(const pb::Vm& vm, node_id here) {
   if (is_newest_replica_unknown(vm))
     return vm_error(errc::invalid_state, vm,
                     "has several disk replicas, and it is not known which is the newest",
-                    is_surveyed(vm) ? "`vm show` says what it waits for"
+                    is_surveyed(vm) ? "`vm show NAME` says what it waits for"
                                     : "start the VM to determine the newest replica");
   const auto is_elsewhere = [&](const pb::Disk& disk) {
     return disk.copies().empty() ? !disk.format().empty() : !is_in_sync_on(disk.copies(), here);
