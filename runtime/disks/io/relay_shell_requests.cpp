@@ -281,6 +281,7 @@ void relay_shell::on_file_result(std::uint32_t number, int code) {
   touch_change_map(o.part.disk);
   o.error = drive_error_.empty() ? code : 0;
   o.awaits_file = false;
+  if (!o.awaits_relay) o.awaits_relay = !relay_->may_acknowledge(number, now_ms_);
   advance(number);
 }
 

@@ -136,6 +136,20 @@ bool relay::may_lag(const peer& p, clock_ms now_ms) const noexcept {
   return acked_ms == 0 || now_ms < acked_ms + settings_.lag_ms * 3 / 4;
 }
 
+bool relay::may_acknowledge(std::uint32_t op, std::uint64_t now_ms) {
+  if (settings_.lag_ms == 0 || guest_ == guest::waits || guest_ == guest::gone) return true;
+  for (std::size_t slot = 0; slot < peers_max; ++slot) {
+    auto* const p = peers_[slot].get();
+    if (p == nullptr || p->status == replica_status::mode::out_of_date) continue;
+    if (p->status == replica_status::mode::mirroring) {
+      if (p->late.empty() || may_lag(*p, now_ms)) continue;
+      p->delayed.emplace_back(op, p->first_late + static_cast<std::uint32_t>(p->late.size()) - 1);
+    }
+    ops_[op].waits |= bit(slot);
+  }
+  return ops_[op].waits == 0;
+}
+
 void relay::arrived(node_id replica, std::uint32_t number, std::uint64_t now_ms) {
   auto* const p = find(replica);
   if (p == nullptr || !p->connected || number - p->first_late >= p->late.size()) return;
@@ -164,7 +178,7 @@ void relay::release_late(std::size_t slot, clock_ms now_ms) {
     const auto at = number - p.first_late;
     const bool is_present = at >= p.late.size() || p.late[at].arrived;
     if (!is_present && !may_lag(p, now_ms)) return;
-    if (!is_present) p.late[at].acked_ms = now_ms;
+    if (!is_present && p.late[at].acked_ms == 0) p.late[at].acked_ms = now_ms;
     p.delayed.pop_front();
     ops_[op].waits &= static_cast<std::uint8_t>(~bit(slot));
     answer_if_done(op);

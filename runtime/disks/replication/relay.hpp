@@ -186,6 +186,9 @@ class relay {
   void write(std::uint32_t op, range_run ranges, std::uint64_t now_ms);
   /// Also call this after a write that must be durable before it is acknowledged (FUA).
   void flush(std::uint32_t op, std::uint64_t now_ms);
+  /// Call this if the local file completes a request after its answer. Returns false if a replica
+  /// has fallen too far behind in the meantime; the request is then answered again.
+  [[nodiscard]] bool may_acknowledge(std::uint32_t op, std::uint64_t now_ms);
   /// Confirms pause_guest: no request is in flight, neither here nor to the local file.
   void paused(std::uint64_t now_ms);
   /// Reports that QEMU has exited and all its requests have been passed in. `clean` means that it

@@ -68,6 +68,8 @@ void relay::decide(const decision& d, std::uint64_t now_ms) {
   if (has_decision_ &&
       d.generation < (pending_decision_ ? *pending_decision_ : decision_).generation)
     return;
+  // Once the cluster has recorded the close, later decisions are for the next relay.
+  if (is_writer_ && quiescing_ && !decision_.open && drive_ == drive::works) return;
   pending_decision_.reset();
   if (!needs_stamp_first(d)) return apply(d, now_ms);
   pending_decision_ = d;
@@ -294,12 +296,14 @@ void relay::keepalive(node_id replica, std::uint64_t now_ms) {
 
 // --- time
 
-/// Returns the time at which the replica will exceed the allowed lag.
+/// Returns the time at which the replica will exceed the allowed lag. The guest is waiting by then,
+/// so a replica that keeps making progress gets more time: dropping it would only start a cycle of
+/// resynchronisations.
 std::uint64_t relay::late_until(const peer& p) const noexcept {
   const bool lacks = !p.late.empty() && p.late.front().acked_ms != 0;
-  return lacks && !injected(replication_bug::late_without_end)
-             ? p.late.front().acked_ms + settings_.lag_ms
-             : never;
+  if (!lacks || injected(replication_bug::late_without_end)) return never;
+  const auto due_ms = p.late.front().acked_ms + settings_.lag_ms;
+  return std::clamp(p.late_progress_ms + settings_.lag_ms / 4, due_ms, due_ms + stuck_ms);
 }
 
 /// Returns why the replica has timed out, or an empty string if it has not.

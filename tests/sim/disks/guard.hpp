@@ -65,6 +65,7 @@ class guard {
   void later(us delay, task what);
   void write(std::uint32_t op, replication::range_run ranges);
   void flush(std::uint32_t op);
+  bool may_acknowledge(std::uint32_t op) { return core_->may_acknowledge(op, now_ms()); }
   /// Calls `then` once the change map allows the local write.
   void when_announced(replication::range_run ranges, task then);
   /// Returns true if a local write or sync fails. `on_error` then runs once the relay knows.

@@ -154,6 +154,7 @@ void guest::reach_file(std::uint32_t op) {
   };
   if (!guard_.has_lost_drive() && guard_.fails(on_error)) return;
   r.here = true;
+  r.there = r.there && guard_.may_acknowledge(op);
   if (guard_.has_lost_drive()) return end_if_done(op);
   if (r.is_flush) host_.file.sync();
   for (auto i = r.first; i < r.first + r.count; ++i) host_.file.cached[i] = r.what;

@@ -65,6 +65,32 @@ TEST_F(lag, a_replica_that_exceeds_the_lag_limit_is_marked_out) {
   EXPECT_TRUE(r.proposes(change::out, remote_id));
 }
 
+TEST_F(lag, a_slow_replica_that_makes_progress_slows_the_guest_down_for_a_limited_time) {
+  const auto began = r.now();
+  for (std::uint32_t n = 0; n < 100; ++n) r->write(0, {n, 1}, r.now());
+  for (const auto number : sent()) {
+    r.advance(1'000);
+    if (r.mode_of(remote_id) != mode::mirroring) break;
+    r->arrived(remote_id, number, r.now());
+  }
+  EXPECT_EQ(r.now() - began, lag_ms + stuck_ms);
+}
+
+TEST_F(lag, a_write_that_a_slow_local_drive_completes_late_waits_for_the_replica) {
+  r->write(0, {1, 1}, r.now());
+  r->write(1, {2, 1}, r.now());
+  ASSERT_THAT(r.answers(), ElementsAre(0, 1));
+  const auto numbers = sent();
+  EXPECT_TRUE(r->may_acknowledge(0, r.now()));
+  for (int n = 0; n < 8; ++n) {
+    r.advance(1'000);
+    r->keepalive(remote_id, r.now());
+  }
+  EXPECT_FALSE(r->may_acknowledge(1, r.now()));
+  for (const auto number : numbers) r->arrived(remote_id, number, r.now());
+  EXPECT_THAT(r.answers(), ElementsAre(1));
+}
+
 TEST_F(lag, writes_in_flight_are_limited) {
   std::uint32_t done = 0;
   for (std::uint32_t n = 0; n < 2 * late_ranges_max; ++n) {

@@ -270,6 +270,18 @@ TEST(replica_close, closes_the_disks_once_the_guest_is_paused) {
   EXPECT_FALSE(r->wanted());
 }
 
+// A disk that was not closed cleanly makes all of the VM's disks count as open when it is attached.
+TEST(replica_close, stays_finished_when_the_disks_are_open_again) {
+  auto r = rig::running();
+  r->quiesce(r.now());
+  r->paused(r.now());
+  r.finish_jobs();
+  r.decide([](decision& d) { d.open = false; });
+  r.decide([](decision& d) { d.open = true; });
+  EXPECT_TRUE(r->is_finished());
+  EXPECT_FALSE(r->wanted());
+}
+
 // If a user pauses a VM whose guest the relay has already paused, QEMU flushes and handles no
 // further commands until the flush completes.
 TEST(replica_close, a_flush_is_acknowledged_immediately_while_the_guest_is_not_running) {
