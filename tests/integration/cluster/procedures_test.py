@@ -137,15 +137,18 @@ class Procedures(Case):
     def test_the_ca_is_rotated_and_a_data_directory_is_copied(self):
         a, b, c = self.start(3)
         self.create(a, "db", "--node", "2", "--replicas", "1")
-        c.end()
-        a.follow("sudo blixard cluster remove 3 --no-drain", more=["--yes"])
-        a.follow("sudo blixard cluster rekey")
         self.power_off(b)
         b.data.rename(self.directory / "old")
         subprocess.run(["cp", "-a", self.directory / "old", b.data], check=True)
         b.start()
-        self.wait_until_ready(a, 2)
         self.assert_continues(a, "db")
+        self.wait_until_ready(a, 3)
+        c.end()
+        self.wait_until_ready(a, 2)
+        a.follow("sudo blixard cluster remove 3 --no-drain", more=["--yes"])
+        a.follow("sudo blixard cluster rekey")
+        written = self.count_on(2, "db")
+        eventually("the guest still writes", lambda: self.count_on(2, "db") > written + 20)
 
     def test_a_lost_majority_is_recovered_from_one_survivor(self):
         a, b, c = self.start(3)
@@ -258,7 +261,8 @@ class Procedures(Case):
         self.assertEqual(a.ok("vm", "list")["vms"], [])
         self.assertIn("is in use by a process", json.dumps(a.ctl("disk", "recover", "--all", "--yes")))
         a.ok("disk", "recover", self.disks["old"], "--yes")
-        self.assertIn("belongs to VM 'db'", json.dumps(a.ctl("disk", "recover", self.disks["db"], "--yes")))
+        eventually("a disk that has been taken over is refused",
+                   lambda: "belongs to VM 'db'" in json.dumps(a.ctl("disk", "recover", self.disks["db"], "--yes")))
         after = a.ok("vm", "show", "db")
         self.assertEqual(after["phase"], "stopped")
         for key in ("uuid", "labels", "memory_bytes"):

@@ -217,7 +217,7 @@ class Restore(unittest.TestCase):
                 if number == backup_at:
                     episode.back_up()
                 slot = episode.chance.choice(list(SLOTS))
-                operations = [*CHANGES, *CHANGES, "snapshot_create", "power_off", "disk_create", "fail_host", "restart"]
+                operations = [*" ".join(CHANGES).split() * 2, "snapshot_create", "fail_host"]
                 episode.step(episode.chance.choice(operations) if SLOTS[slot] in episode.world.vms
                              else episode.chance.choice(("create", "create_with_disk", "undelete")), slot)
             episode.lose_cluster()

@@ -241,6 +241,7 @@ void world::check_bad_block_after_crash() {
   writer.vm->kill_guest();
   until([&] { return counts.starts > starts && is_healthy_and_in_sync(); }, 300 * second,
         "an unreadable block is rewritten");
+  repair_everything();  // a change map may have spared the comparison of that block
   guest_writes = true;
 }
 

@@ -204,6 +204,31 @@ std::vector<row> released() {
   return all;
 }
 
+std::vector<std::pair<reason, std::string>> survey_texts() {
+  return {
+      {make(reason::AWAITS_REPLICAS, {2, 3}),
+       "waits for node 2, node 3, which may have the newest replica of its disk; `vm start NAME "
+       "--accept-loss` does not wait"},
+      {make(reason::AWAITS_OTHER_NODES, {3}),
+       "waits up to a minute for node 3, which may have got a replica of its disk after this state "
+       "was saved"},
+      {make(reason::DISK_NOT_FOUND, {}, {"db"}),
+       "no node has a complete replica of disk 'db': add the host that has it, or detach it; `vm "
+       "start NAME --accept-loss` gives it up"},
+      {make(reason::ROLLBACK_UNDECIDED),
+       "its disks do not show whether a pending rollback was completed: restore the snapshot "
+       "again, or keep the disks as they are with `vm start NAME --accept-loss`"},
+      {make(reason::DISKS_APART),
+       "no node has the newest version of all its disks: stop it, and detach those that another VM "
+       "has had since this state was saved"},
+      {make(reason::FOUND_NEWEST, {3, 1}),
+       "continues from the newest replica, on node 1; no report from node 3"},
+      {make(reason::FILE_DIVERGED, {3}, {"ID"}),
+       "node 3 has a file of it that may hold other writes; it is kept as ID: see `disk recover`"},
+      {make(reason::FROM_ITS_DISKS), "recovered from the files that the nodes have found"},
+  };
+}
+
 std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
   return {
       {make(reason::TOLD_TO_VERIFY, {2}),
@@ -252,26 +277,6 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::REPLICA_REPAIRED, {3, 2}),
        "the replica on node 3 was damaged in 2 blocks of 64 KiB, and has been repaired; check its "
        "drive"},
-      {make(reason::AWAITS_REPLICAS, {2, 3}),
-       "waits for node 2, node 3, which may have the newest replica of its disk; `vm start NAME "
-       "--accept-loss` does not wait"},
-      {make(reason::AWAITS_OTHER_NODES, {3}),
-       "waits up to a minute for node 3, which may have got a replica of its disk after this state "
-       "was saved"},
-      {make(reason::DISK_NOT_FOUND, {}, {"db"}),
-       "no node has a complete replica of disk 'db': add the host that has it, or detach it; `vm "
-       "start NAME --accept-loss` gives it up"},
-      {make(reason::ROLLBACK_UNDECIDED),
-       "its disks do not show whether a pending rollback was completed: restore the snapshot "
-       "again, or keep the disks as they are with `vm start NAME --accept-loss`"},
-      {make(reason::DISKS_APART),
-       "no node has the newest version of all its disks: stop it, and detach those that another VM "
-       "has had since this state was saved"},
-      {make(reason::FOUND_NEWEST, {3, 1}),
-       "continues from the newest replica, on node 1; no report from node 3"},
-      {make(reason::FILE_DIVERGED, {3}, {"ID"}),
-       "node 3 has a file of it that may hold other writes; it is kept as ID: see `disk recover`"},
-      {make(reason::FROM_ITS_DISKS), "recovered from the files that the nodes have found"},
       {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
       {make(reason::TIME_IS_UP), "being deleted: its TTL has expired"},
       {make(reason::GOES_ON_EXIT), "being deleted: it has exited"},
@@ -283,6 +288,7 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
 
 TEST(reason_text, describes_disk_verification_the_trash_and_jobs) {
   for (const auto& [why, text] : verify_trash_and_job_texts()) EXPECT_EQ(sentence_for(why), text);
+  for (const auto& [why, text] : survey_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
 std::vector<row> suspend_texts() {
@@ -504,6 +510,7 @@ TEST(reason_text, every_code_is_covered_by_a_test) {
                       reason::FIX,          reason::DO_WITHOUT};
   for (const auto& [why, text] : policy_texts()) known.insert(why.code());
   for (const auto& [why, text] : verify_trash_and_job_texts()) known.insert(why.code());
+  for (const auto& [why, text] : survey_texts()) known.insert(why.code());
   for (const auto& [why, text] : released()) known.insert(why.code());
   for (int event_code = reason::COMMAND; event_code < reason::WAITS_FOR_VM; ++event_code)
     known.insert(event_code);  // tested in events_test.cpp
