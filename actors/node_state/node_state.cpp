@@ -13,8 +13,8 @@
 #include "actors/watchdog.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/config/config.hpp"
+#include "runtime/base/os/heap.hpp"
 #include "runtime/base/os/home.hpp"
-#include "runtime/base/os/leak_at_exit.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/net/io/loop.hpp"
 #include "runtime/network/host/host_network.hpp"
@@ -268,6 +268,7 @@ void node_state::tick() {
   replica_.tick();
   if (loop_ == nullptr) end_of_turn();
   const bool leads = info_.flags->is_leader();
+  event_log_.tick(machine_, published_.initialized != 0, leads);
   const auto witnesses = leads ? up_to_date_witnesses(info_) : std::vector<std::uint64_t>{};
   controllers_.tick(
       {info_.flags->leader(), leads, info_.witness, witnesses, current_node_view(info_)}, now);

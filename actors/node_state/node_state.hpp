@@ -16,6 +16,7 @@
 
 #include "actors/hosted.hpp"
 #include "actors/links.hpp"
+#include "actors/node_state/event_log.hpp"
 #include "actors/node_state/state_metrics.hpp"
 #include "actors/node_state/state_reader.hpp"
 #include "runtime/consensus/controllers/controllers.hpp"
@@ -104,6 +105,7 @@ class node_state final : public hosted<state_actor::base>,
   consensus::controllers controllers_;
   maintenance::host_agent host_agent_;
   notifications::dispatcher dispatcher_;
+  event_log event_log_{info_.self, {}};
   net::loop* loop_;
   const std::function<void(const state::inventory&)> on_nodes_;
 };

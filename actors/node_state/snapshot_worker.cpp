@@ -9,7 +9,7 @@
 #include "actors/watchdog.hpp"
 #include "messages/check.hpp"
 #include "runtime/base/os/background.hpp"
-#include "runtime/base/os/leak_at_exit.hpp"
+#include "runtime/base/os/heap.hpp"
 #include "runtime/consensus/member/disk_writer.hpp"
 #include "runtime/consensus/member/startup.hpp"
 #include "runtime/consensus/storage/compression.hpp"

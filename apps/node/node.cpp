@@ -62,6 +62,7 @@
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/descriptors.hpp"
 #include "runtime/base/os/heap.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/service_manager.hpp"
 #include "runtime/base/os/stop_signals.hpp"
 #include "runtime/cli/shell/shell.hpp"
@@ -98,6 +99,7 @@ void print_event(const nlohmann::ordered_json& event) {
   if (is_removed) leave_network();
   // This data directory will never get another lease, so its VMs would stay frozen forever.
   if (is_removed || code == static_cast<int>(exit_code::foreign_data)) abandon_vms();
+  flush_log();
   _exit(code);
 }
 
@@ -169,7 +171,6 @@ class node {
   })};
   disks::receiver receiver_{disks::receiver::settings{
       .data_dir = config_.data_dir,
-      .note = [](const std::string& line) { spdlog::info("{}", line); },
       .place = [this](const std::string& disk) { return pools_.place_replica(disk); }}};
   actors::bridge bridge_{links_,
                          [this](node_id from, net::channel what, auto stream) {
@@ -343,13 +344,12 @@ start_result<void> node::start_vms() {
       config_, links_,
       {.tls = tls_,
        .snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); },
-       .log = options.on_log,
        .targets = [this] { return backups_->targets(); },
        .renamed = [this] { return backups_->renamed(); },
        .attach = [this](auto request) { supervisor_->attach_backup(std::move(request)); },
        .claim_disk = options.claim_disk});
   info_.tasks = &images_->tasks();
-  backups_ = make_backup_service(config_, links_, info_, *images_, options.on_log);
+  backups_ = make_backup_service(config_, links_, info_, *images_);
   info_.backup_service = backups_.get();
   supervisor_ = std::make_unique<vm::supervisor>(std::move(options));
   return {};
@@ -632,10 +632,7 @@ int node::run() {
   spawn();
   auto started = images_->start(disk_.cluster);
   if (started) started = supervisor_->start(disk_.cluster);
-  if (!started) {
-    print_event({{"event", "fatal"}, {"code", 11}, {"error", started.error().message}});
-    _exit(static_cast<int>(exit_code::no_space));
-  }
+  if (!started) fatal(static_cast<int>(exit_code::no_space), started.error().message);
   backups_->start(disk_.cluster.value());
   await_former_members();
   start_timers();
@@ -680,16 +677,18 @@ int run_node(const node_config& config) {
     vm::restore_vm_limits(config.data_dir);
   }
   auto space = enter_network_space(config);
+  allow_log_thread();
+  spdlog::info("starting node {}, version {}", config.id.value(), version);
   if (const auto clock = vm::virtual_clock_source(); !clock.empty())
     spdlog::warn(
         "this host is a virtual machine ({}): do not pause it, and do not take snapshots that "
         "pause it. Its clock would stop, and VMs would keep running here after other nodes have "
         "taken them over",
         clock);
-  stop_signals signals(
-      stop_max, [](const char* why) { spdlog::info("{}", why); }, config.repl);
-  const auto n = std::make_unique<node>(config, signals, std::move(space));
-  return n->run();
+  stop_signals signals(stop_max, log_and_flush, config.repl);
+  const auto code = std::make_unique<node>(config, signals, std::move(space))->run();
+  flush_log();
+  return code;
 }
 
 }  // namespace blixard::apps

@@ -12,10 +12,10 @@
 
 namespace blixard::apps {
 
-std::unique_ptr<backups::service> make_backup_service(
-    const node_config& config, const actors::links& to, const actors::shared_info& info,
-    images::image_store& image_store,
-    std::function<void(const char* level, const std::string& line)> log) {
+std::unique_ptr<backups::service> make_backup_service(const node_config& config,
+                                                      const actors::links& to,
+                                                      const actors::shared_info& info,
+                                                      images::image_store& image_store) {
   backups::service::settings s;
   s.here.data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string();
   s.here.do_job = [&image_store](const pb::JobStart& job, const backups::watcher& watch,
@@ -36,7 +36,6 @@ std::unique_ptr<backups::service> make_backup_service(
     const auto ends_ns = info.lease_ends_ns.load(std::memory_order_relaxed);
     return std::chrono::milliseconds{(ends_ns - std::min(ends_ns, net::boottime_ns())) / 1'000'000};
   };
-  s.log = std::move(log);
   return std::make_unique<backups::service>(std::move(s));
 }
 

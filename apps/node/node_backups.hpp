@@ -15,7 +15,6 @@ namespace blixard::apps {
 /// `to`, `info` and `image_store` must outlive the service's threads.
 [[nodiscard]] std::unique_ptr<backups::service> make_backup_service(
     const node_config& config, const actors::links& to, const actors::shared_info& info,
-    images::image_store& image_store,
-    std::function<void(const char* level, const std::string& line)> log);
+    images::image_store& image_store);
 
 }  // namespace blixard::apps

@@ -99,7 +99,6 @@ start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
                               .page_dir = config.http.page_dir,
                               .version = version,
                               .leader = std::move(leader),
-                              .warn = [](const std::string& line) { spdlog::warn("{}", line); },
                               .limits = limits_of(config)};
   options.page.reserve(page::files().size());
   for (const auto& f : page::files()) options.page.push_back({f.path, f.content_type, f.bytes});

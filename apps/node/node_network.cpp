@@ -205,10 +205,6 @@ network_space enter_network_space(const node_config& config) {
 
 namespace {
 
-void log_network_line(const char* level, const std::string& line) {
-  spdlog::log(spdlog::level::from_str(level), "{}", line);
-}
-
 node_network open_vm_network(const node_config& config, const std::string& advertise,
                              const std::vector<std::uint16_t>& ports, const network_space& space) {
   // Remove an earlier run's namespace. Its slirp4netns would keep host ports open, including the
@@ -259,7 +255,7 @@ node_network open_vm_network(const node_config& config, const std::string& adver
     here.cloud_router = network::cloud_router(network::routes_of_host());
   }
   out.host = std::make_unique<network::host_network>(std::move(*reconciler), std::move(here),
-                                                     log_network_line, *space);
+                                                     logger{}, *space);
   active_network = out.host.get();
   return out;
 }
@@ -272,8 +268,7 @@ node_network open_network(const node_config& config, const std::string& advertis
   const auto page = std::make_shared<const tl::expected<vm::lease_page, error>>(
       vm::lease_page::open_readonly(config.data_dir + "/lease"));
   out.floating = std::make_shared<network::floating_addresses>(
-      config.id, [page] { return *page ? (*page)->current() : vm::lease_value{}; },
-      log_network_line);
+      config.id, [page] { return *page ? (*page)->current() : vm::lease_value{}; }, logger{});
   if (out.host) out.host->cover(out.floating);
   return out;
 }

@@ -1,24 +1,45 @@
 #include "apps/node/node_process.hpp"
 
 #include <malloc.h>
-#include <spdlog/sinks/stdout_color_sinks.h>
+#include <spdlog/details/null_mutex.h>
+#include <spdlog/sinks/base_sink.h>
 #include <spdlog/spdlog.h>
 
-#include <cstdlib>
-#include <utility>
+#include <algorithm>
+#include <memory>
 
 #include "messages/limits.hpp"
 #include "runtime/base/os/descriptors.hpp"
+#include "runtime/base/os/log.hpp"
 
 namespace blixard::apps {
 
+namespace {
+
+log_level level_of(spdlog::level::level_enum level) {
+  return static_cast<log_level>(std::max(static_cast<int>(level) - 1, 0));  // trace becomes debug
+}
+
+/// Actors format their lines with spdlog.
+class process_log_sink final : public spdlog::sinks::base_sink<spdlog::details::null_mutex> {
+  void sink_it_(const spdlog::details::log_msg& line) override {
+    write_log(level_of(line.level), {line.payload.data(), line.payload.size()});
+  }
+  void flush_() override {}
+};
+
+}  // namespace
+
 void start_logging(const std::string& level) {
-  const bool plain = std::getenv("NO_COLOR") != nullptr;
-  auto logger = spdlog::stderr_color_mt(
-      "blixard", plain ? spdlog::color_mode::never : spdlog::color_mode::automatic);
-  logger->set_pattern("%Y-%m-%dT%H:%M:%S.%e %^%l%$ %v");
-  spdlog::set_default_logger(std::move(logger));
+  spdlog::set_default_logger(
+      std::make_shared<spdlog::logger>("blixard", std::make_shared<process_log_sink>()));
   spdlog::set_level(spdlog::level::from_str(level));
+  set_log_level(level_of(spdlog::level::from_str(level)));
+}
+
+void log_and_flush(const char* text) {
+  write_log(log_level::info, text);
+  flush_log();
 }
 
 // Large, short-lived blocks, such as a snapshot during compression, should return to the kernel

@@ -1,7 +1,5 @@
 #include "apps/node/node_vms.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <caf/send.hpp>
 #include <filesystem>
 #include <memory>
@@ -30,9 +28,6 @@ vm::supervisor_options vm_options(const node_config& config, const actors::links
   options.on_proposal = [&links](vm_id vm, const replication::proposal& w) {
     caf::anon_send(links.vm, actors::replica_proposal{vm, w});
   };
-  options.on_log = [](const char* level, const std::string& line) {
-    spdlog::log(spdlog::level::from_str(level), "{}", line);
-  };
   return options;
 }
 
@@ -49,7 +44,6 @@ std::unique_ptr<disks::detached_replicator> make_detached_replicator(
           [&links](const auto& what) {
             caf::anon_send(links.vm, actors::disk_replicated{what, true});
           },
-      .note = [](const std::string& line) { spdlog::info("{}", line); },
       .progress =
           [&links](const auto& what, const auto& progress) {
             caf::anon_send(links.vm, actors::disk_replicated{what, false, progress});

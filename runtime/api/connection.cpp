@@ -9,7 +9,9 @@
 #include "runtime/api/responses.hpp"
 #include "runtime/api/transport/websocket.hpp"
 #include "runtime/base/os/durations.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 
 namespace blixard::api {
@@ -363,7 +365,15 @@ client::port& connection::port_for(const std::optional<net::proof>& credentials)
 
 // ---------------------------------------------------------------- responses
 
+void connection::log_request(int status) const {
+  if (!incoming_ || !is_logged(log_level::debug)) return;
+  const auto& request = incoming_->request;  // its query and headers may contain secrets
+  logger{}.debug("HTTP " + std::string{request.method} + " " + excerpt(request.path) + " from " +
+                 remote_.to_string() + ": " + std::to_string(status));
+}
+
 void connection::answer(const http_answer& response) {
+  log_request(response.status);
   write(encode_http_answer(response, keeps_alive_, std::exchange(wants_head_only_, false)));
   // An exchange may be the caller, so it is destroyed later, in advance().
   if (incoming_) release_request();
@@ -381,6 +391,7 @@ void connection::drop(const error& why, int status) {
 }
 
 void connection::open_stream(const http_answer& head) {
+  log_request(head.status);
   write(encode_http_opening(head));
   enter(phase::stream);
 }

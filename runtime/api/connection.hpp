@@ -111,6 +111,7 @@ class connection final : net::io_handler, client_end {
   [[nodiscard]] bool is_exchanging() const noexcept;
   [[nodiscard]] std::optional<net::proof> certificate() const;
   [[nodiscard]] client::port& port_for(const std::optional<net::proof>& credentials);
+  void log_request(int status) const;
 
   server_shared& shared_;
   net::loop& loop_;

@@ -117,7 +117,7 @@ class server::listener final : net::io_handler {
     const auto ok = certificate_.renew();
     const auto why = ok ? std::string{} : ok.error().message;
     if (std::exchange(certificate_problem_, why) != why && !ok)
-      options_.warn("the API keeps its previous certificate: " + why);
+      options_.log.warn("the API keeps its previous certificate: " + why);
   }
 
   void proceed(std::uint64_t id) {

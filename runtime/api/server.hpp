@@ -15,6 +15,7 @@
 #include "runtime/api/transport/certificate.hpp"
 #include "runtime/api/transport/limits.hpp"
 #include "runtime/api/web_ui.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/net/io/address.hpp"
 
 namespace blixard::net {
@@ -34,7 +35,7 @@ struct server_options {
   std::string page_dir;
   std::string version;
   std::function<node_id()> leader;
-  std::function<void(const std::string&)> warn;
+  logger log = {};
   server_limits limits;
 };
 

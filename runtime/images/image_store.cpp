@@ -492,7 +492,7 @@ void image_store::fetch_one(const std::string& hash) {
     damaged_.erase(hash);
     checksums_.erase(hash);
     was_intact_[hash] = true;
-    if (settings_.log) settings_.log("info", "fetched image " + name);
+    settings_.log.info("fetched image " + name);
     return;
   }
   if (!known_files_.contains(hash)) {  // the image was deleted meanwhile
@@ -510,8 +510,8 @@ void image_store::fetch_one(const std::string& hash) {
   f.not_before = clock::now() + (has_untried ? 0s : fetch_retry_delay * (1 << doublings));
   if ((++f.failures > doublings_max && is_memory) || f.wrong > doublings_max)
     f.not_before = clock::time_point::max();  // until a VM needs it
-  if (f.why != done.error().message && !stopping_ && settings_.log)
-    settings_.log("warn", "cannot fetch image " + name + ": " + done.error().message);
+  if (f.why != done.error().message && !stopping_)
+    settings_.log.warn("cannot fetch image " + name + ": " + done.error().message);
   f.why = done.error().message;
 }
 
@@ -591,9 +591,9 @@ std::vector<std::string> image_store::expire_unused_files() {
     }
     const auto [since, is_new] = unused_since_.try_emplace(hash, now);
     if (unclaimed_files_.contains(hash)) {
-      if (is_new && settings_.log)
-        settings_.log("warn", "no image uses the file " + store_.path_of(hash) +
-                                  ": delete it by hand, or see `help image add`");
+      if (is_new)
+        settings_.log.warn("no image uses the file " + store_.path_of(hash) +
+                           ": delete it by hand, or see `help image add`");
       continue;
     }
     if (now - since->second < settings_.forget_after || is_in_use(hash)) continue;

@@ -28,6 +28,7 @@
 #include "messages/buffer.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/log.hpp"
 #include "runtime/images/fetch.hpp"
 #include "runtime/images/files.hpp"
 #include "runtime/images/jobs.hpp"
@@ -47,7 +48,7 @@ class image_store {
     propose_fn propose = {};
     look_up_fn look_up = {};
     snapshot_fn snapshot;
-    std::function<void(const char* level, const std::string&)> log;
+    logger log = {};
     targets_fn targets = {};
     renamed_fn renamed = {};
     attach_fn attach = {};

@@ -85,8 +85,7 @@ tl::expected<bool, error> image_store::check_file(const std::string& hash,
 
 void image_store::note_damage(const std::string& hash, const std::string& why,
                               const std::set<std::string>& clones) {
-  if (settings_.log)
-    settings_.log("warn", "the image file " + store_.path_of(hash) + " is damaged: " + why);
+  settings_.log.warn("the image file " + store_.path_of(hash) + " is damaged: " + why);
   const std::scoped_lock lock{mutex_};
   damaged_.insert(hash);
   was_intact_[hash] = false;

@@ -56,9 +56,8 @@ std::optional<std::string> image_store::next_to_check() {
 verified_files::verdict image_store::check_memory(const std::string& hash) {
   const auto found = verified_.check(hash, [this](std::uint64_t) { return !stopping_.load(); });
   if (found != verified_files::verdict::damaged) return found;
-  if (settings_.log)
-    settings_.log("warn", "the memory file " + store_.path_of(hash) +
-                              " had the wrong sha256 and was deleted");
+  settings_.log.warn("the memory file " + store_.path_of(hash) +
+                     " had the wrong sha256 and was deleted");
   const std::scoped_lock lock{mutex_};
   damaged_.insert(hash);
   return found;

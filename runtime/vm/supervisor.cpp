@@ -84,9 +84,6 @@ class supervisor::impl final : public vm_environment {
   void claim_disks(std::uint64_t vm, std::vector<std::string> disks) override;
   void make_disks(std::uint64_t vm, std::vector<disk_base> disks) override;
   void later(std::uint64_t vm, std::function<void()> work) override;
-  void log(const char* level, const std::string& line) override {
-    if (options_.on_log) options_.on_log(level, line);
-  }
   bool lease_is_valid() override;
   const supervisor_options& options() const override { return options_; }
   vm_store& store() override { return store_; }
@@ -380,7 +377,7 @@ void supervisor::impl::watch(std::uint64_t vm, fd_role role, int fd) {
     event.events |= EPOLLOUT | EPOLLET;
   event.data.u64 = vm << role_bits | static_cast<std::uint64_t>(role);
   if (::epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, fd, &event) != 0)
-    log("warn", system_error("epoll_ctl").message);
+    options_.log.warn(system_error("epoll_ctl").message);
 }
 
 void supervisor::impl::report(const pb::VmReport_One& report) {

@@ -148,9 +148,9 @@ void vm_entry::check_placement(std::uint64_t placed, std::uint64_t now_ms) {
   }
   if (!vm_.is_alive() || (placed != 0 && vm_.plan.placed == placed)) return;
   stale_ = true;
-  vm_.log("warn",
-          "it was assigned to another node in the meantime: stopping its remaining processes on "
-          "this node");
+  vm_.log().warn(
+      "it was assigned to another node in the meantime: stopping its remaining processes on "
+      "this node");
   if (vm_.lifecycle_state.now() == condition::stopping) guard_.kill();
   vm_.lifecycle_state.replace(vm_.now_ms);
   process_actions();
@@ -165,7 +165,7 @@ std::optional<exit_info> vm_entry::load_last_run(const pb::Vm& vm) {
     vm_.lifecycle_state.replace(vm_.now_ms);
     return std::nullopt;
   }
-  if (auto adopted = store.adopt(vm_.files); !adopted) vm_.log("warn", adopted.error().message);
+  if (auto adopted = store.adopt(vm_.files); !adopted) vm_.log().warn(adopted.error().message);
   vm_.info = store.info_of(vm_.files);
   // If the VM is alive, adopt() has already read its plan.
   const bool is_alive = vm_.lifecycle_state.now() != condition::absent;
@@ -291,7 +291,7 @@ void vm_entry::process_actions() {
     for (const action a : actions) run_action(a);
   for (; crashes_seen_ < vm_.lifecycle_state.crashes(); ++crashes_seen_) {
     vm_.environment.count(vm_environment::counter::crash);
-    vm_.log("warn", vm_.lifecycle_state.reason());
+    vm_.log().warn(vm_.lifecycle_state.reason());
   }
   for (auto* hook : vm_.hooks) hook->reconcile();
   if (waiting_snapshot_ && (!disks_.is_busy() || vm_.now_ms >= snapshot_due_ms_))
@@ -352,7 +352,7 @@ void vm_entry::kill() {
 void vm_entry::remove() {
   job_.on_remove();
   if (auto removed = vm_.environment.store().remove(vm_.files); !removed)
-    vm_.log("warn", removed.error().message);
+    vm_.log().warn(removed.error().message);
 }
 
 }  // namespace blixard::vm

@@ -68,7 +68,7 @@ void vm_reports::reconcile() {
   const condition now = vm_.lifecycle_state.now();
   if (vm_.adopting && now != condition::starting) {
     vm_.adopting = false;
-    if (vm_.is_up()) vm_.log("info", "adopted, process " + std::to_string(vm_.state.pid));
+    if (vm_.is_up()) vm_.log().info("adopted, process " + std::to_string(vm_.state.pid));
   }
   // The cluster already records an adopted VM as running, so do not report it as starting.
   if (!vm_.lifecycle_state.has_desired_state() || vm_.adopting) return;

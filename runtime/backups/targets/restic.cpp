@@ -18,7 +18,9 @@
 #include <utility>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/file_io.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 
@@ -373,7 +375,10 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
                 std::move(watchdog.write_end),
                 call,
                 options};
+  const auto began_ms = monotonic_ms();
   auto result = running.wait();
+  logger{}.debug("ran restic " + call.words.at(0) + (result ? ": success" : ": failure") +
+                 " after " + std::to_string(monotonic_ms() - began_ms) + " ms");
   if (!result) return fail(result.error());
   return std::move(*result);
 }

@@ -100,13 +100,15 @@ void service::work() {
     const auto& run = taken->run;
     while (!has_lease() && wait_while_assigned(run, lease_poll_interval)) {
     }
+    const auto log = settings_.log.about(subject_of(run));
+    log.info("starting task " + std::to_string(run.id()));
     pb::Command c;
     auto& end = *c.mutable_run_end();
     end = attempt(*taken);
     end.set_id(run.id());
     end.set_node(run.node());
     if (const auto& text = end.error() != 0 ? end.said() : end.warning(); !text.empty())
-      settings_.log("warn", subject_of(run) + ": " + text);
+      log.warn(text);
     for (bool again = is_assigned(run); again;
          again = wait_while_assigned(run, settings_.report_interval))
       settings_.propose(c);

@@ -22,6 +22,7 @@
 
 #include "runtime/backups/targets/run.hpp"
 #include "runtime/backups/targets/target_requests.hpp"
+#include "runtime/base/os/log.hpp"
 
 namespace blixard::backups {
 
@@ -31,7 +32,7 @@ class service {
     run_environment here;  // start() sets its cluster id
     /// Proposes a command, which may be lost. Thread-safe.
     std::function<void(pb::Command)> propose;
-    std::function<void(const char* level, const std::string&)> log;
+    logger log = {};
     /// The interval for progress reports and for resending the result.
     std::chrono::milliseconds report_interval{3000};
   };

@@ -8,6 +8,15 @@
 #pragma once
 
 #include <cstdlib>
+#include <memory>
+#include <utility>
+
+#if defined(__has_feature)
+#if __has_feature(address_sanitizer)
+#include <sanitizer/lsan_interface.h>
+#define BLIXARD_HAS_LSAN 1
+#endif
+#endif
 
 namespace blixard {
 
@@ -17,6 +26,17 @@ inline void sort_freed_chunks() noexcept {
   void* memory = std::malloc(2048);             // too large for the per-thread cache (1,032 bytes)
   asm volatile("" : : "r"(memory) : "memory");  // keeps the compiler from removing malloc and free
   std::free(memory);
+}
+
+/// Takes ownership of `value` and never frees it. Use it only when the process is about to exit:
+/// freeing a state of millions of objects takes seconds, whereas the kernel reclaims all memory in
+/// one step. LeakSanitizer still reports unintended leaks.
+template <class T>
+void leak_at_exit(T value) {
+  [[maybe_unused]] auto* kept = std::make_unique<T>(std::move(value)).release();
+#ifdef BLIXARD_HAS_LSAN
+  __lsan_ignore_object(kept);
+#endif
 }
 
 }  // namespace blixard

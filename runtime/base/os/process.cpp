@@ -23,6 +23,7 @@
 #include <sstream>
 
 #include "runtime/base/os/file_io.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard {
@@ -306,6 +307,7 @@ program_result run_program(const std::vector<std::string>& argv, const program_o
   if (result.is_missing || !input || ::pipe2(fds.data(), O_CLOEXEC) != 0) return result;
   unique_fd read_end{fds[0]};
   unique_fd write_end{fds[1]};
+  const auto began = steady::now();
   const pid_t pid = start(words, input.get(), write_end.get(), how.errors_only);
   write_end.reset();
   if (pid == 0) return result;
@@ -315,6 +317,11 @@ program_result run_program(const std::vector<std::string>& argv, const program_o
   }
   if (WIFEXITED(status)) result.exit_code = WEXITSTATUS(status);
   if (WIFSIGNALED(status)) result.signal = WTERMSIG(status);
+  // The arguments are left out, because a URL may be a secret.
+  logger{}.debug("ran " + words[0] + ": " +
+                 (result.signal != 0 ? "signal " + std::to_string(result.signal)
+                                     : "exit status " + std::to_string(result.exit_code)) +
+                 " after " + std::to_string((steady::now() - began) / 1ms) + " ms");
   return result;
 }
 

@@ -259,7 +259,7 @@ void detached_replicator::log_failure(const task& t, const std::string& why) {
            : "disk " + t.key + ": " + why;
   auto& last = last_errors_[t.key];
   if (text == last) return;
-  settings_.note(text);
+  settings_.log.info(text);
   last = std::move(text);
 }
 

@@ -26,6 +26,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/disks/replication/detached.hpp"
 
 namespace blixard::net {
@@ -46,8 +47,8 @@ class detached_replicator {
     /// Called on the worker thread, on every attempt, if the local replica is missing,
     /// inconsistent, or older than the cluster's record.
     std::function<void(const task&)> unfit;
-    std::function<void(const std::string&)> note;  // writes a log line
-    std::chrono::milliseconds again{5'000};        // delay after a failed task
+    logger log = {};
+    std::chrono::milliseconds again{5'000};  // delay after a failed task
     /// Called on the worker thread, at most once a second, and with a failure or a result.
     std::function<void(const task&, const replication::idle_progress&)> progress = {};
   };

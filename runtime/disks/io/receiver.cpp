@@ -37,8 +37,8 @@ void receiver::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
   servers_.push_back(std::make_unique<replica_server>(owner, settings_.data_dir, settings_.each,
                                                       from, std::move(stream)));
   if (servers_.back()->start()) return;
-  settings_.note("node " + to_string(from) +
-                 " cannot write to replicas on this node: a thread could not be started");
+  settings_.log.info("node " + to_string(from) +
+                     " cannot write to replicas on this node: a thread could not be started");
   servers_.pop_back();
 }
 
@@ -115,8 +115,8 @@ tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
 }
 
 void receiver::ended(replica_server& k, const error& why) {
-  settings_.note("node " + to_string(k.writer()) +
-                 " has stopped writing to replicas on this node: " + why.message);
+  settings_.log.info("node " + to_string(k.writer()) +
+                     " has stopped writing to replicas on this node: " + why.message);
   const std::scoped_lock lock{mutex_};
   std::erase_if(writers_, [&k](const auto& w) { return w.second.by == &k; });
   const auto at = std::ranges::find(servers_, &k, &std::unique_ptr<replica_server>::get);

@@ -22,6 +22,7 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/disks/io/replica_server.hpp"
 
 namespace blixard::disks {
@@ -32,7 +33,7 @@ class receiver final : replica_server_owner {
     std::string data_dir;
     std::size_t connections_max = 256;  // further ones get an error and are closed
     /// Writes a log line; called from any thread.
-    std::function<void(const std::string&)> note = [](const std::string&) {};
+    logger log = {};
     replica_server::timeout each;
     /// Prepares the directory of a replica before it is opened; called from any thread.
     std::function<tl::expected<void, error>(const std::string& uuid)> place = {};

@@ -26,6 +26,7 @@
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/capabilities.hpp"
 #include "runtime/base/os/exit_code.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/process/cgroup.hpp"
@@ -73,7 +74,7 @@ std::optional<channel> make_channel() {
 
 }  // namespace
 
-void report_error(const std::string& text) { std::fprintf(stderr, "guard: %s\n", text.c_str()); }
+void report_error(const std::string& text) { logger{}.about("guard").warn(text); }
 
 int guard::run() {
   if (auto ready = prepare(); !ready) {
@@ -666,6 +667,7 @@ void guard::scan_console(std::string_view console) {
 }
 
 int guard_main(int argc, char** argv) {
+  set_log_level(log_level::info);
   const bool use_lease = !(argc == 2 && std::strcmp(argv[1], "--no-lease") == 0);
   if (argc < 1 || argc > 2 || (argc == 2 && use_lease)) {
     report_error("usage: blixard guard DIR [--no-lease]  (started by a node, not by hand)");
@@ -687,7 +689,10 @@ int guard_main(int argc, char** argv) {
   }
   if (fault::compiled_in) (void)fault::arm_from_environment(0);  // the node has checked them
   ::syscall(SYS_close_range, lock_fd + 1 + inherited_locks(*plan), ~0U, 0);
-  return guard{std::move(*plan), use_lease}.run();
+  allow_log_thread();
+  const int code = guard{std::move(*plan), use_lease}.run();
+  flush_log();
+  return code;
 }
 
 }  // namespace blixard::vm

@@ -3,11 +3,11 @@
 #include <sys/file.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <string>
 #include <tuple>
 #include <utility>
 
+#include "runtime/base/os/log.hpp"
 #include "runtime/disks/io/nbd.hpp"
 #include "runtime/guard/shared/disk_replicas.hpp"
 
@@ -125,7 +125,7 @@ void guard_disks::read_updates(guard_state& state) {
   const std::pair marking{updates.mark, static_cast<mark_step>(updates.marking)};
   if (std::exchange(marking_, marking) != marking) std::tie(state.mark, state.marking) = marking;
   state.replicas = describe_updates(updates);
-  for (const auto& note : updates.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
+  for (const auto& note : updates.notes) logger{}.about("guard").info(note);
 }
 
 void guard_disks::update_qemu(guard_monitor& qemu) {

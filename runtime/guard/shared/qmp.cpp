@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/json_depth.hpp"
 #include "runtime/guard/shared/files.hpp"
@@ -157,6 +158,7 @@ tl::expected<qmp_client, error> qmp_client::connect(const std::string& directory
 void qmp_client::execute(std::string_view command, answer_handler done, std::uint64_t now_ms,
                          std::string_view arguments, int file) {
   const std::uint64_t id = next_id_++;
+  if (is_logged(log_level::debug)) logger{}.debug("QMP command " + std::string{command});
   outstanding_.emplace(id, outstanding{std::move(done), now_ms + options_.deadline_ms});
   std::string line = encode_qmp(command, id, arguments);
   if (ready_)

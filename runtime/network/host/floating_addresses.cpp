@@ -72,8 +72,8 @@ bool remove_address(const ip_address& address) {
 }  // namespace
 
 floating_addresses::floating_addresses(node_id self, std::function<vm::lease_value()> lease,
-                                       log logger)
-    : self_(self), lease_(std::move(lease)), log_(std::move(logger)) {
+                                       logger log)
+    : self_(self), lease_(std::move(lease)), log_(std::move(log)) {
   thread_ = std::thread{[this] { run(); }};
 }
 
@@ -188,17 +188,17 @@ void floating_addresses::hold(const ip_address& address, const std::string& link
   const auto expires = vm::boottime_ns() + std::uint64_t{seconds} * 1'000'000'000;
   if (expires > lease.deadline_ns) return (void)remove_address(address);
   if (failure != 0 && !held.has_failed)
-    log_("warn", "cannot add the floating address " + to_text(address) + " to " + link + ": " +
-                     std::generic_category().message(failure));
+    log_.warn("cannot add the floating address " + to_text(address) + " to " + link + ": " +
+              std::generic_category().message(failure));
   held.has_failed = failure != 0;
   if (held.has_failed) return;
   if (now >= std::exchange(held.expires_ns, expires)) {
     held.announcements = 0;
-    log_("info", "this node holds the floating address " + to_text(address));
+    log_.info("this node holds the floating address " + to_text(address));
   }
   if (held.announcements < announcements_max && !announce_address(address, link) &&
       held.announcements == 0)
-    log_("warn", "cannot announce " + to_text(address) + ": clients find it only by asking again");
+    log_.warn("cannot announce " + to_text(address) + ": clients find it only by asking again");
   held.announcements = std::min(held.announcements + 1, announcements_max);
 }
 
@@ -209,7 +209,7 @@ void floating_addresses::note_release(const pb::Service& service) {
     return;
   lock.unlock();
   if (!remove_address(parse_ip(service.address()).value_or(ip_address{}))) return;
-  log_("info", "this node has released the floating address " + service.address());
+  log_.info("this node has released the floating address " + service.address());
   release done{.report = {}, .due = steady::now() + release_pause};
   done.report.set_node(self_.value());
   done.report.set_address(service.address());

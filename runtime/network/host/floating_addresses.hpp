@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "messages/ids.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/guard/shared/lease.hpp"
 #include "runtime/state/tables/host_view.hpp"
@@ -39,9 +40,7 @@ namespace blixard::network {
 /// network namespace.
 class floating_addresses {
  public:
-  using log = std::function<void(const char* level, const std::string& line)>;
-
-  floating_addresses(node_id self, std::function<vm::lease_value()> lease, log logger);
+  floating_addresses(node_id self, std::function<vm::lease_value()> lease, logger log);
   /// Leaves the addresses in place until the lease ends, so that they survive a restart.
   ~floating_addresses();
   floating_addresses(const floating_addresses&) = delete;
@@ -78,7 +77,7 @@ class floating_addresses {
 
   const node_id self_;
   const std::function<vm::lease_value()> lease_;
-  const log log_;
+  const logger log_;
   std::map<ip_address, held_address> held_;  // used only by the thread while it runs
 
   std::mutex mutex_;  // protects the members below

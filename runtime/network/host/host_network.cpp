@@ -61,12 +61,12 @@ constexpr const char* setup_failed_message =
 
 }  // namespace
 
-host_network::host_network(reconciler by, host here, log logger,
+host_network::host_network(reconciler by, host here, logger log,
                            std::shared_ptr<private_namespace> space,
                            std::chrono::milliseconds poll_interval)
     : reconciler_(std::move(by)),
       here_(std::move(here)),
-      log_(std::move(logger)),
+      log_(std::move(log)),
       namespace_(std::move(space)),
       poll_interval_(poll_interval),
       responder_(namespace_.get()),
@@ -90,7 +90,7 @@ void host_network::stop() {
 }
 
 void host_network::on_uplink_changed(const std::string& problem) {
-  log_(problem.empty() ? "info" : "warn", problem.empty() ? "slirp4netns was restarted" : problem);
+  problem.empty() ? log_.info("slirp4netns was restarted") : log_.warn(problem);
   {
     const std::scoped_lock hold{mutex_};
     uplink_problem_ = problem;
@@ -245,8 +245,8 @@ void host_network::report_missing(const std::set<component>& missing,
         if (const auto file = file_that_sets(std::string{f.name}, "0"); !file.empty())
           why = file + " sets " + std::string{f.name} + " to 0";
     if (interference_.note(what, who, why, now))
-      log_("info", "restoring " + std::string{name_of(what)} +
-                       (who.empty() ? " (found missing)" : " (removed by " + who + ")"));
+      log_.info("restoring " + std::string{name_of(what)} +
+                (who.empty() ? " (found missing)" : " (removed by " + who + ")"));
   }
   report_problems(interference_problems_, interference_.messages(now));
 }
@@ -386,7 +386,7 @@ void host_network::report_problems(std::vector<std::string>& known,
                                    std::vector<std::string> found) {
   if (known == found) return;
   for (const auto& line : found)
-    if (std::ranges::find(known, line) == known.end()) log_("warn", line);
+    if (std::ranges::find(known, line) == known.end()) log_.warn(line);
   known = std::move(found);
   std::vector<std::string> all;
   std::size_t bytes = 0;
@@ -433,7 +433,7 @@ void host_network::apply() {
   auto error_text = reconciler_.apply(plan_, here_);
   std::vector<std::string> failures;
   if (!error_text.empty()) failures.emplace_back(setup_failed_message);
-  if (const auto notices = reconciler_.take_notices(); !notices.empty()) log_("info", notices);
+  if (const auto notices = reconciler_.take_notices(); !notices.empty()) log_.info(notices);
   if (namespace_)
     if (const auto failed = namespace_->host_uplink().add_forwards(forwards); !failed.empty()) {
       error_text += (error_text.empty() ? "" : "; ") + failed;
@@ -442,9 +442,9 @@ void host_network::apply() {
   responder_.serve(std::make_shared<const directory>(desired_, here_));
   if (error_text != last_error_) {
     if (error_text.empty())
-      log_("info", "VM networking has recovered");
+      log_.info("VM networking has recovered");
     else
-      log_("warn", "VM network setup failed: " + error_text);
+      log_.warn("VM network setup failed: " + error_text);
   }
   last_error_ = std::move(error_text);
   const std::scoped_lock hold{mutex_};

@@ -13,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "runtime/base/os/log.hpp"
 #include "runtime/network/host/floating_addresses.hpp"
 #include "runtime/network/host/interference.hpp"
 #include "runtime/network/host/kernel_state.hpp"
@@ -26,12 +27,10 @@ namespace blixard::network {
 
 class host_network {
  public:
-  using log = std::function<void(const char* level, const std::string& line)>;
-
   /// `space` is the private namespace that contains the network; null means the calling thread's
   /// namespace. `poll_interval` is the polling interval for changes that the kernel does not
   /// announce.
-  host_network(reconciler by, host here, log logger,
+  host_network(reconciler by, host here, logger log,
                std::shared_ptr<private_namespace> space = nullptr,
                std::chrono::milliseconds poll_interval = std::chrono::seconds{10});
   /// Leaves the network configuration in place, because VMs outlive the node process.
@@ -90,7 +89,7 @@ class host_network {
 
   reconciler reconciler_;  // used only by the thread while it runs
   host here_;
-  const log log_;
+  const logger log_;
   const std::shared_ptr<private_namespace> namespace_;
   const std::chrono::milliseconds poll_interval_;
   std::unique_ptr<kernel_events> events_;

@@ -216,7 +216,7 @@ bool disks_hook::has_grown_file() const {
 
 void disks_hook::refuse_growth(const attached_disk& disk, const error& why) {
   refused_bytes_[disk.id] = disk.bytes;
-  vm_.log("warn", "cannot grow disk " + disk.id + ": " + why.message);
+  vm_.log().warn("cannot grow disk " + disk.id + ": " + why.message);
 }
 
 /// QEMU grows the unreplicated disks, one at a time. A replicated disk's file grows before the

@@ -45,7 +45,7 @@ void guard_hook::adopt() {
   if (!vm_.state.proposal.empty()) proposal_ms_ = vm_.now_ms;
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (control) return watch_control(std::move(*control));
-  vm_.log("warn", "its guard is gone, killing its remaining processes");
+  vm_.log().warn("its guard is gone, killing its remaining processes");
   on_guard_exit();
 }
 
@@ -56,6 +56,7 @@ tl::expected<void, error> guard_hook::start(unique_fd lock,
   // Listen before the guard exists, so that any later connection attempt reaches the guard.
   auto listener = listen_unix(vm_.directory, name_of::socket);
   if (!listener) return tl::unexpected(listener.error());
+  vm_.log().info("starting " + vm_.plan.argv.at(0));
   const auto& o = vm_.environment.options();
   auto argv = o.guard_argv;
   argv.push_back(vm_.directory);
@@ -174,7 +175,7 @@ void guard_hook::forward_proposal() {
   proposal_ms_.reset();
   if (vm_.state.proposal.empty()) return;
   const auto proposal = decode_proposal(vm_.state.proposal);
-  if (!proposal) return vm_.log("warn", proposal.error().message);
+  if (!proposal) return vm_.log().warn(proposal.error().message);
   vm_.environment.propose(vm_.id, *proposal);
   if (!replication::is_progress(*proposal)) proposal_ms_ = vm_.now_ms + proposal_retry_ms;
 }
@@ -229,7 +230,7 @@ void guard_hook::kill_leftovers() {
   for (const pid_t pid : holders_of(vm_.path(name_of::lock))) {
     const auto start = process_start_time(pid);
     if (!start) continue;
-    vm_.log("warn", "killing left-over process " + std::to_string(pid));
+    vm_.log().warn("killing left-over process " + std::to_string(pid));
     kill_process(open_process(pid, *start));
   }
 }

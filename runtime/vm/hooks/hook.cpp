@@ -110,7 +110,7 @@ tl::expected<void, error> vm_common::grow_disks(const std::vector<std::string>& 
 
 void vm_common::save_plan() const {
   if (auto written = write_file(path(name_of::spec), encode(plan), false); !written)
-    log("warn", written.error().message);
+    log().warn(written.error().message);
 }
 
 }  // namespace blixard::vm

@@ -74,9 +74,7 @@ struct vm_common {
       const std::vector<std::string>& in_guest) const;
   /// Writes `plan` to disk, for a later supervisor that adopts this VM.
   void save_plan() const;
-  void log(const char* level, const std::string& text) const {
-    environment.log(level, label() + ": " + text);
-  }
+  [[nodiscard]] logger log() const { return environment.options().log.about(label()); }
 
   vm_environment& environment;
   const std::uint64_t id;

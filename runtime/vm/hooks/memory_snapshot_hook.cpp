@@ -220,7 +220,7 @@ void memory_snapshot_hook::release() {
 
 void memory_snapshot_hook::on_released(const identity_step::outcome& guest) {
   stage_ = stage::idle;
-  if (!guest) vm_.log("warn", describe::sentence_for(guest.error()));
+  if (!guest) vm_.log().warn(describe::sentence_for(guest.error()));
   // A clone tool that has died may be missing from the saved memory too.
   const bool has_died = !guest && guest.error().code() == pb::Why::GUEST_NOT_HELD;
   if (has_died) {

@@ -51,7 +51,7 @@ void qemu_hook::verify_uuid() {
       "query-uuid",
       [this](const qmp_client::answer& a) {
         if (!a || json_text(*a, "UUID") == vm_.plan.uuid) return;
-        vm_.log("warn", "the QEMU on its control socket has the wrong UUID; killing it");
+        vm_.log().warn("the QEMU on its control socket has the wrong UUID; killing it");
         guard_.kill();
       },
       vm_.now_ms);
@@ -91,7 +91,7 @@ void qemu_hook::on_event(fd_role role) {
 void qemu_hook::on_time() {
   if (qmp_ && !qmp_->tick(vm_.now_ms)) {
     vm_.environment.count(vm_environment::counter::qmp_timeout);
-    vm_.log("warn", "QEMU does not respond on its control socket");
+    vm_.log().warn("QEMU does not respond on its control socket");
     vm_.lifecycle_state.remark("QEMU does not respond on its control socket", vm_.now_ms);
     on_disconnect();
   }
@@ -229,7 +229,7 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
     for (auto* hook : vm_.hooks) hook->on_reboot();
   if (m.name == "SHUTDOWN") {
     const std::string why = json_text(m.text, "reason");
-    vm_.log("info", "shutdown" + (why.empty() ? "" : ", " + why));
+    vm_.log().info("shutdown" + (why.empty() ? "" : ", " + why));
   }
 }
 

@@ -29,7 +29,7 @@ void suspension_hook::inspect_file() {
         describe::make_reason(describe::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
   if (!file_ || is_expected) return;
   if (const auto why = why_unusable(); !why.empty() && discard(name_of::memory)) {
-    vm_.log("info", "removed its saved memory: " + why);
+    vm_.log().info("removed its saved memory: " + why);
     file_.reset();
   }
 }
@@ -48,12 +48,12 @@ std::string suspension_hook::why_unusable() const {
 
 bool suspension_hook::discard(const std::string& name) {
   const auto gone = vm_.environment.store().remove_file(vm_.path(name.c_str()));
-  if (!gone) vm_.log("warn", gone.error().message);
+  if (!gone) vm_.log().warn(gone.error().message);
   return gone.has_value();
 }
 
 void suspension_hook::refuse(std::string why) {
-  if (!is_refused()) vm_.log("warn", "its saved memory cannot be used: " + why);
+  if (!is_refused()) vm_.log().warn("its saved memory cannot be used: " + why);
   refused_at_ = vm_.wanted->generation();
   refusal_ = std::move(why);
 }

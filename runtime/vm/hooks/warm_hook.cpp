@@ -108,8 +108,8 @@ tl::expected<launch_plan, error> warm_hook::plan(const launch_context& context) 
   }
   auto cold = make_plan(*vm_.wanted, context);
   if (!cold || index == 0) return cold;
-  vm_.log("info",
-          "booting instead of starting from saved memory: " + describe::sentence_for(why_cold_));
+  vm_.log().info("booting instead of starting from saved memory: " +
+                 describe::sentence_for(why_cold_));
   cold->warm.index = index;
   cold->warm.why_cold = hex_encode(why_cold_.SerializeAsString());
   return cold;
@@ -204,7 +204,7 @@ void warm_hook::on_time() {
   const auto end =
       step_->end().value_or(tl::unexpected(cold_start_reason("its guest did not respond in time")));
   step_.reset();
-  if (!end) vm_.log("warn", describe::sentence_for(end.error()));
+  if (!end) vm_.log().warn(describe::sentence_for(end.error()));
   // After a rollback, a failed release is harmless: the processes thaw after a timeout.
   end || vm_.wanted->warm().itself() ? finish_warm_start() : boot_instead(end.error());
 }

@@ -17,6 +17,7 @@
 #include "messages/ids.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/reasons.pb.h"
+#include "runtime/base/os/log.hpp"
 #include "runtime/disks/replication/entries.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/guard/shared/lease.hpp"
@@ -131,7 +132,7 @@ struct supervisor_options {
   /// Records the VMs' statistics. Must outlive the supervisor. Null disables statistics.
   stats::recorder* recorder = nullptr;
   /// Logs a line at the level "info" or "warn". Called on the supervisor's thread; may be unset.
-  std::function<void(const char* level, const std::string& line)> on_log;
+  logger log;
 };
 
 /// Counters since startup. The supervisor's thread writes them, and any thread may read them

@@ -40,7 +40,6 @@ class vm_environment {
   /// Runs `work` on the loop's thread as an input for this VM, unless the VM is gone by then.
   /// Thread-safe.
   virtual void later(std::uint64_t vm, std::function<void()> work) = 0;
-  virtual void log(const char* level, const std::string& line) = 0;
   [[nodiscard]] virtual bool lease_is_valid() = 0;
   [[nodiscard]] virtual const supervisor_options& options() const = 0;
   [[nodiscard]] virtual vm_store& store() = 0;

@@ -90,7 +90,7 @@ void migration_source_hook::fail(pb::Why::Code code, const std::string& detail) 
   step_ = step::over;
   failure_ = describe::make_reason(code, {target_.value()});
   failure_.set_said(as_one_line(detail));
-  vm_.log("warn", describe::sentence_for(failure_));
+  vm_.log().warn(describe::sentence_for(failure_));
 }
 
 // ------------------------------------------------------------------ offering the VM
@@ -200,7 +200,7 @@ describe::reason migration_source_hook::failure() const {
 void migration_source_hook::on_guard_state(const guard_state& before) {
   const auto& state = vm_.state;
   if (attempt_ && state.migration_failure && !before.migration_failure)
-    vm_.log("warn", "live migration failed: " + describe::sentence_for(failure()));
+    vm_.log().warn("live migration failed: " + describe::sentence_for(failure()));
   if (!attempt_ || state.migration_attempt != *attempt_ || !state.is_migrating_out) return;
   const bool is_complete = state.memory.status == memory_state::step::complete;
   if (!is_complete && vm_.now_ms < reported_ms_ + progress_every_ms) return;

@@ -137,7 +137,7 @@ void migration_target_hook::await_confirmation() {
 
 void migration_target_hook::abort_migration(const std::string& why) {
   if (!vm_.is_migrating_in) return;
-  if (!std::exchange(is_aborting_, true)) vm_.log("info", "incoming migration aborted: " + why);
+  if (!std::exchange(is_aborting_, true)) vm_.log().info("incoming migration aborted: " + why);
   fail_pending_requests(why);
   deadline_ms_ = vm_.now_ms + vm_.environment.options().kill_retry_ms;
   guard_.kill();
@@ -176,8 +176,7 @@ void migration_target_hook::finish_migration() {
   shape_.reset();
   vm_.plan.incoming_attempt = 0;
   vm_.save_plan();
-  vm_.environment.log("info", vm_.label() + ": arrived by live migration, process " +
-                                  std::to_string(vm_.state.pid));
+  vm_.log().info("arrived by live migration, process " + std::to_string(vm_.state.pid));
   const auto desired = desired_of(*vm_.wanted);
   const auto status = desired.state == want::paused ? condition::paused : condition::running;
   vm_.lifecycle_state.adopt({status, vm_.plan.restarts, 0}, vm_.now_ms);
@@ -188,7 +187,7 @@ void migration_target_hook::on_exit() {
   if (!std::exchange(vm_.is_migrating_in, false)) return;
   const auto end = read_exit_info(vm_.directory, backend_kind::qemu);
   const auto why = end.reason + (end.tail.empty() ? "" : ": " + end.tail);
-  if (!is_aborting_) vm_.log("warn", "incoming migration aborted: " + why);
+  if (!is_aborting_) vm_.log().warn("incoming migration aborted: " + why);
   fail_pending_requests(why);
   has_failed_ = true;
   deadline_ms_.reset();
@@ -228,7 +227,7 @@ void post_migration_hook::reconcile() {
 void post_migration_hook::on_disks_claimed(const claimed_disks& locks) {
   is_claiming_ = false;
   claim_ms_ = vm_.now_ms + claim_retry_ms;
-  if (!locks) return vm_.log("warn", locks.error().message);
+  if (!locks) return vm_.log().warn(locks.error().message);
   std::vector<int> files;
   files.reserve(locks->size());
   for (const auto& lock : *locks) files.push_back(lock.get());

@@ -624,7 +624,6 @@ class backup_service : public runs {
       ++ends;
     };
     s.here.lease_left = [this] { return std::chrono::minutes{has_lease ? 10 : 0}; };
-    s.log = [](const char*, const std::string&) {};
     s.report_interval = std::chrono::milliseconds{5};
     return s;
   }

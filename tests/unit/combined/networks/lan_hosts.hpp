@@ -119,10 +119,10 @@ class lan_hosts : public ::testing::Test, protected typed_cluster {
                  "ip link set br0 address 02:00:00:00:00:0" +
                  n + " up; ip addr add 10.99.0." + n + "/24 dev br0; ip addr add fd99::" + n +
                  "/64 dev br0; ip route add default via 10.99.0.254");
-    const auto log = [this, id](const std::string& level, const std::string& line) {
+    const logger log{[this, id](log_level, const std::string& line) {
       if (line.find("failed") != std::string::npos && !tolerates_failures)
-        ADD_FAILURE() << "node " << id << ", " << level << ": " << line;
-    };
+        ADD_FAILURE() << "node " << id << ": " << line;
+    }};
     const auto lease = [&h] {
       const std::uint64_t ends = h.lease_ends_ns;
       constexpr std::uint64_t second = 1'000'000'000;

@@ -68,7 +68,6 @@ struct detached : ::testing::Test {
                              .tls = {},
                              .done = [&](const auto&) { record(outcome::done); },
                              .unfit = [&](const auto&) { record(outcome::unfit); },
-                             .note = [](const std::string&) {},
                              .again = 10ms,
                              .progress = [this](auto&, auto& now) { last_progress = now; }}};
     all.set(cluster, {task});

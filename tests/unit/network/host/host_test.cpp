@@ -74,12 +74,12 @@ class real_host : public ::testing::Test {
     begin(std::move(*taken), std::chrono::hours{1});
   }
   void begin(reconciler by, std::chrono::milliseconds poll_interval) {
-    host_net = std::make_unique<host_network>(
-        std::move(by), host{.self = node_id{1}},
-        [this](const std::string& level, const std::string& line) {
-          if (level != "info") error_reports += line;
-        },
-        nullptr, poll_interval);
+    host_net =
+        std::make_unique<host_network>(std::move(by), host{.self = node_id{1}},
+                                       logger{[this](log_level level, const std::string& line) {
+                                         if (level != log_level::info) error_reports += line;
+                                       }},
+                                       nullptr, poll_interval);
   }
   /// Switches to a short polling interval, to quickly detect changes that the kernel sends no
   /// notification for.

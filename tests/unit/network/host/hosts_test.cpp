@@ -77,10 +77,10 @@ class hosts : public ::testing::Test {
                                               .address = lan_address(id),
                                               .has_ipv6 = has_ipv6,
                                               .own_ports = {7001}},
-                                         [id](const std::string& level, const std::string& line) {
-                                           if (level != "info")
+                                         logger{[id](log_level level, const std::string& line) {
+                                           if (level != log_level::info)
                                              ADD_FAILURE() << "node " << id << ": " << line;
-                                         });
+                                         }});
     });
   }
   void send_state() {

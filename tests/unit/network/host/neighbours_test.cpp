@@ -49,9 +49,9 @@ class neighbours : public ::testing::Test {
       auto taken = reconciler::acquire();
       ASSERT_TRUE(taken) << taken.error().message;
       host_net = std::make_unique<host_network>(
-          std::move(*taken), here, [](const std::string& level, const std::string& line) {
-            if (level != "info") ADD_FAILURE() << line;
-          });
+          std::move(*taken), here, logger{[](log_level level, const std::string& line) {
+            if (level != log_level::info) ADD_FAILURE() << line;
+          }});
     });
     host_net->update(f.sm.for_hosts(), true);
   }

@@ -41,7 +41,6 @@ class fake_environment final : public vm_environment {
     disks_to_create = std::move(disks);
   }
   void later(std::uint64_t /*vm*/, std::function<void()> work) override { work(); }
-  void log(const char* /*level*/, const std::string& /*line*/) override {}
   bool lease_is_valid() override { return true; }
   const supervisor_options& options() const override { return settings; }
   vm_store& store() override { return store_; }
