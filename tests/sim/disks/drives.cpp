@@ -77,6 +77,23 @@ void world::lose_a_write(host& where) {
   rotted_.insert(cell / cells_per_range);
 }
 
+/// A source that has lost a write looks equal to a replica that has missed it, so a
+/// resynchronisation skips the cell. Returns true if the replica has got that damage, which
+/// verification must find.
+bool world::inherits_lost_write(node_id id, std::size_t cell, record written) {
+  auto& file = at(id).file;
+  for (const auto& h : hosts) {
+    const auto flaw = h->file.flaws.find(cell);
+    if (h->id == id || flaw == h->file.flaws.end() || flaw->second.of != written) continue;
+    const auto old = looks_like_.find(flaw->second.noise);
+    if (old == looks_like_.end() || old->second != file.cached[cell]) continue;
+    file.cached[cell] = file.durable[cell] = written;
+    file.flaws[cell] = flaw->second;
+    return true;
+  }
+  return false;
+}
+
 replication::block_sum world::sum_of(const std::vector<record>& range) const {
   std::uint64_t sum = 0;
   for (const auto r : std::span{range}.first(cells_per_range)) {

@@ -194,6 +194,7 @@ void guest::check_replicas(const request& r) const {
   if (world_.lag != 0) return;  // lagging replicas are checked when a VM starts from them
   for (const auto* h : world_.proven_replicas()) {
     const auto report_error = [&](std::size_t cell, record there, record acknowledged) {
+      if (world_.inherits_lost_write(h->id, cell, acknowledged)) return;
       throw failure("acknowledged writes are replicated",
                     "host " + std::to_string(h->id.value()) + " has write " +
                         std::to_string(there) + " in cell " + std::to_string(cell) +

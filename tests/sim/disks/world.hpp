@@ -96,6 +96,7 @@ class world {
   void check_found(const replication::proposal& w) const;
 
   /// Checks that a replica may be removed.
+  [[nodiscard]] bool inherits_lost_write(node_id id, std::size_t cell, record written);
   void check_drop(const host& dropped) const;
   /// Returns the checksum of one range.
   [[nodiscard]] replication::block_sum sum_of(const cell_values& range) const;
