@@ -111,7 +111,8 @@ class Drives(Case):
         drive = self.drives[self.own]
         subprocess.run(["umount", drive], check=True)
         eventually("the pool is unavailable", lambda: any(
-            (pool["node"], pool["state"]) == (self.own, "unavailable") for pool in self.nodes.ok("pool", "list")["pools"]))
+            (pool["node"], pool["state"]) == (self.own, "unavailable")
+            for pool in self.nodes.ok("pool", "list")["pools"]))
         subprocess.run(["mkfs.xfs", "-qf", f"{drive}.img"], check=True)
         subprocess.run(["mount", "-o", "loop", f"{drive}.img", drive], check=True)
         self.nodes.ok("pool", "add", "ssd", str(drive), "--node", str(self.own), "--replace")

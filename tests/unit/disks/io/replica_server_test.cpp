@@ -142,14 +142,17 @@ TEST(replica_server, writes_reads_and_compares) {
 
 TEST(replica_server, a_stamp_is_valid_only_for_the_file_that_it_was_written_for) {
   const directory data;
-  remote_node node{node_id{2}, data.path()};
-  const replication::stamp complete{7, replication::stamp::condition::complete};
-  EXPECT_EQ(caller{node}.request({.what = verb::stamp, .offset = 7, .length = 1}).head.result,
-            errc::ok);
-  EXPECT_EQ(caller{node}.server_stamp(), complete);
+  {  // a running server may keep the old file open
+    remote_node node{node_id{2}, data.path()};
+    EXPECT_EQ(caller{node}.request({.what = verb::stamp, .offset = 7, .length = 1}).head.result,
+              errc::ok);
+    EXPECT_EQ(caller{node}.server_stamp(),
+              (replication::stamp{7, replication::stamp::condition::complete}));
+  }
   const auto path = data_in(data);
   std::filesystem::copy_file(path, path + ".backup");
   std::filesystem::rename(path + ".backup", path);
+  remote_node node{node_id{2}, data.path()};
   EXPECT_EQ(caller{node}.server_stamp(),
             (replication::stamp{7, replication::stamp::condition::restored}));
 }
