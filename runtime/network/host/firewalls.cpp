@@ -6,10 +6,13 @@
 #include <set>
 #include <sstream>
 
+#include "runtime/base/os/system.hpp"
 #include "runtime/network/plan/tools.hpp"
 
 namespace blixard::network {
 namespace {
+
+constexpr std::string_view legacy_table = "iptables-legacy filter";
 
 /// What a chain does with a packet that matches no conditional rule.
 enum class chain_verdict { continues, is_accepted, is_dropped };
@@ -100,6 +103,25 @@ struct fix_commands {
   std::string through;  // allows forwarded traffic
 };
 
+/// Returns the program that manages the table, if it is one of iptables. That program would save
+/// rules that nft has added in a wider form.
+std::string iptables_of(const blocking_table& w) {
+  if (w.input != "INPUT" && w.forward != "FORWARD") return {};
+  return w.table == "ip filter"    ? "iptables"
+         : w.table == "ip6 filter" ? "ip6tables"
+         : w.table == legacy_table ? "iptables-legacy"
+                                   : "";
+}
+
+/// The commands of ufw and firewalld are permanent by themselves.
+std::string how_to_persist(const blocking_table& w) {
+  if (w.table == "inet firewalld" || w.text.find("chain ufw") != std::string::npos) return {};
+  return iptables_of(w).empty() ? "; to keep it after a reboot, add the rules to the table's file, "
+                                  "usually /etc/nftables.conf"
+                                : "; `netfilter-persistent save` (package iptables-persistent) "
+                                  "keeps it after a reboot";
+}
+
 fix_commands fix_commands_for(const blocking_table& w, const host& here) {
   const auto port = std::to_string(main_port(here));
   if (w.table == "inet firewalld") {
@@ -112,6 +134,18 @@ fix_commands fix_commands_for(const blocking_table& w, const host& here) {
   if (w.text.find("chain ufw") != std::string::npos)
     return {"ufw", "`ufw allow in on bxt+` and `ufw allow " + port + "/udp`",
             "`ufw route allow in on bx+` and `ufw route allow out on bx+`"};
+  if (const auto tool = iptables_of(w); !tool.empty()) {
+    const auto rule = [&](const std::string& words) {
+      return "`" + tool + " -I " + words + " -j ACCEPT`";
+    };
+    return {{},
+            w.table.starts_with("ip6 ")
+                ? rule("INPUT -i bxt+ -p ipv6-icmp") + " and " + rule("INPUT -i bxt+ -p udp")
+                : rule("INPUT -i bxt+ -p udp -m multiport --dports 53,67") + ", " +
+                      rule("INPUT -i bxt+ -p tcp --dport 53") + " and " +
+                      rule("INPUT -p udp --dport " + port),
+            rule("FORWARD -i bx+") + " and " + rule("FORWARD -o bx+")};
+  }
   const auto insert = [&](const std::string& to) {
     return "`nft insert rule " + w.table + " " + to;
   };
@@ -131,6 +165,8 @@ fix_commands fix_commands_for(const blocking_table& w, const host& here) {
 std::string fix_commands_for(const blocking_table& w, const std::string& bridge) {
   if (w.text.find("chain ufw") != std::string::npos)
     return "`ufw route allow in on " + bridge + " out on " + bridge + "`";
+  if (const auto tool = iptables_of(w); !tool.empty())
+    return "`" + tool + " -I FORWARD -i " + bridge + " -o " + bridge + " -j ACCEPT`";
   return "`nft insert rule " + w.table + " " + w.forward + " iifname \"" + bridge +
          "\" oifname \"" + bridge + "\" accept`";
 }
@@ -168,6 +204,27 @@ std::optional<blocking_table> parse_blocking_table(const std::string& table) {
   return out.input.empty() && out.forward.empty() ? std::nullopt : std::optional(out);
 }
 
+std::optional<blocking_table> parse_legacy_table(const std::string& saved) {
+  blocking_table out{.table = std::string{legacy_table}, .input = {}, .forward = {}, .text = {}};
+  std::istringstream lines{saved};
+  for (std::string line; std::getline(lines, line);) {
+    const auto drops = [&](const std::string& chain) {
+      return line.starts_with(":" + chain + " DROP") || line == "-A " + chain + " -j DROP" ||
+             line.starts_with("-A " + chain + " -j REJECT");
+    };
+    if (drops("INPUT")) out.input = "INPUT";
+    if (drops("FORWARD")) out.forward = "FORWARD";
+    if (line.starts_with(":")) out.text += "chain " + line.substr(1) + "\n";
+    const auto words = split_words(line);
+    for (std::size_t i = 1; i < words.size(); ++i)  // exceptions are searched in nft's words
+      if (words[i - 1] == "-i" || words[i - 1] == "-o")
+        out.text += " " + words[i - 1].substr(1) + "ifname \"" + words[i] + "\"";
+      else if (words[i - 1] == "--dport")
+        out.text += " dport " + words[i];
+  }
+  return out.input.empty() && out.forward.empty() ? std::nullopt : std::optional(out);
+}
+
 std::vector<std::string> describe_blocking(const blocking_table& w, const host& here,
                                            const std::set<std::string>& bridges) {
   std::vector<std::string> out;
@@ -187,16 +244,16 @@ std::vector<std::string> describe_blocking(const blocking_table& w, const host& 
     out.push_back(subject(w.input) +
                   "incoming packets, so VMs get no address, no DNS answers and no traffic from "
                   "other hosts: " +
-                  fix_commands.in + " allow this traffic");
+                  fix_commands.in + " allow this traffic" + how_to_persist(w));
   if (!w.forward.empty() && !has("oifname \"bx") && !(w.table == "inet firewalld" && has("\"bx")))
     out.push_back(subject(w.forward) + "forwarded packets, so VMs have no connectivity: " +
-                  fix_commands.through + " allow this traffic");
+                  fix_commands.through + " allow this traffic" + how_to_persist(w));
   if (w.forward.empty() || w.table == "inet firewalld") return out;
   for (const auto& bridge : bridges)
     if (!has("iifname \"" + bridge + "\" oifname \"" + bridge + "\""))
       out.push_back(subject(w.forward) + "packets within the bridge '" + bridge +
                     "' as well, so its VMs have no connectivity: " + fix_commands_for(w, bridge) +
-                    " allows this traffic");
+                    " allows this traffic" + how_to_persist(w));
   return out;
 }
 
@@ -214,6 +271,13 @@ std::vector<std::string> firewall_conflicts(const host& here) {
     const auto found = describe_blocking(*w, here, filtered_bridges(words[1], here));
     out.insert(out.end(), found.begin(), found.end());
   }
+  // Listing a table that does not exist yet would load its kernel module.
+  if (read_file("/proc/thread-self/net/ip_tables_names").value_or("").find("filter") ==
+      std::string::npos)
+    return out;
+  if (const auto w = parse_legacy_table(run_tool({"iptables-legacy-save", "-t", "filter"}).output))
+    for (auto& line : describe_blocking(*w, here, filtered_bridges("ip", here)))
+      out.push_back(std::move(line));
   return out;
 }
 

@@ -26,6 +26,9 @@ struct blocking_table {
 /// Parses the output of `nft list table`. Returns nullopt if the table accepts packets by default.
 [[nodiscard]] std::optional<blocking_table> parse_blocking_table(const std::string& table);
 
+/// The same for the output of `iptables-legacy-save`, whose tables nft does not show.
+[[nodiscard]] std::optional<blocking_table> parse_legacy_table(const std::string& saved);
+
 /// Returns messages that explain how the table blocks VMs and how to fix it. The result is empty if
 /// the table already has exceptions for VMs. `bridges` lists the bridges with VMs whose bridged
 /// traffic also passes through the table (br_netfilter).

@@ -81,12 +81,23 @@ TEST(firewalls, a_firewall_that_filters_bridged_traffic_gets_a_fix_for_the_bridg
     return describe_blocking(parse_blocking_table(of(rules)).value(), {}, {"br0"});
   };
   EXPECT_THAT(problems_with(""),
-              ElementsAre(HasSubstr("`nft insert rule ip filter FORWARD iifname \"br0\" "
-                                    "oifname \"br0\" accept`")));
+              ElementsAre(AllOf(HasSubstr("`iptables -I FORWARD -i br0 -o br0 -j ACCEPT`"),
+                                HasSubstr("after a reboot"))));
   EXPECT_THAT(problems_with("|iifname \"br0\" oifname \"br0\" counter packets 0 bytes 0 accept"),
               IsEmpty());
   EXPECT_THAT(problems_in(of("")), IsEmpty())
       << "without br_netfilter the firewall does not see bridged traffic";
+}
+
+TEST(firewalls, the_tables_of_iptables_legacy_are_read_too) {
+  const std::string dropping = "*filter\n:INPUT ACCEPT [0:0]\n:FORWARD DROP [0:0]\n";
+  EXPECT_THAT(describe_blocking(parse_legacy_table(dropping).value(), {}),
+              ElementsAre(HasSubstr("`iptables-legacy -I FORWARD -o bx+ -j ACCEPT`")));
+  EXPECT_THAT(
+      describe_blocking(parse_legacy_table(dropping + "-A FORWARD -o bx+ -j ACCEPT\n").value(), {}),
+      IsEmpty());
+  EXPECT_FALSE(
+      parse_legacy_table("*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -s 10.0.0.1 -j DROP\n"));
 }
 
 TEST(firewalls, only_a_reachable_unconditional_drop_counts_as_blocking) {

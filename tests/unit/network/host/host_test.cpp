@@ -183,7 +183,7 @@ TEST_F(real_host, a_firewall_that_blocks_vms_is_reported_with_a_fix) {
       "nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0;"
       " policy drop; }'");
   ASSERT_EQ(firewall_conflicts({}).size(), 1U);
-  EXPECT_THAT(firewall_conflicts({})[0], HasSubstr("nft insert rule ip filter FORWARD iifname"));
+  EXPECT_THAT(firewall_conflicts({})[0], HasSubstr("iptables -I FORWARD -i bx+"));
   for (const std::string direction : {"iifname", "oifname"})
     tool("nft insert rule ip filter FORWARD " + direction + " '\"bx*\"' accept");
   EXPECT_THAT(firewall_conflicts({}), ::testing::IsEmpty());
@@ -194,7 +194,7 @@ TEST_F(real_host, a_firewall_that_blocks_vms_is_reported_with_a_fix) {
   ASSERT_EQ(firewall_conflicts({}).size(), 1U)
       << "an IPv6 firewall does not affect VMs without IPv6";
   EXPECT_EQ(firewall_conflicts({.has_ipv6 = true}).size(), 2U);
-  EXPECT_THAT(firewall_conflicts({})[0], HasSubstr("nft insert rule ip filter INPUT iifname"));
+  EXPECT_THAT(firewall_conflicts({})[0], HasSubstr("iptables -I INPUT -i bxt+"));
   tool("nft insert rule ip filter INPUT iifname '\"bxt*\"' udp dport '{ 53, 67 }' accept");
   tool("nft insert rule ip filter INPUT udp dport 4789 accept");
   EXPECT_THAT(firewall_conflicts({}), ::testing::IsEmpty());
