@@ -245,6 +245,11 @@ struct survey_input;
 struct survey_request {
   std::shared_ptr<survey_input> question;
 };
+/// Asks the planner to search a large cluster for problems (problem_monitor.hpp).
+struct problem_job;
+struct problems_request {
+  std::shared_ptr<problem_job> job;
+};
 /// A partial answer that needs cached data (the cluster summary or a placement decision). The cache
 /// actor completes the answer and sends it to `from`.
 struct complete_answer {
@@ -359,6 +364,7 @@ BLIXARD_LOCAL_MESSAGE(inventory_changed)
 BLIXARD_LOCAL_MESSAGE(plan_command)
 BLIXARD_LOCAL_MESSAGE(placement_request)
 BLIXARD_LOCAL_MESSAGE(survey_request)
+BLIXARD_LOCAL_MESSAGE(problems_request)
 BLIXARD_LOCAL_MESSAGE(complete_answer)
 BLIXARD_LOCAL_MESSAGE(plan_request)
 BLIXARD_LOCAL_MESSAGE(plan_result)

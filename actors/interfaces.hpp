@@ -157,19 +157,22 @@ using cache_actor = caf::typed_actor<caf::reacts_to<plan_command>, caf::reacts_t
 
 /// PLANNER: computes placements on cache misses, so that the cache actor never blocks, and places
 /// pending VMs.
-using planner_actor = caf::typed_actor<caf::reacts_to<plan_request>,
-                                       // From the node-state actor: proposes a node for each VM, in
-                                       // order.
-                                       caf::reacts_to<placement_request>,
-                                       // From the node-state actor: VMs or nodes have changed, so
-                                       // check again whether all VMs could still run if any one
-                                       // node failed (the failover survey).
-                                       caf::reacts_to<survey_request>,
-                                       // INTERNAL: runs the next time slice of the failover survey.
-                                       caf::reacts_to<poll_atom>,
-                                       // HIGH, from the node's timer: sent every second, for
-                                       // /livez.
-                                       caf::reacts_to<heartbeat>>;
+using planner_actor =
+    caf::typed_actor<caf::reacts_to<plan_request>,
+                     // From the node-state actor: proposes a node for each VM, in
+                     // order.
+                     caf::reacts_to<placement_request>,
+                     // From the node-state actor: VMs or nodes have changed, so
+                     // check again whether all VMs could still run if any one
+                     // node failed (the failover survey).
+                     caf::reacts_to<survey_request>,
+                     // From the node-state actor, which polls the job for its result.
+                     caf::reacts_to<problems_request>,
+                     // INTERNAL: runs the next time slice of the failover survey.
+                     caf::reacts_to<poll_atom>,
+                     // HIGH, from the node's timer: sent every second, for
+                     // /livez.
+                     caf::reacts_to<heartbeat>>;
 
 /// VM: passes the desired state to the supervisor, and reports the observed state to the cluster.
 using vm_actor =

@@ -128,7 +128,10 @@ struct shared_info {
   std::atomic<bool> has_guest{true};
   /// When this node's certificate expires, in Unix time; 0 if it has none. Writer: node.cpp.
   std::atomic<std::int64_t> certificate_ends{0};
+  /// Replaces the record with which this node registers; usually null. Writer: kvm_watch.
+  atomic_value<pb::Node> description;
   std::string data_dir;
+  std::string settings;  // this node's main settings, for `cluster report`
   /// Whether the data directory is writable and has free space. Writer: VM actor.
   std::atomic<storage::free_space> data_dir_space{storage::free_space::enough};
   /// Exits the process with the given code after a fatal error. Callable from any thread.

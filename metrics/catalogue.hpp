@@ -40,9 +40,10 @@ enum class label : std::uint8_t {
   tls,        // net::tls_failure
   inbound,    // routing::inbound_use
   standing,   // pb::Cover::Standing
+  problem,    // alert_kinds::all
   peer,       // node ID; bounded by peers_max, see registry::add_peer
 };
-inline constexpr std::size_t label_count = 16;
+inline constexpr std::size_t label_count = 17;
 
 enum class proposal_outcome : std::uint8_t { applied, refused, unknown };
 enum class cache_name : std::uint8_t { summary, placement, peer };
@@ -59,6 +60,7 @@ enum class vm_operation : std::uint8_t {
 enum class buffer_class : std::uint8_t { small, medium, large };
 enum class read_kind : std::uint8_t { read_index, lease, stale };
 enum class snapshot_event : std::uint8_t { taken, sent, installed };
+enum class problem_kind : std::uint8_t {};  // an index into alert_kinds::all
 enum class member_kind : std::uint8_t { voter, learner, witness };
 
 /// The maximum number of peers with their own series. Further peers share one that is not exposed.
@@ -67,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 18> values;
+  std::array<std::string_view, 35> values;
   std::size_t count;
 };
 
@@ -100,6 +102,43 @@ inline constexpr std::array<label_info, label_count> labels{{
      8},
     {"use", {"half_frames", "requests", "held"}, 3},
     {"state", {"never", "good", "failing", "late"}, 4},
+    {"kind",
+     {"cluster.no_majority",
+      "cluster.maintenance_failed",
+      "node.down",
+      "node.disk_full",
+      "node.certificate_expiring",
+      "pool.filling",
+      "pool.unavailable",
+      "vm.failed",
+      "vm.pending",
+      "vm.unhealthy",
+      "disk.redundancy_lost",
+      "disk.damaged",
+      "backup.failed",
+      "backup.late",
+      "backup.test_failed",
+      "cluster.no_reserve",
+      "node.recovering",
+      "node.network_conflict",
+      "node.network_limited",
+      "node.bridge_missing",
+      "node.bridge_stp",
+      "node.no_kvm",
+      "node.unconfined",
+      "vm.degraded",
+      "vm.interrupted",
+      "image.damaged",
+      "snapshot.suspect",
+      "policy.broken",
+      "service.down",
+      "network.full",
+      "rule.no_effect",
+      "notify.failing",
+      "quota.reached",
+      "token.expiring",
+      "access.open"},
+     35},
     {"peer", {}, 0},
 }};
 
@@ -209,6 +248,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(state_apply_duration, "blixard_state_apply_duration_seconds", durations, none, "Time to apply one batch of committed log entries.") \
   X(state_applied, "blixard_state_applied_entries_total", counter, none, "Log entries applied by this process.") \
   /* --- cluster: written by the node-state actor from the replicated inventory */ \
+  X(problems, "blixard_problems", gauge, problem, "Problems in `problem list` that are not silenced, by kind, according to this node.") \
   X(cluster_nodes, "blixard_cluster_nodes", gauge, state, "Nodes in the cluster by state, according to this node.") \
   X(cluster_vcpus, "blixard_cluster_capacity_vcpus", gauge, none, "vCPU capacity of all healthy nodes.") \
   X(cluster_memory, "blixard_cluster_capacity_memory_bytes", gauge, none, "Memory capacity of all healthy nodes.") \

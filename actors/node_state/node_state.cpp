@@ -250,6 +250,7 @@ void node_state::publish() {
 void node_state::tick() {
   publish();
   publish_registered_disk();
+  if (auto newer = info_.description.load()) replica_.registration().describe(std::move(newer));
   sync_backup_runs(machine_, info_, targets_stamp_);
   // The log does not record which nodes are unreachable, so they are counted here. That is slow
   // with thousands of nodes, so it is not done on every tick.
@@ -270,8 +271,9 @@ void node_state::tick() {
   const bool leads = info_.flags->is_leader();
   event_log_.tick(machine_, published_.initialized != 0, leads);
   const auto witnesses = leads ? up_to_date_witnesses(info_) : std::vector<std::uint64_t>{};
-  controllers_.tick(
-      {info_.flags->leader(), leads, info_.witness, witnesses, current_node_view(info_)}, now);
+  controllers_.tick({info_.flags->leader(), leads, info_.witness, witnesses,
+                     current_node_view(info_), reader_.watch_problems()},
+                    now);
 }
 
 void node_state::propose(consensus::proposal_purpose why, slice command) {

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "actors/frames.hpp"
+#include "actors/node_state/problem_monitor.hpp"
 #include "actors/watchdog.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/consensus/controllers/place_command.hpp"
@@ -29,6 +30,7 @@ planner::behavior_type planner::make_behavior() {
         reserve_.request(*w.question);
         schedule_survey_slice();
       },
+      [](const problems_request& w) { w.job->run(); },
       [this](poll_atom) {
         is_slice_scheduled_ = false;
         reserve_.run_slice();

@@ -186,6 +186,7 @@ const state_reader::rule* state_reader::find_rule(pb::Query::QCase what) {
       rule{q::kGuestFile, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kScreen, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
+      rule{q::kNodeReport, uses::nothing, needs::admin_of_all, &state_reader::node_report},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
       rule{q::kTop, uses::data, needs::any_role, &state_reader::answer_stats},
       rule{q::kVmFigures, uses::data, needs::vm_viewer, &state_reader::answer_stats},
@@ -393,6 +394,8 @@ void state_reader::cluster_status(const status_query& question) {
   auto& behind = *status.mutable_behind();
   for (const auto id : witnesses)
     behind.erase(std::remove(behind.begin(), behind.end(), id), behind.end());
+  if (const auto* found = problems_.for_status())
+    *status.mutable_problems() = state::shown_problems(*found, machine_.permissions_of(q.who()));
   const survey_input now{machine_.for_hosts(), machine_.applied_index(), survey_};
   if (const auto survey = info_.witness ? nullptr : survey_for_status(now))
     *status.mutable_reserve() =
@@ -404,6 +407,12 @@ void state_reader::request_survey() {
   survey_input now{machine_.for_hosts(), machine_.applied_index(), survey_};
   if (const auto latest = survey_->load(); !latest || !latest->is_current_for(now.of))
     post(to_.planner, survey_request{std::make_shared<survey_input>(std::move(now))});
+}
+
+const state::problem_list* state_reader::watch_problems() {
+  const auto survey = survey_->load();
+  problems_.tick(survey ? survey->vms_without_room() : 0);
+  return problems_.latest();
 }
 
 /// Returns the state machine's answer for a VM that does not exist, including the applied index.

@@ -20,6 +20,7 @@
 #include "actors/node_state/cluster_backup.hpp"
 #include "actors/node_state/dry_runs.hpp"
 #include "actors/node_state/failover_reserve.hpp"
+#include "actors/node_state/problem_monitor.hpp"
 #include "actors/node_state/read_scheduler.hpp"
 #include "actors/node_state/state_metrics.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -54,6 +55,8 @@ class state_reader {
   /// If VMs or nodes have changed, asks the planner to check again whether the cluster can tolerate
   /// a node failure (failover_reserve.hpp).
   void request_survey();
+  /// Returns the list of problems, which is updated when that is due. May return null.
+  [[nodiscard]] const state::problem_list* watch_problems();
   /// Drops requests whose deadline has passed.
   void expire(std::uint64_t now_ns);
 
@@ -128,6 +131,7 @@ class state_reader {
                             const frame_ptr& frame);
   void answer_image_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer_store_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void node_report(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer_stats(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer(const origin& to, const pb::Answer& a);
@@ -147,6 +151,7 @@ class state_reader {
   backups backups_{to_, info_};
   dry_runs dry_runs_{to_, info_};
   const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();
+  problem_monitor problems_{to_, info_, machine_};
   const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
   const std::shared_ptr<std::atomic<int>> sign_ins_ = std::make_shared<std::atomic<int>>(0);
 };

@@ -91,6 +91,9 @@ state::node_observer current_node_view(const shared_info& info) {
       info.witness || net::boottime_ns() < info.lease_ends_ns.load(std::memory_order_relaxed);
   return [view, links = info.links.load(), self = info.self, has_lease](node_id id) {
     auto out = view_of(*view, links.get(), id, id == self);
+    if (const auto* link =
+            out.witness && links ? find_in(links->links, id, &link_view::one::node) : nullptr)
+      out.certificate_ends = link->certificate_ends;
     out.cut_off = id == self && !has_lease;
     return out;
   };

@@ -209,6 +209,7 @@ class node {
   std::unique_ptr<actors::host> wal_host_;
   actors::repl_actor repl_;
   std::unique_ptr<replacement_check> replacement_check_;
+  std::optional<kvm_watch> kvm_watch_;
   std::unique_ptr<member_search> search_;
   std::thread loop_thread_;
   std::thread wal_thread_;
@@ -377,6 +378,7 @@ start_result<void> node::start_metrics() {
   info_.self = config_.id;
   info_.witness = disk_.witness;
   info_.data_dir = config_.data_dir;
+  info_.settings = settings_text(config_);
   info_.replica_timeout_ms = static_cast<std::int64_t>(config_.replicas_after_ms);
   info_.flags = status_page_.get();
   info_.registry = &registry_;
@@ -446,6 +448,7 @@ void node::spawn() {
   links_.cache = actors::spawn_hosted<actors::cache>(sys, *cache_host_, links_, info_);
   links_.planner = sys.spawn<actors::planner>(links_, info_);
   auto self = describe_node(config_, advertise_, lease_->disk(), network_);
+  kvm_watch_.emplace(self, info_.description);
   replacement_check_ = std::make_unique<replacement_check>(
       info_, self->disk(), advertise_, config_.name, tls_,
       [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });

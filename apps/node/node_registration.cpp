@@ -3,12 +3,41 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
 
 #include "apps/version.hpp"
 #include "messages/limits.hpp"
+#include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/qemu/ovmf.hpp"
 
 namespace blixard::apps {
+namespace {
+
+void describe_qemu(pb::Node& n) {
+  const auto& qemu = vm::detect_qemu();
+  n.set_accelerator(qemu.binary.empty() ? "" : qemu.accelerator);
+  if (std::ranges::count(n.backends(), pb::BACKEND_QEMU) != 0) {
+    auto& offer = *n.mutable_qemu();
+    offer.Clear();
+    offer.set_version(qemu.version);
+    offer.set_confines(qemu.why_unconfined.empty());
+    offer.set_why_unconfined(qemu.why_unconfined);
+    offer.set_why_emulated(qemu.accelerator == "kvm" ? "" : vm::clean_line(qemu.why));
+    offer.set_swtpm(!qemu.swtpm.empty());
+    offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
+    offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
+    offer.mutable_cpu_flags()->Add(qemu.offer.cpu_flags.begin(), qemu.offer.cpu_flags.end());
+    offer.set_vendor(qemu.offer.vendor);
+    offer.set_address_bits(qemu.offer.address_bits);
+    const auto ovmf = vm::find_ovmf();
+    offer.set_uefi(!ovmf.code.empty());
+    offer.set_secure_boot(ovmf.has_secure_boot());
+  }
+}
+
+}  // namespace
 
 std::vector<vm::backend_kind> offered_backends(const node_config& config) {
   auto out = vm::available_backends();
@@ -54,27 +83,42 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
   for (const auto b : offered_backends(config)) n->add_backends(static_cast<pb::Backend>(b));
   const auto& qemu = vm::detect_qemu();
   if (config.guest_kernel.empty()) n->set_guest_missing(vm::default_guest_dir());
-  n->set_accelerator(qemu.binary.empty() ? "" : qemu.accelerator);
-  if (std::ranges::count(n->backends(), pb::BACKEND_QEMU) != 0) {
-    auto& offer = *n->mutable_qemu();
-    offer.set_version(qemu.version);
-    offer.set_confines(qemu.why_unconfined.empty());
-    offer.set_why_unconfined(qemu.why_unconfined);
-    if (!offer.confines()) spdlog::warn("QEMU is not confined: {}", qemu.why_unconfined);
-    offer.set_swtpm(!qemu.swtpm.empty());
-    offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
-    offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
-    offer.mutable_cpu_flags()->Add(qemu.offer.cpu_flags.begin(), qemu.offer.cpu_flags.end());
-    offer.set_vendor(qemu.offer.vendor);
-    offer.set_address_bits(qemu.offer.address_bits);
-    const auto ovmf = vm::find_ovmf();
-    offer.set_uefi(!ovmf.code.empty());
-    offer.set_secure_boot(ovmf.has_secure_boot());
-  }
+  describe_qemu(*n);
+  if (n->has_qemu() && !n->qemu().confines())
+    spdlog::warn("QEMU is not confined: {}", qemu.why_unconfined);
   n->set_disk(disk);
   network.describe(*n);
   if (!qemu.why.empty()) spdlog::info("{}", qemu.why);
   return n;
+}
+
+std::string settings_text(const node_config& config) {
+  return fmt::format(
+      "--data-dir {} --bind {} --network {} --replicas-after {}s --tick-ms {} --heartbeat-ms {} "
+      "--log-level {}, {}",
+      config.data_dir, to_string(config.bind), config.network, config.replicas_after_ms / 1000,
+      config.tick_ms, config.heartbeat_ms, config.log_level,
+      !config.tls.configured() ? "no TLS"
+      : config.tls.of_cluster  ? "the cluster's CA"
+                               : "the user's CA");
+}
+
+kvm_watch::kvm_watch(std::shared_ptr<const pb::Node> self, atomic_value<pb::Node>& update) {
+  if (!self->has_qemu() || self->accelerator() == "kvm" || vm::detect_qemu().is_forced) return;
+  thread_ = std::jthread{[self = std::move(self), &update](const std::stop_token& stop) {
+    using namespace std::chrono_literals;
+    std::mutex mutex;
+    std::condition_variable_any never;
+    std::unique_lock lock{mutex};
+    for (std::chrono::seconds pause = 5s;; pause = std::min<std::chrono::seconds>(2 * pause, 1h)) {
+      if (never.wait_for(lock, stop, pause, [&] { return stop.stop_requested(); })) return;
+      if (vm::find_kvm_again()) break;
+    }
+    spdlog::info("KVM works now: VMs use it from their next start");
+    auto next = std::make_shared<pb::Node>(*self);
+    describe_qemu(*next);
+    update.store(std::move(next));
+  }};
 }
 
 }  // namespace blixard::apps

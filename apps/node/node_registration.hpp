@@ -4,11 +4,13 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "apps/node/node_network.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/config/config.hpp"
+#include "runtime/base/os/atomic_value.hpp"
 #include "runtime/vm/host/host.hpp"
 
 namespace blixard::apps {
@@ -23,5 +25,18 @@ namespace blixard::apps {
                                                             const std::string& advertise,
                                                             std::uint64_t disk,
                                                             const node_network& network);
+
+/// Returns the settings that `node show` does not, written as flags.
+[[nodiscard]] std::string settings_text(const node_config& config);
+
+/// Repeats a failed test of KVM with growing pauses, because a busy host can fail it. Once it
+/// passes, stores the node's new description in `update`.
+class kvm_watch {
+ public:
+  kvm_watch(std::shared_ptr<const pb::Node> self, atomic_value<pb::Node>& update);
+
+ private:
+  std::jthread thread_;
+};
 
 }  // namespace blixard::apps

@@ -20,6 +20,8 @@ inline constexpr int alerts_per_entry_max = 1000;
 inline constexpr std::size_t alert_text_max_bytes = 300;
 /// With pauses that double from 2 s to 10 min, these take about two hours.
 inline constexpr std::uint32_t notification_attempts_max = 20;
+inline constexpr std::size_t silences_max = 1000;
+inline constexpr int problems_listed_max = 200;
 inline constexpr std::uint32_t default_notify_after_seconds = 30;
 inline constexpr std::uint32_t notify_after_max_seconds = 3600;
 
@@ -43,10 +45,62 @@ inline constexpr alert_kind disk_damaged{"disk.damaged", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_failed{"backup.failed", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_late{"backup.late", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_test_failed{"backup.test_failed", pb::SEVERITY_WARNING};
-inline constexpr std::array all{
-    no_majority,     maintenance_failed, node_down,     node_disk_full, certificate_expiring,
-    pool_filling,    pool_unavailable,   vm_failed,     vm_pending,     vm_unhealthy,
-    redundancy_lost, disk_damaged,       backup_failed, backup_late,    backup_test_failed};
+inline constexpr alert_kind no_reserve{"cluster.no_reserve", pb::SEVERITY_WARNING};
+inline constexpr alert_kind node_recovering{"node.recovering", pb::SEVERITY_WARNING};
+inline constexpr alert_kind network_conflict{"node.network_conflict", pb::SEVERITY_CRITICAL};
+inline constexpr alert_kind network_limited{"node.network_limited", pb::SEVERITY_WARNING};
+inline constexpr alert_kind bridge_missing{"node.bridge_missing", pb::SEVERITY_WARNING};
+inline constexpr alert_kind bridge_stp{"node.bridge_stp", pb::SEVERITY_WARNING};
+inline constexpr alert_kind no_kvm{"node.no_kvm", pb::SEVERITY_WARNING};
+inline constexpr alert_kind unconfined{"node.unconfined", pb::SEVERITY_INFO};
+inline constexpr alert_kind vm_degraded{"vm.degraded", pb::SEVERITY_WARNING};
+inline constexpr alert_kind vm_interrupted{"vm.interrupted", pb::SEVERITY_WARNING};
+inline constexpr alert_kind image_damaged{"image.damaged", pb::SEVERITY_WARNING};
+inline constexpr alert_kind snapshot_suspect{"snapshot.suspect", pb::SEVERITY_WARNING};
+inline constexpr alert_kind policy_broken{"policy.broken", pb::SEVERITY_WARNING};
+inline constexpr alert_kind service_down{"service.down", pb::SEVERITY_WARNING};
+inline constexpr alert_kind network_full{"network.full", pb::SEVERITY_WARNING};
+inline constexpr alert_kind rule_idle{"rule.no_effect", pb::SEVERITY_INFO};
+inline constexpr alert_kind notify_failing{"notify.failing", pb::SEVERITY_WARNING};
+inline constexpr alert_kind quota_reached{"quota.reached", pb::SEVERITY_INFO};
+inline constexpr alert_kind token_expiring{"token.expiring", pb::SEVERITY_INFO};
+inline constexpr alert_kind access_open{"access.open", pb::SEVERITY_INFO};
+/// In the order of the label of the metric blixard_problems.
+inline constexpr std::array all{no_majority,
+                                maintenance_failed,
+                                node_down,
+                                node_disk_full,
+                                certificate_expiring,
+                                pool_filling,
+                                pool_unavailable,
+                                vm_failed,
+                                vm_pending,
+                                vm_unhealthy,
+                                redundancy_lost,
+                                disk_damaged,
+                                backup_failed,
+                                backup_late,
+                                backup_test_failed,
+                                no_reserve,
+                                node_recovering,
+                                network_conflict,
+                                network_limited,
+                                bridge_missing,
+                                bridge_stp,
+                                no_kvm,
+                                unconfined,
+                                vm_degraded,
+                                vm_interrupted,
+                                image_damaged,
+                                snapshot_suspect,
+                                policy_broken,
+                                service_down,
+                                network_full,
+                                rule_idle,
+                                notify_failing,
+                                quota_reached,
+                                token_expiring,
+                                access_open};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.
@@ -64,7 +118,10 @@ inline constexpr std::array<std::string_view, pb::Severity_ARRAYSIZE> severity_n
 
 [[nodiscard]] inline bool wants(const pb::Notifier& target, const pb::Alert& alert) {
   const auto matches = [&](const auto& wanted) { return is_of_kind(alert.kind(), wanted); };
-  return target.type() != pb::Notifier::HEARTBEAT && alert.severity() >= target.severity() &&
+  const bool is_about_itself =
+      alert.kind() == alert_kinds::notify_failing.name && alert.name() == target.name();
+  return target.type() != pb::Notifier::HEARTBEAT && !is_about_itself &&
+         alert.severity() >= target.severity() &&
          (!alert.key().empty() || alert.index() > target.events_index()) &&
          (target.kinds().empty() || std::ranges::any_of(target.kinds(), matches)) &&
          (target.tenants().empty() || std::ranges::count(target.tenants(), alert.tenant()) != 0);

@@ -13,11 +13,22 @@ namespace blixard {
 inline constexpr std::string_view by_dhcp = "dhcp";
 /// As pb::NicSpec.address: the guest gets an address from the LAN's ranges, even without a seed.
 inline constexpr std::string_view from_range = "auto";
+/// Begins the name of a network that is simply a bridge of the hosts.
+inline constexpr std::string_view bridge_prefix = "bridge:";
 /// As pb::Rule.from_addresses: all addresses of both IP versions.
 inline constexpr std::string_view any_address = "any";
 
 [[nodiscard]] inline bool is_lan(const pb::Network& network) noexcept {
   return !network.bridge().empty();
+}
+/// Returns false if the node has not said which bridges it has.
+[[nodiscard]] inline bool lacks_bridge(const pb::Node& node, std::string_view bridge) {
+  return node.lans().lists_bridges() && std::ranges::count(node.lans().bridges(), bridge) == 0;
+}
+[[nodiscard]] inline bool lacks_network(const pb::Node& node, std::string_view network) {
+  return network.starts_with(bridge_prefix)
+             ? lacks_bridge(node, network.substr(bridge_prefix.size()))
+             : std::ranges::count(node.missing_networks(), network) != 0;
 }
 [[nodiscard]] inline bool is_on_lan(const pb::Nic& nic) noexcept {
   return nic.has_lan() || nic.address().empty();

@@ -1,8 +1,10 @@
 # Prometheus alert rules (rule_files). The summary states what happened, and the description what to do.
 # To monitor several clusters, set the label `cluster` in external_labels or in the scrape configuration.
+# A comment names each alert's kind in `problem list`, or what it needs that a node does not have.
 groups:
   - name: blixard
     rules:
+      # kind: outside observer
       - alert: BlixardNodeUnreachable
         expr: >-
           up{job="blixard"} == 0
@@ -14,6 +16,7 @@ groups:
             The node process has exited, or its host or the network is down. Check `systemctl status blixard` and
             `journalctl -u blixard` on that host. If the node is back within a minute after a restart, its VMs keep
             running. Otherwise they are restarted on other nodes, except those whose disk exists only on that node.
+      # kind: cluster.no_majority
       - alert: BlixardNoLeader
         expr: >-
           max by (cluster) (blixard_raft_has_leader) == 0
@@ -26,6 +29,7 @@ groups:
             again. Restore the hosts and the network; the cluster then recovers automatically. If a majority is
             permanently lost, run `blixard recover --dry-run` on each remaining host to find the one with the most
             recent state.
+      # kind: cluster.no_majority
       - alert: BlixardNodeCutOff
         expr: >-
           blixard_raft_has_leader == 0
@@ -36,6 +40,7 @@ groups:
           description: >-
             Prometheus can reach this node, but the node cannot reach the other nodes. Check its /readyz and the network
             between the hosts. With TLS, also check the certificates and clocks.
+      # kind: node.down
       - alert: BlixardNodeDown
         expr: >-
           max by (cluster) (blixard_cluster_nodes{state="down"} and on (instance) blixard_raft_has_leader == 1) > 0
@@ -46,6 +51,7 @@ groups:
           description: >-
             `blixard node list` shows which nodes are down. Once the host is working, start the node again; it rejoins
             with its existing data. If the host will not come back, remove the node with `blixard cluster remove ID`.
+      # kind: node.down
       - alert: BlixardNoSpareNode
         expr: >-
           max by (cluster) (blixard_raft_spare_voters == 0 and on (instance) blixard_raft_is_leader == 1 and on (instance) sum by (instance) (blixard_raft_members{kind=~"voter|witness"}) > 2)
@@ -57,6 +63,7 @@ groups:
             The cluster has only the minimum number of voting nodes that it needs for a majority. Bring a node back
             before you restart or update any other, or add a new node and remove the lost one. `blixard cluster status`
             shows which nodes are not responding.
+      # kind: node.disk_full
       - alert: BlixardNodeDiskFull
         expr: >-
           max by (cluster) (blixard_cluster_nodes{state=~"disk_full|read_only"} and on (instance) blixard_raft_has_leader == 1) > 0
@@ -68,6 +75,7 @@ groups:
             Such a node does not vote or accept new VMs. Free some space on the file system of its data directory; use
             `blixard disk list` and `blixard image list` to find unused disks and images. The node then recovers
             automatically.
+      # kind: pool.filling
       - alert: BlixardDataDirectoryFillsUp
         expr: >-
           blixard_data_free_bytes < 0.1 * blixard_data_size_bytes
@@ -79,6 +87,7 @@ groups:
             VM disks are sparse: they grow as guests write, and can need more space than was free when they were
             created. Delete unused images and disks, migrate VMs to other nodes (`blixard vm migrate`), or enlarge the
             file system.
+      # kind: vm.pending
       - alert: BlixardVmsWithoutPlace
         expr: >-
           max by (cluster) (blixard_cluster_vms{phase="pending"} and on (instance) blixard_raft_has_leader == 1) > 0
@@ -89,6 +98,7 @@ groups:
           description: >-
             `blixard vm list` shows the pending VMs. `blixard vm explain NAME` shows why each node cannot take the VM,
             and suggests the smallest fix.
+      # kind: cluster.no_reserve
       - alert: BlixardVmsWithoutReserve
         expr: >-
           max by (cluster) (blixard_vms_without_reserve and on (instance) blixard_raft_is_leader == 1
@@ -100,6 +110,7 @@ groups:
           description: >-
             `blixard cluster status` names the node, and `blixard cluster plan --fail NODE` shows what each VM would
             lack. Add a node or free some capacity. To simulate a new node, add `--add vcpus=16,memory=64G`.
+      # kind: vm.failed
       - alert: BlixardVmsFailed
         expr: >-
           max by (cluster) (blixard_cluster_vms{phase="failed"} and on (instance) blixard_raft_has_leader == 1) > 0
@@ -110,6 +121,7 @@ groups:
           description: >-
             `blixard vm show NAME` shows the reason and the time of the next attempt. `blixard vm logs NAME` shows the
             guest's last output.
+      # kind: vm.interrupted
       - alert: BlixardVmsCrash
         expr: >-
           increase(blixard_vm_crashes_total[15m]) > 3
@@ -120,6 +132,7 @@ groups:
             VMs exited unexpectedly. They are restarted with increasing delays. If it is always the same VM, look for a
             fault in that VM (`blixard vm logs NAME`). If many VMs crash at the same time, check the host's memory
             (`dmesg`) and disk.
+      # kind: vm.interrupted
       - alert: BlixardVmsLostToLease
         expr: >-
           increase(blixard_vm_lease_kills_total[10m]) > 0
@@ -130,6 +143,7 @@ groups:
             When a node loses its lease, its VMs are normally frozen. These VMs were killed instead, because they could
             not be frozen in time, their host shut down, or the node was removed from the cluster. Check whether the
             host was starved of CPU time or was paused.
+      # kind: cluster.no_reserve
       - alert: BlixardMemoryNearlyAllocated
         expr: >-
           max by (cluster) (blixard_cluster_allocated_memory_bytes / (blixard_cluster_capacity_memory_bytes > 0)) > 0.9
@@ -139,6 +153,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the cluster's memory is allocated to VMs"
           description: >-
             If a node fails, there may be no capacity for its VMs. Add a node, or delete unused VMs.
+      # kind: pool.filling
       - alert: BlixardPoolFillsUp
         expr: max by (cluster, instance) (blixard_pools_filling) > 0
         for: 1m
@@ -148,6 +163,7 @@ groups:
           description: >-
             Guests pause when their pool is full. `blixard pool list` shows which pool it is. Run `fstrim` in the
             guests, delete or move disks, or enlarge the file system.
+      # kind: pool.unavailable
       - alert: BlixardPoolUnavailable
         expr: max by (cluster, instance) (blixard_pools_unavailable) > 0
         for: 1m
@@ -157,6 +173,7 @@ groups:
           description: >-
             The node cannot use the replicas in such a pool. `blixard pool list` shows the cause, which is usually a
             missing mount.
+      # kind: time series
       - alert: BlixardSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(blixard_wal_fsync_duration_seconds_bucket[5m]))) > 0.1
@@ -167,6 +184,7 @@ groups:
           description: >-
             Every change waits until a majority of the nodes has synced it to disk. Find out what else writes to that
             disk, including VMs (`iostat -x 1`), or put the data directory on a dedicated disk.
+      # kind: time series
       - alert: BlixardLeaderUnstable
         expr: >-
           max by (cluster) (increase(blixard_raft_leader_changes_total[15m])) > 5
@@ -178,6 +196,7 @@ groups:
             `blixard cluster status --wide` shows the connections between nodes, and the alert BlixardSlowDisk indicates
             a slow disk. If the hosts are far apart, raise heartbeat-ms, election-min-ms and election-max-ms on all
             nodes.
+      # kind: time series
       - alert: BlixardOverloaded
         expr: >-
           rate(blixard_router_overloaded_total[5m]) > 1
@@ -188,6 +207,7 @@ groups:
           description: >-
             Clients are sending more requests than the cluster can write. Refused clients get a retry delay, and no data
             is lost. Find out which client causes the load. `blixard hotpaths` shows where the node spends its time.
+      # kind: disk.damaged
       - alert: BlixardCopiesDiffer
         expr: >-
           blixard_vm_copies_differing > 0
@@ -198,6 +218,7 @@ groups:
           description: >-
             A replica verification found the problem, and nothing was overwritten. `blixard event list` names the VM,
             and `blixard disk show` explains what to do.
+      # kind: backup.late, backup.failed
       - alert: BlixardBackupsMissing
         expr: >-
           max by (cluster, state) (blixard_backup_vms{state="late"} or min_over_time(blixard_backup_vms{state="failing"}[150m])) > 0
@@ -208,6 +229,7 @@ groups:
           description: >-
             `blixard policy list` shows the affected VMs and the reason. After fixing the cause, run
             `blixard policy run NAME` to back them up immediately.
+      # kind: policy.broken, backup.late, backup.test_failed
       - alert: BlixardPolicyNeedsHelp
         expr: >-
           max by (cluster) (blixard_policies_troubled + blixard_backup_failed_tests) > 0
@@ -218,6 +240,7 @@ groups:
           description: >-
             A policy is waiting for its secrets, a backup has failed its restore test, or snapshots or cluster state
             backups are late. `blixard policy list` shows the details.
+      # kind: node.certificate_expiring
       - alert: BlixardCertificateExpires
         expr: >-
           (blixard_net_tls_certificate_expires_timestamp_seconds > 0) - time() < 14 * 86400
@@ -228,6 +251,7 @@ groups:
           description: >-
             Replace the certificate and key files. The node reloads them without a restart. After the certificate
             expires, other nodes refuse new connections from this node.
+      # kind: node.recovering
       - alert: BlixardLogRepair
         expr: >-
           blixard_raft_recovering == 1
@@ -239,10 +263,24 @@ groups:
             The node fetches the lost entries from other nodes, which normally takes a few minutes at most. If the
             repair does not finish, the other nodes are down or their logs do not go back far enough; see
             `journalctl -u blixard`. Also check the disk that lost the data.
+      # kind: any
+      - alert: BlixardProblem
+        expr: >-
+          max by (cluster, kind) (blixard_problems{
+          kind=~"node.(network|bridge|no_kvm).*|vm.degraded|(image|snapshot|service|network|notify)..*"}
+          and on (instance) blixard_raft_is_leader == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the cluster has a problem of the kind {{ $labels.kind }}"
+          description: >-
+            This alert covers the kinds that have no alert of their own. `blixard problem list` shows the cause and the
+            fix, and `blixard problem silence` ends the alert for a problem that you accept.
   # These rules need /metrics/vms. A VM's series moves to another node when the VM migrates, and has a gap while its
   # node restarts. max_over_time bridges both.
   - name: blixard-vms
     rules:
+      # kind: vm.unhealthy
       - alert: BlixardVmUnwell
         expr: >-
           max by (cluster, tenant, vm) (max_over_time(blixard_vm_well[2m])) == 0
@@ -253,6 +291,7 @@ groups:
           description: >-
             The VM has been unhealthy for five minutes, and receives no traffic through its DNS name or its published
             ports. `blixard vm show NAME --tenant T` shows the result of the check.
+      # kind: time series
       - alert: BlixardVmDiskFillsUp
         expr: >-
           max by (cluster, tenant, vm, mountpoint) (blixard_vm_filesystem_used_bytes / blixard_vm_filesystem_size_bytes) > 0.9
@@ -264,6 +303,7 @@ groups:
             `blixard vm stats NAME --tenant T` shows how fast usage has grown. Delete files in the guest, or enlarge the
             disk and then its file system. Use `blixard vm set NAME --disk SIZE` for the VM's own disk, and
             `blixard disk set DISK --size SIZE` for an attached disk.
+      # kind: disk.redundancy_lost
       - alert: BlixardVmLacksCopy
         expr: >-
           max by (cluster, tenant, vm) (max_over_time(blixard_vm_disk_copies_in_sync[5m])) < min by (cluster, tenant, vm) (min_over_time(blixard_vm_disk_copies_wanted[5m])) unless on (cluster) max by (cluster) (sum by (cluster, instance) (blixard_cluster_nodes{state!="left"})) == 1
@@ -275,6 +315,7 @@ groups:
             The VM has fewer in-sync replicas than configured. With a single replica, losing that node loses the data.
             `blixard vm show NAME --tenant T` shows which replica is out of date, or that no node has space for one.
             Bring the replica's node back, or free disk space on another node.
+      # kind: backup.late
       - alert: BlixardVmWithoutBackup
         expr: >-
           time() - min by (cluster, tenant, vm, policy) (min_over_time(blixard_vm_backup_missing_since_timestamp_seconds[5m]))
@@ -285,6 +326,7 @@ groups:
           description: >-
             `blixard vm show NAME --tenant T` shows the reason. After fixing the cause, run
             `blixard backup run NAME --tenant T` to back up the VM immediately.
+      # kind: backup.test_failed
       - alert: BlixardVmBackupFailsTest
         expr: >-
           max by (cluster, tenant, vm) (max_over_time(blixard_vm_backup_test_passed[5m])) == 0

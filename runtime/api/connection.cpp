@@ -254,6 +254,8 @@ bool connection::read_head() {
     return true;
   }
   const auto& request = incoming_->request = std::move(**parsed);
+  if (is_logged(log_level::debug))  // the query and the headers may contain secrets
+    request_line_ = std::string{request.method} + " " + excerpt(request.path);
   wants_head_only_ = request.method == "HEAD";
   keeps_alive_ = request.keep_alive;
   accepts_chunks_ = request.accepts_chunks;
@@ -365,11 +367,10 @@ client::port& connection::port_for(const std::optional<net::proof>& credentials)
 
 // ---------------------------------------------------------------- responses
 
-void connection::log_request(int status) const {
-  if (!incoming_ || !is_logged(log_level::debug)) return;
-  const auto& request = incoming_->request;  // its query and headers may contain secrets
-  logger{}.debug("HTTP " + std::string{request.method} + " " + excerpt(request.path) + " from " +
-                 remote_.to_string() + ": " + std::to_string(status));
+void connection::log_request(int status) {
+  if (!request_line_.empty())
+    logger{}.debug("HTTP " + std::exchange(request_line_, {}) + " from " + remote_.to_string() +
+                   ": " + std::to_string(status));
 }
 
 void connection::answer(const http_answer& response) {

@@ -111,7 +111,7 @@ class connection final : net::io_handler, client_end {
   [[nodiscard]] bool is_exchanging() const noexcept;
   [[nodiscard]] std::optional<net::proof> certificate() const;
   [[nodiscard]] client::port& port_for(const std::optional<net::proof>& credentials);
-  void log_request(int status) const;
+  void log_request(int status);
 
   server_shared& shared_;
   net::loop& loop_;
@@ -122,6 +122,7 @@ class connection final : net::io_handler, client_end {
   std::optional<node_port> port_;
   std::string port_token_;  // the token hash that port_ was opened with
   std::unique_ptr<incoming_request> incoming_;
+  std::string request_line_;            // for the log, until the request is answered
   std::unique_ptr<exchange> exchange_;  // declared after port_, so destroyed first
   std::string in_;
   std::string out_;

@@ -54,6 +54,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Node", "nodes", "node show"},
     {"NodeList", "nodes", "node list|node cordon|node uncordon|node drain|node undrain"},
     {"ClusterStatus", "status", "cluster status"},
+    {"ProblemList", "status", "problem list"},
     {"Forecast", "forecast", "cluster plan"},
     {"Maintenance", "maintenance", "cluster maintain"},
     {"RebalancePlan", "rebalance", "cluster rebalance"},
@@ -225,6 +226,8 @@ void result_schemas::add_unsampled_keys() {
   named_["Vm"]["properties"]["cpu"]["nullable"] = true;  // null for a process VM
   for (const auto* name : {"Vm", "Disk", "Network", "Service", "Policy", "Quota"})
     named_[name]["properties"]["settings"] = any_object();
+  for (const auto* name : {"ClusterStatus", "ProblemList"})
+    named_[name]["properties"]["problems"]["items"]["properties"]["silence"]["nullable"] = true;
   named_["Export"] = object_with({{"text", text}});
   name_by_command_["export"] = "Export";
   json exit_code = number;

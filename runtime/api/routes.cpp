@@ -29,7 +29,7 @@ using cli::build::refuse;
 
 constexpr auto read_only_verbs = std::to_array<std::string_view>(
     {"list", "show", "status", "get", "logs", "explain", "top", "plan", "digest", "stats", "whoami",
-     "metrics", "hotpaths", "export", "search"});
+     "metrics", "hotpaths", "export", "search", "report"});
 constexpr auto terminal_flags = std::to_array<std::string_view>(
     {"-o", "--yes", "--wide", "--follow", "--once", "--open", "--stdin", "--exit-code"});
 /// Flags of `event list` that are not filters.

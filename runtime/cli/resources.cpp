@@ -17,6 +17,7 @@ const resource& service_resource();
 const resource& node_resource();
 const resource& cluster_resource();
 const resource& event_resource();
+const resource& problem_resource();
 const resource& notify_resource();
 const resource& kv_resource();
 const resource& quota_resource();
@@ -38,9 +39,9 @@ const std::vector<const resource*>& resources() {
       &pool_resource(),         &image_resource(),   &snapshot_resource(), &backup_resource(),
       &backup_store_resource(), &policy_resource(),  &trash_resource(),    &network_resource(),
       &rule_resource(),         &service_resource(), &node_resource(),     &cluster_resource(),
-      &event_resource(),        &task_resource(),    &notify_resource(),   &kv_resource(),
-      &access_resource(),       &token_resource(),   &sso_resource(),      &quota_resource(),
-      &stack_resource(),        &tool_resource()};
+      &event_resource(),        &task_resource(),    &problem_resource(),  &notify_resource(),
+      &kv_resource(),           &access_resource(),  &token_resource(),    &sso_resource(),
+      &quota_resource(),        &stack_resource(),   &tool_resource()};
   return all;
 }
 

@@ -94,6 +94,8 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kNotifyCreate, 0, {"notify.create", "created", "create it"}},
     {cmd::kNotifyDelete, 0, {"notify.delete", "deleted", "delete it"}},
     {cmd::kNotifyTest, 0, {"notify.test", "sent a test message", "test it"}},
+    {cmd::kProblemSilence, 0, {"problem.silence", "silenced", "silence it"}},
+    {cmd::kProblemUnsilence, 0, {"problem.unsilence", "no longer silenced", "end its silence"}},
     {cmd::kQuotaSet, 0, {"quota.set", "set&", "set&"}},
     {cmd::kQuotaDelete, 0, {"quota.delete", "deleted", "delete it"}},
     {cmd::kClusterSet, 0, {"cluster.set", "set&", "set&"}},

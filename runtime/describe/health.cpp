@@ -2,6 +2,8 @@
 
 #include <cstdint>
 
+#include "runtime/base/text/units.hpp"
+
 namespace blixard::describe {
 
 std::string health_sentence(const pb::Why& why, const std::string& cause) {
@@ -10,6 +12,11 @@ std::string health_sentence(const pb::Why& why, const std::string& cause) {
   const auto port = "port " + std::to_string(n(0));
   const auto and_why = cause.empty() ? cause : ": " + cause;
   switch (why.code()) {
+    case pb::Why::INTERRUPTED:
+      return "was down for " + format_duration_ms((n(1) + 999) / 1000 * 1000) + " from " +
+             format_utc(static_cast<std::int64_t>(n(0))) + and_why;
+    case pb::Why::WAS_FROZEN:
+      return "it was frozen, because its node had no contact with a majority";
     case pb::Why::WELL:
       return "is healthy";
     case pb::Why::UNWELL:

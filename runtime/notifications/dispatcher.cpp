@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/notifications/message.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/rules/cluster/notifications.hpp"
 
@@ -24,12 +26,8 @@ std::uint64_t pause_ns(std::uint32_t attempts) {
              : std::min(std::uint64_t{1} << std::min(attempts, 20U), pause_max_seconds) * second_ns;
 }
 
-std::string send_with_curl(const curl_request& request, const std::atomic<bool>& stop) {
-  const auto response = perform(request, stop);
-  if (!response) return response.error();
-  return response->status / 100 == 2
-             ? ""
-             : "the server answered with status " + std::to_string(response->status);
+delivery send_with_curl(const curl_request& request, const std::atomic<bool>& stop) {
+  return delivery_of(request, perform(request, stop));
 }
 
 const state::notifier_table& targets_of(const state::machine& m) {
@@ -48,7 +46,7 @@ dispatcher::~dispatcher() { is_stopping_ = true; }
 
 std::vector<pb::NotifyResult> dispatcher::tick(const state::machine& m, const moment& at) {
   watch_majority(m, at);
-  for (auto& each : channels_) collect(each.second, at.now_ns);
+  for (auto& each : channels_) collect(each.first, each.second, at.now_ns);
   std::erase_if(channels_, [&](const auto& each) {
     return !each.second.sending.valid() && targets_of(m).find(each.first) == nullptr;
   });
@@ -96,19 +94,25 @@ void dispatcher::queue_own(const state::machine& m, const moment& at, bool is_re
   });
 }
 
-void dispatcher::collect(channel& c, std::uint64_t now_ns) {
+void dispatcher::collect(const std::string& target, channel& c, std::uint64_t now_ns) {
   if (!c.sending.valid() ||
       c.sending.wait_for(std::chrono::seconds{0}) != std::future_status::ready)
     return;
-  auto failure = c.sending.get();
+  auto result = c.sending.get();
+  if (!result.failure.empty()) logger{}.about("notification target " + target).warn(result.failure);
   c.ended_ns = now_ns;
   c.proposed_ns = 0;
   if (std::exchange(c.is_sending_own, false)) {
     auto& message = c.own.front();
     message.set_attempts(message.attempts() + 1);
-    if (failure.empty() || message.attempts() >= notification_attempts_max) c.own.pop_front();
+    if (result.failure.empty() || result.is_refused ||
+        message.attempts() >= notification_attempts_max)
+      c.own.pop_front();
   } else if (c.last) {
-    c.last->set_failure(std::move(failure));
+    c.last->set_failure(std::move(result.failure));
+    c.last->set_is_refused(result.is_refused);
+    c.last->set_is_delivered(result.is_delivered);
+    if (!result.remaining.empty()) c.remaining = std::move(result.remaining);
   }
 }
 
@@ -133,13 +137,20 @@ bool dispatcher::serve(const state::machine& m, const pb::Notifier& target, chan
                                         : target.failure().empty());
   } else if (is_repeat) {
     if (c.last->attempts() == message.attempts()) return true;
-    if (idle_ns < pause_ns(message.attempts())) return false;
+    // Another refusal moves the message out of the way of those that wait.
+    const bool is_in_the_way = c.last->is_refused() &&
+                               m.inventory()->level >= state::problems_level &&
+                               state::backlog_of(m.contents(), target.name()) > 1;
+    if (!is_in_the_way && idle_ns < pause_ns(message.attempts())) return false;
   }
+  if (!is_repeat) c.remaining.clear();
   c.last.emplace();
   c.last->set_name(target.name());
   c.last->set_key(message.key());
   c.last->set_attempts(message.attempts());
-  c.sending = send_(request_for(target, message, cluster_, at.unix_ms));
+  auto request = request_for(target, message, cluster_, at.unix_ms);
+  if (!c.remaining.empty()) request.mail_to = c.remaining;
+  c.sending = send_(std::move(request));
   return false;
 }
 

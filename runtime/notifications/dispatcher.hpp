@@ -15,14 +15,15 @@
 #include "messages/ids.hpp"
 #include "messages/schema/notifications.pb.h"
 #include "runtime/base/os/curl.hpp"
+#include "runtime/notifications/delivery.hpp"
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::notifications {
 
 class dispatcher {
  public:
-  /// Starts a request. The result is why it failed, or an empty string. Tests replace this.
-  using sender = std::function<std::future<std::string>(curl_request)>;
+  /// Starts a request. Tests replace this.
+  using sender = std::function<std::future<delivery>(curl_request)>;
 
   struct moment {
     std::int64_t unix_ms = 0;
@@ -44,16 +45,17 @@ class dispatcher {
  private:
   struct channel {
     std::deque<pb::Notification> own;  // messages about the majority, which go first
-    std::future<std::string> sending;
+    std::future<delivery> sending;
     bool is_sending_own = false;
     std::optional<pb::NotifyResult> last;  // the last attempt for a queued message or a heartbeat
+    std::vector<std::string> remaining;    // the recipients that it is still for; empty means all
     std::uint64_t ended_ns = 0;            // when the last attempt ended; 0 if there was none
     std::uint64_t proposed_ns = 0;
   };
 
   void watch_majority(const state::machine& m, const moment& at);
   void queue_own(const state::machine& m, const moment& at, bool is_resolved);
-  static void collect(channel& c, std::uint64_t now_ns);
+  static void collect(const std::string& target, channel& c, std::uint64_t now_ns);
   /// Returns true if the last outcome has yet to be recorded.
   [[nodiscard]] bool serve(const state::machine& m, const pb::Notifier& target, channel& c,
                            const moment& at);

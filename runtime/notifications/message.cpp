@@ -13,6 +13,7 @@
 #include "runtime/base/text/base64.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/base/text/url.hpp"
 
 namespace blixard::notifications {
 namespace {
@@ -47,12 +48,15 @@ std::string title_of(const pb::Notification& message) {
          (more == 0 ? "" : " (and " + std::to_string(more) + " more)");
 }
 
-std::string lines_of(const pb::Notification& message, std::size_t max_bytes) {
+std::string lines_of(const pb::Notification& message, std::size_t max_bytes,
+                     bool with_fixes = false) {
   if (message.alerts().empty()) return title_of(message) + "\n";
   std::string out;
   auto omitted = message.omitted();
   for (const auto& alert : message.alerts())
-    if (const auto line = line_of(alert);
+    if (const auto line = line_of(alert) + (with_fixes && !alert.resolved() && !alert.fix().empty()
+                                                ? "\n  fix: " + printable(alert.fix())
+                                                : "");
         omitted == message.omitted() && out.size() + line.size() < max_bytes)
       out += line + "\n";
     else
@@ -62,8 +66,10 @@ std::string lines_of(const pb::Notification& message, std::size_t max_bytes) {
 
 /// Returns the severity of the worst open problem.
 pb::Severity severity_of(const pb::Notification& message) {
-  return message.alerts().empty() || message.alerts(0).resolved() ? pb::SEVERITY_INFO
-                                                                  : message.alerts(0).severity();
+  auto out = pb::SEVERITY_INFO;
+  for (const auto& alert : message.alerts())
+    if (!alert.resolved()) out = std::max(out, alert.severity());
+  return out;
 }
 
 /// Encodes text for a header (RFC 2047), unless it is plain ASCII that no reader would decode.
@@ -105,7 +111,8 @@ std::string json_body(const pb::Notification& message, const std::string& id, cl
                       {"name", a.name()},
                       {"node", a.node()},
                       {"since_ms", a.since_ms()},
-                      {"text", a.text()}});
+                      {"text", a.text()},
+                      {"fix", a.fix()}});
   return json_text({{"id", id},
                     {"cluster", cluster_text(cluster)},
                     {"time_ms", message.time_ms()},
@@ -150,7 +157,7 @@ std::string mail_body(const pb::Notifier& target, const pb::Notification& messag
          "@blixard.invalid>\r\nAuto-Submitted: auto-generated\r\nMIME-Version: 1.0\r\n"
          "Content-Type: text/plain; charset=UTF-8\r\nContent-Transfer-Encoding: base64\r\n\r\n";
   std::string text;
-  for (const char c : lines_of(message, SIZE_MAX) + "\nMessage " + id + ", " +
+  for (const char c : lines_of(message, SIZE_MAX, true) + "\nMessage " + id + ", " +
                           format_utc(message.time_ms()) + "\n")
     text += c == '\n' ? "\r\n" : std::string{c};
   const auto encoded = base64_encode(text);
@@ -169,6 +176,11 @@ curl_request request_for(const pb::Notifier& target, const pb::Notification& mes
   if (target.type() == pb::Notifier::SMTP) {
     out.user = target.user();
     out.password = target.secret();
+    out.tls = static_cast<mail_tls>(target.tls());
+    // A mail server on the same host has a certificate for the host's name, if any.
+    if (const auto url = split_url(target.url());
+        out.tls == mail_tls::if_offered && url && url->is_loopback())
+      out.tls = mail_tls::unverified;
     out.mail_from = target.from();
     out.mail_to.assign(target.to().begin(), target.to().end());
     out.body = mail_body(target, message, id);

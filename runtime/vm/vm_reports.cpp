@@ -124,6 +124,8 @@ pb::VmReport_One vm_reports::build_report() const {
   job_.add_status(r);
   if (!vm_.is_alive()) return r;
   r.set_pid(vm_.state.pid);
+  if (!vm_.state.frozen) r.set_frozen_since_ms(vm_.state.frozen_since_ms);
+  if (!vm_.state.frozen) r.set_frozen_for_ms(vm_.state.frozen_for_ms);
   // Until the VM has a process, the plan may be empty or belong to the previous run.
   if (backend == backend_kind::qemu && vm_.state.pid != 0)
     *r.mutable_started_as() = machine_in(vm_.plan.argv);

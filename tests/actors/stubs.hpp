@@ -143,7 +143,10 @@ class planner_stub final : public planner_actor::base {
   planner_stub(caf::actor_config& c, record& r) : planner_actor::base(c), r_(r) {}
   behavior_type make_behavior() override {
     return {[this](const plan_request& m) { r_.jobs.push_back(m.job); },
-            [](const placement_request&) {}, [](const survey_request&) {}, [](poll_atom) {},
+            [](const placement_request&) {},
+            [](const survey_request&) {},
+            [](const problems_request&) {},
+            [](poll_atom) {},
             [](const heartbeat&) {}};
   }
 

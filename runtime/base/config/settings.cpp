@@ -72,7 +72,7 @@ applied store_choice(std::string& to, const std::string& v, std::vector<std::str
 }
 
 /// Also accepts the level names that appear in the log output.
-applied set_log_level(node_config& c, const std::string& v) {
+applied set_lowest_log_level(node_config& c, const std::string& v) {
   auto lowered = lower_cased(v);
   if (lowered == "warning") lowered = "warn";
   if (lowered == "err") lowered = "error";
@@ -271,7 +271,8 @@ constexpr std::array settings{
     setting{"http-key", "FILE", single, "private key for --http-cert",
             [](cfg& c, str v) { return store_text(c.http.key, v); }},
     setting{"log-level", "LEVEL", single,
-            "log level: trace, debug, info, warn, error, critical or off [info]", set_log_level},
+            "log level: trace, debug, info, warn, error, critical or off [info]",
+            set_lowest_log_level},
     setting{"dial", "ID=HOST:PORT", table,
             "connect to node ID at this address instead of its advertised one", add_dial},
     setting{"tick-ms", "N", single, "resolution of Raft's timers, in milliseconds [10]",

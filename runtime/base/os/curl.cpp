@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <memory>
 #include <string_view>
 
@@ -57,6 +58,54 @@ std::size_t read_mail(char* to, std::size_t /*one*/, std::size_t size, void* fro
   return taken;
 }
 
+/// Follows a conversation with a mail server, because libcurl reports only the last status.
+struct mail_dialogue {
+  curl_response& out;
+  std::string recipient = {};  // of the command that awaits its reply
+  long refusal = 0;
+
+  void on_sent(std::string_view line) {
+    const auto end = line.find('>');
+    constexpr std::string_view command = "RCPT TO:<";
+    recipient = line.starts_with(command) ? line.substr(command.size(), end - command.size()) : "";
+  }
+  void on_reply(std::string_view line) {
+    long status = 0;
+    std::from_chars(line.data(), line.data() + line.size(), status);
+    if (status < 400 || out.body.size() > 2000) return;
+    refusal = status;
+    out.body += (out.body.empty() ? "" : "; ") + (recipient.empty() ? "" : recipient + ": ") +
+                std::string{line.substr(0, line.find_first_of("\r\n"))};
+    if (!recipient.empty()) out.refused.emplace_back(std::exchange(recipient, {}), status);
+  }
+};
+
+int follow_mail(CURL* /*handle*/, curl_infotype what, char* data, std::size_t size,
+                void* dialogue) {
+  if (what == CURLINFO_HEADER_OUT) static_cast<mail_dialogue*>(dialogue)->on_sent({data, size});
+  if (what == CURLINFO_HEADER_IN) static_cast<mail_dialogue*>(dialogue)->on_reply({data, size});
+  return 0;
+}
+
+template <class Set>
+void set_mail_options(const curl_request& request, const Set& set) {
+  constexpr auto allow_refused_recipients = static_cast<CURLoption>(290);  // renamed in curl 8.2
+  const auto tls = request.user.empty() && request.ca.empty() ? request.tls : mail_tls::required;
+  set(CURLOPT_USE_SSL, static_cast<long>(tls == mail_tls::required ? CURLUSESSL_ALL
+                                         : tls == mail_tls::off    ? CURLUSESSL_NONE
+                                                                   : CURLUSESSL_TRY));
+  if (tls == mail_tls::unverified) {
+    set(CURLOPT_SSL_VERIFYPEER, 0L);
+    set(CURLOPT_SSL_VERIFYHOST, 0L);
+  }
+  set(CURLOPT_MAIL_FROM, request.mail_from.c_str());
+  set(allow_refused_recipients, 1L);
+  set(CURLOPT_UPLOAD, 1L);
+  set(CURLOPT_READFUNCTION, read_mail);
+  set(CURLOPT_VERBOSE, 1L);
+  set(CURLOPT_DEBUGFUNCTION, follow_mail);
+}
+
 int should_abort(void* stop, curl_off_t /*a*/, curl_off_t /*b*/, curl_off_t /*c*/,
                  curl_off_t /*d*/) {
   return static_cast<const std::atomic<bool>*>(stop)->load() ? 1 : 0;
@@ -99,14 +148,12 @@ tl::expected<curl_response, std::string> perform(const curl_request& request,
     set(CURLOPT_USERNAME, request.user.c_str());
     set(CURLOPT_PASSWORD, request.password.c_str());
   }
+  mail_dialogue dialogue{out};
   if (is_mail) {
-    set(CURLOPT_USE_SSL,
-        static_cast<long>(request.user.empty() && ca.empty() ? CURLUSESSL_TRY : CURLUSESSL_ALL));
-    set(CURLOPT_MAIL_FROM, request.mail_from.c_str());
+    set_mail_options(request, set);
     set(CURLOPT_MAIL_RCPT, list.get());
-    set(CURLOPT_UPLOAD, 1L);
-    set(CURLOPT_READFUNCTION, read_mail);
     set(CURLOPT_READDATA, &mail);
+    set(CURLOPT_DEBUGDATA, &dialogue);
   } else {
     set(CURLOPT_HTTPHEADER, list.get());
     if (request.body) {
@@ -114,9 +161,11 @@ tl::expected<curl_response, std::string> perform(const curl_request& request,
       set(CURLOPT_POSTFIELDS, request.body->c_str());
     }
   }
-  if (const auto code = curl->run(handle.get()); code != CURLE_OK)
+  const auto code = curl->run(handle.get());
+  if (code != CURLE_OK && dialogue.refusal == 0)
     return tl::unexpected(printable(message[0] != 0 ? message.data() : curl->error_text(code)));
   curl->get(handle.get(), CURLINFO_RESPONSE_CODE, &out.status);
+  if (is_mail) out.status = code == CURLE_OK ? 250 : dialogue.refusal;
   return out;
 }
 

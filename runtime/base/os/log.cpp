@@ -146,6 +146,14 @@ process_log& the_log() {
 
 }  // namespace
 
+std::string_view without_guest_output(std::string_view text) noexcept {
+  text = text.substr(0, text.find('\n'));
+  const auto at = text.find(guest_output_label);
+  if (at == std::string_view::npos) return text;
+  text = text.substr(0, at);
+  return text.substr(0, text.find_last_not_of(": ") + 1);
+}
+
 logger logger::about(const std::string& subject) const {
   logger out = *this;
   out.prefix_ += subject + ": ";
@@ -154,7 +162,7 @@ logger logger::about(const std::string& subject) const {
 
 void logger::write(log_level level, std::string_view text) const {
   if (!to_ && !is_logged(level)) return;
-  const auto line = prefix_ + std::string{text.substr(0, text.find('\n'))};
+  const auto line = prefix_ + std::string{without_guest_output(text)};
   to_ ? to_(level, line) : write_log(level, line);
 }
 

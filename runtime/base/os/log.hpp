@@ -24,6 +24,11 @@ inline constexpr std::size_t log_recent_lines_max = 300;
 /// Further repeats of a line are omitted for the rest of the minute.
 inline constexpr unsigned log_repeats_per_minute_max = 10;
 
+/// Introduces a guest's output in a sentence.
+inline constexpr std::string_view guest_output_label = "last output: ";
+/// Returns the text up to that label or the end of its first line. The rest may contain secrets.
+[[nodiscard]] std::string_view without_guest_output(std::string_view text) noexcept;
+
 /// Logs lines about one subject, such as a VM. Any thread may use it.
 class logger {
  public:
@@ -35,7 +40,7 @@ class logger {
   /// Returns a logger whose lines begin with the subject.
   [[nodiscard]] logger about(const std::string& subject) const;
 
-  /// These log only the first line of `text`, because the rest may be a guest's output.
+  /// These log `without_guest_output(text)`.
   void debug(std::string_view text) const { write(log_level::debug, text); }
   void info(std::string_view text) const { write(log_level::info, text); }
   void warn(std::string_view text) const { write(log_level::warn, text); }

@@ -17,7 +17,9 @@ inline constexpr int unreached = 5;  // no leader or no reachable node; nothing 
 inline constexpr int conflict = 6;
 inline constexpr int unknown = 7;  // the outcome is unknown
 inline constexpr int unplaceable = 8;
-inline constexpr int differs = 9;  // `diff --exit-code` has found changes
+inline constexpr int differs = 9;   // `diff --exit-code` has found changes
+inline constexpr int warning = 10;  // `cluster status --exit-code`
+inline constexpr int critical = 11;
 }  // namespace ctl_exit
 
 /// Maps an answer's error code to an exit code.

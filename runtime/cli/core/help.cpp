@@ -151,7 +151,7 @@ std::string overview() {
     // Some groups share a row, because the screen has no line to spare.
     static const std::map<std::string_view, std::string_view> shared_rows{
         {"token", "access"}, {"sso", "access"},      {"quota", "access"}, {"snapshot", "image"},
-        {"rule", "network"}, {"service", "network"}, {"task", "event"},   {"notify", "event"},
+        {"rule", "network"}, {"service", "network"}, {"task", "event"},   {"notify", "problem"},
         {"pool", "disk"},    {"policy", "backup"},   {"trash", "backup"}};
     const auto row_of = shared_rows.contains(c.group) ? shared_rows.at(c.group) : c.group;
     if (rows.empty() || rows.back().first != row_of) rows.emplace_back(row_of, "");

@@ -162,6 +162,8 @@ inline constexpr std::uint32_t lans_level = 3;
 /// The feature level of backups of unattached disks, of the options of a manual run, and of the VM
 /// settings --track-changes and --services.
 inline constexpr std::uint32_t backup_options_level = 4;
+/// The feature level of silences, and of `notify create --tls`.
+inline constexpr std::uint32_t problems_level = 4;
 /// Returns the error for a command that needs a higher feature level.
 [[nodiscard]] error feature_level_error();
 

@@ -8,7 +8,9 @@
 #include "messages/domain/alerts.hpp"
 #include "runtime/consensus/controllers/stamped.hpp"
 #include "runtime/describe/text.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/cluster/notifications.hpp"
+#include "runtime/state/rules/cluster/problems.hpp"
 
 namespace blixard::consensus {
 
@@ -16,6 +18,7 @@ struct alert_controller::scan {
   const state::alert_table& open;
   std::uint64_t now_ns = 0;
   std::uint64_t delay_ns = 0;  // --notify-after
+  std::uint32_t level = 0;
   pb::AlertsChange change = {};
   bool is_more_coming = false;
 
@@ -24,13 +27,14 @@ struct alert_controller::scan {
   }
 };
 
-void alert_controller::find_raised(std::map<std::string, pb::Alert> problems, scan& s) const {
-  for (auto& [key, alert] : problems) {
-    if (s.open.find(key) != nullptr) continue;
-    const auto& seen = seen_.at(key);
-    alert.set_since_ms(seen.first_ms);
-    if (s.now_ns - seen.first_ns >= s.delay_ns)
-      s.add(std::move(alert));
+void alert_controller::find_raised(const state::problem_list& problems, scan& s) const {
+  for (const auto& [key, alert] : problems.all) {
+    if (s.open.find(key) != nullptr || alert.has_silence()) continue;
+    // Earlier releases would also queue it for the target that is failing.
+    if (s.level < state::problems_level && alert.kind() == alert_kinds::notify_failing.name)
+      continue;
+    if (s.now_ns - seen_.at(key).first_ns >= s.delay_ns)
+      s.add(alert);
     else
       s.is_more_coming = true;
   }
@@ -47,7 +51,7 @@ void alert_controller::find_resolved(scan& s) {
       gone.push_back(&alert);
     else
       continuing.emplace(alert.index(), alert.kind());
-    if (gone_ns != 0 && gone_ns < s.delay_ns) s.is_more_coming = true;
+    if (gone_ns != 0 && gone_ns < s.delay_ns && !alert.is_incident()) s.is_more_coming = true;
   });
   const auto is_overdue = [&](const pb::Alert* alert) {
     return s.now_ns - seen_.at(alert->key()).last_ns >= s.delay_ns + resolution_delay_max_ns;
@@ -95,7 +99,7 @@ void alert_controller::add_events(const state::machine& m, pb::AlertsChange& out
   if (out.alerts().empty()) unwanted_events_index_ = answer.events().next();
 }
 
-slice alert_controller::due(const state::machine& m, const state::node_observer& observer,
+slice alert_controller::due(const state::machine& m, const state::problem_list& problems,
                             std::int64_t unix_ms, std::uint64_t now_ns) {
   const auto& all = m.contents().all;
   if (std::get<state::notifier_table>(all).items().empty() ||
@@ -105,14 +109,14 @@ slice alert_controller::due(const state::machine& m, const state::node_observer&
   if (now_ns - std::exchange(last_scan_ns_, now_ns) > 10 * scan_interval_ns) seen_.clear();
   scan s{.open = std::get<state::alert_table>(all),
          .now_ns = now_ns,
-         .delay_ns = std::uint64_t{state::notify_after_seconds(m.settings())} * 1'000'000'000};
-  auto problems = state::find_problems(m.contents(), observer, unix_ms);
-  for (const auto& each : problems)
-    seen_.try_emplace(each.first, sighting{now_ns, now_ns, unix_ms}).first->second.last_ns = now_ns;
+         .delay_ns = std::uint64_t{state::notify_after_seconds(m.settings())} * 1'000'000'000,
+         .level = m.inventory()->level};
+  for (const auto& each : problems.all)
+    seen_.try_emplace(each.first, sighting{now_ns, now_ns}).first->second.last_ns = now_ns;
   std::erase_if(seen_, [&](const auto& each) {
     return now_ns - each.second.last_ns >= s.delay_ns && s.open.find(each.first) == nullptr;
   });
-  find_raised(std::move(problems), s);
+  find_raised(problems, s);
   find_resolved(s);
   if (s.change.alerts().empty())
     due_since_ns_ = 0;

@@ -1,4 +1,4 @@
-// The leader's controller for alerts. It compares the problems that the state shows with the open
+// The leader's controller for alerts. It compares the list of problems with the open
 // alerts, and proposes the differences in batches. Each batch becomes one message.
 //
 // A problem is raised once it has lasted for --notify-after, and resolved once it has been gone for
@@ -17,11 +17,11 @@
 
 #include "messages/buffer.hpp"
 #include "messages/schema/notifications.pb.h"
-#include "runtime/state/core/condition.hpp"
 
 namespace blixard::state {
 class machine;
-}
+struct problem_list;
+}  // namespace blixard::state
 
 namespace blixard::consensus {
 
@@ -31,18 +31,17 @@ class alert_controller {
   static constexpr std::uint64_t resolution_delay_max_ns = 600'000'000'000;
 
   /// Returns the encoded command to propose, or an empty slice. Call only on the leader.
-  [[nodiscard]] slice due(const state::machine& m, const state::node_observer& observer,
+  [[nodiscard]] slice due(const state::machine& m, const state::problem_list& problems,
                           std::int64_t unix_ms, std::uint64_t now_ns);
 
  private:
   struct sighting {
     std::uint64_t first_ns = 0;
     std::uint64_t last_ns = 0;
-    std::int64_t first_ms = 0;  // Unix time
   };
   struct scan;
 
-  void find_raised(std::map<std::string, pb::Alert> problems, scan& s) const;
+  void find_raised(const state::problem_list& problems, scan& s) const;
   void find_resolved(scan& s);
   void add_events(const state::machine& m, pb::AlertsChange& out);
 

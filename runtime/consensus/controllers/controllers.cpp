@@ -38,7 +38,8 @@ void controllers::tick(const role& r, const registration::moment& at) {
     submit(proposal_purpose::reconcile, std::move(command), at);
   submit(proposal_purpose::reconcile, maintenance_.due(state, r.observer, at.unix_ms, at.now_ns),
          at);
-  submit(proposal_purpose::reconcile, alerts_.due(state, r.observer, at.unix_ms, at.now_ns), at);
+  if (r.problems != nullptr)
+    submit(proposal_purpose::reconcile, alerts_.due(state, *r.problems, at.unix_ms, at.now_ns), at);
 }
 
 void controllers::changed(const vm_update& vms) {

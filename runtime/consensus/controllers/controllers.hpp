@@ -50,7 +50,8 @@ class controllers {
     bool witness = false;  // a witness has no row in the node table and does not register
     /// On a leader: the witnesses that support this version's feature level.
     std::span<const std::uint64_t> upgraded_witnesses;
-    state::node_observer observer = {};  // on a leader: which members vote and respond
+    state::node_observer observer = {};             // on a leader: which members vote and respond
+    const state::problem_list* problems = nullptr;  // null until the node has searched for them
   };
 
   /// `replica_timeout_ms` is how long a disk replica may be unavailable before it is replaced on

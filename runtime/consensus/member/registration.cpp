@@ -59,11 +59,12 @@ slice registration::register_node(const state::machine& m, const moment& at) {
        (!known->has_lans() && state::reach_of(*known).who != pb::Node::REACH_NONE));
   const bool has_hook = at.has_maintenance_hook && m.inventory()->level >= maintenance_level;
   const bool is_update =
-      known && (shortens_lease || lans_changed || known->guest_missing() != at.guest_missing ||
-                known->certificate_ends() != at.certificate_ends ||
-                known->has_maintenance_hook() != has_hook ||
-                known->network_reason() != network.network_reason() ||
-                !std::ranges::equal(known->troubles(), network.troubles()));
+      known &&
+      (shortens_lease || lans_changed || known->guest_missing() != at.guest_missing ||
+       known->certificate_ends() != at.certificate_ends ||
+       known->has_maintenance_hook() != has_hook || known->accelerator() != self_->accelerator() ||
+       known->network_reason() != network.network_reason() ||
+       !std::ranges::equal(known->troubles(), network.troubles()));
   if (stopping_ || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;

@@ -53,6 +53,8 @@ class registration {
 
   /// `self` provides the ID, name, address, capacity, backends, labels, version and disk.
   registration(std::shared_ptr<const pb::Node> self, pace p) : self_(std::move(self)), pace_(p) {}
+  /// Call this when the host has got KVM.
+  void describe(std::shared_ptr<const pb::Node> self) noexcept { self_ = std::move(self); }
 
   /// Call when the nodes in the state have changed. Returns true if this incarnation of the node
   /// has just become registered and can take VMs.

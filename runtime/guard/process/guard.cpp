@@ -14,7 +14,6 @@
 #include <array>
 #include <chrono>
 #include <csignal>
-#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <memory>
@@ -29,6 +28,7 @@
 #include "runtime/base/os/log.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/guard/process/cgroup.hpp"
 #include "runtime/guard/process/child.hpp"
 #include "runtime/guard/process/disk_hotplug.hpp"
@@ -372,6 +372,7 @@ void guard::check_lease() {
 void guard::halt() {
   if (std::exchange(state_.frozen, true)) return;
   state_.halted = true;
+  state_.frozen_since_ms = unix_time_ms();
   publish(false);
   if (!monitor_) return;
   // Release the forwarded ports: a frozen QEMU would keep them from another node on this host that
@@ -406,6 +407,7 @@ void guard::freeze() {
 void guard::thaw() {
   if (!state_.frozen || killed_by_) return;
   state_.frozen = false;
+  state_.frozen_for_ms = unix_time_ms() - state_.frozen_since_ms;
   state_.halted = is_halted();
   if (std::exchange(frozen_, false)) {
     frozen_total_ms_ += now_ms() - frozen_ms_;

@@ -241,6 +241,8 @@ std::string encode(const guard_state& s) {
                    {"shutdown", s.shutdown},
                    {"halted", s.halted},
                    {"frozen", s.frozen},
+                   {"frozen_since_ms", s.frozen_since_ms},
+                   {"frozen_for_ms", s.frozen_for_ms},
                    {"pauses", s.pauses},
                    {"kept", json_of(s.saver)},
                    {"copies_memory", s.copies_memory},
@@ -354,6 +356,8 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.shutdown = j.value("shutdown", "");
   s.halted = j.value("halted", false);
   s.frozen = j.value("frozen", false);
+  s.frozen_since_ms = j.value("frozen_since_ms", std::int64_t{0});
+  s.frozen_for_ms = j.value("frozen_for_ms", std::int64_t{0});
   s.pauses = j.value("pauses", false);
   if (const auto saver = j.find("kept"); saver != j.end()) s.saver = saver_state_in(*saver);
   s.copies_memory = j.value("copies_memory", false);

@@ -248,6 +248,8 @@ struct guard_state {
   /// True if the node's lease has expired or is about to. The VM does not run, and its timeouts are
   /// suspended.
   bool frozen = false;
+  std::int64_t frozen_since_ms = 0;  // Unix time of the last freeze
+  std::int64_t frozen_for_ms = 0;    // its duration, once it is over
   /// qemu: the guard accepts `stop` and `cont`, and combines them with its own reasons for pausing.
   bool pauses = false;
   saver_state saver;

@@ -328,6 +328,7 @@ void host_network::read_lans() {
 void host_network::report_lans() {
   if (!lan_links_ && uses_lans(desired_, here_)) return;  // the read has failed
   auto report = lan_report(desired_, here_, lan_links_.value_or(kernel_state{}));
+  report.MergeFrom(bridges_);
   const std::scoped_lock hold{mutex_};
   lans_ = std::move(report);
 }
@@ -345,10 +346,11 @@ void host_network::inspect_kernel() {
   std::uint32_t table_size = 0;
   std::from_chars(conntrack_max.data(), conntrack_max.data() + conntrack_max.size(), table_size);
   if (table_size != 0) here_.connections_max = std::max(table_size / conntrack_shares, 256U);
-  if (namespace_) return;  // a private namespace has no other networks
+  if (namespace_) return bridges_.set_lists_bridges(true);  // it has no other networks
   here_.cloud_router = cloud_router(routes_);
   const auto current = read_kernel_state();
   if (!current) return;
+  bridges_ = bridge_report(*current);
   const auto networks = networks_of_host(*current, default_route_links(routes_));
   here_.isolated4 = reconciler_.is_router(false) ? std::set<std::string>{} : networks;
   here_.isolated6 = reconciler_.is_router(true) ? std::set<std::string>{} : networks;

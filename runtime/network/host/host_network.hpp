@@ -106,6 +106,7 @@ class host_network {
   bool kernel_probed_ = false;
   std::map<std::string, steady::time_point> arrivals_;  // taps, and when they were last incoming
   std::uint64_t refused_flows_ = 0;  // connections rejected by the per-VM limit, at the last check
+  pb::NodeLans bridges_;             // the last bridge_report()
   // The problems last reported: conflicts, blocking firewalls, interference by other programs, and
   // VMs at their connection limit.
   std::vector<std::string> conflicts_, firewall_problems_, interference_problems_,

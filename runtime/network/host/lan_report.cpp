@@ -5,6 +5,7 @@
 #include <set>
 
 #include "messages/domain/networks.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/network/host/kernel_settings.hpp"
 #include "runtime/state/rules/network/lans.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -13,6 +14,7 @@ namespace blixard::network {
 namespace {
 
 constexpr std::size_t down_links_max = 100;
+constexpr int bridges_max = 100;
 
 /// Returns why VMs on this host have no connection to the network, or an empty string.
 std::string why_link_is_down(const pb::Network& network, const host& here,
@@ -77,6 +79,19 @@ pb::NodeLans lan_report(const desired_state& all, const host& here, const kernel
       if (!n->floating().empty() && (!is_6 || here.has_ipv6) &&
           can_hold_addresses(*n, is_6, kernel))
         out.add_subnets(subnet_of(*n, is_6));
+  return out;
+}
+
+pb::NodeLans bridge_report(const kernel_state& kernel) {
+  pb::NodeLans out;
+  for (const auto& [name, link] : kernel.links) {
+    if (link.kind != "bridge" || !link.is_up || is_our_link(name) || printable(name) != name)
+      continue;
+    out.add_bridges(name);
+    if (link.runs_stp) out.add_stp_bridges(name);
+  }
+  if (out.bridges_size() > bridges_max) return {};
+  out.set_lists_bridges(true);
   return out;
 }
 

@@ -19,6 +19,9 @@ namespace blixard::network {
 /// Returns the host's own addresses that lie in a floating range, each with a message.
 [[nodiscard]] std::map<std::string, std::string> floating_conflicts(const desired_state& all,
                                                                     const kernel_state& kernel);
+/// Fills in only the fields that list the host's bridges.
+[[nodiscard]] pb::NodeLans bridge_report(const kernel_state& kernel);
+
 /// Returns a message for each bridge on which br_netfilter keeps this host from forwarding the
 /// connections of services.
 [[nodiscard]] std::vector<std::string> service_conflicts(const desired_state& all);

@@ -51,6 +51,7 @@ struct node_observation {
   bool disk_full = false;  // reported by the node itself, possibly not yet in the log
   bool cut_off = false;
   bool votes = false;
+  std::int64_t certificate_ends = 0;  // of a witness, in Unix seconds; 0 if it is unknown
 };
 /// Returns the observation for a node. May be null if no observations are available.
 using node_observer = std::function<node_observation(node_id)>;

@@ -6,6 +6,7 @@
 
 #include "messages/limits.hpp"
 #include "runtime/state/core/health.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/permissions.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
@@ -66,7 +67,16 @@ reason kind_of(reason why) {
   why.clear_then();
   if (why.has_because()) why.mutable_because()->clear_then();
   if (why.code() == reason::RUNS && why.n_size() > 1) why.set_n(1, 0);
+  if (why.code() == reason::INTERRUPTED) why.clear_n();
   return why;
+}
+
+bool is_wanted(const pb::Vm& vm) noexcept {
+  return vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
+}
+
+bool is_in_outage(const pb::Vm& vm) noexcept {
+  return vm.has_outage() && vm.outage().until_ms() == 0;
 }
 
 }  // namespace
@@ -117,7 +127,55 @@ void emit_observation(pb::Vm& vm, const moment& now, reason why) {
   if (times > 1) events.rbegin()->set_times(times);
 }
 
+void begin_outage(pb::Vm& vm, const moment& now, reason why, std::int64_t since_ms) {
+  const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
+  if (now.level < problems_level || !runs || !is_wanted(vm) || is_in_outage(vm) || vm.has_test())
+    return;
+  auto& outage = *vm.mutable_outage();
+  if (outage.times() == 0 || since_ms > outage.until_ms() + outage_series_gap_ms) {
+    outage.set_series_ms(since_ms);
+    outage.clear_times();
+  }
+  for (auto* part = &why; part != nullptr;
+       part = part->has_because() ? part->mutable_because() : nullptr) {
+    part->clear_then();
+    part->set_said(
+        bounded(part->said().substr(0, part->said().find('\n')), limits::vm_event_max_bytes));
+  }
+  *outage.mutable_why() = std::move(why);
+  outage.set_since_ms(since_ms);
+  outage.clear_until_ms();
+  outage.set_times(outage.times() + 1);
+}
+
+void end_outage(pb::Vm& vm, const moment& now, std::int64_t until_ms) {
+  if (!is_in_outage(vm)) return;
+  auto& outage = *vm.mutable_outage();
+  outage.set_until_ms(std::max({until_ms, outage.since_ms() + 1, std::int64_t{1}}));
+  auto event =
+      because(make_reason(reason::INTERRUPTED,
+                          {static_cast<std::uint64_t>(outage.since_ms()),
+                           static_cast<std::uint64_t>(outage.until_ms() - outage.since_ms())}),
+              outage.why());
+  outage.times() == 1 ? emit_event(vm, now, std::move(event))
+                      : emit_observation(vm, now, std::move(event));
+}
+
+bool was_told_to_end(const pb::Vm& vm) noexcept {
+  for (int i = vm.events_size(); i-- > 0;) {
+    const auto code = vm.events(i).why().code();
+    if (code == reason::RUNS || code == reason::MOVED_LIVE || code == reason::RESUMED_FROM_MEMORY)
+      break;
+    if (code == reason::TOLD_TO_STOP || code == reason::TOLD_TO_STOP_NOW ||
+        code == reason::TOLD_TO_RESTART)
+      return true;
+  }
+  return vm.has_suspension() || (vm.move_to() != 0 && !vm.moving().live());
+}
+
 void enter_phase(pb::Vm& vm, const moment& now, pb::Phase phase) {
+  if (phase == pb::PHASE_RUNNING) end_outage(vm, now, now.time_ms);
+  if (!is_wanted(vm) && is_in_outage(vm)) vm.clear_outage();
   const bool has_no_guest = phase == pb::PHASE_STOPPED || phase == pb::PHASE_PENDING ||
                             phase == pb::PHASE_FAILED || phase == pb::PHASE_DELETING;
   if (has_no_guest && !vm.has_suspension())  // the next guest gets the full sizes

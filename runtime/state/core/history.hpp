@@ -31,6 +31,16 @@ void emit_event(pb::Vm& vm, const moment& now, describe::reason::Code code);
 /// placement or command are merged into one event with a count.
 void emit_observation(pb::Vm& vm, const moment& now, describe::reason why);
 
+/// Call this when a guest is about to leave the phase "running" or "paused" although nobody has
+/// asked for that. When it runs again, an event says for how long it did not, and why.
+void begin_outage(pb::Vm& vm, const moment& now, describe::reason why, std::int64_t since_ms);
+/// Ends the VM's outage, if it has one.
+void end_outage(pb::Vm& vm, const moment& now, std::int64_t until_ms);
+/// Returns true if a user has asked to stop, restart or suspend the guest's current run.
+[[nodiscard]] bool was_told_to_end(const pb::Vm& vm) noexcept;
+/// An outage that begins this soon after the previous one continues its series.
+inline constexpr std::int64_t outage_series_gap_ms = 60'000;
+
 /// Sets the VM's phase, unless it is already in that phase.
 void enter_phase(pb::Vm& vm, const moment& now, pb::Phase phase);
 

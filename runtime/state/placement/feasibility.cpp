@@ -349,10 +349,14 @@ reason accept_loss_fix(const pb::VmSpec& spec) {
 
 }  // namespace
 
-bool boots_default_guest(const pb::VmSpec& spec) noexcept {
+bool runs_a_command(const pb::VmSpec& spec) noexcept {
   const bool is_command = spec.process().argv_size() > 0 && !spec.has_qemu();
-  if (spec.backend() == pb::BACKEND_PROCESS || (spec.backend() == pb::BACKEND_AUTO && is_command))
-    return false;
+  return spec.backend() == pb::BACKEND_PROCESS ||
+         (spec.backend() == pb::BACKEND_AUTO && is_command);
+}
+
+bool boots_default_guest(const pb::VmSpec& spec) noexcept {
+  if (runs_a_command(spec)) return false;
   return !spec.boots_from_cd() && spec.qemu().kernel().empty() &&
          spec.qemu().disk_image().empty() && spec.image().empty();
 }

@@ -24,6 +24,8 @@ namespace blixard::state {
 /// Returns the group name for a host device, which is counted like a port.
 [[nodiscard]] std::string device_name(std::string_view device);
 
+/// Returns true if the VM is a process on the host.
+[[nodiscard]] bool runs_a_command(const pb::VmSpec& spec) noexcept;
 /// Returns true if the VM boots the default guest, because its spec names nothing else to boot.
 [[nodiscard]] bool boots_default_guest(const pb::VmSpec& spec) noexcept;
 

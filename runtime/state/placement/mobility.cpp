@@ -115,6 +115,11 @@ reason cold_migration_reason(const pb::Vm& vm, const pb::Node& from, const pb::N
   if (!vm.nics().empty() && has_network(from) != has_network(to))
     return has_network(to) ? make_reason(reason::COLD_NO_NETWORK, {from.id(), to.id()})
                            : make_reason(reason::COLD_NO_NETWORK, {to.id(), from.id()});
+  // The node may have got or lost KVM since the guest was started.
+  if (level >= problems_level && !vm.accelerator().empty() && !to.accelerator().empty() &&
+      vm.accelerator() != to.accelerator())
+    return make_reason(reason::COLD_ACCELERATOR, {from.id(), to.id()},
+                       {vm.accelerator(), to.accelerator()});
   if (auto why = incompatibility_reason(vm.started_as(), from, to); why.code() != reason::NOTHING)
     return why;
   const auto flag = missing_cpu_flag(vm.started_as(), to, level);
@@ -155,7 +160,12 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   const auto& offer = home.qemu();
   const auto& wanted = vm.spec().cpu();
   const pb::Machine had = vm.machine();
-  const bool keeps_cpu = wanted == host_cpu || (lists(offer.cpus(), had.cpu()) &&
+  const bool tracks_kvm = now.level >= problems_level && wanted.empty();
+  // An emulated run uses the best model that it can, and leaves the one for KVM alone.
+  if (tracks_kvm && !has_kvm(home) && !had.cpu().empty() && !vm.has_emulated_cpu()) return;
+  const bool has_got_kvm = tracks_kvm && has_kvm(home) && vm.has_emulated_cpu();
+  if (tracks_kvm) vm.set_has_emulated_cpu(!has_kvm(home));
+  const bool keeps_cpu = wanted == host_cpu || (!has_got_kvm && lists(offer.cpus(), had.cpu()) &&
                                                 had.address_bits() <= offer.address_bits());
   const bool keeps_type = lists(offer.types(), had.type());
   // A VM without flags chooses again at each start, because older releases offered none.

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -42,6 +43,11 @@ namespace blixard::state {
 /// that node supports them; otherwise chooses the best that all eligible nodes support, in
 /// O(nodes).
 void fit_machine(const inventory& in, pb::Vm& vm, const moment& now);
+
+inline constexpr std::string_view kvm_accelerator = "kvm";
+[[nodiscard]] inline bool has_kvm(const pb::Node& node) noexcept {
+  return node.accelerator() == kvm_accelerator;
+}
 /// Records the CPU model and machine type with which the node has started the VM.
 void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report, std::uint32_t level);
 

@@ -84,7 +84,9 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
                                            spec.memory_bytes(),
                                            disk_bytes_of(spec),
                                            static_cast<std::uint64_t>(spec.backend()),
-                                           boots_default_guest(spec) ? 1U : 0U,
+                                           boots_default_guest(spec) ? 1U
+                                           : runs_a_command(spec)    ? 2U
+                                                                     : 0U,
                                            options.avoid.size(),
                                            options.locations.size(),
                                            name.size(),
@@ -106,6 +108,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   for (const auto& p : spec.ports()) out += port_name(p.host());  // each begins with a '/'
   out += spec.tpm() ? 'T' : '-';
   for (const auto& name : spec.devices()) out += device_name(name) + '/';
+  for (const auto& nic : spec.nics()) out += nic.network() + '"';
   out += spec.pool() + '/';
   for (const auto& part : spec.pool_bytes())
     out += part.name() + '=' + std::to_string(part.bytes()) + '/';

@@ -362,7 +362,7 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
   // Each VM starts at a different node.
   const node_id begin{1 + vm.created_index() % std::max<std::uint64_t>(1, in.nodes.size())};
   node_id best;
-  std::tuple<fitness, bool, bool, std::int64_t> best_score;
+  std::tuple<fitness, std::int64_t, bool, bool, std::int64_t> best_score;
   std::size_t candidates = 0;
   for_each_in_turn(in, pinned ? pinned : begin, [&](const node_usage& n) {
     if (replica_on(vm, n.id) != nullptr || keeps_file_of(*n.info, vm) ||
@@ -373,7 +373,8 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
     const auto free = size - std::min(size, n.allocated.in_pool(pool));
     const auto fit = check.of(n);
     const std::tuple score{
-        fit, std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
+        fit, -handicap_of(in, vm.spec(), *n.info),
+        std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
         // Avoid nodes with old files of the VM, which may be the last copy of some data.
         std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
         size == 0 ? 0 : share(free, size)};
@@ -500,6 +501,15 @@ void show_misplaced_replicas(const inventory& in, pb::Vm& vm) {
   const failover_check check{in, vm};
   for (const auto& c : vm.disks(0).copies())
     if (check.is_misplaced(c)) check.explain(*in.find(node_id{c.node()}), *vm.add_misplaced());
+}
+
+node_id node_without_failover(const inventory& in, const pb::Vm& vm) {
+  if (!is_replicated(vm)) return {};
+  const failover_check check{in, vm};
+  for (const auto& c : vm.disks(0).copies())
+    if (check.is_misplaced(c) && check.of(*in.find(node_id{c.node()})) == fitness::never)
+      return node_id{c.node()};
+  return {};
 }
 
 bool has_replica_to_explain(const inventory& in, const pb::Vm& vm) {

@@ -69,6 +69,8 @@ struct patience {
 /// Returns true if the VM has more replicas than it is configured with.
 [[nodiscard]] bool has_extra_replica(const pb::Vm& vm) noexcept;
 
+/// Returns a node that has a replica but could not run the VM even if it were empty, or 0.
+[[nodiscard]] node_id node_without_failover(const inventory& in, const pb::Vm& vm);
 /// Fills in pb::Vm.misplaced for a response.
 void show_misplaced_replicas(const inventory& in, pb::Vm& vm);
 /// Returns true if show_removed_replicas() has anything to add.

@@ -4,8 +4,11 @@
 #include <algorithm>
 #include <array>
 
+#include "messages/domain/networks.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/placement/mobility.hpp"
 
 namespace blixard::state {
 namespace {
@@ -13,7 +16,8 @@ namespace {
 // Scores are in millionths, so that every build orders them identically.
 constexpr std::int64_t one = 1'000'000;
 constexpr std::int64_t gave_up_penalty =
-    1'000'000 * one;                            // penalty for a node that gave up on the VM
+    1'000'000 * one;  // penalty for a node that gave up on the VM
+constexpr std::int64_t emulation_penalty = 100'000 * one;
 constexpr std::int64_t zone_members_max = 999;  // caps the zone penalty
 
 struct pair_of_amounts {
@@ -97,8 +101,18 @@ std::optional<scored> score(const request& r, const node_usage& n) {
   return score_fitting(r, n);
 }
 
+std::int64_t handicap_of(const inventory& in, const pb::VmSpec& spec,
+                         const pb::Node& node) noexcept {
+  if (in.level < problems_level || runs_a_command(spec)) return 0;
+  const bool lacks_link = std::ranges::any_of(
+      spec.nics(), [&](const pb::NicSpec& nic) { return lacks_network(node, nic.network()); });
+  return (has_kvm(node) ? 0 : emulation_penalty) + (lacks_link ? 2 * emulation_penalty : 0);
+}
+
 scored score_fitting(const request& r, const node_usage& n) noexcept {
-  return {n.id, base_score(r, n) - penalty(r, n), tie_breaker_of(n.id, r.seed)};
+  const auto handicap = handicap_of(r.in, r.spec, *n.info);
+  return {n.id, base_score(r, n) - penalty(r, n) - handicap, tie_breaker_of(n.id, r.seed),
+          handicap};
 }
 
 std::vector<scored> score_all(const request& r, std::size_t rejected_max, pb::Decision& out) {
@@ -152,7 +166,9 @@ void choose(std::span<const scored> best, std::size_t listed_max, pb::Decision& 
   for (std::size_t i = 0; i < std::min(listed_max, best.size()); ++i) {
     auto* c = out.add_candidates();
     c->set_node(best[i].node.value());
-    c->set_score(static_cast<double>(best[i].score) / static_cast<double>(one));
+    // A handicap that the best node has too, as in a cluster without KVM, is not shown.
+    c->set_score(static_cast<double>(best[i].score + best.front().handicap) /
+                 static_cast<double>(one));
   }
   out.set_node(best.empty() ? 0 : best.front().node.value());
 }

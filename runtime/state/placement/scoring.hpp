@@ -12,6 +12,7 @@
 
 namespace blixard::pb {
 class Decision;
+class VmSpec;
 }  // namespace blixard::pb
 
 namespace blixard::state {
@@ -23,6 +24,7 @@ struct scored {
   node_id node;
   std::int64_t score = 0;
   std::uint64_t tie = 0;
+  std::int64_t handicap = 0;  // already subtracted from the score
 };
 
 [[nodiscard]] inline bool is_better(const scored& a, const scored& b) noexcept {
@@ -31,6 +33,11 @@ struct scored {
 
 /// Returns part / whole in millionths. Precondition: whole > 0.
 [[nodiscard]] std::int64_t share(std::uint64_t part, std::uint64_t whole) noexcept;
+
+/// Returns a penalty if the VM would be emulated on the node, a larger one if it would have no link
+/// there, or 0. Such a node comes last, but stays eligible.
+[[nodiscard]] std::int64_t handicap_of(const inventory& in, const pb::VmSpec& spec,
+                                       const pb::Node& node) noexcept;
 
 /// Returns nullopt if the node does not fit. For round robin the score is 0 or a negative penalty;
 /// score_by_turn() adds the rest once all candidates are known.

@@ -31,6 +31,7 @@ const rule_set& maintenance_rules();
 const rule_set& notifier_rules();
 const rule_set& notification_rules();
 const rule_set& alert_rules();
+const rule_set& silence_rules();
 const rule_set& sso_rules();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
@@ -52,6 +53,7 @@ using notifier_table = named_table<pb::Notifier, &pb::Notifier::name, notifier_r
 using notification_table =
     named_table<pb::Notification, &pb::Notification::key, notification_rules>;
 using alert_table = named_table<pb::Alert, &pb::Alert::key, alert_rules>;
+using silence_table = named_table<pb::Silence, &pb::Silence::name, silence_rules>;
 using sso_table = named_table<pb::Sso, &pb::Sso::name, sso_rules>;
 
 using all_tables = std::tuple<  //
@@ -77,6 +79,7 @@ using all_tables = std::tuple<  //
     notifier_table,             //
     notification_table,         //
     alert_table,                //
+    silence_table,              //
     sso_table,                  //
     authority_table>;
 

@@ -190,6 +190,7 @@ void qemu_hook::on_disk_error(const std::string& event) {
     has_deferred_read_ = true;
     return;
   }
+  if (json_text(event, "node-name") == "seed") return;  // it is read-only
   const std::string why = json_text(event, "reason");
   const std::string what =
       json_text(event, "operation") + " failed" + (why.empty() ? "" : ": ") + why;

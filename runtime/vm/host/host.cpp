@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <charconv>
 #include <chrono>
 #include <csignal>
@@ -137,7 +138,8 @@ std::string guest_refuses_kvm(const std::string& binary) {
 }
 
 std::string why_not_kvm(const std::string& binary) {
-  std::string why = kernel_refuses_kvm();
+  // Another QEMU may be a wrapper that reaches KVM in its own way.
+  std::string why = path_variable("BLIXARD_QEMU").empty() ? kernel_refuses_kvm() : "";
   if (why.empty()) why = qemu_refuses_kvm(binary);
   if (why.empty()) why = guest_refuses_kvm(binary);
   return why;
@@ -150,6 +152,16 @@ std::string first_cpuinfo() {
   in.read(first.data(), static_cast<std::streamsize>(first.size()));
   return first;
 }
+
+void use_accelerator(bool kvm, qemu_info& info) {
+  info.accelerator = kvm ? "kvm" : "tcg";
+  info.offer = query_capabilities(info.binary, info.accelerator);
+  info.offer.address_bits = kvm ? host_address_bits() : emulated_address_bits;
+  if (kvm) info.offer.vendor = vendor_in(first_cpuinfo());
+}
+
+/// Set once, when a repeated test finds KVM. Callers may still refer to the first result.
+std::atomic<const qemu_info*> with_kvm{nullptr};
 
 qemu_info find_qemu() {
   qemu_info info;
@@ -181,17 +193,9 @@ qemu_info find_qemu() {
                             ? "turned off with BLIXARD_CONFINE"
                             : why_host_cannot_confine();
   const std::string forced{trim_and_unquote(variable("BLIXARD_ACCEL"))};
-  if (forced == "kvm" || forced == "tcg") {
-    info.accelerator = forced;
-    info.why = "BLIXARD_ACCEL=" + forced;
-  } else {
-    info.why = why_not_kvm(info.binary);
-    info.accelerator = info.why.empty() ? "kvm" : "tcg";
-  }
-  const bool kvm = info.accelerator == "kvm";
-  info.offer = query_capabilities(info.binary, info.accelerator);
-  info.offer.address_bits = kvm ? host_address_bits() : emulated_address_bits;
-  if (kvm) info.offer.vendor = vendor_in(first_cpuinfo());
+  info.is_forced = forced == "kvm" || forced == "tcg";
+  info.why = info.is_forced ? "BLIXARD_ACCEL=" + forced : why_not_kvm(info.binary);
+  use_accelerator(info.is_forced ? forced == "kvm" : info.why.empty(), info);
   return info;
 }
 
@@ -291,8 +295,21 @@ unsigned host_address_bits() {
 }
 
 const qemu_info& detect_qemu() {
-  static const qemu_info info = find_qemu();
-  return info;
+  static const qemu_info first = find_qemu();
+  const auto* later = with_kvm.load();
+  return later != nullptr ? *later : first;
+}
+
+bool find_kvm_again() {
+  if (!why_not_kvm(detect_qemu().binary).empty()) return false;
+  static const qemu_info info = [] {
+    auto out = detect_qemu();
+    out.why.clear();
+    use_accelerator(true, out);
+    return out;
+  }();
+  with_kvm = &info;
+  return true;
 }
 
 std::string default_guest_dir() {

@@ -61,6 +61,7 @@ struct qemu_info {
   std::string accelerator;  // "kvm" if a test VM runs under KVM, otherwise "tcg"
   qemu_capabilities offer;
   std::string why;             // message: why QEMU or KVM is unavailable
+  bool is_forced = false;      // BLIXARD_ACCEL has chosen the accelerator
   std::string why_unconfined;  // empty if QEMU and swtpm are confined
 };
 
@@ -69,6 +70,8 @@ struct qemu_info {
 /// BLIXARD_QEMU selects another binary, and BLIXARD_ACCEL=tcg|kvm skips the test.
 /// BLIXARD_CONFINE=off turns the confinement off.
 [[nodiscard]] const qemu_info& detect_qemu();
+/// Repeats the test of KVM. If it passes, detect_qemu() says so from now on. Blocks.
+[[nodiscard]] bool find_kvm_again();
 
 /// A kernel and an initrd that boot without a disk (built by scripts/guest).
 struct guest_files {

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/guard/shared/console.hpp"
@@ -33,7 +34,9 @@ std::string tail_since_start(const std::string& log) {
 std::string last_output(const std::string& directory, backend_kind backend) {
   std::string text;
   if (backend == backend_kind::qemu) text = tail_since_start(directory + "/" + name_of::errors);
-  return text.empty() ? tail_since_start(directory + "/" + name_of::console) : text;
+  if (!text.empty()) return text;
+  text = tail_since_start(directory + "/" + name_of::console);
+  return text.empty() ? text : std::string{guest_output_label} + text;
 }
 
 }  // namespace

@@ -2,10 +2,6 @@
 // and the dispatcher, with a receiver in place of the network.
 #include <gmock/gmock.h>
 
-#include <future>
-#include <map>
-#include <nlohmann/json.hpp>
-#include <optional>
 #include <random>
 #include <set>
 #include <string>
@@ -13,80 +9,16 @@
 
 #include "messages/domain/alerts.hpp"
 #include "messages/proto.hpp"
-#include "runtime/consensus/controllers/alert_controller.hpp"
-#include "runtime/notifications/dispatcher.hpp"
-#include "tests/unit/state/live_cluster.hpp"
+#include "tests/unit/notifications/notified_cluster.hpp"
 
 namespace blixard::state::testing {
 namespace {
 
-using nlohmann::json;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::Not;
 using ::testing::SizeIs;
-
-struct notified_cluster : live_cluster {
-  struct receiver {
-    std::string failure;
-    bool hangs = false;
-    int attempts = 0;
-    std::vector<json> messages;
-  };
-  std::map<std::string, receiver> receivers;  // by the target's name, which is also its URL
-  std::vector<std::promise<std::string>> unanswered;
-  consensus::alert_controller alerts;
-  std::optional<notifications::dispatcher> sender;
-  notifications::dispatcher::moment at{.leads = true, .has_leader = true, .is_spokesman = true};
-  bool loses_proposals = false;
-
-  void SetUp() override {
-    for (const std::uint64_t id : {1, 2, 3}) join_node(id);
-    change_leader();
-  }
-  void change_leader() {
-    alerts = {};
-    sender.emplace(node_id{2}, cluster_id{7}, [this](const curl_request& request) {
-      auto& to = receivers[request.url];
-      ++to.attempts;
-      if (to.hangs) return unanswered.emplace_back().get_future();
-      if (to.failure.empty()) to.messages.push_back(json::parse(request.body.value_or("null")));
-      std::promise<std::string> answer;
-      answer.set_value(to.failure);
-      return answer.get_future();
-    });
-  }
-  pb::Answer create_target(const std::string& name,
-                           const std::string& more = "severity: SEVERITY_WARNING") {
-    return run_text("notify_create { name: '" + name + "' url: '" + name + "' " + more + " }");
-  }
-  void run_for(int seconds) {
-    while (seconds-- > 0) {
-      at.now_ns += 1'000'000'000;
-      at.unix_ms = f.clock_ms += 1000;
-      const auto change = at.leads ? alerts.due(f.sm, {}, at.unix_ms, at.now_ns) : slice{};
-      if (!change.empty() && !loses_proposals) f.apply_bytes(change.text());
-      for (const auto& result : sender->tick(f.sm, at)) {
-        pb::Command c;
-        *c.mutable_notify_result() = result;
-        if (!loses_proposals) f.run(c);
-      }
-    }
-  }
-  [[nodiscard]] std::vector<std::string> titles(const std::string& target = "ops") {
-    std::vector<std::string> out;
-    for (const auto& message : receivers[target].messages) out.push_back(message["title"]);
-    return out;
-  }
-  [[nodiscard]] pb::Notifier listed(int place = 0) const {
-    return f.ask(from_text<pb::Query>("notify_list {}")).notifiers().items(place);
-  }
-  void raise(const std::string& key) {
-    run_text("alerts_change { alerts { key: '" + key + "' text: '" + key +
-             "' severity: SEVERITY_WARNING } }");
-  }
-};
 
 TEST_F(notified_cluster, a_host_failure_with_fifty_vms_is_one_message_and_so_is_its_end) {
   create_target("ops");
@@ -103,7 +35,8 @@ TEST_F(notified_cluster, a_host_failure_with_fifty_vms_is_one_message_and_so_is_
     if (i % 2 == 0) run_for(1);
   }
   run_for(200);
-  EXPECT_THAT(titles(), ElementsAre(::testing::_, "resolved: node 1 is down (and 50 more)"));
+  EXPECT_THAT(titles(), ElementsAre(::testing::_, "resolved: node 1 is down (and 100 more)"))
+      << "it also says how long each VM was down";
 }
 
 TEST_F(notified_cluster, a_short_outage_sends_nothing_and_a_crash_loop_one_message) {
@@ -227,7 +160,7 @@ TEST_F(notified_cluster, a_new_leader_repeats_an_unconfirmed_message_with_the_sa
 
 TEST_F(notified_cluster, a_dead_target_delays_no_other_and_is_given_up_after_twenty_attempts) {
   for (const auto* name : {"dead", "hung", "ops"}) create_target(name);
-  receivers["dead"].failure = "connection refused";
+  receivers["dead"].answer.failure = "connection refused";
   receivers["hung"].hangs = true;
   f.node_down(1);
   run_for(35);
@@ -235,23 +168,69 @@ TEST_F(notified_cluster, a_dead_target_delays_no_other_and_is_given_up_after_twe
   const auto status = f.ask(from_text<pb::Query>("cluster_status {}")).status();
   ASSERT_EQ(status.failing_notifiers_size(), 1);
   EXPECT_EQ(status.failing_notifiers(0).failure(), "connection refused");
-  run_for(9000);
+  while (listed().dropped() == 0) run_for(1);
   EXPECT_EQ(receivers["dead"].attempts, notification_attempts_max);
   EXPECT_EQ(receivers["hung"].attempts, 1);
-  EXPECT_EQ(listed().dropped(), 1U);
-  EXPECT_EQ(listed().backlog(), 0U);
+  EXPECT_THAT(titles(), ElementsAre(::testing::_, HasSubstr("target dead is failing")));
+  receivers["dead"].answer = {};
+  run_for(100);
+  EXPECT_THAT(titles("dead"), ElementsAre("critical: node 1 is down"));
 }
 
-TEST_F(notified_cluster, a_full_backlog_drops_its_oldest_message) {
+TEST_F(notified_cluster,
+       a_refused_message_lets_later_ones_pass_and_is_sent_again_while_it_matters) {
+  create_target("ops");
+  run_text("cluster_set { notify_after_seconds: 3600 }");
+  receivers["ops"].answer = {.failure = "no such words here", .is_refused = true};
+  raise("a");
+  run_for(500);
+  raise("b");
+  run_for(2);
+  receivers["ops"].answer = {};
+  run_for(10);
+  EXPECT_THAT(titles(), ElementsAre("warning: b", "warning: a"));
+}
+
+TEST_F(notified_cluster, a_message_that_one_recipient_refuses_is_not_repeated) {
+  create_target("ops");
+  receivers["ops"].answer = {.failure = "closed", .is_refused = true, .is_delivered = true};
+  f.node_down(1);
+  run_for(1000);
+  EXPECT_EQ(receivers["ops"].attempts, 1);
+  EXPECT_EQ(listed().failure(), "closed");
+}
+
+TEST(delivery, tells_refusals_from_outages_and_shows_answers_without_secrets) {
+  using notifications::delivery_of;
+  const curl_request hook{.url = "https://chat.example.org/hooks/T0P-secret?key=abcdefgh",
+                          .headers = {"Authorization: Bearer tk_1"}};
+  const auto refused =
+      delivery_of(hook, curl_response{404, "<p>No\n<b>T0P-secret</b> for tk_1, abcdefgh\x1b</p>"});
+  EXPECT_EQ(refused.failure, "the server answered with status 404: No *** for ***, ***");
+  EXPECT_TRUE(refused.is_refused);
+  for (const long status : {429, 503})
+    EXPECT_FALSE(delivery_of(hook, curl_response{status, ""}).is_refused);
+  EXPECT_LT(delivery_of(hook, curl_response{400, std::string(5000, 'x')}).failure.size(), 300U);
+
+  const curl_request mail{.url = "smtp://mail", .password = "pw", .mail_to = {"a", "b", "c"}};
+  EXPECT_EQ(delivery_of(mail, curl_response{535, "535 pw or cHc= is wrong"}).failure,
+            "the server answered: 535 *** or *** is wrong");
+  EXPECT_TRUE(delivery_of(mail, curl_response{250, "", {{"b", 550}}}).is_delivered);
+  const auto greylisted = delivery_of(mail, curl_response{250, "", {{"b", 550}, {"c", 450}}});
+  EXPECT_FALSE(greylisted.is_delivered);
+  EXPECT_THAT(greylisted.remaining, ElementsAre("c"));
+}
+
+TEST_F(notified_cluster, a_full_backlog_drops_its_oldest_message_whose_problem_comes_again_later) {
   create_target("ops");
   run_text("cluster_set { notify_after_seconds: 3600 }");
   for (std::size_t i = 0; i <= notification_backlog_max; ++i) raise(std::to_string(i));
   EXPECT_EQ(listed().backlog(), notification_backlog_max);
   EXPECT_EQ(listed().dropped(), 1U);
   run_for(200);
-  ASSERT_THAT(titles(), SizeIs(notification_backlog_max));
+  ASSERT_THAT(titles(), SizeIs(notification_backlog_max + 1));
   EXPECT_EQ(titles().front(), "warning: 1");
-  EXPECT_EQ(titles().back(), "warning: 50");
+  EXPECT_EQ(titles().back(), "warning: 0");
 }
 
 TEST_F(notified_cluster, a_message_counts_the_alerts_beyond_its_limit) {
@@ -320,13 +299,13 @@ TEST_F(notified_cluster, under_random_faults_each_problem_and_resolution_arrives
     for (int i = 0; i < 10; ++i) {
       if (random() % 4 == 0) change_leader();
       loses_proposals = random() % 3 == 0;
-      receivers["ops"].failure = random() % 2 == 0 ? "timeout" : "";
+      receivers["ops"].answer.failure = random() % 2 == 0 ? "timeout" : "";
       run_for(static_cast<int>(random() % 20));
     }
     loses_proposals = false;
     run_for(35);
   }
-  receivers["ops"].failure.clear();
+  receivers["ops"].answer.failure.clear();
   run_for(1000);
   std::set<std::string> ids;
   std::vector<std::string> distinct;

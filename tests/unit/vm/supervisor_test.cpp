@@ -245,7 +245,7 @@ TEST_F(vm_supervisor, a_crashed_vm_is_restarted_after_the_back_off) {
   ::kill(static_cast<pid_t>(pid), SIGSEGV);
   const auto failed = reports_.wait_phase(pb::PHASE_FAILED, from);
   EXPECT_EQ(reports_.at(failed).reason(),
-            "killed by signal 11 (SIGSEGV): last words (restart 1 of 3 in 1 s)");
+            "killed by signal 11 (SIGSEGV): last output: last words (restart 1 of 3 in 1 s)");
   EXPECT_FALSE(reports_.at(failed).gave_up());
   const auto again = reports_.wait_phase(pb::PHASE_RUNNING, failed);
   EXPECT_NE(reports_.at(again).pid(), pid);
@@ -260,7 +260,8 @@ TEST_F(vm_supervisor, gives_up_after_the_maximum_number_of_restarts) {
   supervisor_->set_desired(vm);
   const auto at = reports_.wait([](const auto& r) { return r.gave_up(); });
   EXPECT_EQ(reports_.at(at).phase(), pb::PHASE_FAILED);
-  EXPECT_EQ(reports_.at(at).reason(), "exited with code 3: oops (gave up after 1 restarts)");
+  EXPECT_EQ(reports_.at(at).reason(),
+            "exited with code 3: last output: oops (gave up after 1 restarts)");
   EXPECT_EQ(supervisor_->stats().starts, 2U);
 }
 

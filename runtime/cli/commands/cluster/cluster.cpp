@@ -13,6 +13,7 @@
 #include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/cluster/cluster_plan.hpp"
 #include "runtime/cli/commands/cluster/maintain.hpp"
+#include "runtime/cli/commands/cluster/problem.hpp"
 #include "runtime/cli/commands/cluster/rebalance.hpp"
 #include "runtime/cli/commands/cluster/selftest_report.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -30,7 +31,7 @@ using namespace build;
 constexpr std::array join_args{arg_spec{.name = "NODE"}, arg_spec{.name = "HOST:PORT"}};
 constexpr std::array remove_flags{
     yes, flag_spec{.name = "--no-drain", .help = "do not migrate the node's VMs and disks first"}};
-constexpr std::array status_flags{stale, wide};
+constexpr std::array status_flags{stale, wide, problem_exit_flag};
 constexpr std::array cluster_set_flags{
     flag_spec{.name = "--voters",
               .value = "N",
@@ -330,19 +331,15 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
     head.add("level", std::to_string(s.level()) + ", until node " +
                           names.of({behind.begin(), behind.end()}) + " is updated");
   if (s.has_summary()) add_summary(s.summary(), head);
-  head.add("failover", failover_status_text(s, names));
+  if (s.leader() != 0) head.add("failover", failover_status_text(s, names));
   if (s.has_maintenance() && s.maintenance().status() != pb::Maintenance::DONE &&
       s.maintenance().status() != pb::Maintenance::CANCELLED)
     head.add("maintenance", maintenance_text(s.maintenance(), names));
-  for (const auto& n : s.failing_notifiers())
-    head.add("notifications", printable(n.name()) + " has been failing since " +
-                                  format_utc(n.failing_ms()) + ": " + printable(n.failure()));
-  for (const auto& m : s.members())
-    if (m.certificate_ends() != 0)
-      head.add("certificate", "node " + names.of(m.id()) + ": expires " +
-                                  format_utc(m.certificate_ends() * 1000) + "; replace it");
   if (s.has_settings()) add_settings(s.settings(), head);
-  return head.str() + "\n" + members_text(s, shows_all_columns(inv, columns));
+  constexpr int problems_max = 5;
+  const auto problems = problems_text(s, problems_max);
+  return problems + (problems.empty() ? "" : "\n") + head.str() + "\n" +
+         members_text(s, shows_all_columns(inv, columns));
 }
 
 std::string joined_text(const command_result& r, const invocation& inv) {
@@ -417,6 +414,7 @@ json status_json(const command_result& r) {
                 {"backlog", n.backlog()}};
   }));
   out["maintenance"] = s.has_maintenance() ? maintenance_json(s.maintenance()) : json(nullptr);
+  out.update(problems_json(s));
   return out;
 }
 
@@ -433,10 +431,10 @@ json joined_json(const pb::JoinResult& joined) {
 const resource& cluster_resource() {
   static const resource all{
       .commands = {command_spec{"cluster", "status", no_args, status_flags,
-                                "show the cluster's leader, nodes, resource usage and settings",
-                                "cluster status", action::request, cluster_status},
+                                "show the cluster's problems, leader, nodes, usage and settings",
+                                "cluster status", action::request, cluster_status, make_status},
                    cluster_plan_command(), cluster_maintain_command(), cluster_rebalance_command(),
-                   selftest_command(),
+                   selftest_command(), cluster_report_command(),
                    command_spec{"cluster", "set", no_args, cluster_set_flags,
                                 "change cluster-wide settings", "cluster set --voters 5",
                                 action::request, cluster_set, make_cluster_set},

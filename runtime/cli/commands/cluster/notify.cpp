@@ -37,6 +37,12 @@ constexpr std::array notifier_flags{
         .name = "--from", .value = "ADDRESS", .help = "sender of the mail [the first recipient]"},
     flag_spec{
         .name = "--user", .value = "USER", .help = "user name at the mail server; requires TLS"},
+    flag_spec{
+        .name = "--tls",
+        .value = "MODE",
+        .help = "STARTTLS for smtp://; unverified accepts any certificate [verified, if offered]",
+        .kind = completes::choice,
+        .choices = "required|unverified|off"},
     flag_spec{.name = "--heartbeat",
               .value = "URL",
               .help = "instead of messages, GET this URL while the cluster has a leader"},
@@ -69,6 +75,9 @@ constexpr std::array<std::string_view, pb::Notifier::Type_ARRAYSIZE> notifier_ty
 constexpr std::array<std::string_view, pb::Notifier::Format_ARRAYSIZE> webhook_formats{
     "json", "slack", "ntfy"};
 
+constexpr std::array<std::string_view, pb::Notifier::Tls_ARRAYSIZE> tls_modes{"", "required",
+                                                                              "unverified", "off"};
+
 checked fill_destination(const invocation& i, pb::Notifier& to) {
   const auto is_given = [&](std::string_view type) { return i.has("--" + std::string{type}); };
   if (std::ranges::count_if(notifier_types, is_given) != 1)
@@ -88,6 +97,7 @@ checked fill_destination(const invocation& i, pb::Notifier& to) {
                                       {"--to", "--smtp"},
                                       {"--from", "--smtp"},
                                       {"--user", "--smtp"},
+                                      {"--tls", "--smtp"},
                                       {"--every", "--heartbeat"}})
     if (i.has(other) && flag != needed) return refuse(std::string{other} + " needs " + needed);
   for (const auto* other : {"--severity", "--kind", "--tenant", "--secret-file"})
@@ -118,6 +128,14 @@ checked fill_mail(const invocation& i, pb::Notifier& to) {
   if (!i.has("--to")) return refuse("--smtp needs --to", "such as --to ops@example.org");
   if (i.has("--user") != i.has("--secret-file"))
     return refuse("give --user and --secret-file together");
+  const auto mode = i.value("--tls").value_or("");
+  to.set_tls(
+      static_cast<pb::Notifier::Tls>(std::ranges::find(tls_modes, mode) - tls_modes.begin()));
+  if (to.tls() > pb::Notifier::REQUIRED && (i.has("--user") || i.has("--ca-file")))
+    return refuse("--tls " + mode + " cannot be combined with --user or --ca-file",
+                  "a password is sent only over a verified connection");
+  if (to.tls() == pb::Notifier::OFF && to.url().starts_with("smtps"))
+    return refuse("smtps:// always uses TLS", "use smtp:// with --tls off");
   for (const auto* flag : {"--to", "--from"})
     for (const auto& address : i.values(flag))
       if (!is_mail_address(address))
@@ -220,13 +238,22 @@ class notifier_test final : public procedure {
   }
 
  private:
+  static std::string hint_for(const pb::Notifier& target) {
+    if (target.test_failure().starts_with("the server answered")) return {};
+    if (target.test_failure().find("certificate") == std::string::npos)
+      return "the leader sends the messages, so every node must be able to reach the server";
+    return std::string{"create the target again with --ca-file"} +
+           (target.type() == pb::Notifier::SMTP && target.user().empty()
+                ? ", or with --tls unverified"
+                : "");
+  }
+
   static task::step finish_test(const pb::Notifier& target, command_result got) {
     if (!target.test_failure().empty())
-      return finish_with(make_error(
-          errc::invalid_state,
-          "could not send to " + printable(target.server()) + ": " +
-              printable(target.test_failure()),
-          "the leader sends the messages, so every node must be able to reach the server"));
+      return finish_with(make_error(errc::invalid_state,
+                                    "could not send to " + printable(target.server()) + ": " +
+                                        printable(target.test_failure()),
+                                    hint_for(target)));
     auto only = std::make_shared<pb::Answer>();
     *only->mutable_notifiers()->add_items() = target;
     got.answer = std::move(only);
@@ -243,7 +270,8 @@ class notifier_test final : public procedure {
 std::unique_ptr<procedure> make_notify_command(const procedure_plan& plan) {
   std::unique_ptr<procedure> work;
   if (plan.inv.spec->verb == "test") work = std::make_unique<notifier_test>(plan);
-  return make_level_gated(plan, notifications_level, std::move(work));
+  return make_level_gated(plan, plan.inv.has("--tls") ? problems_level : notifications_level,
+                          std::move(work));
 }
 
 // ---------------------------------------------------------------- answers
@@ -302,6 +330,7 @@ json notifier_json(const pb::Notifier& n) {
           {"server", n.server()},
           {"has_secret", n.has_secret()},
           {"user", n.user()},
+          {"tls", tls_modes.at(pb::Notifier::Tls_IsValid(n.tls()) ? n.tls() : 0)},
           {"from", n.from()},
           {"to", list(n.to())},
           {"severity", severity_name(n.severity())},

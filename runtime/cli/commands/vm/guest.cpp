@@ -237,6 +237,7 @@ std::string guest_stderr_text(const command_result& r) {
 int exit_code_of(const command_result& r) {
   constexpr std::uint32_t highest = 255;
   if (!r.ok() || !r.answer) return ctl_exit_code(r.failure.code);
+  if (r.exit_code != 0) return r.exit_code;
   if (r.answer->plan().fails_check()) return ctl_exit::differs;
   return static_cast<int>(std::min(r.answer->guest_output().exit_code(), highest));
 }

@@ -276,6 +276,15 @@ bool check_image_quota(const command_context& w, const pb::Image& image, pb::Ans
                     image.has_source() ? "snapshot" : "image", answer);
 }
 
+std::vector<pb::Quota> quotas_with_usage(const machine::tables& t) {
+  std::vector<pb::Quota> out;
+  const auto& all = std::get<quota_table>(t.all).items();
+  if (all.empty()) return out;
+  const quota_presenter presenter{t, {}};
+  all.for_each([&](const quota_table::item& i) { out.push_back(presenter.shown(*i.message)); });
+  return out;
+}
+
 const rule_set& quota_rules() {
   using c = pb::Command;
   using q = pb::Query;

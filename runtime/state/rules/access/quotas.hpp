@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/tables.hpp"
@@ -14,5 +15,8 @@ inline constexpr std::uint32_t storage_quota_level = 3;
 /// Returns false and sets the error in `answer` if the new image exceeds its tenant's disk quota.
 [[nodiscard]] bool check_image_quota(const command_context& w, const pb::Image& image,
                                      pb::Answer& answer);
+
+/// Returns all quotas, each with its tenant's usage.
+[[nodiscard]] std::vector<pb::Quota> quotas_with_usage(const machine::tables& t);
 
 }  // namespace blixard::state

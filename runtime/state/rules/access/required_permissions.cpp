@@ -394,6 +394,7 @@ void console_write(const tables& t, const pb::Query& q, permission_check& j) {
 void admin_of_all(const tables& /*t*/, const pb::Query& q, permission_check& j) {
   j.require(pb::ROLE_ADMIN, everywhere,
             q.has_backup()        ? "`cluster backup`"
+            : q.has_node_report() ? "`cluster report`"
             : q.has_notify_list() ? "`notify list`"
                                   : "`cluster rekey`");
 }

@@ -93,6 +93,7 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
     assign_all_placement_indexes(all);
   if (now < retention_records_level && wanted.level() >= retention_records_level)
     record_policies_in_snapshots(w);
+  if (now < problems_level) update_missing_networks(w);
 }
 
 void show_status(const machine::tables& t, const pb::Query& query, pb::Answer& out) {

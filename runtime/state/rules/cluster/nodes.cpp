@@ -18,14 +18,17 @@
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
@@ -238,6 +241,10 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   // A node that has just started has not looked at its LANs yet.
   if (level() >= lans_level && !now.has_lans() && old && old->has_lans())
     *now.mutable_lans() = old->lans();
+  if (level() >= problems_level) {
+    now.set_has_had_kvm(old && (old->has_had_kvm() || has_kvm(*old)));
+    find_missing_networks(tables, now);
+  }
   if (is_update)
     carry_over_reports(*old, now);
   else if (level() >= trash_level)
@@ -299,6 +306,8 @@ reason disk_away_reason(const pb::Vm& vm, std::uint64_t from) {
 pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
   const auto gone = make_reason(removed ? reason::NODE_REMOVED : reason::NODE_DOWN, {vm.node()});
   pb::Vm out = vm;
+  const auto silent_seconds = settings_in_effect(tables).failover_after_seconds();
+  begin_outage(out, now(), gone, time_ms - std::int64_t{silent_seconds} * 1000);
   lose_memory(out, now(), gone);
   if (level() != 0) leave_files(out, false);
   const auto locations = locations_of(out, level());

@@ -2,10 +2,12 @@
 #include "runtime/state/rules/cluster/notifications.hpp"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -33,6 +35,17 @@ std::vector<std::string> queued_keys(const machine::tables& t, const std::string
   return out;
 }
 
+/// Remembers which problems the target has not been told about.
+void drop_message(const command_context& w, const pb::Notification& message, pb::Notifier& target) {
+  target.set_dropped(target.dropped() + 1);
+  for (const auto& alert : message.alerts()) {
+    if (w.level() < problems_level || alert.key().empty() || alert.resolved()) continue;
+    target.set_owed_from(
+        std::min(target.owed_to() == 0 ? UINT64_MAX : target.owed_from(), alert.index()));
+    target.set_owed_to(std::max(target.owed_to(), alert.index()));
+  }
+}
+
 /// Queues a message, and stores the target. If the backlog is full, drops its oldest message,
 /// preferring those that report no problem.
 void enqueue(const command_context& w, pb::Notifier target, pb::Notification message) {
@@ -45,8 +58,9 @@ void enqueue(const command_context& w, pb::Notifier target, pb::Notification mes
                                    [](const pb::Alert& a) { return a.key().empty(); });
       };
       const auto least_needed = std::ranges::find_if(keys, has_only_events);
-      queue.erase(least_needed != keys.end() ? *least_needed : keys.front());
-      target.set_dropped(target.dropped() + 1);
+      const auto& key = least_needed != keys.end() ? *least_needed : keys.front();
+      drop_message(w, *queue.find(key), target);
+      queue.erase(key);
     }
     message.set_key(target.name() + (message.is_test() ? "/0" : "/1") +
                     task_key(w.applied.value()));
@@ -61,7 +75,7 @@ void enqueue(const command_context& w, pb::Notifier target, pb::Notification mes
 pb::Notification message_for(const pb::Notifier& target, std::vector<const pb::Alert*> alerts) {
   std::erase_if(alerts, [&](const pb::Alert* a) { return !wants(target, *a); });
   std::ranges::stable_sort(alerts, {}, [](const pb::Alert* a) {
-    return std::pair{a->resolved(), -a->severity()};
+    return std::tuple{a->is_incident(), a->resolved(), -a->severity()};
   });
   pb::Notification out;
   for (const auto* alert : alerts)
@@ -69,7 +83,20 @@ pb::Notification message_for(const pb::Notifier& target, std::vector<const pb::A
       *out.add_alerts() = *alert;
     else
       out.set_omitted(out.omitted() + 1);
+  for (auto& alert : *out.mutable_alerts())
+    if (alert.is_incident()) alert.clear_key();
   return out;
+}
+
+/// Queues the open problems that were raised from log index `from` to `to`, and stores the target.
+void enqueue_open(const command_context& w, const pb::Notifier& target, std::uint64_t from,
+                  std::uint64_t to) {
+  std::vector<const pb::Alert*> open;
+  std::get<alert_table>(w.tables.all).items().for_each([&](const alert_table::item& i) {
+    const auto index = i.message->index();
+    if (!i.message->is_incident() && index >= from && index <= to) open.push_back(i.message.get());
+  });
+  enqueue(w, target, message_for(target, std::move(open)));
 }
 
 pb::Notifier shown_notifier(const machine::tables& t, pb::Notifier target) {
@@ -91,6 +118,8 @@ pb::Notifier requested_notifier(pb::Notifier target) {
   target.clear_test_failure();
   target.clear_backlog();
   target.clear_has_secret();
+  target.clear_owed_from();
+  target.clear_owed_to();
   return target;
 }
 
@@ -114,11 +143,7 @@ void create_notifier(const command_context& w, const pb::Notifier& wanted, pb::A
   auto target = requested_notifier(wanted);
   target.set_events_index(w.applied.value());
   // The new target learns of the open problems, because it will get their resolutions.
-  std::vector<const pb::Alert*> open;
-  std::get<alert_table>(w.tables.all).items().for_each([&](const alert_table::item& i) {
-    open.push_back(i.message.get());
-  });
-  enqueue(w, target, message_for(target, std::move(open)));
+  enqueue_open(w, target, 0, UINT64_MAX);
   *answer.mutable_notifiers()->add_items() = shown_notifier(w.tables, std::move(target));
 }
 
@@ -157,7 +182,7 @@ bool apply_alert(const command_context& w, pb::Alert& alert) {
     if (known == nullptr) return false;
     alert = *known;
     alert.set_resolved(true);
-    return open.erase(alert.key());
+    return open.erase(alert.key()) && !alert.is_incident();
   }
   if (known != nullptr || open.items().size() >= open_alerts_max) return false;
   alert.set_index(w.applied.value());
@@ -191,7 +216,9 @@ void record_delivery(const command_context& w, const pb::NotifyResult& result, p
   if (known == nullptr || !is_current) return;
   pb::Notifier target = *known;
   const bool has_failed = !result.failure().empty();
-  if (!has_failed) target.set_delivered_ms(w.time_ms);
+  const bool knows_refusals = w.level() >= problems_level;
+  const bool is_delivered = !has_failed || (knows_refusals && result.is_delivered());
+  if (is_delivered) target.set_delivered_ms(w.time_ms);
   if (!has_failed || target.failure().empty()) target.set_failing_ms(has_failed ? w.time_ms : 0);
   target.set_failure(bounded(result.failure(), alert_text_max_bytes));
   if (queued != nullptr) {
@@ -201,14 +228,50 @@ void record_delivery(const command_context& w, const pb::NotifyResult& result, p
       target.set_tested_id(message.id());
       target.set_test_failure(target.failure());
     }
-    const bool gives_up = has_failed && message.attempts() >= notification_attempts_max;
-    if (gives_up) target.set_dropped(target.dropped() + 1);
-    if (!has_failed || gives_up || message.is_test())
+    const bool is_in_the_way = knows_refusals && result.is_refused() && !message.is_test() &&
+                               queued_keys(w.tables, target.name()).back() != message.key();
+    const bool gives_up =
+        !is_delivered && (message.attempts() >= notification_attempts_max || is_in_the_way);
+    if (gives_up) drop_message(w, message, target);
+    if (is_delivered || gives_up || message.is_test())
       queue.erase(message.key());
     else
       queue.put(std::move(message));
   }
-  std::get<notifier_table>(w.tables.all).put(std::move(target));
+  if (target.owed_to() == 0 || backlog_of(w.tables, target.name()) != 0)
+    return std::get<notifier_table>(w.tables.all).put(std::move(target));
+  const auto from = target.owed_from();
+  const auto to = target.owed_to();
+  target.clear_owed_from();
+  target.clear_owed_to();
+  enqueue_open(w, target, from, to);
+}
+
+void set_silence(const command_context& w, const pb::SilenceSet& wanted, pb::Answer& answer) {
+  auto& all = std::get<silence_table>(w.tables.all);
+  if (wanted.name().empty() || wanted.name().size() > alert_text_max_bytes)
+    return refuse(answer, errc::invalid_argument, "that is not the key or the kind of a problem");
+  all.frozen().items.for_each([&](const silence_table::item& i) {
+    if (!is_in_force(*i.message, w.time_ms)) all.erase(i.message->name());
+  });
+  if (all.find(wanted.name()) == nullptr && all.items().size() >= silences_max)
+    return refuse(
+        answer, errc::quota_exceeded,
+        "the cluster has " + std::to_string(silences_max) + " silences, which is the limit",
+        "silence a whole kind instead");
+  pb::Silence silence;
+  silence.set_name(wanted.name());
+  if (wanted.seconds() != 0)
+    silence.set_until_ms(w.time_ms + std::int64_t{wanted.seconds()} * 1000);
+  silence.set_by(bounded(w.tables.who.name(), limits::name_max_bytes));
+  all.put(std::move(silence));
+  answer.mutable_done();
+}
+
+void end_silence(const command_context& w, const std::string& name, pb::Answer& answer) {
+  if (!std::get<silence_table>(w.tables.all).erase(name))
+    return refuse(answer, errc::not_found, quote(name) + " is not silenced", "see `problem list`");
+  answer.mutable_done();
 }
 
 void list_notifiers(const machine::tables& t, const pb::Query& /*q*/, pb::Answer& out) {
@@ -227,6 +290,10 @@ std::uint32_t notify_after_seconds(const pb::ClusterSettings& settings) noexcept
 const pb::Notification* next_notification(const machine::tables& t, const std::string& target) {
   const auto keys = queued_keys(t, target);
   return keys.empty() ? nullptr : std::get<notification_table>(t.all).find(keys.front());
+}
+
+std::size_t backlog_of(const machine::tables& t, const std::string& target) {
+  return queued_keys(t, target).size();
 }
 
 void show_failing_notifiers(const machine::tables& t, pb::ClusterStatus& out) {
@@ -261,6 +328,17 @@ const rule_set& notification_rules() {
   static const rule_set all{.commands = {{c::kNotifyResultFieldNumber, notifications_level,
                                           proposer::node, size_check::not_needed, needs::nodes_only,
                                           run<&c::notify_result, record_delivery>}}};
+  return all;
+}
+
+const rule_set& silence_rules() {
+  using c = pb::Command;
+  static const rule_set all{
+      .commands = {
+          {c::kProblemSilenceFieldNumber, problems_level, proposer::client, size_check::not_needed,
+           needs::admin_of_all, run<&c::problem_silence, set_silence>},
+          {c::kProblemUnsilenceFieldNumber, problems_level, proposer::client,
+           size_check::not_needed, needs::admin_of_all, run<&c::problem_unsilence, end_silence>}}};
   return all;
 }
 

@@ -1,13 +1,13 @@
-// Finds what needs a person (notifications.hpp). Only the leader runs this code, outside `apply`,
-// so it may change between versions.
+// Finds the problems of VMs and their data, and presents the list (problems.hpp).
+#include "runtime/state/rules/cluster/problems.hpp"
+
 #include <algorithm>
 #include <string>
+#include <tuple>
 #include <utility>
 
-#include "messages/domain/alerts.hpp"
 #include "messages/domain/disk_as_vm.hpp"
-#include "messages/domain/drains.hpp"
-#include "messages/domain/pools.hpp"
+#include "messages/domain/provenance.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/units.hpp"
@@ -15,212 +15,418 @@
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/usability.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/access/quotas.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/notifications.hpp"
+#include "runtime/state/rules/cluster/problem_search.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
+#include "runtime/state/rules/network/networks.hpp"
+#include "runtime/state/rules/network/services.hpp"
 
 namespace blixard::state {
 namespace {
 
-constexpr std::int64_t certificate_warning_seconds = 14 * 86'400;
+constexpr std::int64_t one_day_ms = 86'400'000;
 /// Longer than a VM waits for --after, and than most images take to arrive.
 constexpr std::int64_t slow_start_ms = 15 * 60'000;
+constexpr std::size_t problem_text_max_bytes = 1000;
 
-class problem_search {
- public:
-  problem_search(const machine::tables& t, const node_observer& observer, std::int64_t now_ms)
-      : t_(t),
-        nodes_(t.vms_and_nodes.inventory()),
-        names_(names_of(nodes_)),
-        observer_(observer),
-        now_ms_(now_ms) {}
+/// Returns the resources of which the tenant uses 90 % or more, separated by commas.
+std::string nearly_used_up(const pb::Quota& q) {
+  std::string out;
+  const auto& takes = q.used().takes();
+  for (const auto& [what, is_limited, limit, used] :
+       {std::tuple{"VMs", q.has_vms(), q.vms(), q.used().vms()},
+        {"vCPUs", q.has_vcpus(), q.vcpus(), takes.vcpus()},
+        {"memory", q.has_memory_bytes(), q.memory_bytes(), takes.memory_bytes()},
+        {"disk", q.has_disk_bytes(), q.disk_bytes(), takes.disk_bytes()}})
+    if (is_limited && limit != 0 && used >= limit - limit / 10)
+      out += (out.empty() ? "" : ", ") + std::string{what};
+  return out;
+}
 
-  std::map<std::string, pb::Alert> run() {
-    nodes_.nodes.for_each([&](const node_usage& n) { check_node(*n.info); });
-    t_.vms_and_nodes.vms().for_each([&](const vm_item& i) { check_vm(*i.vm); });
-    t_.vms_and_nodes.detached_disks().items().for_each([&](const disk_table::item& i) {
-      const auto& disk = i.message->disk();
-      check_replicas("disk ", {tenant_of_disk(*i.message), disk.name()}, disk, i.message->copies());
-      check_damage("disk ", {tenant_of_disk(*i.message), disk.name()}, disk.differs(),
-                   i.message->verified());
-    });
-    std::get<coverage_table>(t_.all).frozen().items.for_each(
-        [&](const coverage_table::rows::item& i) { check_backup(*i.message); });
-    if (const auto* m = last_maintenance(t_);
-        m != nullptr && m->status() == pb::Maintenance::FAILED)
-      add(alert_kinds::maintenance_failed, "maintenance", {.node = current_node_of(*m)},
-          with_cause("the maintenance has stopped", m->failure()));
-    return std::move(out_);
-  }
-
- private:
-  struct subject {
-    std::string tenant = {};
-    std::string name = {};
-    std::uint64_t node = 0;
-
-    [[nodiscard]] std::string text() const {
-      return tenant == default_tenant ? name : tenant + "/" + name;
-    }
-  };
-
-  void add(const alert_kind& kind, std::string key, const subject& about, const std::string& text) {
-    auto& alert = out_[key];
-    alert.set_key(std::move(key));
-    alert.set_kind(std::string{kind.name});
-    alert.set_severity(kind.severity);
-    alert.set_tenant(about.tenant);
-    alert.set_name(about.name);
-    alert.set_node(about.node);
-    alert.set_text(describe::bounded(text, alert_text_max_bytes));
-  }
-  [[nodiscard]] std::string with_cause(const std::string& text, const reason& why) const {
-    const auto cause = describe::sentence_for(why, limits::level, names_);
-    return cause.empty() ? text : text + ": " + cause;
-  }
-  [[nodiscard]] bool is_open(const std::string& key) const {
-    return std::get<alert_table>(t_.all).find(key) != nullptr;
-  }
-
-  /// A planned absence is no problem. But it does not resolve one, and it ends with a failure of
-  /// the maintenance.
-  [[nodiscard]] bool is_excused(const pb::Node& node) const {
-    const auto* m = last_maintenance(t_);
-    return is_expected_back(node, now_ms_) &&
-           !is_open("node/" + std::to_string(node.id()) + "/down") &&
-           !(m != nullptr && m->status() == pb::Maintenance::FAILED &&
-             current_node_of(*m) == node.id());
-  }
-
-  void check_node(const pb::Node& node) {
-    if (node.removed()) return;
-    const auto key = "node/" + std::to_string(node.id());
-    const auto name = "node " + names_(node.id());
-    const subject about{.node = node.id()};
-    const auto state =
-        condition_of(node, observer_ ? observer_(node_id{node.id()}) : node_observation{});
-    if (state == condition::down && !is_excused(node))
-      add(alert_kinds::node_down, key + "/down", about, name + " is down");
-    if (node.disk_full())
-      add(alert_kinds::node_disk_full, key + "/disk", about,
-          name +
-              (node.read_only() ? " cannot write to its data directory" : " is out of disk space"));
-    if (node.certificate_ends() != 0 &&
-        node.certificate_ends() - now_ms_ / 1000 < certificate_warning_seconds)
-      add(alert_kinds::certificate_expiring, key + "/certificate", about,
-          "the certificate of " + name + " expires " + format_utc(node.certificate_ends() * 1000));
-    for (const auto& pool : node.pools()) {
-      const subject of_pool{.name = shown_pool(pool.name()), .node = node.id()};
-      const auto where = "pool " + of_pool.name + " on " + name;
-      if (pool.is_filling())
-        add(alert_kinds::pool_filling, key + "/filling/" + of_pool.name, of_pool,
-            where + " is nearly full");
-      if (!pool.problem().empty())
-        add(alert_kinds::pool_unavailable, key + "/pool/" + of_pool.name, of_pool,
-            where + " is unavailable: " + pool.problem());
-    }
-  }
-
-  /// A VM's open alerts last until all its troubles are over, because a crash loop goes through
-  /// several.
-  void check_vm(const pb::Vm& vm) {
-    if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return;
-    const auto about = [&] { return subject{vm.spec().tenant(), vm.spec().name(), vm.node()}; };
-    const auto report = [&](const alert_kind& kind, const char* what, const reason& why) {
-      for (const auto& each :
-           {alert_kinds::vm_failed, alert_kinds::vm_pending, alert_kinds::vm_unhealthy})
-        if (auto key = std::string{each.name} + "/" + std::to_string(vm.id());
-            each.name == kind.name || is_open(key))
-          add(each, std::move(key), about(), with_cause("VM " + about().text() + what, why));
-    };
-    if (!vm.disks().empty() && can_be_replicated(vm))
-      check_replicas("VM ", about(), vm.disks(0), vm.spec().copies());
-    if (vm.has_verified() && nodes_.level >= stored_checksums_level)
-      check_damage("VM ", about(), has_unrepaired_difference(vm), vm.verified());
-    if (vm.desired() == pb::DESIRED_STOPPED) return;
-    const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
-    if (vm.phase() == pb::PHASE_FAILED)
-      report(alert_kinds::vm_failed, " has failed", why_of(vm));
-    else if (vm.phase() == pb::PHASE_PENDING)
-      report(alert_kinds::vm_pending, " is waiting for a node", why_of(vm));
-    else if (is_starting && now_ms_ - vm.phase_ms() > slow_start_ms)
-      report(alert_kinds::vm_pending, " has not started", why_of(vm));
-    else if (vm.health() == pb::HEALTH_UNWELL)
-      report(alert_kinds::vm_unhealthy, " is unhealthy", vm.health_why());
-  }
-
-  /// A replica that is being created for the first time is no loss. But once redundancy is lost, it
-  /// stays lost until the replacement is in sync.
-  void check_replicas(const char* noun, const subject& about, const pb::Disk& disk,
-                      std::uint32_t configured) {
-    std::uint32_t good = 0;
-    bool has_lost_one = false;
-    for (const auto& copy : disk.copies()) {
-      const auto* n = nodes_.find(node_id{copy.node()});
-      const auto now = usability_of(nodes_, disk, copy);
-      if (is_readable(now) || (n != nullptr && is_excused(*n->info)))
-        ++good;
-      else
-        has_lost_one = has_lost_one || now != pb::Disk::OUT_OF_DATE || copy.stamp() != 0;
-    }
-    const auto wanted =
-        configured != 0 ? configured : static_cast<std::uint32_t>(disk.copies_size());
-    if (good >= wanted || wanted < 2) return;
-    auto key = "replicas/" + about.tenant + "/" + about.name;
-    if (has_lost_one || is_open(key))
-      add(alert_kinds::redundancy_lost, std::move(key), about,
-          noun + about.text() + " has " + std::to_string(good) + " of " + std::to_string(wanted) +
-              " replicas in sync");
-  }
-
-  /// Repaired damage is a problem for a day, because the drive that caused it is still in use.
-  void check_damage(const char* noun, const subject& about, bool differs,
-                    const pb::Verified& found) {
-    constexpr std::int64_t day_ms = 86'400'000;
-    if (!differs && (found.repaired_ms() == 0 || now_ms_ - found.repaired_ms() >= day_ms)) return;
-    add(alert_kinds::disk_damaged, "damage/" + about.tenant + "/" + about.name, about,
-        noun + about.text() +
-            (differs ? " has replicas that differ or cannot be read"
-                     : " had damage in a replica, which was repaired; check the drive") +
-            ": see `event list`");
-  }
-
-  void check_backup(const pb::Cover& row) {
-    const bool has_failed = row.has_failure() && !row.owed();
-    const bool test_has_failed = row.test().verdict() == pb::BackupTest::FAILED;
-    if (!row.has_failure() && !test_has_failed && row.late_ms() == 0) return;
-    const auto key = "backup/" + row.key();
-    const auto* policy = std::get<policy_table>(t_.all).find(row.policy());
-    if (policy == nullptr || policy->paused()) return;
-    const subject about{row.tenant(), row.vm()};
-    const auto what =
-        std::string{policy->action() == pb::Policy::SNAPSHOT ? "the snapshot of "
-                                                             : "the backup of "} +
-        (row.vm_id() == 0 ? "the cluster state" : noun_of_vm(row.vm_id()) + " " + about.text()) +
-        " by policy " + row.policy();
-    // An attempt that will be repeated is no problem yet, but does not resolve an earlier failure.
-    if (has_failed || (row.has_failure() && is_open(key + "/failed")))
-      add(alert_kinds::backup_failed, key + "/failed", about,
-          with_cause(what + " has failed", row.failure()));
-    if (row.late_ms() != 0)
-      add(alert_kinds::backup_late, key + "/late", about, what + " is overdue");
-    if (test_has_failed)
-      add(alert_kinds::backup_test_failed, key + "/test", about,
-          with_cause(what + " has failed its restore test", row.test().why()));
-  }
-
-  const machine::tables& t_;
-  const inventory& nodes_;
-  const describe::namer names_;
-  const node_observer& observer_;
-  const std::int64_t now_ms_;
-  std::map<std::string, pb::Alert> out_;
-};
+bool may_see(const permissions& caller, const pb::Alert& problem) {
+  const auto& kind = problem.kind();
+  if (kind == alert_kinds::no_majority.name) return true;  // everybody's VMs are frozen
+  if (kind == alert_kinds::token_expiring.name || kind == alert_kinds::access_open.name)
+    return caller.audits();
+  return caller.sees(problem.tenant().empty() ? everywhere : std::string_view{problem.tenant()});
+}
 
 }  // namespace
 
-std::map<std::string, pb::Alert> find_problems(const machine::tables& t,
-                                               const node_observer& observer, std::int64_t now_ms) {
-  return problem_search{t, observer, now_ms}.run();
+problem_input::problem_input(const machine::tables& t, node_knowledge k)
+    : known(std::move(k)),
+      nodes(t.vms_and_nodes.publish()),
+      vms(t.vms_and_nodes.names()),
+      disks(t.vms_and_nodes.detached_disks()),
+      covers(std::get<coverage_table>(t.all).frozen()),
+      policies(std::get<policy_table>(t.all)),
+      targets(std::get<target_table>(t.all)),
+      images(std::get<image_table>(t.all)),
+      networks(std::get<network_table>(t.all)),
+      rules(std::get<rule_table>(t.all)),
+      services(std::get<service_table>(t.all)),
+      tokens(std::get<token_table>(t.all)),
+      notifiers(std::get<notifier_table>(t.all)),
+      open(std::get<alert_table>(t.all)),
+      silences(std::get<silence_table>(t.all)),
+      full_networks(state::full_networks(t)),
+      quotas(quotas_with_usage(t)),
+      notify_after_seconds(state::notify_after_seconds(settings_of(t))) {
+  if (const auto* last = last_maintenance(t)) maintenance = *last;
+  pb::Who unlisted;
+  unlisted.set_name(std::string{any_user});
+  is_anyone_admin = t.permissions_of(unlisted).in(everywhere) == pb::ROLE_ADMIN;
+}
+
+bool problem_input::is_small() const noexcept {
+  return vms.size() + nodes->nodes.size() + disks.items().size() + images.items().size() +
+             rules.items().size() + tokens.items().size() <=
+         64;
+}
+
+problem_search::problem_search(const problem_input& in)
+    : in_(in), nodes_(*in.nodes), names_(names_of(nodes_)), now_ms_(in.known.now_ms) {
+  nodes_.nodes.for_each([&](const node_usage& n) {
+    if (!n.info->removed() && n.info->has_qemu()) ++qemu_nodes_;
+  });
+}
+
+problem_list problem_search::run() {
+  in_.vms.for_each([&](const vm_ptr& vm) { check_vm(*vm); });
+  check_cluster();
+  in_.disks.items().for_each([&](const disk_table::item& i) {
+    const auto& disk = i.message->disk();
+    const subject about{tenant_of_disk(*i.message), disk.name()};
+    check_replicas("disk ", about, disk, i.message->copies());
+    check_damage("disk ", about, disk.differs(), i.message->verified());
+  });
+  check_images();
+  in_.covers.items.for_each([&](const auto& i) { check_backup(*i.message); });
+  in_.policies.items().for_each([&](const auto& i) { check_policy(*i.message); });
+  check_networks();
+  check_access();
+  in_.silences.items().for_each([&](const silence_table::item& i) {
+    if (is_in_force(*i.message, now_ms_)) out_.silences.push_back(*i.message);
+  });
+  for (auto& [key, problem] : out_.all)
+    for (const auto& name : {key, problem.kind()})
+      if (const auto* silence = in_.silences.find(name);
+          silence != nullptr && is_in_force(*silence, now_ms_))
+        *problem.mutable_silence() = *silence;
+  return std::move(out_);
+}
+
+std::string problem_search::subject::text() const {
+  return tenant == default_tenant ? name : tenant + "/" + name;
+}
+
+pb::Alert& problem_search::add(const alert_kind& kind, const std::string& key, const subject& about,
+                               wording says) {
+  auto& problem = out_.all[key];
+  problem.set_key(key);
+  problem.set_kind(std::string{kind.name});
+  problem.set_severity(kind.severity);
+  problem.set_tenant(about.tenant);
+  problem.set_name(about.name);
+  problem.set_node(about.node);
+  // Further lines may be a guest's output.
+  problem.set_text(
+      describe::bounded(says.text.substr(0, says.text.find('\n')), problem_text_max_bytes));
+  problem.set_fix(std::move(says.fix));
+  auto since_ms = now_ms_;
+  if (const auto* reported = in_.open.find(key)) since_ms = reported->since_ms();
+  if (const auto& previous = in_.known.previous; previous && previous->all.contains(key))
+    since_ms = std::min(since_ms, previous->all.at(key).since_ms());
+  problem.set_since_ms(since_ms);
+  return problem;
+}
+
+std::string problem_search::with_cause(const std::string& text, const reason& why) const {
+  const auto cause = describe::sentence_for(why, limits::level, names_);
+  return cause.empty() ? text : text + ": " + cause;
+}
+
+bool problem_search::is_known(const std::string& key) const {
+  return in_.open.find(key) != nullptr ||
+         (in_.known.previous && in_.known.previous->all.contains(key));
+}
+
+/// A VM's open alerts last until all its troubles are over, because a crash loop goes through
+/// several.
+void problem_search::check_vm(const pb::Vm& vm) {
+  if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return;
+  const subject about{vm.spec().tenant(), vm.spec().name(), vm.node()};
+  const auto report = [&](const alert_kind& kind, const char* what, const reason& why,
+                          const char* fix) {
+    for (const auto& each :
+         {alert_kinds::vm_failed, alert_kinds::vm_pending, alert_kinds::vm_unhealthy}) {
+      const auto key = std::string{each.name} + "/" + std::to_string(vm.id());
+      if (each.name != kind.name && in_.open.find(key) == nullptr) continue;
+      add(each, key, about,
+          {with_cause("VM " + about.text() + what, why), "see `" + (fix + about.text()) + "`"});
+      if (each.name != kind.name) out_.unlisted.insert(key);
+    }
+  };
+  for (const auto& nic : vm.nics())
+    if (const auto [entry, is_new] = bridges_.try_emplace(nic.network()); is_new) {
+      const auto* named = in_.networks.find(nic.network());
+      entry->second = named != nullptr
+                          ? named->bridge()
+                          : parse_bridge_network(nic.network()).value_or(pb::Network{}).bridge();
+    }
+  if (!vm.disks().empty() && can_be_replicated(vm))
+    check_replicas("VM ", about, vm.disks(0), vm.spec().copies());
+  if (vm.has_verified() && nodes_.level >= stored_checksums_level)
+    check_damage("VM ", about, has_unrepaired_difference(vm), vm.verified());
+  check_outage(vm, about);
+  if (vm.desired() == pb::DESIRED_STOPPED) return;
+  const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
+  const bool is_stalled =
+      vm.phase() == pb::PHASE_PAUSED && vm.desired() == pb::DESIRED_RUNNING && vm.has_why();
+  if (vm.phase() == pb::PHASE_FAILED)
+    report(alert_kinds::vm_failed, " has failed", why_of(vm), "vm logs ");
+  else if (is_stalled)
+    report(alert_kinds::vm_failed, " has stalled", why_of(vm), "vm show ");
+  else if (vm.phase() == pb::PHASE_PENDING)
+    report(alert_kinds::vm_pending, " is waiting for a node", why_of(vm), "vm explain ");
+  else if (is_starting && now_ms_ - vm.phase_ms() > slow_start_ms)
+    report(alert_kinds::vm_pending, " has not started", why_of(vm), "vm show ");
+  else if (vm.health() == pb::HEALTH_UNWELL)
+    report(alert_kinds::vm_unhealthy, " is unhealthy", vm.health_why(), "vm logs ");
+  if (vm.phase() == pb::PHASE_RUNNING && vm.move_to() == 0) check_guest(vm, about);
+}
+
+void problem_search::check_guest(const pb::Vm& vm, const subject& about) {
+  const auto* home = nodes_.find(node_id{vm.node()});
+  if (home == nullptr) return;
+  const auto report = [&](const char* key, const std::string& what,
+                          const char* fix = "see `vm show ") {
+    add(alert_kinds::vm_degraded, "vm.degraded/" + std::to_string(vm.id()) + key, about,
+        {"VM " + about.text() + what, fix + about.text() + "`"});
+  };
+  for (const auto& link : home->info->lans().down())
+    if (std::ranges::count(vm.nics(), link.network(), &pb::Nic::network) != 0)
+      report("/link", " has no link to network " + link.network() + ": " + link.why());
+  if (has_kvm(*home->info) && !vm.accelerator().empty() && vm.accelerator() != kvm_accelerator)
+    report("/emulated", " is emulated, although its node has KVM now", "run `vm restart ");
+  // While a replica is out of date, the reason is about that, which is a problem of its own.
+  const bool is_in_sync_everywhere =
+      vm.disks().empty() || std::ranges::all_of(vm.disks(0).copies(), is_in_sync);
+  if (const auto code = vm.why().code(); (code == reason::SAID && is_in_sync_everywhere) ||
+                                         code == reason::LOADER_REFUSED ||
+                                         code == reason::NOTHING_TO_BOOT)
+    report("/guest", with_cause(" is impaired", vm.why()));
+  if (const auto node = node_without_failover(nodes_, vm))
+    report("/failover", " cannot fail over to its replica on node " + names_(node.value()));
+}
+
+/// An outage that is over is only notified, unless the outages keep coming.
+void problem_search::check_outage(const pb::Vm& vm, const subject& about) {
+  const auto& outage = vm.outage();
+  const auto over_ms = now_ms_ - outage.until_ms();
+  if (outage.until_ms() == 0 || over_ms > 600'000 + std::int64_t{3000} * in_.notify_after_seconds)
+    return;
+  const auto key =
+      "vm.interrupted/" + std::to_string(vm.id()) + "/" + std::to_string(outage.series_ms());
+  const auto times =
+      outage.times() == 1 ? "" : " " + std::to_string(outage.times()) + " times, last";
+  const auto seconds =
+      static_cast<std::uint64_t>(outage.until_ms() - outage.since_ms() + 999) / 1000;
+  auto& incident = add(alert_kinds::vm_interrupted, key, about,
+                       {with_cause("VM " + about.text() + " was down" + times + " for " +
+                                       format_duration_ms(seconds * 1000),
+                                   outage.why()),
+                        "see `event list --vm " + about.text() + "`"});
+  incident.set_since_ms(outage.series_ms());
+  incident.set_is_incident(true);
+  if (outage.times() < 3 || over_ms > outage_series_gap_ms || vm.desired() == pb::DESIRED_STOPPED)
+    out_.unlisted.insert(key);
+}
+
+/// A replica that is being created for the first time is no loss. But once redundancy is lost, it
+/// stays lost until the replacement is in sync.
+void problem_search::check_replicas(const char* noun, const subject& about, const pb::Disk& disk,
+                                    std::uint32_t configured) {
+  std::uint32_t good = 0;
+  bool has_lost_one = false;
+  for (const auto& copy : disk.copies()) {
+    const auto* n = nodes_.find(node_id{copy.node()});
+    const auto now = usability_of(nodes_, disk, copy);
+    if (is_readable(now) || (n != nullptr && is_excused(*n->info)))
+      ++good;
+    else
+      has_lost_one = has_lost_one || now != pb::Disk::OUT_OF_DATE || copy.stamp() != 0 ||
+                     copy.failing_ms() != 0;
+  }
+  const auto placed = static_cast<std::uint32_t>(disk.copies_size());
+  const auto wanted = configured != 0 ? configured : placed;
+  if (good >= wanted || wanted < 2) return;
+  const bool lacks_room = placed != 0 && placed < std::min(wanted, qemu_nodes_);
+  const auto key = "replicas/" + about.tenant + "/" + about.name;
+  if (has_lost_one || lacks_room ||
+      (is_known(key) && good < std::max(placed, std::min(wanted, qemu_nodes_))))
+    add(alert_kinds::redundancy_lost, key, about,
+        {noun + about.text() + " has " + std::to_string(good) + " of " + std::to_string(wanted) +
+             " replicas in sync",
+         lacks_room ? "make room for a replica on another node"
+                    : "bring the replica's node or pool back, or wait for its replacement; see "
+                      "`disk list`"});
+}
+
+/// Repaired damage is a problem for a day, because the drive that caused it is still in use.
+void problem_search::check_damage(const char* noun, const subject& about, bool differs,
+                                  const pb::Verified& found) {
+  if (!differs && (found.repaired_ms() == 0 || now_ms_ - found.repaired_ms() >= one_day_ms)) return;
+  add(alert_kinds::disk_damaged, "damage/" + about.tenant + "/" + about.name, about,
+      {noun + about.text() +
+           (differs ? " has replicas that differ or cannot be read"
+                    : " had damage in a replica, which was repaired"),
+       differs ? "run `disk verify " + about.text() + " --repair`"
+               : "check the drive that `event list` names"});
+}
+
+void problem_search::check_images() {
+  std::map<std::string, std::size_t> suspect;  // by tenant
+  in_.images.items().for_each([&](const image_table::item& i) {
+    const pb::Image& image = *i.message;
+    const subject about{image.has_source() ? image.source().tenant() : image.tenant(),
+                        image.name()};
+    if (image.has_source() && !image.passing() && is_suspect(image.source()))
+      ++suspect[about.tenant];
+    for (const auto& file : image.files())
+      if (!file.damaged_on().empty())
+        add(alert_kinds::image_damaged, "image/" + image.name(), about,
+            {(image.has_source() ? "snapshot " : "image ") + image.name() + " is damaged on node " +
+                 names_(file.damaged_on(0)),
+             "unless another node has an intact copy, delete it and make it again"});
+  });
+  for (const auto& [tenant, count] : suspect)
+    add(alert_kinds::snapshot_suspect, "snapshots/" + tenant, {tenant},
+        {"tenant " + tenant + " has snapshots that may be corrupt: " + std::to_string(count),
+         "take new ones, and delete those that `snapshot list` marks"});
+}
+
+void problem_search::check_backup(const pb::Cover& row) {
+  const bool has_failed = row.has_failure() && !row.owed();
+  const bool test_has_failed = row.test().verdict() == pb::BackupTest::FAILED;
+  if (!row.has_failure() && !test_has_failed && row.late_ms() == 0) return;
+  const auto key = "backup/" + row.key();
+  const auto* policy = in_.policies.find(row.policy());
+  if (policy == nullptr || policy->paused()) return;
+  const subject about{row.tenant(), row.vm()};
+  const auto what =
+      std::string{policy->action() == pb::Policy::SNAPSHOT ? "the snapshot of "
+                                                           : "the backup of "} +
+      (row.vm_id() == 0 ? "the cluster state" : noun_of_vm(row.vm_id()) + " " + about.text()) +
+      " by policy " + row.policy();
+  const auto fix = "remove the cause, then run `policy run " + row.policy() + "`";
+  // An attempt that will be repeated is no problem yet, but does not resolve an earlier failure.
+  if (has_failed || (row.has_failure() && is_known(key + "/failed")))
+    add(alert_kinds::backup_failed, key + "/failed", about,
+        {with_cause(what + " has failed", row.failure()), fix});
+  if (row.late_ms() != 0)
+    add(alert_kinds::backup_late, key + "/late", about, {what + " is overdue", fix});
+  if (test_has_failed)
+    add(alert_kinds::backup_test_failed, key + "/test", about,
+        {with_cause(what + " has failed its restore test", row.test().why()),
+         "take a new backup, then run `backup test " + about.text() + "`"});
+}
+
+void problem_search::check_policy(const pb::Policy& policy) {
+  if (policy.paused()) return;
+  const subject about{policy.tenant() == everywhere ? "" : policy.tenant(), policy.name()};
+  const auto key = "policy/" + policy.name();
+  if (!policy.url().empty() && in_.targets.find(policy.url()) == nullptr)
+    add(alert_kinds::policy_broken, key + "/secrets", about,
+        {"policy " + policy.name() + " lacks the secrets of its target",
+         "run `policy set " + policy.name() + " --secrets FILE`"});
+  if (policy.zone_unknown())
+    add(alert_kinds::policy_broken, key + "/zone", about,
+        {"policy " + policy.name() + " runs by UTC, because the leader does not know the zone " +
+             policy.zone(),
+         "install tzdata on all hosts"});
+}
+
+void problem_search::check_networks() {
+  in_.services.items().for_each([&](const service_table::item& i) {
+    const pb::Service& service = *i.message;
+    if (service.name().empty()) return;
+    const subject about{service.tenant(), service.name()};
+    if (const auto why = why_down(nodes_, in_.vms, service); !why.empty())
+      add(alert_kinds::service_down, "service/" + service.key(), about,
+          {"service " + about.text() + " is down: " + why,
+           "see `service show " + about.text() + "`"});
+  });
+  for (const auto& name : in_.full_networks)
+    add(alert_kinds::network_full, "network/" + name, {.name = name},
+        {"network " + name + " has no free address for another VM",
+         "delete VMs, or create another network"});
+  in_.rules.items().for_each([&](const rule_table::item& i) {
+    const pb::Rule& rule = *i.message;
+    const auto why = warning_for(rule, in_.rules, in_.networks);
+    if (why.empty()) return;
+    auto& problem =
+        add(alert_kinds::rule_idle, "rule/" + rule.name(), {rule.to_tenant(), rule.name()},
+            {"rule " + rule.name() + " has no effect: " + why,
+             "change that, or run `rule delete " + rule.name() + "`"});
+    if (rule.deny()) problem.set_severity(pb::SEVERITY_WARNING);
+  });
+}
+
+void problem_search::check_access() {
+  in_.notifiers.items().for_each([&](const notifier_table::item& i) {
+    const pb::Notifier& target = *i.message;
+    if (!target.failure().empty())
+      add(alert_kinds::notify_failing, "notify/" + target.name(), {.name = target.name()},
+          {"notification target " + target.name() + " is failing: " + target.failure(),
+           "remove the cause, then run `notify test " + target.name() + "`"})
+          .set_since_ms(target.failing_ms());
+  });
+  for (const auto& quota : in_.quotas)
+    if (const auto what = nearly_used_up(quota); !what.empty())
+      add(alert_kinds::quota_reached, "quota/" + quota.tenant(), {quota.tenant(), quota.tenant()},
+          {"tenant " + quota.tenant() + " is at or near its quota: " + what,
+           "see `quota show " + quota.tenant() + "`"});
+  in_.tokens.items().for_each([&](const token_table::item& i) {
+    const pb::Token& token = *i.message;
+    const auto left_ms = token.ends_ms() - now_ms_;
+    // A token that was made for a few days is meant to expire.
+    if (!token.name().empty() && !token.is_session() && left_ms > 0 && left_ms < 7 * one_day_ms &&
+        token.ends_ms() - token.created_ms() > 7 * one_day_ms)
+      add(alert_kinds::token_expiring, "token/" + token.id(), {.name = token.id()},
+          {"token " + token.id() + " of " + token.name() + " expires " +
+               format_utc(token.ends_ms()),
+           "create a new one, then run `token revoke " + token.id() + "`"});
+  });
+  if (in_.known.has_tls && in_.is_anyone_admin)
+    add(alert_kinds::access_open, "access", {},
+        {"any client with a trusted certificate is an admin, unless it is listed",
+         "grant the roles that users need, then run `access revoke '*'`"});
+}
+
+problem_list find_problems(const problem_input& in) { return problem_search{in}.run(); }
+
+pb::ProblemList shown_problems(const problem_list& found, const permissions& caller) {
+  std::vector<const pb::Alert*> visible;
+  for (const auto& [key, problem] : found.all)
+    if (!found.unlisted.contains(key) && may_see(caller, problem)) visible.push_back(&problem);
+  std::ranges::stable_sort(visible, {}, [](const pb::Alert* a) {
+    return std::tuple{a->has_silence(), -a->severity(), !a->tenant().empty()};
+  });
+  pb::ProblemList out;
+  for (const auto* problem : visible)
+    if (out.items_size() < problems_listed_max)
+      *out.add_items() = *problem;
+    else
+      out.set_omitted(out.omitted() + 1);
+  if (caller.sees(everywhere))
+    out.mutable_silences()->Add(found.silences.begin(), found.silences.end());
+  return out;
 }
 
 }  // namespace blixard::state

@@ -19,6 +19,7 @@
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/placement/scoring.hpp"
 #include "runtime/state/rules/cluster/forecast.hpp"
 
 namespace blixard::state {
@@ -179,7 +180,8 @@ bool can_rebalance_vm(const inventory& in, const pb::Vm& vm, node_id to) {
   const std::array location{to.value()};
   plan_options options;
   if (is_in_sync_on(vm, to)) options.locations = location;
-  return fits(in, vm.spec(), to, options);
+  const auto handicap = [&](node_id id) { return handicap_of(in, vm.spec(), *in.find(id)->info); };
+  return fits(in, vm.spec(), to, options) && handicap(to) <= handicap(node_id{vm.node()});
 }
 
 std::size_t count_replica_zones(const inventory& in, const footprint& f) {

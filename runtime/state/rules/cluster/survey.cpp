@@ -60,6 +60,7 @@ void survey::store_forecast(node_result& to) {
     ++to.counts[static_cast<std::size_t>(one.outcome.what())];
     if (gets_a_node(one.outcome)) continue;
     if (!is_bound_on_purpose(one)) ++without_reserve_;
+    if (one.outcome.what() == pb::Fate::NO_ROOM) ++without_room_;
     if (stored_count_ == stored_max) {
       to.truncated = true;
       continue;

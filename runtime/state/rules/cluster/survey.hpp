@@ -40,6 +40,8 @@ class survey {
   /// Returns the number of VMs that would be left waiting if their node failed, although they are
   /// not pinned and are either diskless or configured with several replicas.
   [[nodiscard]] std::uint64_t vms_without_reserve() const noexcept { return without_reserve_; }
+  /// Returns how many of those would wait for lack of capacity.
+  [[nodiscard]] std::uint64_t vms_without_room() const noexcept { return without_room_; }
   /// Returns the result for each node that is up in `now`, with the current reachability of the
   /// voters. The survey must be complete.
   [[nodiscard]] pb::Reserve shown(const host_view& now, const node_observer& observer,
@@ -66,6 +68,7 @@ class survey {
   std::optional<forecast> forecast_;
   std::size_t stored_count_ = 0;
   std::uint64_t without_reserve_ = 0;
+  std::uint64_t without_room_ = 0;
 };
 
 }  // namespace blixard::state

@@ -105,6 +105,7 @@ void replica_commands::store(pb::Vm vm, const std::string& deleted, pb::Answer& 
 /// Unassigns the VM from a node whose replica turned out to be out of date, so that the VM is
 /// placed on a node with an in-sync replica.
 void replica_commands::leave_stale_replica(pb::Vm& vm, const reason& why) const {
+  begin_outage(vm, now(), why, time_ms);
   lose_memory(vm, now(), why);
   leave_files(vm, false);
   vm.set_generation(vm.generation() + 1);

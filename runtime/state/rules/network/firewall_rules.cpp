@@ -128,25 +128,6 @@ bool covers(const pb::Rule& outer, const pb::Rule& inner) {
   });
 }
 
-/// Returns why the rule has no effect, whichever VMs exist, or an empty string.
-std::string warning_for(const pb::Rule& r, const rule_table& rules, const network_table& networks) {
-  const auto* stored = networks.find(r.network());
-  if (!r.network().empty() && r.network() != default_network && stored == nullptr)
-    return "network " + quote(r.network()) + " was deleted";
-  const auto& network = stored != nullptr ? *stored : pb::Network::default_instance();
-  if (!has_firewall(network)) return "the firewall of " + network_label(r.network()) + " is off";
-  if (r.deny()) return {};
-  if (!r.network().empty() && r.from_addresses().empty() && r.from_tenant() == r.to_tenant() &&
-      policy_of(network, r.outbound()) != pb::TRAFFIC_DENY)
-    return "VMs of one tenant on one network reach each other without a rule";
-  std::string out;
-  rules.items().for_each([&](const rule_table::item& i) {
-    if (out.empty() && i.message->deny() && covers(*i.message, r))
-      out = rule_label(i.message->name()) + " denies all of this traffic";
-  });
-  return out;
-}
-
 /// Returns false if no VM of the tenant passes the test. Of many VMs, it assumes that one does.
 template <class Test>
 bool has_matching_vm(const fleet& all, const std::string& tenant, const Test& matches) {
@@ -300,6 +281,24 @@ std::vector<std::string> rules_of_network(const machine::tables& t, std::string_
   std::vector<std::string> out;
   rules_in(t).items().for_each([&](const rule_table::item& i) {
     if (i.message->network() == network) out.push_back(i.message->name());
+  });
+  return out;
+}
+
+std::string warning_for(const pb::Rule& r, const rule_table& rules, const network_table& networks) {
+  const auto* stored = networks.find(r.network());
+  if (!r.network().empty() && r.network() != default_network && stored == nullptr)
+    return "network " + quote(r.network()) + " was deleted";
+  const auto& network = stored != nullptr ? *stored : pb::Network::default_instance();
+  if (!has_firewall(network)) return "the firewall of " + network_label(r.network()) + " is off";
+  if (r.deny()) return {};
+  if (!r.network().empty() && r.from_addresses().empty() && r.from_tenant() == r.to_tenant() &&
+      policy_of(network, r.outbound()) != pb::TRAFFIC_DENY)
+    return "VMs of one tenant on one network reach each other without a rule";
+  std::string out;
+  rules.items().for_each([&](const rule_table::item& i) {
+    if (out.empty() && i.message->deny() && covers(*i.message, r))
+      out = rule_label(i.message->name()) + " denies all of this traffic";
   });
   return out;
 }

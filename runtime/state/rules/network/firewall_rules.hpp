@@ -13,6 +13,7 @@
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/state/core/permissions.hpp"
 #include "runtime/state/tables/table.hpp"
+#include "runtime/state/tables/table_list.hpp"
 
 namespace blixard::state {
 
@@ -44,6 +45,9 @@ inline constexpr std::string_view udp = "udp";
 /// Returns the names of the rules that apply only on that network.
 [[nodiscard]] std::vector<std::string> rules_of_network(const machine::tables& t,
                                                         std::string_view network);
+/// Returns why the rule has no effect, whichever VMs exist, or an empty string.
+[[nodiscard]] std::string warning_for(const pb::Rule& r, const rule_table& rules,
+                                      const network_table& networks);
 /// Fills in pb::Rule.warning for the response to `rule create`.
 void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);
 

@@ -223,6 +223,7 @@ void store_network(const command_context& w, pb::Network network, pb::Answer& an
   record_change(w, network);
   *answer.mutable_networks()->add_items() = network_with_usage(w.vms_and_nodes, network);
   std::get<network_table>(w.tables.all).put(std::move(network));
+  update_missing_networks(w);
 }
 
 /// Splits a bridge name such as "br0/20" into bridge br0 and VLAN 20. Commands encode the VLAN this
@@ -329,6 +330,7 @@ void delete_network(const command_context& w, const std::string& name, pb::Answe
                   network_label(name) + " is in use by service " + quote(services.front()->name()),
                   "delete the service first; see `service list`");
   std::get<network_table>(w.tables.all).erase(name);
+  update_missing_networks(w);
   answer.mutable_done();
 }
 
@@ -362,12 +364,42 @@ pb::Network initial_default_network() {
 }
 
 std::optional<pb::Network> parse_bridge_network(std::string_view name) {
-  constexpr std::string_view prefix = "bridge:";
-  if (!name.starts_with(prefix) || !is_interface_name(name.substr(prefix.size())))
+  if (!name.starts_with(bridge_prefix) || !is_interface_name(name.substr(bridge_prefix.size())))
     return std::nullopt;
   pb::Network out;
   out.set_name(std::string{name});
-  out.set_bridge(std::string{name.substr(prefix.size())});
+  out.set_bridge(std::string{name.substr(bridge_prefix.size())});
+  return out;
+}
+
+void find_missing_networks(const machine::tables& t, pb::Node& node) {
+  node.clear_missing_networks();
+  networks(t).items().for_each([&](const network_table::item& i) {
+    if (is_lan(*i.message) && lacks_bridge(node, i.message->bridge()))
+      node.add_missing_networks(i.message->name());
+  });
+}
+
+void update_missing_networks(const command_context& w) {
+  if (w.level() < problems_level) return;
+  std::vector<pb::Node> changed;
+  w.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
+    pb::Node next = *n.info;
+    find_missing_networks(w.tables, next);
+    if (!std::ranges::equal(next.missing_networks(), n.info->missing_networks()))
+      changed.push_back(std::move(next));
+  });
+  for (auto& node : changed) w.vms_and_nodes.put_node(std::move(node));
+}
+
+std::vector<std::string> full_networks(const machine::tables& t) {
+  std::vector<std::string> out;
+  all_networks(t).items().for_each([&](const network_table::item& i) {
+    if (is_lan(*i.message) && i.message->ranges().empty()) return;
+    if (const auto shown = network_with_usage(t.vms_and_nodes, *i.message);
+        shown.addresses_used() != 0 && shown.addresses_free() == 0)
+      out.push_back(shown.name());
+  });
   return out;
 }
 

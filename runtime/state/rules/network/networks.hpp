@@ -37,6 +37,12 @@ namespace blixard::state {
 /// needs no stored network. Returns nothing for any other name.
 [[nodiscard]] std::optional<pb::Network> parse_bridge_network(std::string_view name);
 
+/// Fills in pb::Node.missing_networks.
+void find_missing_networks(const machine::tables& t, pb::Node& node);
+/// Does that for all nodes.
+void update_missing_networks(const command_context& w);
+/// Returns the networks that assign addresses, and have none left.
+[[nodiscard]] std::vector<std::string> full_networks(const machine::tables& t);
 /// Like network_of(), but also accepts a name such as "bridge:br0".
 [[nodiscard]] std::optional<pb::Network> network_or_bridge(const machine::tables& t,
                                                            std::string_view name);

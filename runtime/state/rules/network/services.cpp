@@ -394,6 +394,16 @@ std::vector<const pb::Vm*> selected_vms(const machine::tables& t, const pb::Serv
   return selected_among(t.vms_and_nodes.names(), service);
 }
 
+std::string why_down(const inventory& in, const vm_name_tree& vms, const pb::Service& service) {
+  if (!service.address().empty() && service.node() == 0) return "no node can hold its address";
+  const auto selected = selected_among(vms, service);
+  if (selected.empty()) return "no VM has the labels that it selects";
+  const bool is_6 = !has_ip_version(service, false);
+  if (!serving_vms(in, selected, is_6).empty()) return {};
+  return "no VM serves it; " + selected[0]->spec().name() + ": " +
+         why_not_serving(in, *selected[0], is_6);
+}
+
 std::vector<const pb::Service*> services_on(const machine::tables& t, std::string_view network) {
   std::vector<const pb::Service*> out;
   services_in(t).items().for_each([&](const service_table::item& i) {

@@ -19,6 +19,7 @@
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/inventory.hpp"
+#include "runtime/state/tables/fleet.hpp"
 #include "runtime/state/tables/table.hpp"
 
 namespace blixard::state {
@@ -40,6 +41,9 @@ namespace blixard::state {
                                                      bool is_6);
 [[nodiscard]] std::vector<const pb::Vm*> selected_vms(const machine::tables& t,
                                                       const pb::Service& service);
+/// Returns why the service gets no connections through, or an empty string.
+[[nodiscard]] std::string why_down(const inventory& in, const vm_name_tree& vms,
+                                   const pb::Service& service);
 
 /// Returns the services whose floating address is on the network. An empty name returns those that
 /// are on every host.

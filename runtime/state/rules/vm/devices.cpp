@@ -313,6 +313,7 @@ bool apply_device_report(const command_context& w, const pb::Vm& vm,
   if (has_fired) {
     next.set_watchdog_ms(report.watchdog_ms());
     emit_observation(next, w.now(), make_reason(reason::WATCHDOG_FIRED));
+    begin_outage(next, w.now(), make_reason(reason::WATCHDOG_FIRED), w.time_ms);
   }
   w.vms_and_nodes.put_vm(std::move(next));
   return true;

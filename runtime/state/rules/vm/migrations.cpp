@@ -37,7 +37,6 @@ namespace {
 /// Cap on reported downtime. A larger value can only be an error on the node.
 constexpr std::uint64_t reported_downtime_max_ms = std::uint64_t{24} * 3'600'000;
 
-constexpr std::string_view kvm_accelerator = "kvm";
 constexpr std::uint32_t default_downtime_limit_ms = 1000;
 /// The handover alone takes about as long as the lowest limit. QEMU accepts up to 2,000 s.
 constexpr std::uint32_t downtime_limit_min_ms = 100;
@@ -474,6 +473,7 @@ void apply_arrival_report(const command_context& w, const pb::Vm& vm,
                    : make_reason(reason::MOVED_WITHOUT, {moved.from(), moved.to()});
   if (moved.max_downtime_ms() != 0 && moved.still_ms() > moved.max_downtime_ms())
     event.add_n(moved.max_downtime_ms());
+  if (!has_resumed) begin_outage(next, w.now(), event, w.time_ms);
   emit_event(next, w.now(), std::move(event));
   w.vms_and_nodes.put_vm(std::move(next));
 }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"
@@ -95,6 +96,7 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.missing_addresses() == b.missing_addresses() && a.booted() == b.booted() &&
          a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size() &&
          a.drained_opener() == b.drained_opener() &&
+         a.outage().until_ms() == b.outage().until_ms() &&
          std::ranges::equal(a.reported_addresses(), b.reported_addresses());
 }
 
@@ -136,13 +138,38 @@ class vm_report_applier : command_context {
   [[nodiscard]] pb::Vm after_give_up(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm after_clean_exit(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
+  void note_outages(pb::Vm& vm, const pb::VmReport::One& one) const;
   void release_target_reservation(const pb::Vm& vm);
   [[nodiscard]] pb::Vm after_cold_migration(const pb::Vm& vm, const pb::VmReport::One& one) const;
 };
 
+/// Call this while the VM still has its previous phase.
+void vm_report_applier::note_outages(pb::Vm& vm, const pb::VmReport::One& one) const {
+  if (level() < problems_level) return;
+  // A freeze is reported for as long as the run lasts, and may be part of a recorded outage.
+  const auto frozen_ms = std::min(one.frozen_since_ms(), std::int64_t{1} << 53U);
+  if (frozen_ms > vm.outage().until_ms()) {
+    begin_outage(vm, now(), make_reason(reason::WAS_FROZEN), frozen_ms);
+    if (vm.outage().since_ms() == frozen_ms)
+      end_outage(vm, now(),
+                 frozen_ms + std::clamp<std::int64_t>(one.frozen_for_ms(), 1, frozen_ms));
+  }
+  const auto why = reported(one, level());
+  const bool has_reason = why.code() != reason::NOTHING;
+  const bool is_stalled = one.phase() == pb::PHASE_PAUSED && has_reason &&
+                          vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_RUNNING;
+  const bool has_guest = one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED;
+  const bool is_same_guest = has_guest && (vm.pid() == 0 || one.pid() == vm.pid());
+  if ((is_same_guest && !is_stalled) || why.code() == reason::FINISHED || was_told_to_end(vm) ||
+      is_expected_back(*vms_and_nodes.node(node_id{vm.node()}), time_ms))
+    return;
+  begin_outage(vm, now(), why, time_ms);
+}
+
 /// Makes the VM pending again. The node that gave up on it is retried only after a back-off.
 pb::Vm vm_report_applier::after_give_up(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
+  note_outages(out, one);
   if (ran_long_enough(vm, now())) reset_give_ups(out);
   if (vm.phase() != pb::PHASE_FAILED) out.set_crashes(vm.crashes() + 1);
   count_give_up(out, now());
@@ -201,6 +228,7 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   const auto phase = deleting ? pb::PHASE_DELETING : failed(one) ? pb::PHASE_FAILED : one.phase();
   if (phase != pb::PHASE_RUNNING && ran_long_enough(vm, now())) reset_give_ups(out);
   if (phase == pb::PHASE_FAILED && vm.phase() != phase) out.set_crashes(vm.crashes() + 1);
+  note_outages(out, one);
   enter_phase(out, now(), phase);
   out.set_backend(one.backend());
   out.set_pid(one.pid());

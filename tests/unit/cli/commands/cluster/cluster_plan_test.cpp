@@ -78,7 +78,8 @@ TEST(cluster_plan, shows_a_row_for_each_vm) {
 
 TEST(cluster_status, reports_whether_one_node_may_fail) {
   const auto with = [](const std::string& reserve) {
-    return answer_of("status { members { id: 1 } members { id: 2 name: 'beta' } " + reserve + "}");
+    return answer_of("status { leader: 1 members { id: 1 } members { id: 2 name: 'beta' } " +
+                     reserve + "}");
   };
   const auto line = [&](const std::string& nodes) {
     return test::text_of(with("reserve { current: true " + nodes + "}"), "cluster status");

@@ -604,6 +604,10 @@ TEST_F(disks, a_crash_loop_does_not_push_other_events_out_of_the_history) {
   std::vector<std::string> all;
   const auto vm = f.vm("web");
   for (const auto& e : vm.events()) all.push_back(e.text());
+  if (f.sm.contents().level() >= problems_level) {
+    EXPECT_THAT(all.at(2), ::testing::MatchesRegex("was down for .* \\[19 times\\]"));
+    all.erase(all.begin() + 2);
+  }
   EXPECT_THAT(all, ElementsAre("created", "placed on node 1: most_available",
                                "runs on node 1 as process 20, qemu [20 times]",
                                "failed: exited with code 3 (restart 20 of 20 in 5 s) [20 times]"));

@@ -1,0 +1,162 @@
+// Finds the problems of hosts and of the cluster as a whole (problems.hpp).
+#include <algorithm>
+#include <string>
+
+#include "messages/domain/drains.hpp"
+#include "messages/domain/networks.hpp"
+#include "messages/domain/pools.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/rules/cluster/maintenance.hpp"
+#include "runtime/state/rules/cluster/problem_search.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::int64_t certificate_warning_seconds = 14 * 86'400;
+
+std::string node_key(const pb::Node& node) { return "node/" + std::to_string(node.id()); }
+
+}  // namespace
+
+/// A planned absence is no problem. But it does not resolve one, and it ends with a failure of the
+/// maintenance.
+bool problem_search::is_excused(const pb::Node& node) const {
+  const auto& m = in_.maintenance;
+  return is_expected_back(node, now_ms_) && !is_known(node_key(node) + "/down") &&
+         !(m.status() == pb::Maintenance::FAILED && current_node_of(m) == node.id());
+}
+
+void problem_search::check_cluster() {
+  const auto& known = in_.known;
+  const auto seen = [&](node_id id) {
+    return known.observer ? known.observer(id) : node_observation{};
+  };
+  best_host best;
+  std::size_t members = 0;
+  bool are_all_ready = true;
+  nodes_.nodes.for_each([&](const node_usage& n) {
+    if (n.info->removed() || n.info->state() == pb::NODE_LEFT) return;
+    ++members;
+    are_all_ready = are_all_ready && condition_of(*n.info, seen(n.id)) == condition::ready;
+    best.has_kvm = best.has_kvm || (n.info->has_qemu() && has_kvm(*n.info));
+    best.reach = std::max(best.reach, reach_of(*n.info).who);
+    check_node(*n.info, seen(n.id));
+  });
+  nodes_.nodes.for_each([&](const node_usage& n) {
+    if (!n.info->removed() && n.info->has_qemu() && is_healthy(*n.info)) check_host(*n.info, best);
+  });
+  if (!known.has_leader)
+    add(alert_kinds::no_majority, "node/" + to_string(known.self) + "/majority",
+        {.node = known.self.value()},
+        {"node " + names_(known.self.value()) +
+             " cannot reach a majority of the cluster, so its VMs " +
+             (seen(known.self).cut_off ? "are frozen" : "freeze when its lease expires"),
+         "bring the other nodes back; if they are lost for good, see how-to/recover.md"});
+  if (in_.maintenance.status() == pb::Maintenance::FAILED)
+    add(alert_kinds::maintenance_failed, "maintenance", {.node = current_node_of(in_.maintenance)},
+        {with_cause("the maintenance has stopped", in_.maintenance.failure()),
+         "remove the cause, then run `cluster maintain --resume`"});
+  // A cluster that is smaller, or lacks a node, has no reserve for reasons that its user knows.
+  if (known.vms_without_room != 0 && are_all_ready && members >= 3)
+    add(alert_kinds::no_reserve, "reserve", {},
+        {std::to_string(known.vms_without_room) + " VMs would find no room if their node failed",
+         "add capacity, or stop VMs; `cluster plan` shows which would wait"});
+}
+
+void problem_search::check_node(const pb::Node& node, const node_observation& seen) {
+  const auto key = node_key(node);
+  const auto id = names_(node.id());
+  const auto name = "node " + id;
+  const subject about{.node = node.id()};
+  const auto state = condition_of(node, seen);
+  const bool has_announced_stop = node.state() == pb::NODE_CORDONED && !node.cordoned();
+  const bool is_silent = state == condition::unreachable && !has_announced_stop;
+  if ((state == condition::down || is_silent) && !is_excused(node))
+    add(alert_kinds::node_down, key + "/down", about,
+        {name + (is_silent ? " does not answer" : " is down"),
+         "start its host and its service; if it is lost for good, run `cluster remove " + id +
+             "`"});
+  if (state == condition::recovering)
+    add(alert_kinds::node_recovering, key + "/recovering", about,
+        {name + " is repairing its log, and does not vote until it has caught up",
+         "wait, and check its drive if this happens again"});
+  if (node.disk_full())
+    add(alert_kinds::node_disk_full, key + "/disk", about,
+        {name +
+             (node.read_only() ? " cannot write to its data directory" : " is out of disk space"),
+         node.read_only() ? "repair the file system of its data directory"
+                          : "free space in the file system of its data directory"});
+  const auto expiry = seen.witness ? seen.certificate_ends : node.certificate_ends();
+  if (expiry != 0 && expiry - now_ms_ / 1000 < certificate_warning_seconds)
+    add(alert_kinds::certificate_expiring, key + "/certificate", about,
+        {"the certificate of " + name + " expires " + format_utc(expiry * 1000),
+         "replace the certificate's file; the node reads it again by itself"});
+  for (const auto& pool : node.pools()) {
+    const subject of_pool{.name = shown_pool(pool.name()), .node = node.id()};
+    const auto where = "pool " + of_pool.name + " on " + name;
+    if (pool.is_filling())
+      add(alert_kinds::pool_filling, key + "/filling/" + of_pool.name, of_pool,
+          {where + " is nearly full",
+           "free space there; `disk list` and `trash list` show what uses it"});
+    if (!pool.problem().empty())
+      add(alert_kinds::pool_unavailable, key + "/pool/" + of_pool.name, of_pool,
+          {where + " is unavailable: " + pool.problem(),
+           "mount its file system, or see \"Replace a drive\" in how-to/storage.md"});
+  }
+  if (!is_healthy(node)) return;
+  for (const auto& conflict : problems_of(node))
+    add(alert_kinds::network_conflict,
+        key + "/network/" + hex_digits(hash_of(object_kind::named, 0, conflict).low).substr(0, 8),
+        about,
+        {name + " has a network conflict: " + conflict,
+         "see \"Network conflicts\" in how-to/problems.md"});
+}
+
+void problem_search::check_host(const pb::Node& node, const best_host& best) {
+  const auto key = node_key(node);
+  const auto name = "node " + names_(node.id());
+  const subject about{.node = node.id()};
+  const auto after_colon = [](const std::string& why) { return why.empty() ? why : ": " + why; };
+  if (!has_kvm(node) && (best.has_kvm || node.has_had_kvm()))
+    add(alert_kinds::no_kvm, key + "/kvm", about,
+        {name + (node.has_had_kvm() ? " has lost KVM" : " has no KVM") +
+             ", so it emulates its VMs slowly" + after_colon(node.qemu().why_emulated()),
+         "turn on virtualisation in its firmware, and check /dev/kvm"});
+  if (reach_of(node).who < best.reach)
+    add(alert_kinds::network_limited, key + "/reach", about,
+        {"the VMs on " + name + " cannot be reached from other hosts" +
+             after_colon(node.network_reason()),
+         "remove the cause, then restart the node's service"});
+  if (!node.qemu().why_unconfined().empty())
+    add(alert_kinds::unconfined, key + "/unconfined", about,
+        {"QEMU is not confined on " + name + ": " + node.qemu().why_unconfined(),
+         "remove the cause, then restart the node's service"});
+  check_bridges(node);
+}
+
+void problem_search::check_bridges(const pb::Node& node) {
+  const auto name = "node " + names_(node.id());
+  for (const auto& [network, bridge] : bridges_) {
+    if (bridge.empty()) continue;
+    const subject about{.name = bridge, .node = node.id()};
+    if (lacks_bridge(node, bridge))
+      add(alert_kinds::bridge_missing, node_key(node) + "/bridge/" + bridge, about,
+          {"the bridge " + bridge + " is missing or down on " + name + ", so VMs of network " +
+               network + " have no link there",
+           "add the bridge to that host's network configuration"});
+    else if (std::ranges::count(node.lans().stp_bridges(), bridge) != 0)
+      add(alert_kinds::bridge_stp, node_key(node) + "/stp/" + bridge, about,
+          {"the bridge " + bridge + " on " + name +
+               " runs the spanning tree protocol (STP), so each start or migration leaves a VM "
+               "without a "
+               "network for 30 s",
+           "run `ip link set " + bridge +
+               " type bridge stp_state 0` there, and turn STP off in that host's "
+               "network configuration"});
+  }
+}
+
+}  // namespace blixard::state

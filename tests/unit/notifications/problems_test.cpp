@@ -1,0 +1,217 @@
+// Tests the list of problems where real processes would need days or special hosts, and how
+// outages, silences and hosts without KVM or a bridge are handled.
+#include <gmock/gmock.h>
+
+#include <string>
+#include <vector>
+
+#include "messages/domain/alerts.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "tests/unit/notifications/notified_cluster.hpp"
+
+namespace blixard::state::testing {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::SizeIs;
+
+struct problems : notified_cluster {
+  std::vector<std::string> kinds(const permissions& caller = {}) {
+    std::vector<std::string> out;
+    const auto shown = shown_problems(search(), caller);
+    for (const auto& one : shown.items())
+      out.push_back((one.has_silence() ? "silenced " : "") + one.kind());
+    return out;
+  }
+  std::vector<std::string> outages() {
+    std::vector<std::string> out;
+    const auto answer = f.ask(from_text<pb::Query>("event_list { kinds: 'vm.interrupted' }"));
+    for (const auto& event : answer.events().items()) out.push_back(event.text());
+    return out;
+  }
+  void crash_and_restart(const std::string& name) {
+    f.observe(name, pb::PHASE_FAILED);
+    run_for(2);
+    report_running(name);
+  }
+  std::uint64_t best_node(const std::string& spec) {
+    return plan(*f.sm.inventory(), from_text<pb::VmSpec>("memory_bytes: 1048576 " + spec), {})
+        .node();
+  }
+};
+
+TEST_F(problems, a_failover_is_one_message_even_if_the_node_is_back_at_once) {
+  create_target("ops");
+  create_running("web", 1);
+  f.node_down(1);
+  run_for(2);
+  f.place(f.vm("web").id(), f.vm("web").generation(), 2);
+  report_running("web");
+  join_node(1);
+  EXPECT_THAT(kinds(), IsEmpty());
+  run_for(2000);
+  ASSERT_THAT(
+      titles(),
+      ElementsAre(::testing::MatchesRegex("warning: VM web was down for 1.s: node 1 is down")));
+  EXPECT_EQ(receivers["ops"].messages[0]["alerts"][0]["key"], "");
+  EXPECT_THAT(outages(), SizeIs(1));
+}
+
+TEST_F(problems, a_failover_joins_the_message_about_its_node) {
+  create_target("ops");
+  create_running("web", 1);
+  f.node_down(1);
+  run_for(10);
+  f.place(f.vm("web").id(), f.vm("web").generation(), 2);
+  report_running("web");
+  run_for(2000);
+  EXPECT_THAT(titles(), ElementsAre("critical: node 1 is down (and 1 more)"));
+}
+
+TEST_F(problems, rare_crashes_are_each_reported_and_frequent_ones_are_listed) {
+  create_target("ops", "severity: SEVERITY_WARNING kinds: 'vm.interrupted'");
+  create_running("web", 1);
+  for (int i = 0; i < 3; ++i) {
+    crash_and_restart("web");
+    run_for(360);
+  }
+  EXPECT_THAT(titles(), SizeIs(3));
+  EXPECT_THAT(outages(), SizeIs(3));
+  for (int i = 0; i < 10; ++i) {
+    crash_and_restart("web");
+    run_for(40);
+  }
+  EXPECT_THAT(titles(), SizeIs(4));
+  EXPECT_THAT(kinds(), ElementsAre("vm.interrupted"));
+  run_for(60);
+  EXPECT_THAT(kinds(), IsEmpty());
+}
+
+TEST_F(problems, a_freeze_is_recorded_once_however_often_it_is_reported) {
+  create_running("web", 1);
+  run_for(20);
+  auto one = running("web");
+  one.set_frozen_since_ms(f.clock_ms);
+  one.set_frozen_for_ms(12'000);
+  for (int i = 0; i < 2; ++i) f.report(1, one);
+  EXPECT_THAT(outages(),
+              ElementsAre(::testing::AllOf(HasSubstr("down for 12s"), HasSubstr("frozen"))));
+}
+
+TEST_F(problems, what_a_user_has_asked_for_is_no_outage) {
+  create_running("web", 1);
+  for (const std::string action : {"VM_RESTART", "VM_STOP"}) {
+    ASSERT_EQ(code_of(run_text("vm_action { name: 'web' action: " + action + " }")), errc::ok);
+    f.observe("web", pb::PHASE_STOPPING);
+    run_text("vm_action { name: 'web' action: VM_START }");
+    f.observe("web", pb::PHASE_STARTING);
+    report_running("web");
+  }
+  EXPECT_THAT(outages(), IsEmpty());
+}
+
+TEST_F(problems, a_silenced_problem_stays_visible_and_is_sent_when_its_silence_ends) {
+  create_target("ops");
+  run_text("problem_silence { name: 'node.down' seconds: 600 }");
+  f.node_down(1);
+  run_for(500);
+  EXPECT_THAT(kinds(), ElementsAre("silenced node.down"));
+  EXPECT_THAT(titles(), IsEmpty());
+  run_for(200);
+  EXPECT_THAT(titles(), ElementsAre("critical: node 1 is down"));
+}
+
+TEST_F(problems, silences_and_the_list_are_limited) {
+  for (std::size_t i = 0; i < silences_max; ++i)
+    ASSERT_EQ(
+        code_of(run_text("problem_silence { seconds: 9 name: 'k" + std::to_string(i) + "' }")),
+        errc::ok);
+  EXPECT_EQ(code_of(run_text("problem_silence { name: 'more' }")), errc::quota_exceeded);
+  run_for(10);
+  EXPECT_EQ(code_of(run_text("problem_silence { name: 'more' }")), errc::ok);
+  problem_list many;
+  for (int i = 0; i <= problems_listed_max; ++i) many.all[std::to_string(i)] = {};
+  EXPECT_EQ(shown_problems(many, {}).omitted(), 1U);
+}
+
+TEST_F(problems, a_tenant_sees_only_its_own_and_a_lost_majority) {
+  create_running("web", 2, "tenant: 'default'");
+  f.observe("web", pb::PHASE_FAILED);
+  f.node_down(1);
+  known.has_leader = false;
+  const auto viewer_of = [](const std::string& tenant) {
+    return permissions{std::make_shared<pb::Access>(
+        from_text<pb::Access>("grants { role: ROLE_VIEWER tenant: '" + tenant + "' }"))};
+  };
+  EXPECT_THAT(kinds(viewer_of("default")), ElementsAre("cluster.no_majority", "vm.failed"));
+  EXPECT_THAT(kinds(viewer_of("shop")), ElementsAre("cluster.no_majority"));
+  EXPECT_THAT(kinds(viewer_of("*")), SizeIs(3));
+}
+
+TEST_F(problems, a_repairing_node_and_an_expiring_token_are_listed) {
+  known.observer = [](node_id id) { return node_observation{.recovering = id == node_id{2}}; };
+  EXPECT_THAT(kinds(), ElementsAre("node.recovering"));
+  known.observer = {};
+  constexpr std::int64_t day_ms = 86'400'000;
+  problem_input in{f.sm.contents(), {.now_ms = 20 * day_ms}};
+  auto token = from_text<pb::Token>("id: 'a1' name: 'vera'");
+  token.set_ends_ms(30 * day_ms);
+  in.tokens.put(token);
+  EXPECT_THAT(find_problems(in).all, IsEmpty());
+  in.known.now_ms = 24 * day_ms;
+  EXPECT_EQ(find_problems(in).all["token/a1"].kind(), "token.expiring");
+}
+
+TEST_F(problems, late_and_untested_backups_and_bad_snapshots_are_listed) {
+  problem_input in{f.sm.contents(), {}};
+  in.policies.put(from_text<pb::Policy>("name: 'nightly' url: 'somewhere' zone_unknown: true"));
+  coverage_table covers;
+  covers.put(from_text<pb::Cover>(
+      "key: 'nightly/1' policy: 'nightly' vm_id: 1 late_ms: 1 test { verdict: FAILED }"));
+  in.covers = covers.frozen();
+  in.images.put(
+      from_text<pb::Image>("name: 'web@old' source { tenant: 'shop' } files { damaged_on: 2 }"));
+  std::vector<std::string> found;
+  for (const auto& [key, problem] : find_problems(in).all) found.push_back(problem.kind());
+  EXPECT_THAT(found, ElementsAre("backup.late", "backup.test_failed", "image.damaged",
+                                 "policy.broken", "policy.broken", "snapshot.suspect"));
+}
+
+TEST_F(problems, an_emulating_host_comes_last_and_leaves_the_cpu_model_for_kvm_alone) {
+  join_node(3, emulating_host + " capacity { vcpus: 999 memory_bytes: 999999999999 }");
+  EXPECT_THAT(kinds(), ElementsAre("node.no_kvm"));
+  EXPECT_NE(best_node("vcpus: 1"), 3U);
+  EXPECT_EQ(best_node("vcpus: 1 backend: BACKEND_PROCESS"), 3U);
+  EXPECT_EQ(best_node("vcpus: 500"), 3U);
+
+  const auto fail_over = [this](const std::string& name, std::uint64_t to) {
+    const auto from = f.vm(name).node();
+    f.node_down(from, f.node(from).incarnation());
+    f.place(f.vm(name).id(), f.vm(name).generation(), to);
+    join_node(from, from == 3 ? emulating_host : new_host);
+    return f.vm(name).machine().cpu();
+  };
+  create_running("web", 1);
+  EXPECT_EQ(fail_over("web", 3), "Skylake");
+  EXPECT_EQ(fail_over("web", 2), "Skylake");
+  create_running("db", 3);
+  EXPECT_EQ(f.vm("db").machine().cpu(), "Nehalem");
+  EXPECT_EQ(fail_over("db", 1), "Skylake");
+}
+
+TEST_F(problems, a_host_without_the_bridge_comes_last) {
+  const std::string with_bridge = " lans { lists_bridges: true bridges: 'br0' }";
+  join_node(1, new_host + " lans { lists_bridges: true }");
+  join_node(2, new_host + " lans { lists_bridges: true }");
+  join_node(3, emulating_host + with_bridge);
+  run_text("network_create { name: 'lan' bridge: 'br0' }");
+  for (const std::string network : {"lan", "bridge:br0"})
+    EXPECT_EQ(best_node("nics { network: '" + network + "' }"), 3U);
+  join_node(2, new_host + with_bridge);
+  EXPECT_EQ(best_node("nics { network: 'lan' }"), 2U);
+}
+
+}  // namespace
+}  // namespace blixard::state::testing
