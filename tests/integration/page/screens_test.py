@@ -102,11 +102,11 @@ class Screens(PageCase):
     def test_a_list_that_cannot_be_read_is_an_issue(self):
         b = self.b
         b.devtools("Network.enable")
-        b.devtools("Network.setBlockedURLs", urls=["*/v1/rule/list*"])
+        b.devtools("Network.setBlockedURLs", urls=["*/v1/cluster/status*"])
         self.addCleanup(b.devtools, "Network.setBlockedURLs", urls=[])
         self.blixard("vm set mail --label changed=yes")
         b.keys("7")
-        b.sees("unknown rules cannot be checked", ".issues")
+        b.sees("unknown problems cannot be checked", ".issues")
 
     def test_a_long_table_has_a_filter_and_pages(self):
         b = self.b
@@ -133,7 +133,7 @@ class Screens(PageCase):
         self.open("storage")
         other.kill()
         try:
-            b.sees(f"degraded shop/cart the replica on host-{other.number} is out of date", ".issues")
+            b.sees(r"VM shop/cart has 1 of 2 replicas in sync", ".issues")
             b.sees(f"host-{other.number}: out of date", ".replicas")
             self.screenshot("storage")
         finally:
@@ -205,7 +205,7 @@ class Screens(PageCase):
     def test_networks_rules_and_services_are_changed_and_reachability_is_explained(self):
         b = self.b
         b.keys("7")
-        b.sees("down service shop/storefront no VM serves it", ".issues")
+        b.sees("service shop/storefront", ".issues")
         b.fill("From", "shop/orders")
         b.fill("To", "cart")
         b.fill("Port", "80" + ENTER)
@@ -240,7 +240,8 @@ class Screens(PageCase):
     def test_a_user_gets_a_role_and_a_token_and_loses_both(self):
         b = self.b
         b.keys("8")
-        b.sees("open everyone else .* expiring token .* of vera.* full tenant shop has reached its quota", ".issues")
+        b.sees("(?=.*trusted certificate is an admin)(?=.*token .* of vera expires)"
+               ".*tenant shop is at or near its quota", ".issues")
         b.click("Add a user")
         b.fill("Name", "erin")
         b.choose("Role", "operator")

@@ -12,9 +12,10 @@ const ISSUES_MAX = 12;
 function verdict(issues, allWell) {
   if (outage()) return badge('idle', 'clock', 'The current state is unknown');
   if (!issues) return badge('idle', 'spinner', 'Checking…');
-  if (!issues.length) return badge('good', 'check', allWell);
-  const tone = issues.some(({ state }) => isError(state)) ? 'bad' : 'warn';
-  return badge(tone, 'warning', `${plural(issues.length, 'issue needs', 'issues need')} attention`);
+  const urgent = issues.filter(({ state }) => !['info', 'silenced'].includes(state));
+  if (!urgent.length) return badge('good', 'check', allWell);
+  const tone = urgent.some(({ state }) => isError(state)) ? 'bad' : 'warn';
+  return badge(tone, 'warning', `${plural(urgent.length, 'issue needs', 'issues need')} attention`);
 }
 
 /** `issues` is null while they are loading. `allWell` is the heading if there are none. */

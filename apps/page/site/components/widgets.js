@@ -9,9 +9,9 @@ const STATE_STYLES = [
   ['good', 'check', 'ready ok'],
   ['busy', 'spinner', 'scheduled starting stopping deleting joining draining leaving recovering'],
   ['warn', 'clock', 'pending'],
-  ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined'],
+  ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined warning'],
   ['idle', 'paused', 'paused suspended'],
-  ['idle', 'stopped', 'stopped left deleted new unknown'],
+  ['idle', 'stopped', 'stopped left deleted new unknown info silenced'],
 ];
 
 const styleOf = state => STATE_STYLES.find(([, , names]) => names.split(' ').includes(state)) ?? ['bad', 'warning'];

@@ -7,7 +7,8 @@ import { displayTerm } from './terms.js';
 const nodeList = (isCostly = true) => cachedQuery('node list', {}, { everyMs: 10000, isCostly });
 
 export const hasNodeNames = () => nodeList().value !== null;
-export const status = () => cachedQuery('cluster status', {}, { everyMs: 5000 }).value;
+export const statusQuery = () => cachedQuery('cluster status', {}, { everyMs: 2000, isLocal: true });
+export const status = () => statusQuery().value;
 export const pools = () => cachedQuery('pool list').value?.pools ?? null;
 
 /** Listing tasks scans all VMs, so it is polled often only while there is progress to show. */

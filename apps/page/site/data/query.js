@@ -22,9 +22,11 @@ const cache = new Map();
 
 /**
  * Returns the cache entry, and refreshes it if necessary. `everyMs` polls for data that changes without an event.
- * An `isCostly` query is repeated after the user's own commands, but not after other changes.
+ * An `isCostly` query is repeated after the user's own commands, but not after other changes. An `isLocal` query
+ * is also repeated while the node has no majority.
  */
-export function cachedQuery(command, values = {}, { everyMs = 30000, isCostly = false, get = read } = {}) {
+export function cachedQuery(command, values = {}, options = {}) {
+  const { everyMs = 30000, isCostly = false, isLocal = false, get = read } = options;
   const key = JSON.stringify([command, values]);
   const entry = cache.get(key) ?? { value: null, failure: null, busy: false, changes: -1, commands: -1, at: 0 };
   cache.delete(key);
@@ -34,7 +36,7 @@ export function cachedQuery(command, values = {}, { everyMs = 30000, isCostly = 
   const hasChanged = isCostly ? entry.commands !== connection.commands : entry.changes !== connection.changes;
   const needsRefresh = hasChanged || Date.now() - entry.at > maxAgeMs;
   const problem = outage();
-  if (needsRefresh && !entry.busy && !(problem && (problem.silent || entry.value))) {
+  if (needsRefresh && !entry.busy && !(problem && (problem.silent || (entry.value && !isLocal)))) {
     const stale = problem && commands.get(command)?.fields.some(field => field.name === 'stale');
     refresh(entry, () => get(command, stale ? { ...values, stale } : values));
   }

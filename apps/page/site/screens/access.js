@@ -7,7 +7,7 @@ import { listCard } from '../components/table.js';
 import { card, emptyNote, meter, propertyList, tags, withNote } from '../components/widgets.js';
 import { withNodeNames } from '../data/cluster.js';
 import { connection } from '../data/connection.js';
-import { QUOTA_RESOURCES, accessIssues } from '../data/issues.js';
+import { allOf, screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole, homeTenant } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { clock, duration, number, size, sizeOf } from '../lib/format.js';
@@ -15,9 +15,13 @@ import { h } from '../lib/view.js';
 
 const roleText = ({ role, tenant }) => `${role} ${tenant === '*' ? 'of all tenants' : `of ${tenant}`}`;
 
+/** The resources that a quota limits: the key in the JSON, and the name. */
+const QUOTA_RESOURCES = { vms: 'VMs', vcpus: 'vCPUs', memory_bytes: 'Memory', disk_bytes: 'Disk' };
+const NO_TLS = { state: 'open', name: 'no TLS', text: 'nobody signs in, and roles do not apply' };
+
 export function accessScreen() {
   const { name, roles } = connection.who;
-  const issues = accessIssues();
+  const issues = allOf(screenIssues('access'), [!connection.who.name && NO_TLS]);
   return {
     title: 'Access',
     content: [

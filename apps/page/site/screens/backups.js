@@ -10,7 +10,7 @@ import { taskCard } from '../components/tasks.js';
 import { badge, emptyNote, stateBadge, tags, withNote } from '../components/widgets.js';
 import { read } from '../data/api.js';
 import { fullName, tasks } from '../data/cluster.js';
-import { allOf, policyIssues } from '../data/issues.js';
+import { allOf, screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole, homeTenant, isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { searchVms } from '../data/vm_search.js';
@@ -37,7 +37,7 @@ export function backupsScreen() {
   const withDisks = searchVms('has:disk', { fields: 'id', limit: 1 }).value?.matching;
   const current = [...coverage?.values() ?? []].filter(covers => covers.some(({ state }) => state === 'good')).length;
   const uncovered = withDisks - coverage?.size;  // NaN while loading
-  const issues = allOf(policyIssues(), !Number.isNaN(uncovered) && [uncovered > 0 &&
+  const issues = allOf(screenIssues('backups'), !Number.isNaN(uncovered) && [uncovered > 0 &&
     { state: 'unprotected', name: plural(uncovered, 'VM'), text: 'selected by no backup policy' }],
   cachedQuery('policy list').value?.policies.map(({ name, do: what, paused }) =>
     what === 'backup' && paused && { state: 'paused', name: `policy ${name}`, text: 'takes no backups' }) ?? []);

@@ -4,7 +4,7 @@ import { issueCard, statusHeading } from '../components/heading.js';
 import { listCard } from '../components/table.js';
 import { badge, labelTexts, meter, tags, withNote } from '../components/widgets.js';
 import { fullName, nodeName, vmParams } from '../data/cluster.js';
-import { networkIssues } from '../data/issues.js';
+import { screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, homeTenant } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { number, plural } from '../lib/format.js';
@@ -21,7 +21,7 @@ const NETWORK_FORM = {
 };
 
 export function networksScreen() {
-  const issues = networkIssues();
+  const issues = screenIssues('networks');
   return {
     title: 'Networks',
     content: [

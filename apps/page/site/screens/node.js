@@ -7,9 +7,9 @@ import { messageView } from '../components/message.js';
 import { vmCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { card, emptyNote, labelTexts, meter, propertyList, stateBadge, tags, withNote } from '../components/widgets.js';
-import { fullName, nodeUsage, nodes, pools, tasks, vmState } from '../data/cluster.js';
+import { fullName, nodeUsage, nodes, tasks, vmState } from '../data/cluster.js';
 import { forecastText } from '../data/forecast.js';
-import { allOf, nodeIssues, poolIssue } from '../data/issues.js';
+import { allOf, nodeIssues } from '../data/issues.js';
 import { cachedQuery } from '../data/query.js';
 import { clock, plural, size, sizeOf } from '../lib/format.js';
 import { link, vmLink } from '../lib/route.js';
@@ -35,7 +35,7 @@ export function nodeScreen(name) {
       objectHeading(PARENT, node.name,
         h('p.subtitle', stateBadge(node.state), role && h('span.muted', `· ${ROLES[role] ?? role}`)),
         h('div.buttons', actionButton(main, ''), changeMenu('More', others))),
-      issueCard(issuesOf(node, pools()?.filter(isHere))),
+      issueCard(issuesOf(node)),
       taskCard(tasks()?.filter(task => isHere(task) || task.to === node.id)),
       h('div.columns',
         h('div.stack', statistics(nodeUsage().get(node.id)), vms(node), poolCard(node), leftoverCard([node]),
@@ -45,13 +45,10 @@ export function nodeScreen(name) {
   };
 }
 
-function issuesOf(node, ownPools) {
-  const { name, failureForecast: forecast, qemu } = node;
+function issuesOf(node) {
+  const { id, name, failureForecast: forecast } = node;
   const ifItFails = forecast?.ok === false && nodes().length > 1 && `if it fails: ${forecastText(forecast)}`;
-  return allOf(nodeIssues(node), ownPools?.map(poolIssue), [
-    ifItFails && { state: 'unprotected', name, text: ifItFails },
-    qemu?.unconfined_reason && { state: 'unconfined', name: 'QEMU', text: qemu.unconfined_reason },
-  ]);
+  return allOf(nodeIssues(id), [ifItFails && { state: 'unprotected', name, text: ifItFails }]);
 }
 
 function statistics(usage) {

@@ -8,7 +8,7 @@ import { meter, stateBadge, tags } from '../components/widgets.js';
 import { nodeUsage, nodes, tasks } from '../data/cluster.js';
 import { connection } from '../data/connection.js';
 import { forecastText } from '../data/forecast.js';
-import { nodesIssues } from '../data/issues.js';
+import { screenIssues } from '../data/issues.js';
 import { number, plural, size, sizeOf } from '../lib/format.js';
 import { nodeLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
@@ -59,7 +59,7 @@ export function nodesScreen() {
           h('h1', `${ready === all.length ? '' : `${ready} of `}${plural(all.length, 'node')} ready`),
           h('p.subtitle.muted', `Free capacity: ${size(memory)} of memory and ${plural(vcpus, 'vCPU')}`)),
         h('div.buttons', actionButton(invite(), ''), changeMenu('Cluster', clusterActions()))),
-      issueCard(nodesIssues()),
+      issueCard(screenIssues('nodes')),
       taskCard(tasks()?.filter(task => ['drain', 'maintenance'].includes(task.kind))),
       listCard({ title: 'Nodes', columns, nameOf: node => node.name, actions: nodeActions },
         { value: all }, mostUrgentFirst),

@@ -5,7 +5,7 @@ import { notifyDone } from '../components/run.js';
 import { listCard } from '../components/table.js';
 import { badge, tags, withNote } from '../components/widgets.js';
 import { status } from '../data/cluster.js';
-import { allOf, notificationIssues } from '../data/issues.js';
+import { allOf, screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { clock, duration } from '../lib/format.js';
@@ -29,7 +29,8 @@ export function notificationsScreen() {
   const entry = cachedQuery('notify list', {}, { everyMs: 5000 });
   if (entry.failure?.code === 'unsupported') return unavailable('Update all nodes to use notifications.');
   const targets = entry.value?.targets.filter(target => target.type !== 'heartbeat');
-  const issues = allOf(notificationIssues(), entry.failure ? [UNREADABLE] : targets && [!targets.length && NO_TARGET]);
+  const issues = allOf(screenIssues('notifications'),
+                       entry.failure ? [UNREADABLE] : targets && [!targets.length && NO_TARGET]);
   const delay = status()?.settings?.notify_after_seconds;
   return {
     title: 'Notifications',

@@ -7,8 +7,10 @@ import { tableView } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { badge, card } from '../components/widgets.js';
 import { nodeName, nodes, status, tasks } from '../data/cluster.js';
-import { clusterIssues, vmCounts } from '../data/issues.js';
+import { outage } from '../data/connection.js';
+import { clusterIssues } from '../data/issues.js';
 import { cachedQuery } from '../data/query.js';
+import { searchVms } from '../data/vm_search.js';
 import { number, plural, shortList, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { NODE_COLUMNS, freeCapacity, mostUrgentFirst } from './nodes.js';
@@ -17,7 +19,8 @@ const EVENTS_MAX = 30;
 const NODES_MAX = 8;
 
 export function overview() {
-  const counts = vmCounts();
+  // Every search returns the counts of all VMs. One with few matches is cheaper for the node.
+  const counts = searchVms('failed', { fields: 'name', limit: 1 }).value;
   const members = nodes();
   const events = cachedQuery('event list', { n: EVENTS_MAX }).value;
   const issues = clusterIssues();
@@ -46,6 +49,7 @@ function failoverTile(nodes) {
   const reserve = status()?.one_host;
   const answer = (...rest) => tile('#/nodes', 'Can one node fail safely?', ...rest);
   if (nodes.length === 1) return answer(badge('idle', 'blocked', 'No'), 'the cluster has only one node');
+  if (outage()) return answer('Unknown', 'this node has no contact with a majority');
   if (!reserve?.nodes.length) return answer('Not known yet', '');
   if (reserve.ok) return answer(badge('good', 'check', 'Yes'), 'its VMs would start on other nodes');
   const critical = reserve.nodes.filter(one => !one.ok);

@@ -8,7 +8,7 @@ import { listCard, vmCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { meter, stateBadge, withNote } from '../components/widgets.js';
 import { fullName, nodeName, nodes, pools, tasks } from '../data/cluster.js';
-import { storageIssues } from '../data/issues.js';
+import { screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, CLUSTER_OPERATOR, homeTenant } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { clock, naturalCompare, shortList, size, sizeOf } from '../lib/format.js';
@@ -21,7 +21,7 @@ const PROGRESS_MS = 3000;  // the progress of a replica changes without an event
 const sum = (items, key) => items.reduce((total, item) => total + item[key], 0);
 
 export function storageScreen() {
-  const issues = storageIssues();
+  const issues = screenIssues('storage');
   const all = pools();
   return {
     title: 'Storage',
