@@ -17,6 +17,7 @@ import writing_guest  # noqa: E402
 from harness import BIN, Case, environment, eventually, full, main, run  # noqa: E402
 from live_migration_test import ECHO  # noqa: E402
 from rebooting_host import RebootingHost  # noqa: E402
+from receiver import Receiver  # noqa: E402
 
 SECONDS = 900
 BLOCK = 65536
@@ -59,6 +60,9 @@ class MaintainCase(Case):
             [copy["state"] for copy in disk["copies"]] == ["sync"] * 2
             for disk in self.nodes.ok("disk", "list")["disks"] if disk["name"]), SECONDS)  # leftovers have no name
 
+    def problems(self):
+        return {p["kind"] for p in self.nodes.ok("problem", "list")["problems"]} - {"pool.filling"}
+
     def layout(self):
         vms = [self.nodes.ok("vm", "show", vm["name"]) for vm in self.nodes.ok("vm", "list")["vms"]]
         return {vm["name"]: (vm["node"], vm["phase"], sorted(c["node"] for d in vm["disks"] for c in d["copies"]))
@@ -83,12 +87,33 @@ class OnLoopback(MaintainCase):
 
         self.assertIn("hook on node 2 exited with 7", eventually("the maintenance stops", stopped, SECONDS)["reason"])
         self.assertRegex(self.as_person("cluster", "status"), r"stopped at node 2 \(2 of 3\)")
+        eventually("the failure is listed", lambda: "cluster.maintenance_failed" in self.problems())
 
         self.hosts[1].set_hook("true")
         self.nodes.make_leader(self.nodes[2])
         self.assertIn("maintained: 1, 2, 3; rebooted: 1, 3", self.as_person("cluster", "maintain", "--resume"))
         self.assertEqual([host.reboots for host in self.hosts], [1, 0, 1])
         self.assertEqual(self.layout(), {"job": (1, "running", [])})
+        eventually(lambda: f"no problem is left: {self.problems()}", lambda: not self.problems())
+
+    def test_a_planned_maintenance_raises_no_alarm(self):
+        if not shutil.which("qemu-system-x86_64"):
+            self.skipTest("qemu-system-x86_64 is not installed")
+        self.prepare(self.cluster(3, "--backend", "qemu", "--network", "off", env={"no_proxy": "*"}))
+        receiver = self.enterContext(Receiver())
+        disk = self.directory / "disk.raw"
+        disk.write_bytes(recording_disk.image())
+        self.nodes.ok("image", "add", "records", str(disk))
+        self.create_on(1, "db", "--image", "records", "--memory", "32M", "--stop-timeout", "1")
+        self.wait_until_in_sync()
+        self.nodes.ok("problem", "silence", "pool.filling")  # this machine's own disk
+        self.nodes.ok("cluster", "set", "--notify-after", "1s")
+        self.nodes.ok("notify", "create", "ops", "--webhook", receiver.url + "/json")
+        self.as_person("cluster", "maintain")
+        self.assertEqual([host.reboots for host in self.hosts], [1, 1, 1])
+        self.nodes.ok("notify", "test", "ops")
+        self.assertEqual([body for _, body in receiver.got("/json") if b"test" not in body], [])
+        self.assertEqual(self.nodes.ok("event", "list", "--kind", "vm.interrupted")["events"], [])
 
     def test_a_drain_keeps_the_replicas_and_a_rebalance_moves_only_on_request(self):
         if not shutil.which("qemu-system-x86_64"):

@@ -215,6 +215,30 @@ def of_world(rig, world):
     waiting = {key for key, vm in shown.items() if must_start_to_replicate(vm)}
     if tasks := [t for t in tasks if t["kind"] not in ("copy", "move") or (t["tenant"], t["vm"]) not in waiting]:
         yield "a task does not end", tasks
+    yield from of_problems(rig, world, shown)
+
+
+def of_problems(rig, world, shown):
+    """What the walk has broken must be listed, and nothing else."""
+    must = {("node.down", "", number) for number in rig.down()}
+    may = {("rule.no_effect", "ssh", 0)} if world.has_rule else set()
+    for (_, name), vm in shown.items():
+        if vm["phase"] == "pending":
+            must.add(("vm.pending", name, 0))
+        if any(in_sync(disk) & rig.down() and len(disk["copies"]) > 1 for disk in vm["disks"]):
+            must.add(("disk.redundancy_lost", name, 0))
+        if rig.down() or must_start_to_replicate(vm):
+            may.add(("disk.redundancy_lost", name, 0))
+    may |= {("disk.redundancy_lost", name, 0) for name in world.detached if rig.down()}
+    listed = {(p["kind"], p["name"], 0 if p["name"] else p["node"]): p["text"]
+              for p in rig.read("problem", "list")["problems"] if p["kind"] not in world.excused}
+    if missing := must - set(listed):
+        yield "a problem is not listed", f"{missing} in {listed}"
+    if false := [text for key, text in listed.items() if key not in must | may]:
+        yield "a false alarm", false
+    if "vm.interrupted" not in world.excused:
+        if events := rig.read("event", "list", "--kind", "vm.interrupted")["events"]:
+            yield "a false incident", events
 
 
 def of_forecast(rig, forecast, before):

@@ -101,6 +101,8 @@ class World:
     has_network: bool = False
     has_rule: bool = False
     last_marker: int = 0
+    # The kinds of problems that may be listed: those of the test machine, and those that outlast their faults.
+    excused: set = dataclasses.field(default_factory=lambda: {"pool.filling", "node.unconfined"})
 
     def state_of(self, slot):
         if slot in self.vms:

@@ -30,6 +30,8 @@ EPISODE_STEPS = 200  # then everything is deleted, and the walk continues on a n
 NAMES = list(steps.OPERATIONS)
 SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
         "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2}
+AFTERMATH = {"fail_host": {"vm.interrupted"}, "replace_host": {"vm.interrupted"}, "rot_block": {"disk.damaged"},
+             "fail_drive": {"vm.interrupted", "disk.damaged"}}
 
 
 class Move(typing.NamedTuple):
@@ -102,6 +104,7 @@ def make_move(rig, world, move):
     step = Step(rig, world, SLOTS[move.slot], random.Random(move.seed))
     was_down = rig.down()
     world.forget_origins()
+    world.excused |= AFTERMATH.get(move.operation, set())
     if any(vm.passing for slot, vm in world.vms.items() if slot != step.slot):
         step.settle()
     if was_down and (move.operation not in steps.WITH_A_NODE_DOWN or steps.needs_down_node(step)):
