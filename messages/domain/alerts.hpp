@@ -18,8 +18,10 @@ inline constexpr std::size_t notification_backlog_max = 50;
 inline constexpr int alerts_per_message_max = 100;
 inline constexpr int alerts_per_entry_max = 1000;
 inline constexpr std::size_t alert_text_max_bytes = 300;
+inline constexpr std::size_t problem_text_max_bytes = 1000;
 /// With pauses that double from 2 s to 10 min, these take about two hours.
 inline constexpr std::uint32_t notification_attempts_max = 20;
+inline constexpr std::size_t open_alerts_max = 100'000;
 inline constexpr std::size_t silences_max = 1000;
 inline constexpr int problems_listed_max = 200;
 inline constexpr std::uint32_t default_notify_after_seconds = 30;

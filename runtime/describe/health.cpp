@@ -16,7 +16,7 @@ std::string health_sentence(const pb::Why& why, const std::string& cause) {
       return "was down for " + format_duration_ms((n(1) + 999) / 1000 * 1000) + " from " +
              format_utc(static_cast<std::int64_t>(n(0))) + and_why;
     case pb::Why::WAS_FROZEN:
-      return "it was frozen, because its node had no contact with a majority";
+      return "it was frozen, because its node was stopped or had no majority";
     case pb::Why::WELL:
       return "is healthy";
     case pb::Why::UNWELL:

@@ -1,5 +1,7 @@
 #include "runtime/notifications/delivery.hpp"
 
+#include <algorithm>
+#include <array>
 #include <cstddef>
 #include <utility>
 
@@ -52,6 +54,9 @@ std::string plain_answer(std::string text, const curl_request& request) {
   return first_columns(printable(out), answer_max_columns);
 }
 
+/// These say that the target takes no message now, and not that it refuses this one.
+constexpr std::array<long, 5> statuses_of_target{401, 404, 407, 408, 429};
+
 }  // namespace
 
 delivery delivery_of(const curl_request& request,
@@ -64,7 +69,7 @@ delivery delivery_of(const curl_request& request,
   if (request.mail_to.empty())
     return {.failure = "the server answered with status " + std::to_string(status) +
                        (answer.empty() ? "" : ": " + answer),
-            .is_refused = status / 100 == 4 && status != 408 && status != 429};
+            .is_refused = status / 100 == 4 && std::ranges::count(statuses_of_target, status) == 0};
   delivery out{.failure = "the server answered: " + answer,
                .is_refused = is_accepted || status / 100 == 5};
   for (const auto& [recipient, refusal] : response->refused)

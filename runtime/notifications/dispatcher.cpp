@@ -88,6 +88,9 @@ void dispatcher::queue_own(const state::machine& m, const moment& at, bool is_re
                  " cannot reach a majority of the cluster, so its VMs are frozen");
   alert.set_since_ms(outage_ms_);
   alert.set_resolved(is_resolved);
+  if (state::silence_of(std::get<state::silence_table>(m.contents().all), alert, at.unix_ms) !=
+      nullptr)
+    return;
   targets_of(m).items().for_each([&](const state::notifier_table::item& i) {
     auto& own = channels_[i.message->name()].own;
     if (wants(*i.message, alert) && own.size() < own_backlog_max) own.push_back(message);

@@ -27,17 +27,41 @@ struct alert_controller::scan {
   }
 };
 
-void alert_controller::find_raised(const state::problem_list& problems, scan& s) const {
+void alert_controller::note_sightings(const state::problem_list& problems, const scan& s) {
+  const auto see = [&](const std::string& key) {
+    seen_.try_emplace(key, sighting{s.now_ns, s.now_ns}).first->second.last_ns = s.now_ns;
+  };
   for (const auto& [key, alert] : problems.all) {
-    if (s.open.find(key) != nullptr || alert.has_silence()) continue;
-    // Earlier releases would also queue it for the target that is failing.
-    if (s.level < state::problems_level && alert.kind() == alert_kinds::notify_failing.name)
-      continue;
-    if (s.now_ns - seen_.at(key).first_ns >= s.delay_ns)
+    see(key);
+    if (alert.is_incident() && incidents_.size() < open_alerts_max) incidents_[key] = alert;
+  }
+  std::erase_if(incidents_, [&](const auto& each) {
+    return each.second.has_silence() || s.open.find(each.first) != nullptr;
+  });
+  for (const auto& each : incidents_) see(each.first);
+  std::erase_if(seen_, [&](const auto& each) {
+    return s.now_ns - each.second.last_ns >= s.delay_ns && s.open.find(each.first) == nullptr;
+  });
+}
+
+void alert_controller::find_raised(const state::problem_list& problems, scan& s) const {
+  const auto raise = [&](const pb::Alert& alert) {
+    if (s.now_ns - seen_.at(alert.key()).first_ns >= s.delay_ns)
       s.add(alert);
     else
       s.is_more_coming = true;
+  };
+  for (const auto& [key, alert] : problems.all) {
+    if (s.open.find(key) != nullptr || alert.has_silence() || alert.is_incident()) continue;
+    // Earlier releases would also queue it for the target that is failing.
+    if (s.level >= state::problems_level || alert.kind() != alert_kinds::notify_failing.name)
+      raise(alert);
   }
+  for (const auto& each : incidents_) raise(each.second);
+  // In a crash loop, the failure is on the list only while its outage is not.
+  if (!incidents_.empty())
+    for (const auto& [key, seen] : seen_)
+      if (seen.last_ns != s.now_ns && s.open.find(key) == nullptr) s.is_more_coming = true;
 }
 
 void alert_controller::find_resolved(scan& s) {
@@ -106,16 +130,15 @@ slice alert_controller::due(const state::machine& m, const state::problem_list& 
       now_ns - last_scan_ns_ < scan_interval_ns)
     return {};
   // After a pause, as when another node was the leader, the sightings say nothing about that time.
-  if (now_ns - std::exchange(last_scan_ns_, now_ns) > 10 * scan_interval_ns) seen_.clear();
+  if (now_ns - std::exchange(last_scan_ns_, now_ns) > 10 * scan_interval_ns) {
+    seen_.clear();
+    incidents_.clear();
+  }
   scan s{.open = std::get<state::alert_table>(all),
          .now_ns = now_ns,
          .delay_ns = std::uint64_t{state::notify_after_seconds(m.settings())} * 1'000'000'000,
          .level = m.inventory()->level};
-  for (const auto& each : problems.all)
-    seen_.try_emplace(each.first, sighting{now_ns, now_ns}).first->second.last_ns = now_ns;
-  std::erase_if(seen_, [&](const auto& each) {
-    return now_ns - each.second.last_ns >= s.delay_ns && s.open.find(each.first) == nullptr;
-  });
+  note_sightings(problems, s);
   find_raised(problems, s);
   find_resolved(s);
   if (s.change.alerts().empty())

@@ -41,11 +41,14 @@ class alert_controller {
   };
   struct scan;
 
+  void note_sightings(const state::problem_list& problems, const scan& s);
   void find_raised(const state::problem_list& problems, scan& s) const;
   void find_resolved(scan& s);
   void add_events(const state::machine& m, pb::AlertsChange& out);
 
   std::map<std::string, sighting> seen_;  // open alerts, and problems that were seen recently
+  /// Those that are not raised yet. Their VM may be deleted or have another outage meanwhile.
+  std::map<std::string, pb::Alert> incidents_;
   std::uint64_t last_scan_ns_ = 0;
   std::uint64_t due_since_ns_ = 0;  // since when a batch has been waiting; 0 if none is
   std::uint64_t next_events_ns_ = 0;

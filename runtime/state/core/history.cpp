@@ -132,7 +132,8 @@ void begin_outage(pb::Vm& vm, const moment& now, reason why, std::int64_t since_
   if (now.level < problems_level || !runs || !is_wanted(vm) || is_in_outage(vm) || vm.has_test())
     return;
   auto& outage = *vm.mutable_outage();
-  if (outage.times() == 0 || since_ms > outage.until_ms() + outage_series_gap_ms) {
+  if (outage.times() == 0 || since_ms > outage.until_ms() + outage_series_gap_ms ||
+      why.code() != outage.why().code()) {
     outage.set_series_ms(since_ms);
     outage.clear_times();
   }
@@ -152,6 +153,10 @@ void end_outage(pb::Vm& vm, const moment& now, std::int64_t until_ms) {
   if (!is_in_outage(vm)) return;
   auto& outage = *vm.mutable_outage();
   outage.set_until_ms(std::max({until_ms, outage.since_ms() + 1, std::int64_t{1}}));
+  if (outage.until_ms() - outage.since_ms() > outage_series_gap_ms) {
+    outage.set_series_ms(outage.since_ms());
+    outage.set_times(1);
+  }
   auto event =
       because(make_reason(reason::INTERRUPTED,
                           {static_cast<std::uint64_t>(outage.since_ms()),

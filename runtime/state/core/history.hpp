@@ -38,7 +38,8 @@ void begin_outage(pb::Vm& vm, const moment& now, describe::reason why, std::int6
 void end_outage(pb::Vm& vm, const moment& now, std::int64_t until_ms);
 /// Returns true if a user has asked to stop, restart or suspend the guest's current run.
 [[nodiscard]] bool was_told_to_end(const pb::Vm& vm) noexcept;
-/// An outage that begins this soon after the previous one continues its series.
+/// An outage continues the series of the previous one if it has the same kind of cause, and if
+/// neither the gap nor the outage itself is longer than this.
 inline constexpr std::int64_t outage_series_gap_ms = 60'000;
 
 /// Sets the VM's phase, unless it is already in that phase.

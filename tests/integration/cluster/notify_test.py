@@ -84,7 +84,7 @@ class Notify(Case):
         self.nodes.ok("notify", "create", "denied", *smtp, *ca, *self.secret("wrong"), *ONLY_VMS)
         self.nodes.ok("notify", "create", "hook", "--webhook", self.receiver.url + "/json", *ONLY_VMS)
         self.assertIn("certificate", self.failure_of_test("untrusted"))
-        self.assertIn("Login denied", self.failure_of_test("denied"))
+        self.assertIn("535 5.7.8 Authentication credentials invalid", self.failure_of_test("denied"))
         self.receiver.status = 404
         self.assertIn("status 404", self.failure_of_test("hook"))
         self.assertRegex(run("cluster", "status", "--connect", self.nodes[0].address)[1], "hook.*status 404")

@@ -180,6 +180,7 @@ class Processes(ProblemCase):
 
     def test_problems_of_vms_pools_and_nodes(self):
         self.watch(self.cluster(3, each=[("--vcpus", n) for n in ("64", "8", "8")], env={"no_proxy": "*"}))
+        self.nodes.ok("vm", "create", "idle-{1..70}", "--stopped", "--memory", "1M", *SLEEPS)  # searched by a thread
         self.assert_none_is_left()
         self.check("fail_vm", "fail_health_check", "fail_target", "break_pools", "fill_cluster")
         self.check("kill_node")
@@ -236,15 +237,18 @@ class Processes(ProblemCase):
         self.watch(self.cluster(3, env={"no_proxy": "*"}))
         self.nodes.ok("vm", "create", "web", "--node", "1", *SLEEPS)
         self.nodes.ok("wait", "vm", "web")
-        for node in self.nodes[1:]:
-            node.kill()
+        self.nodes[2].terminate()
+        self.see("node.down")
+        self.nodes[1].kill()
         first = self.nodes[0]
         eventually("the VM is frozen", lambda: "are frozen" in str(first.ok("problem", "list", "--stale")))
         code, text, error = run("cluster", "status", "--timeout", "1", "--connect", first.address)
         self.assertEqual(code, 5, error)
         for part in ("its VMs are frozen", "node 2 does not answer", "node 3 does not answer", "1 of 3|0 of 3"):
             self.assertRegex(text, part)
-        self.assertNotIn("can fail", text)
+        self.assertNotRegex(text, "can fail|cluster remove|0/0")
+        self.assertIn("a majority is restored", run("cluster", "plan", "--drain", "1", "--stale", "--connect",
+                                                    first.address)[1])
         self.assertEqual(first.ctl("cluster", "status", "--timeout", "1")[1]["result"]["leader"], 0)
         self.assertFalse(first.ok("cluster", "status", "--stale")["one_host"]["ok"])
         eventually("the gauge counts it", lambda: self.gauge("cluster.no_majority"))

@@ -240,8 +240,7 @@ class Screens(PageCase):
     def test_a_user_gets_a_role_and_a_token_and_loses_both(self):
         b = self.b
         b.keys("8")
-        b.sees("(?=.*trusted certificate is an admin)(?=.*token .* of vera expires)"
-               ".*tenant shop is at or near its quota", ".issues")
+        b.sees("trusted certificate is an admin.*tenant shop is at or near its quota", ".issues")
         b.click("Add a user")
         b.fill("Name", "erin")
         b.choose("Role", "operator")

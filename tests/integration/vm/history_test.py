@@ -65,11 +65,12 @@ class History(Case):
         self.wait_for_vm(
             cluster, "web", lambda v: v["phase"] == "running" and v["pid"] not in (0, vm["pid"])
         )
-        events = self.texts(cluster, "web")[-2:]
+        events = self.texts(cluster, "web")[-3:]
         self.assertEqual(
             events[0], "failed: killed by signal 9 (SIGKILL) (restart 1 of 3 in 1 s)"
         )
-        self.assertRegex(events[1], "^runs on node 1 as process ")
+        self.assertRegex(events[1], r"^was down for \d+s from .*: killed by signal 9")
+        self.assertRegex(events[2], "^runs on node 1 as process ")
         self.assertEqual(self.show(cluster, "web")["crashes"], 1)
         _, listed, _ = run("ctl", "--connect", cluster[0].address, "vm", "list")
         self.assertRegex(listed, r"web +running +1 +process +1 +32M +1\b")
@@ -140,7 +141,8 @@ class History(Case):
         self.wait_for_vm(
             cluster, "web", lambda v: v["phase"] == "running" and v["node"] != vm["node"]
         )
-        lost, placed, runs = self.texts(cluster, "web")[-3:]
+        lost, placed, outage, runs = self.texts(cluster, "web")[-4:]
+        self.assertRegex(outage, f"^was down for .*: node {vm['node']} is down")
         self.assertEqual(lost, f"node {vm['node']} is down: waits for another node")
         self.assertRegex(placed, r"^placed on node \d: most_available, score .*, best of 2 that fit$")
         self.assertRegex(runs, "^runs on node ")

@@ -337,7 +337,7 @@ std::vector<std::pair<reason, std::string>> health_texts() {
       {because(make(reason::UNWELL, {1}), silent),
        "unhealthy after a failed check: port 22 does not respond within 5 s"},
       {make(reason::INTERRUPTED, {1000, 1500}), "was down for 2s from 1970-01-01 00:00:01Z"},
-      {make(reason::WAS_FROZEN), "it was frozen, because its node had no contact with a majority"},
+      {make(reason::WAS_FROZEN), "it was frozen, because its node was stopped or had no majority"},
       {make(reason::NEVER_WELL, {60'000}), "not healthy within 60 s of starting"},
       {make(reason::PORT_REFUSES, {22}), "port 22 refuses the connection"},
       {make(reason::PORT_SILENT, {22, 0}), "port 22 does not respond"},

@@ -53,7 +53,7 @@ TEST_F(notified_cluster, a_short_outage_sends_nothing_and_a_crash_loop_one_messa
     report_running("web");
     run_for(2);
   }
-  EXPECT_THAT(titles(), ElementsAre("critical: VM web has failed"));
+  EXPECT_THAT(titles(), ElementsAre("critical: VM web has failed (and 1 more)"));
 }
 
 TEST_F(notified_cluster, a_planned_reboot_is_no_problem_until_its_time_is_over) {
@@ -205,10 +205,10 @@ TEST(delivery, tells_refusals_from_outages_and_shows_answers_without_secrets) {
   const curl_request hook{.url = "https://chat.example.org/hooks/T0P-secret?key=abcdefgh",
                           .headers = {"Authorization: Bearer tk_1"}};
   const auto refused =
-      delivery_of(hook, curl_response{404, "<p>No\n<b>T0P-secret</b> for tk_1, abcdefgh\x1b</p>"});
-  EXPECT_EQ(refused.failure, "the server answered with status 404: No *** for ***, ***");
+      delivery_of(hook, curl_response{403, "<p>No\n<b>T0P-secret</b> for tk_1, abcdefgh\x1b</p>"});
+  EXPECT_EQ(refused.failure, "the server answered with status 403: No *** for ***, ***");
   EXPECT_TRUE(refused.is_refused);
-  for (const long status : {429, 503})
+  for (const long status : {401, 404, 429, 503})
     EXPECT_FALSE(delivery_of(hook, curl_response{status, ""}).is_refused);
   EXPECT_LT(delivery_of(hook, curl_response{400, std::string(5000, 'x')}).failure.size(), 300U);
 

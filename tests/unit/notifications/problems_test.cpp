@@ -89,6 +89,31 @@ TEST_F(problems, rare_crashes_are_each_reported_and_frequent_ones_are_listed) {
   EXPECT_THAT(kinds(), IsEmpty());
 }
 
+TEST_F(problems, an_outage_with_another_cause_is_sent_too_and_outlives_its_vm) {
+  create_target("ops", "severity: SEVERITY_WARNING kinds: 'vm.interrupted'");
+  create_running("web", 1);
+  crash_and_restart("web");
+  run_for(10);
+  f.node_down(1);
+  f.place(f.vm("web").id(), f.vm("web").generation(), 2);
+  report_running("web");
+  run_for(2);
+  ASSERT_EQ(f.delete_now("web").message(), "");
+  run_for(200);
+  EXPECT_THAT(titles(), ElementsAre(HasSubstr("(and 1 more)")));
+}
+
+TEST_F(problems, a_new_target_is_not_told_about_a_silenced_problem) {
+  create_target("ops");
+  f.node_down(1);
+  run_for(200);
+  ASSERT_THAT(titles(), SizeIs(1));
+  run_text("problem_silence { name: 'node.down' }");
+  create_target("other");
+  run_for(200);
+  EXPECT_THAT(receivers["other"].messages, IsEmpty());
+}
+
 TEST_F(problems, a_freeze_is_recorded_once_however_often_it_is_reported) {
   create_running("web", 1);
   run_for(20);
@@ -166,17 +191,20 @@ TEST_F(problems, a_repairing_node_and_an_expiring_token_are_listed) {
 
 TEST_F(problems, late_and_untested_backups_and_bad_snapshots_are_listed) {
   problem_input in{f.sm.contents(), {}};
-  in.policies.put(from_text<pb::Policy>("name: 'nightly' url: 'somewhere' zone_unknown: true"));
+  in.policies.put(
+      from_text<pb::Policy>("name: 'nightly' url: 'somewhere' zone_unknown: true vms: 'typo'"));
   coverage_table covers;
-  covers.put(from_text<pb::Cover>(
-      "key: 'nightly/1' policy: 'nightly' vm_id: 1 late_ms: 1 test { verdict: FAILED }"));
+  covers.put(
+      from_text<pb::Cover>("key: 'nightly/1' policy: 'nightly' vm_id: 1 late_ms: 1 warning: 'w' "
+                           "test { verdict: FAILED }"));
   in.covers = covers.frozen();
   in.images.put(
       from_text<pb::Image>("name: 'web@old' source { tenant: 'shop' } files { damaged_on: 2 }"));
   std::vector<std::string> found;
   for (const auto& [key, problem] : find_problems(in).all) found.push_back(problem.kind());
-  EXPECT_THAT(found, ElementsAre("backup.late", "backup.test_failed", "image.damaged",
-                                 "policy.broken", "policy.broken", "snapshot.suspect"));
+  EXPECT_THAT(found,
+              ElementsAre("backup.late", "backup.test_failed", "policy.broken", "image.damaged",
+                          "policy.broken", "policy.broken", "policy.broken", "snapshot.suspect"));
 }
 
 TEST_F(problems, an_emulating_host_comes_last_and_leaves_the_cpu_model_for_kvm_alone) {

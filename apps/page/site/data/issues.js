@@ -55,7 +55,7 @@ function groupOf(problems) {
 function issuesWhere(isWanted) {
   const { value, failure } = statusQuery();
   if (!value && !failure) return null;
-  if (!value?.problems) {
+  if (failure || !value.problems) {
     return [{ state: 'unknown', name: 'problems', text: `cannot be checked: ${failure?.message ?? 'no list yet'}` }];
   }
   const groups = new Map();

@@ -204,7 +204,7 @@ result cluster_backup(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- answers
 
-void add_summary(const pb::Summary& s, text_fields& f) {
+void add_summary(const pb::Summary& s, bool is_current, text_fields& f) {
   std::string vms;
   for (int i = 0; i < s.vms_by_phase_size(); ++i)
     if (s.vms_by_phase(i) != 0)
@@ -213,6 +213,7 @@ void add_summary(const pb::Summary& s, text_fields& f) {
   f.add("nodes",
         std::to_string(s.nodes_healthy()) + " of " + std::to_string(s.nodes_total()) + " healthy" +
             (s.nodes_leaving() == 0 ? "" : ", " + std::to_string(s.nodes_leaving()) + " leaving"));
+  if (!is_current) return (void)f.add("vms", vms.empty() ? "none" : "last known: " + vms);
   f.add("vcpus", used_of(s.used().vcpus(), s.total().vcpus()) + " used");
   f.add("memory", size_used_of(s.used().memory_bytes(), s.total().memory_bytes()) + " used");
   f.add("disk", size_used_of(total_disk_bytes(s.used()), total_disk_bytes(s.total())) + " used");
@@ -306,6 +307,17 @@ node_names names_in(const pb::ClusterStatus& s) {
   return out;
 }
 
+void add_warnings_of_older_node(const pb::ClusterStatus& s, const node_names& names,
+                                text_fields& f) {
+  for (const auto& n : s.failing_notifiers())
+    f.add("notifications", printable(n.name()) + " has been failing since " +
+                               format_utc(n.failing_ms()) + ": " + printable(n.failure()));
+  for (const auto& m : s.members())
+    if (m.certificate_ends() != 0)
+      f.add("certificate", "node " + names.of(m.id()) + ": expires " +
+                               format_utc(m.certificate_ends() * 1000) + "; replace it");
+}
+
 std::string status_text(const command_result& r, const invocation& inv, std::size_t columns) {
   const auto& s = r.answer->status();
   const auto names = names_in(s);
@@ -330,12 +342,13 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
   if (!behind.empty())
     head.add("level", std::to_string(s.level()) + ", until node " +
                           names.of({behind.begin(), behind.end()}) + " is updated");
-  if (s.has_summary()) add_summary(s.summary(), head);
+  if (s.has_summary()) add_summary(s.summary(), s.leader() != 0, head);
   if (s.leader() != 0) head.add("failover", failover_status_text(s, names));
   if (s.has_maintenance() && s.maintenance().status() != pb::Maintenance::DONE &&
       s.maintenance().status() != pb::Maintenance::CANCELLED)
     head.add("maintenance", maintenance_text(s.maintenance(), names));
   if (s.has_settings()) add_settings(s.settings(), head);
+  if (!s.has_problems()) add_warnings_of_older_node(s, names, head);
   constexpr int problems_max = 5;
   const auto problems = problems_text(s, problems_max);
   return problems + (problems.empty() ? "" : "\n") + head.str() + "\n" +

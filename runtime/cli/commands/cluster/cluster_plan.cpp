@@ -219,7 +219,7 @@ std::string outcome_text(const pb::Fate& outcome, const pb::Forecast& f, const n
 }
 
 std::string majority_text(const pb::Forecast& f) {
-  if (f.voters() == 0 || f.off().empty()) return {};
+  if (f.voters() == 0 || (f.off().empty() && has_majority(f))) return {};
   const auto left = std::to_string(f.voters_left()) + " of " + std::to_string(f.voters()) +
                     (f.voters_left() == 1 ? " voters is left" : " voters are left");
   if (has_majority(f)) return "yes: " + left;
@@ -243,11 +243,13 @@ std::string forecast_text(const command_result& r, const invocation& inv, std::s
   const auto counts = forecast_counts_text(f, 0);
   text_fields head;
   head.add("majority", majority_text(f));
-  head.add("vms", counts.empty() ? "no VM is affected" : counts);
+  head.add("vms", (has_majority(f) ? "" : "after that, ") +
+                      (counts.empty() ? "no VM is affected" : counts));
   head.add("disks", lost_disks_text(f, inv.names()));
   head.add("replicas", degraded_vms_text(f));
   if (f.vms().empty()) return head.str();
-  text_table table({"VM", ">PRIORITY", ">NODE", "WHAT WOULD HAPPEN"});
+  text_table table({"VM", ">PRIORITY", ">NODE",
+                    has_majority(f) ? "WHAT WOULD HAPPEN" : "ONCE A MAJORITY IS BACK"});
   for (const auto& outcome : f.vms())
     table.add({printable(shown_name(outcome.tenant(), outcome.name())),
                std::to_string(outcome.priority()),

@@ -72,13 +72,13 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const auto name = "node " + id;
   const subject about{.node = node.id()};
   const auto state = condition_of(node, seen);
-  const bool has_announced_stop = node.state() == pb::NODE_CORDONED && !node.cordoned();
-  const bool is_silent = state == condition::unreachable && !has_announced_stop;
+  const bool is_silent = state == condition::unreachable;
   if ((state == condition::down || is_silent) && !is_excused(node))
     add(alert_kinds::node_down, key + "/down", about,
         {name + (is_silent ? " does not answer" : " is down"),
-         "start its host and its service; if it is lost for good, run `cluster remove " + id +
-             "`"});
+         "start its host and its service" +
+             (in_.known.has_leader ? "; if it is lost for good, run `cluster remove " + id + "`"
+                                   : "")});
   if (state == condition::recovering)
     add(alert_kinds::node_recovering, key + "/recovering", about,
         {name + " is repairing its log, and does not vote until it has caught up",

@@ -16,7 +16,6 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t notifier_max_bytes = 64 * limits::KiB;
-constexpr std::size_t open_alerts_max = 100'000;
 
 const notifier_table& notifiers_of(const machine::tables& t) {
   return std::get<notifier_table>(t.all);
@@ -94,7 +93,9 @@ void enqueue_open(const command_context& w, const pb::Notifier& target, std::uin
   std::vector<const pb::Alert*> open;
   std::get<alert_table>(w.tables.all).items().for_each([&](const alert_table::item& i) {
     const auto index = i.message->index();
-    if (!i.message->is_incident() && index >= from && index <= to) open.push_back(i.message.get());
+    if (!i.message->is_incident() && index >= from && index <= to &&
+        silence_of(std::get<silence_table>(w.tables.all), *i.message, w.time_ms) == nullptr)
+      open.push_back(i.message.get());
   });
   enqueue(w, target, message_for(target, std::move(open)));
 }
@@ -175,7 +176,10 @@ void test_notifier(const command_context& w, const std::string& name, pb::Answer
 /// Applies one change to the open alerts. Returns false if it is no news, as when an entry repeats.
 bool apply_alert(const command_context& w, pb::Alert& alert) {
   auto& open = std::get<alert_table>(w.tables.all);
-  alert.set_text(bounded(alert.text(), alert_text_max_bytes));
+  const bool ends_with_commands =
+      w.level() >= problems_level && alert.kind() == alert_kinds::network_conflict.name;
+  alert.set_text(
+      bounded(alert.text(), ends_with_commands ? problem_text_max_bytes : alert_text_max_bytes));
   if (alert.key().empty()) return true;
   const auto* known = open.find(alert.key());
   if (alert.resolved()) {
@@ -281,6 +285,14 @@ void list_notifiers(const machine::tables& t, const pb::Query& /*q*/, pb::Answer
 }
 
 }  // namespace
+
+const pb::Silence* silence_of(const silence_table& all, const pb::Alert& problem,
+                              std::int64_t now_ms) {
+  for (const auto& name : {problem.kind(), problem.key()})
+    if (const auto* silence = all.find(name); silence != nullptr && is_in_force(*silence, now_ms))
+      return silence;
+  return nullptr;
+}
 
 std::uint32_t notify_after_seconds(const pb::ClusterSettings& settings) noexcept {
   return settings.has_notify_after_seconds() ? settings.notify_after_seconds()

@@ -24,5 +24,8 @@ void show_failing_notifiers(const machine::tables& t, pb::ClusterStatus& out);
 [[nodiscard]] inline bool is_in_force(const pb::Silence& silence, std::int64_t now_ms) noexcept {
   return silence.until_ms() == 0 || now_ms < silence.until_ms();
 }
+/// Returns the silence that is in force for the problem's key or kind, or null.
+[[nodiscard]] const pb::Silence* silence_of(const silence_table& all, const pb::Alert& problem,
+                                            std::int64_t now_ms);
 
 }  // namespace blixard::state

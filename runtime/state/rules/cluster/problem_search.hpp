@@ -4,7 +4,9 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
+#include <string_view>
 
 #include "messages/domain/alerts.hpp"
 #include "runtime/describe/reasons.hpp"
@@ -64,7 +66,8 @@ class problem_search {
   const inventory& nodes_;
   const describe::namer names_;
   const std::int64_t now_ms_;
-  std::uint32_t qemu_nodes_ = 0;                // members that could hold a replica
+  std::uint32_t qemu_nodes_ = 0;                               // members that could hold a replica
+  std::map<std::string, std::set<std::string_view>> covered_;  // the names of VMs, by policy
   std::map<std::string, std::string> bridges_;  // by the networks that VMs use; empty unless a LAN
   problem_list out_;
 };

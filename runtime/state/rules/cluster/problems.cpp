@@ -2,6 +2,7 @@
 #include "runtime/state/rules/cluster/problems.hpp"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -32,7 +33,6 @@ namespace {
 constexpr std::int64_t one_day_ms = 86'400'000;
 /// Longer than a VM waits for --after, and than most images take to arrive.
 constexpr std::int64_t slow_start_ms = 15 * 60'000;
-constexpr std::size_t problem_text_max_bytes = 1000;
 
 /// Returns the resources of which the tenant uses 90 % or more, separated by commas.
 std::string nearly_used_up(const pb::Quota& q) {
@@ -46,6 +46,16 @@ std::string nearly_used_up(const pb::Quota& q) {
     if (is_limited && limit != 0 && used >= limit - limit / 10)
       out += (out.empty() ? "" : ", ") + std::string{what};
   return out;
+}
+
+/// Describes what a backup or snapshot policy selects by name or label, but does not cover.
+std::string unmatched_by(const pb::Policy& policy, const std::set<std::string_view>& covered) {
+  const bool makes_copies =
+      policy.action() == pb::Policy::BACKUP || policy.action() == pb::Policy::SNAPSHOT;
+  if (!makes_copies || policy.has_sweep()) return {};
+  for (const auto& name : policy.vms())
+    if (!covered.contains(name)) return "no VM named " + name;
+  return covered.empty() && !policy.labels().empty() ? "no VMs" : "";
 }
 
 bool may_see(const permissions& caller, const pb::Alert& problem) {
@@ -114,10 +124,8 @@ problem_list problem_search::run() {
     if (is_in_force(*i.message, now_ms_)) out_.silences.push_back(*i.message);
   });
   for (auto& [key, problem] : out_.all)
-    for (const auto& name : {key, problem.kind()})
-      if (const auto* silence = in_.silences.find(name);
-          silence != nullptr && is_in_force(*silence, now_ms_))
-        *problem.mutable_silence() = *silence;
+    if (const auto* silence = silence_of(in_.silences, problem, now_ms_))
+      *problem.mutable_silence() = *silence;
   return std::move(out_);
 }
 
@@ -314,7 +322,8 @@ void problem_search::check_images() {
 void problem_search::check_backup(const pb::Cover& row) {
   const bool has_failed = row.has_failure() && !row.owed();
   const bool test_has_failed = row.test().verdict() == pb::BackupTest::FAILED;
-  if (!row.has_failure() && !test_has_failed && row.late_ms() == 0) return;
+  if (row.vm_id() != 0) covered_[row.policy()].insert(row.vm());
+  if (!row.has_failure() && !test_has_failed && row.late_ms() == 0 && row.warning().empty()) return;
   const auto key = "backup/" + row.key();
   const auto* policy = in_.policies.find(row.policy());
   if (policy == nullptr || policy->paused()) return;
@@ -329,6 +338,9 @@ void problem_search::check_backup(const pb::Cover& row) {
   if (has_failed || (row.has_failure() && is_known(key + "/failed")))
     add(alert_kinds::backup_failed, key + "/failed", about,
         {with_cause(what + " has failed", row.failure()), fix});
+  if (!row.warning().empty())
+    add(alert_kinds::policy_broken, key + "/warning", about,
+        {what + " has a warning: " + row.warning(), fix});
   if (row.late_ms() != 0)
     add(alert_kinds::backup_late, key + "/late", about, {what + " is overdue", fix});
   if (test_has_failed)
@@ -345,6 +357,10 @@ void problem_search::check_policy(const pb::Policy& policy) {
     add(alert_kinds::policy_broken, key + "/secrets", about,
         {"policy " + policy.name() + " lacks the secrets of its target",
          "run `policy set " + policy.name() + " --secrets FILE`"});
+  if (const auto what = unmatched_by(policy, covered_[policy.name()]); !what.empty())
+    add(alert_kinds::policy_broken, key + "/selection", about,
+        {"policy " + policy.name() + " matches " + what,
+         "correct its names, labels or tenant; see `policy show " + policy.name() + "`"});
   if (policy.zone_unknown())
     add(alert_kinds::policy_broken, key + "/zone", about,
         {"policy " + policy.name() + " runs by UTC, because the leader does not know the zone " +

@@ -397,7 +397,8 @@ std::vector<const pb::Vm*> selected_vms(const machine::tables& t, const pb::Serv
 std::string why_down(const inventory& in, const vm_name_tree& vms, const pb::Service& service) {
   if (!service.address().empty() && service.node() == 0) return "no node can hold its address";
   const auto selected = selected_among(vms, service);
-  if (selected.empty()) return "no VM has the labels that it selects";
+  if (selected.empty())
+    return "its labels select no VM that has a network and takes part in services";
   const bool is_6 = !has_ip_version(service, false);
   if (!serving_vms(in, selected, is_6).empty()) return {};
   return "no VM serves it; " + selected[0]->spec().name() + ": " +

@@ -463,9 +463,11 @@ TEST(text, cluster_status_shows_node_names_and_certificate_expiry) {
     m.set_role("follower");
     m.set_match_index(77);
   }
+  EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("certificate")));
   s.mutable_members(1)->set_certificate_ends(1'800'000'000);
   const auto text = text_of(a, "cluster status");
   EXPECT_THAT(text, HasSubstr("node rack-7\n")) << "the leader should be shown by name";
+  EXPECT_THAT(text, HasSubstr("certificate  node rack-7: expires 2027-01-15"));
   EXPECT_THAT(text, Not(HasSubstr("MATCH"))) << "diagnostic columns need --wide";
   const auto wide = text_of(a, "cluster status --wide");
   EXPECT_THAT(wide, HasSubstr("MATCH"));
@@ -486,6 +488,8 @@ TEST(text, cluster_status_summarises_capacity_and_usage) {
   s.mutable_used()->set_vcpus(1);
   s.mutable_used()->set_memory_bytes(256ULL << 20U);
   s.mutable_used()->set_disk_bytes(1ULL << 30U);
+  EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("vcpus"))) << "unknown without a leader";
+  a.mutable_status()->set_leader(1);
   EXPECT_THAT(text_of(a, "cluster status"), testing::HasSubstr("nodes    2 of 3 healthy\n"
                                                                "vcpus    1/8 used\n"
                                                                "memory   256M/3G used\n"

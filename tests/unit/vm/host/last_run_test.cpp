@@ -55,7 +55,7 @@ TEST(last_run, without_a_guard_record_the_clusters_phase_decides_whether_the_exi
   ASSERT_TRUE(write_file(dir / "console.log", "[blixard] start of x\nlast words\n", false));
   const auto end = read_exit_info(dir.path(), backend_kind::process);
   EXPECT_EQ(end.by, ended_by::itself);
-  EXPECT_EQ(end.tail, "last words");
+  EXPECT_EQ(end.tail, "last output: last words");
   EXPECT_EQ(end.reason, "its guard exited without recording a result (was it killed?)");
 }
 
