@@ -42,6 +42,7 @@ class tls_credentials;
 namespace blixard::state {
 struct permissions_view;
 struct backup_view;
+enum class stay_for : std::uint8_t;
 }  // namespace blixard::state
 namespace blixard::network {
 class floating_addresses;
@@ -149,6 +150,9 @@ struct shared_info {
   std::atomic<std::chrono::seconds> evacuation_time{std::chrono::seconds{0}};
   /// Set when no VM that could be migrated is left on this node. Writer: node-state.
   std::atomic<bool> evacuated{false};
+  /// Whether other nodes' guests still need this node. Undecided until the node has reported itself
+  /// down. Writer: node-state.
+  std::atomic<state::stay_for> stays_for{};
   /// How long a replica may be out of date before another node gets a new replica.
   std::int64_t replica_timeout_ms = 600'000;
   /// Manages the VM networks on this host; null if the node has none.

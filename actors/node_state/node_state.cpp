@@ -84,6 +84,7 @@ node_state::behavior_type node_state::make_behavior() {
       [this](const local_answer& a) { on_answer(a); },
       [this](longer_lease_atom) { request_longer_lease(); },
       [this](leave_atom) {
+        is_leaving_ = true;
         send_command(replica_.registration().departure(moment()), down_request);
       },
   };
@@ -263,6 +264,8 @@ void node_state::tick() {
   reader_.request_survey();
   if (info_.evacuates.load(std::memory_order_acquire))
     info_.evacuated.store(!state::can_evacuate(machine_, info_.self), std::memory_order_release);
+  if (is_leaving_ && !info_.registered.load(std::memory_order_acquire))
+    info_.stays_for.store(state::reason_to_stay(machine_, info_.self, current_node_view(info_)));
   report_released_addresses(now.unix_ms);
   serve_maintenance(now);
   send_notifications(now);
@@ -360,6 +363,7 @@ void node_state::request_longer_lease() {
   });
   auto& registration = replica_.registration();
   const bool evacuates = info_.evacuates.load(std::memory_order_acquire);
+  if (evacuates) send_command(registration.host_shutdown(machine_, moment()), report_request);
   const std::chrono::seconds time{state::shutdown_drain_seconds(machine_.settings())};
   const bool is_needed =
       evacuates ? time.count() != 0 && state::can_evacuate(machine_, info_.self) : has_running_vms;

@@ -98,6 +98,7 @@ class node_state final : public hosted<state_actor::base>,
   answers answers_;            // answers for the batch that is being applied
   std::uint64_t applied_ = 0;  // entries applied since the metric was last updated
   std::uint64_t ticks_ = 0;
+  bool is_leaving_ = false;           // the host is shutting down, and its guests have ended
   state::hash128 permissions_stamp_;  // stamp of the permissions last published
   state::hash128 targets_stamp_;      // stamp of the targets last sent to the backup service
   state_status published_;

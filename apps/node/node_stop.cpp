@@ -7,10 +7,12 @@
 #include <atomic>
 #include <csignal>
 #include <thread>
+#include <utility>
 
 #include "runtime/base/os/service_manager.hpp"
 #include "runtime/guard/shared/lease.hpp"
 #include "runtime/network/host/floating_addresses.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/vm/host/host.hpp"
 #include "runtime/vm/host/host_stop.hpp"
 
@@ -65,6 +67,31 @@ void migrate_vms_away(const stopping_node& node) {
   info.evacuates.store(false, std::memory_order_release);
 }
 
+/// Keeps voting and serving replicas while other hosts' guests need that. All hosts may be shutting
+/// down, as after a power failure with a UPS, and need not have begun at the same time.
+void stay_while_needed(const stopping_node& node) {
+  using state::stay_for;
+  constexpr auto for_running_max = 2min;
+  constexpr auto for_stopping_max = 10min;
+  constexpr auto leaderless_max = 5s;
+  const auto began = clock::now();
+  bool has_logged = false;
+  for (auto leader_seen = began; clock::now() < leader_seen + leaderless_max;
+       std::this_thread::sleep_for(20ms)) {
+    const auto why = node.info.stays_for.load();
+    const bool is_decided = why != stay_for::undecided;
+    const auto limit = !is_decided                       ? lease_request_timeout
+                       : why == stay_for::running_guests ? for_running_max
+                                                         : for_stopping_max;
+    if (why == stay_for::nothing || clock::now() > began + limit) return;
+    if (node.info.flags->leader()) leader_seen = clock::now();
+    if (!is_decided || std::exchange(has_logged, true)) continue;
+    spdlog::info("the node stays while guests on other hosts need its vote or its replicas");
+    node.signals.allow(for_stopping_max + 2 * stop_max);
+    extend_service_timeout(for_stopping_max + 3 * stop_max);
+  }
+}
+
 /// Shuts the VMs down, and then reports the node as down, so that the cluster need not wait for the
 /// lease to expire.
 void shut_down_vms(const stopping_node& node) {
@@ -84,10 +111,7 @@ void shut_down_vms(const stopping_node& node) {
   if (!vms.wait()) return;
   node.info.floating->give_up();  // a node that is down loses its addresses immediately
   caf::anon_send(node.links.state, actors::leave_atom::value);
-  const auto until = clock::now() + lease_request_timeout;
-  while (node.info.registered.load(std::memory_order_acquire) && node.info.flags->leader() &&
-         clock::now() < until)
-    std::this_thread::sleep_for(5ms);
+  if (node.info.flags->leader()) stay_while_needed(node);
 }
 
 }  // namespace

@@ -4,7 +4,7 @@
 // keep running and the next process adopts them. On a host shutdown, they are live-migrated, or
 // shut down cleanly and started elsewhere. Both cases take longer than a normal lease, and the
 // other members may stop in the meantime, so the node first requests one final lease that is long
-// enough.
+// enough. After a host shutdown has ended its own VMs, the node stays while other hosts need it.
 #pragma once
 
 #include <chrono>

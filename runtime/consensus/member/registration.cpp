@@ -125,6 +125,17 @@ slice registration::longer_lease(std::uint32_t seconds, const moment& at, bool e
   return to_slice(c);
 }
 
+slice registration::host_shutdown(const state::machine& m, const moment& at) {
+  if (!registered_ || m.inventory()->level < state::host_shutdown_level) return {};
+  stopping_ = true;
+  pb::Command c;
+  c.set_time_ms(at.unix_ms);
+  c.mutable_node_lease()->set_node(self_->id());
+  c.mutable_node_lease()->set_incarnation(incarnation_);
+  c.mutable_node_lease()->set_shuts_down(true);
+  return to_slice(c);
+}
+
 slice registration::departure(const moment& at) {
   stopping_ = true;
   if (!registered_) return {};

@@ -75,6 +75,8 @@ class registration {
   /// registration in flight with a shorter lease would let other nodes take over its VMs too early
   /// (runtime/state/core/lease_table.hpp). `evacuate` sets pb::Node.evacuating.
   [[nodiscard]] slice longer_lease(std::uint32_t seconds, const moment& at, bool evacuate = false);
+  /// Announces that the host is shutting down. That does not change the lease.
+  [[nodiscard]] slice host_shutdown(const state::machine& m, const moment& at);
   /// Declares this node down once no VM runs here any more. A leader would propose the same command
   /// after the lease expired.
   [[nodiscard]] slice departure(const moment& at);

@@ -140,6 +140,9 @@ inline constexpr std::uint32_t start_order_level = 2;
 /// Silences, outages, the repetition of dropped alerts, and placement by KVM and bridges.
 inline constexpr std::uint32_t problems_level = 4;
 
+/// A host's shutdown is recorded, so that the other nodes can wait for its guests.
+inline constexpr std::uint32_t host_shutdown_level = 4;
+
 /// Returns the members that do not support `level`, in order of id. Witnesses do not register, so a
 /// witness is included unless it is in `vouched`: the witnesses whose handshake reported support.
 [[nodiscard]] std::vector<node_id> members_below_level(const inventory& in, std::uint32_t level,

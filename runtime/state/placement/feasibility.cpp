@@ -71,7 +71,8 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
   if (r.names_no_node && c.add(of_kind(objection_kind::unnamed))) return true;
   if (r.pinned && n.id != r.pinned && c.add(of_kind(objection_kind::pinned))) return true;
   // A cordon does not keep out a VM whose disk is already on the node.
-  const bool may_ignore_cordon = !r.locations.empty() && n.info->state() == pb::NODE_CORDONED;
+  const bool may_ignore_cordon =
+      !r.locations.empty() && n.info->state() == pb::NODE_CORDONED && !n.info->shuts_down();
   if ((n.info->state() != pb::NODE_READY && !may_ignore_cordon) || n.info->removed()) {
     objection o = of_kind(objection_kind::state);
     o.state = n.info->state();
@@ -214,7 +215,7 @@ reason state_reason(const request& r, const pb::Node& node, const objection& o) 
   if (r.in.level >= codes_level && state == pb::NODE_DISK_FULL && node.read_only())
     return make_reason(reason::READ_ONLY);
   if (r.in.level >= codes_level && state == pb::NODE_CORDONED) {
-    if (!node.cordoned()) return make_reason(reason::NODE_STOPS);
+    if (!node.cordoned() || node.shuts_down()) return make_reason(reason::NODE_STOPS);
     if (node.draining()) state = pb::NODE_DRAINING;
   }
   return make_reason(reason::NODE_STATE, {static_cast<std::uint64_t>(state)});

@@ -17,6 +17,7 @@
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/forecast.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
@@ -399,6 +400,46 @@ bool validate_drain_migration(const command_context& w, const pb::Vm& vm, const 
          reject("the limit of parallel migrations (--max-migrations) is reached");
 }
 
+stay_for reason_to_stay(const machine& m, node_id self, const node_observer& observer) {
+  const auto in = m.inventory();
+  if (in->level < host_shutdown_level) return stay_for::nothing;
+  const auto has_guest = [](int phase) {
+    return phase >= pb::PHASE_SCHEDULED && phase <= pb::PHASE_STOPPING;
+  };
+  pb::Forecast without;
+  auto most_urgent = stay_for::nothing;
+  bool has_open_replica = false;
+  in->nodes.for_each([&](const node_usage& n) {
+    if (n.id == self || n.info->shuts_down() || n.info->state() == pb::NODE_DOWN)
+      without.add_off(n.id.value());
+    if (n.id == self || !is_healthy(*n.info)) return;
+    for (int phase = 0; phase < pb::Phase_ARRAYSIZE; ++phase)
+      if (has_guest(phase) && n.vms.at(static_cast<std::size_t>(phase)) != 0)
+        most_urgent = std::max(most_urgent, n.info->shuts_down() ? stay_for::stopping_guests
+                                                                 : stay_for::running_guests);
+    if (!n.info->shuts_down()) return;
+    for (const auto& vm : m.vms_on(n.id))
+      has_open_replica = has_open_replica || (has_guest(vm->phase()) && is_in_sync_on(*vm, self));
+  });
+  if (has_open_replica) return stay_for::stopping_guests;
+  voters{*in, observer}.count(without);
+  const bool needs_vote = observer(self).votes && without.voters_left() <= without.voters() / 2;
+  return needs_vote ? most_urgent : stay_for::nothing;
+}
+
+void begin_host_shutdown(const command_context& w, node_id id) {
+  auto& all = w.vms_and_nodes;
+  pb::Node node = *all.node(id);
+  if (w.level() < host_shutdown_level || node.shuts_down()) return;
+  node.set_shuts_down(true);
+  all.put_node(std::move(node));
+  std::vector<vm_ptr> incoming;
+  all.vms().for_each([&](const vm_item& i) {
+    if (i.vm->move_to() == id.value()) incoming.push_back(i.vm);
+  });
+  for (const auto& vm : incoming) cancel_drain_migration(w, *vm);
+}
+
 void evacuate(const command_context& w, node_id id, bool on) {
   auto& all = w.vms_and_nodes;
   pb::Node node = *all.node(id);
@@ -434,6 +475,7 @@ void carry_over_drain(const pb::Node* old, pb::Node& now) {
   now.set_awaited_until_ms(known.awaited_until_ms());
   now.set_live_only(known.live_only());
   now.clear_evacuating();
+  now.clear_shuts_down();
 }
 
 void update_drains(const command_context& w) {

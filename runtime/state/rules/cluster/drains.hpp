@@ -4,7 +4,8 @@
 //   trigger              node flag         effect
 //   node drain           `draining`        all VMs and disk replicas leave the node
 //     --keep-replicas    `keeps_replicas`  running VMs leave for a node that has their disks
-//   host shutdown        `evacuating`      VMs that can migrate live leave; replicas stay
+//   host shutdown        `shuts_down`      nothing starts on the node or migrates to it
+//                        `evacuating`      VMs that can migrate live leave; replicas stay
 //   node undrain --back  `returning`       the VMs of the last drain or evacuation return
 //
 // The state stores only the intent. The leader proposes the migrations one by one
@@ -21,6 +22,7 @@
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/describe/reasons.hpp"
+#include "runtime/state/core/condition.hpp"
 #include "runtime/state/core/inventory.hpp"
 
 namespace blixard::state {
@@ -60,6 +62,16 @@ struct drain_target {
 /// Returns true if any VM of the node is migrating live to another node, or could.
 [[nodiscard]] bool can_evacuate(const machine& m, node_id node);
 
+/// Why a node whose host is shutting down, and whose own guests have ended, should not exit yet.
+enum class stay_for : std::uint8_t {
+  undecided,
+  nothing,
+  running_guests,   // they would freeze without its vote
+  stopping_guests,  // those of hosts that are shutting down too need its vote or its replicas
+};
+[[nodiscard]] stay_for reason_to_stay(const machine& m, node_id self,
+                                      const node_observer& observer);
+
 // ---------------------------------------------------------------- rules
 
 /// Applies `node drain` and `node undrain`.
@@ -69,6 +81,8 @@ void drain_node(const command_context& w, const pb::NodeDrain& request, pb::Answ
 /// returns false.
 [[nodiscard]] bool validate_drain_migration(const command_context& w, const pb::Vm& vm,
                                             const pb::VmMove& request, pb::Answer& answer);
+/// Records that the node's host is shutting down, and cancels the migrations to it.
+void begin_host_shutdown(const command_context& w, node_id id);
 /// Handles a host shutdown. While `on` is true, the node's VMs may still migrate away.
 void evacuate(const command_context& w, node_id id, bool on);
 /// Carries the drain state over when a node registers again. `old` is the previous record, or null.

@@ -74,7 +74,7 @@ bool may_run_vms(const pb::Node& node) {
 pb::NodeState state_while_up(const pb::Node& node) {
   if (node.removed()) return pb::NODE_DRAINING;
   if (node.disk_full()) return pb::NODE_DISK_FULL;
-  return node.cordoned() ? pb::NODE_CORDONED : pb::NODE_READY;
+  return node.cordoned() || node.shuts_down() ? pb::NODE_CORDONED : pb::NODE_READY;
 }
 
 /// Records the node's new data directory and adds the previous one to `former_disks`. From that
@@ -101,6 +101,7 @@ bool is_former_disk(const pb::Node& node, std::uint64_t disk) {
 void carry_over_reports(const pb::Node& old, pb::Node& now) {
   *now.mutable_trash() = old.trash();
   now.set_evacuating(old.evacuating());
+  now.set_shuts_down(old.shuts_down());
   if (old.state() == pb::NODE_CORDONED && !old.cordoned()) now.set_state(pb::NODE_CORDONED);
 }
 
@@ -450,6 +451,7 @@ void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
   if (level() >= node_update_level) now.set_updated_index(applied.value());
   now.set_state(pb::NODE_CORDONED);  // place nothing new there until the node is back
   vms_and_nodes.put_node(std::move(now));
+  if (lease.shuts_down()) begin_host_shutdown(*this, id);
   evacuate(*this, id, lease.evacuate());
   show_node(*vms_and_nodes.inventory().find(id), answer);
 }

@@ -79,6 +79,7 @@ void simulated_nodes::undrain(node_id node) {
   next.clear_draining();
   next.clear_cordoned();
   next.clear_evacuating();
+  next.clear_shuts_down();
   next.clear_live_only();
   next.set_state(pb::NODE_READY);
   nodes_.put_node(std::move(next));

@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+"""Shuts all hosts down with no preparation, as a UPS does, and starts them again."""
+import os
+import pathlib
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import guests  # noqa: E402
+from harness import Case, eventually, full, main  # noqa: E402
+
+SECONDS = 180
+# Like a file system, the guest writes during its shutdown.
+ON_POWER_BUTTON = r"""#!/bin/sh
+mkdir /tmp/once || exit
+sleep 4
+echo data | dd of=/dev/vda conv=fsync && echo unmounted-cleanly | dd of=/dev/vda conv=fsync
+poweroff -f
+"""
+
+
+class PowerOff(Case):
+    def power_off(self, order, seconds_apart):
+        off, systemctl = self.directory / "off", self.directory / "systemctl"
+        systemctl.write_text(f"#!/bin/sh\n[ -e {off} ] && echo stopping || echo running\n")
+        systemctl.chmod(0o755)
+        nodes = self.cluster(3, "--backend", "qemu", "--network", "off", "--memory", "2G", "--disk", "1G",
+                             env={"PATH": f"{self.directory}:{os.environ['PATH']}"})
+        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
+        nodes.ok("vm", "create", "db", "--memory", "128M", "--disk", "16M", "--stop-timeout", "60", "--node", "1",
+                 *guests.with_agent())
+        nodes.ok("wait", "vm", "db", "--timeout", str(SECONDS), timeout=SECONDS)
+        nodes.ok("vm", "set", "db", "--node", "any")
+        write = ("vm", "exec", "db", "--", "sh", "-c", 'echo "$0" >/etc/acpi/PWRF/00000080', ON_POWER_BUTTON)
+        eventually("the guest has its script", lambda: nodes.ctl(*write)[0] == 0, SECONDS)
+        eventually("the replicas are in sync", lambda: nodes.ctl("disk", "verify", "db")[0] == 0)
+
+        off.touch()
+        for number in order:
+            nodes.node(number).process.terminate()
+            time.sleep(seconds_apart * (number != order[-1]))
+        self.assertEqual([node.process.wait(SECONDS) for node in nodes], [0, 0, 0])
+        console = "".join(log.read_text(errors="replace") for log in self.directory.glob("node*/vms/*/console.log"))
+        self.assertNotRegex(console, r"\[blixard\] end.*killed")
+
+        off.unlink()
+        for node in reversed(nodes.nodes):
+            node.start()
+        nodes.wait_ready().ok("wait", "vm", "db", "--timeout", str(SECONDS), timeout=SECONDS)
+        read = ("vm", "exec", "db", "--", "head", "-n1", "/dev/vda")
+        self.assertIn("unmounted-cleanly", eventually("the guest answers", lambda: nodes.ctl(*read)[1].get("result"),
+                                                      SECONDS)["stdout"])
+        self.assertEqual(nodes.ok("event", "list", "--kind", "vm.map_discarded")["events"], [])
+
+    def test_a_guest_shuts_down_cleanly_when_all_hosts_begin_together(self):
+        self.power_off((1, 2, 3), 0)
+
+    @full
+    def test_the_same_when_its_host_begins_last(self):
+        self.power_off((3, 2, 1), 30)
+
+    @full
+    def test_the_same_when_its_host_begins_first(self):
+        self.power_off((1, 2, 3), 5)
+
+
+if __name__ == "__main__":
+    main()
