@@ -16,7 +16,9 @@ option(BLIXARD_TESTS "include tests and benchmarks in the default target, as scr
 set(BLIXARD_PROFILE release CACHE STRING "release, dev, debug, asan or tsan; scripts/build describes them")
 set(BLIXARD_UNITS ON)
 if(BLIXARD_PROFILE STREQUAL release)
-  add_compile_options(-O2 -g1)
+  # with the hardening of Debian's packages; some compilers predefine _FORTIFY_SOURCE
+  add_compile_options(-O2 -g1 -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+  add_link_options(-Wl,-z,relro,-z,now)
 elseif(BLIXARD_PROFILE STREQUAL debug)
   add_compile_options(-O1 -g)
   set(BLIXARD_UNITS OFF)

@@ -368,7 +368,7 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
     if (auto made = disks::grow_data_file(directory, bytes); !made)
       return tl::unexpected(made.error());
   if (!other && disks::pool_of_disk(data_dir_, files.own_disk).empty())
-    (void)::link(path.c_str(), second.c_str());
+    std::ignore = ::link(path.c_str(), second.c_str());
   if (!disk)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
   if (files.unrelayed_at) disks::record_opened(directory, *files.unrelayed_at);
