@@ -54,7 +54,8 @@ void problem_search::check_cluster() {
         {"node " + names_(known.self.value()) +
              " cannot reach a majority of the cluster, so its VMs " +
              (seen(known.self).cut_off ? "are frozen" : "freeze when its lease expires"),
-         "bring the other nodes back; if they are lost for good, see how-to/recover.md"});
+         "bring the other nodes back; if they are lost for good, see \"Recovering a node or a "
+         "cluster\" in the manual"});
   if (in_.maintenance.status() == pb::Maintenance::FAILED)
     add(alert_kinds::maintenance_failed, "maintenance", {.node = current_node_of(in_.maintenance)},
         {with_cause("the maintenance has stopped", in_.maintenance.failure()),
@@ -104,15 +105,14 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
     if (!pool.problem().empty())
       add(alert_kinds::pool_unavailable, key + "/pool/" + of_pool.name, of_pool,
           {where + " is unavailable: " + pool.problem(),
-           "mount its file system, or see \"Replace a drive\" in how-to/storage.md"});
+           "mount its file system, or see \"Replace a drive\" in the manual"});
   }
   if (!is_healthy(node)) return;
   for (const auto& conflict : problems_of(node))
     add(alert_kinds::network_conflict,
         key + "/network/" + hex_digits(hash_of(object_kind::named, 0, conflict).low).substr(0, 8),
         about,
-        {name + " has a network conflict: " + conflict,
-         "see \"Network conflicts\" in how-to/problems.md"});
+        {name + " has a network conflict: " + conflict, "see \"Network conflicts\" in the manual"});
 }
 
 void problem_search::check_host(const pb::Node& node, const best_host& best) {
