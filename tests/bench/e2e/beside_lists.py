@@ -7,6 +7,8 @@ Uses one node with 10,000 VMs, and then with 600,000. One client sends one put a
 alone, alongside a client that repeats `vm list` without a pause, and alongside a client that completes a prefix
 which few VMs match. The result is the median over the rounds of a run's p99 divided by the p99 alone.
 
+It also compares the time of `cluster status` with 10,000 VMs and with 100: the median of 2,000 queries each.
+
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
@@ -17,6 +19,7 @@ import statistics
 import struct
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -26,7 +29,7 @@ from on_cluster import bench, parser_of, result_of, run
 if TYPE_CHECKING:
     from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
-BESIDE_RATIO = 2.0
+BESIDE_RATIO = STATUS_RATIO = 2.0
 SIZES, LABELS = (10_000, 600_000), "--label role=web --label zone=a"
 NOTHING, LIST, COMPLETION = "alone", "vm list", "completion"
 
@@ -81,11 +84,27 @@ def turn(program: str, node: Node, what: str, vms: int, seconds: int) -> tuple[f
     return result_of(load)["p99_us"], answers
 
 
+def status_us(node: Node) -> float:
+    import wire
+    reader, times = Reader(node, wire.field(40, b"")), []
+    for _ in range(2000):
+        began = time.perf_counter()
+        reader.ask()
+        times.append(time.perf_counter() - began)
+    return statistics.median(times) * 1e6
+
+
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
-    node, had, results = cluster.leader(), 0, []
+    node, had = cluster.leader(), 100
+    results: list[tuple[str, float, float, float, float]] = []
+    make_vms(options.bin, node, 0, had)
+    with_few = status_us(node)
     for vms in options.sizes:
         make_vms(options.bin, node, had, vms)
         had = vms
+        if not results:
+            with_many = status_us(node)
+            results.append((f"cluster status, {vms:,} VMs", with_many, with_few, with_many / with_few, STATUS_RATIO))
         result_of(bench(options.bin, [node], 16, options.seconds))  # creates the keys and warms up the log
         rounds: dict[str, list[float]] = {what: [] for what in (NOTHING, LIST, COMPLETION)}
         for number in range(options.rounds):
@@ -102,7 +121,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
 
 def print_report(report: Report) -> None:
     for what, beside, alone, ratio, target in report["results"]:
-        print(f"{what}: {beside:.0f} us, alone {alone:.0f} us: {ratio:.2f} x (target: <= {target:g} x)")
+        print(f"{what}: {beside:.0f} us, baseline {alone:.0f} us: {ratio:.2f} x (target: <= {target:g} x)")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
