@@ -45,8 +45,8 @@ class WebUiTest(PageCase):
         self.demo.shell("blixard cluster remove 4 --no-drain")
         b.sees("1 issue needs attention", "h1")
         b.sees(r"Can one node fail safely\? Yes .* If it fails host-1 .* VMs start on other nodes")
+        b.sees("^critical VM reports is waiting for a node(?!.*no room)", ".issues")
         self.screenshot("overview")
-        b.sees("VM reports is waiting for a node", ".issues")
         b.click("critical", ".issues a")
         b.sees(r"Why this VM is waiting .*host-1.* needs label ssd=true.* needs 11 GiB memory.* Suggested fix: ",
                ".diagnosis")

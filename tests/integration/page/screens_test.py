@@ -221,6 +221,7 @@ class Screens(PageCase):
         self.submit("Save")
         b.sees("lab .*out: deny", "main [aria-label=Networks]")
         self.assertEqual(self.blixard("network show lab")["dns"], [])
+        self.close_toasts()
         b.click("Create a rule")
         b.fill("Name", "ssh")
         b.fill("From address", "192.168.0.0/16")

@@ -63,7 +63,9 @@ void problem_search::check_cluster() {
   // A cluster that is smaller, or lacks a node, has no reserve for reasons that its user knows.
   if (known.vms_without_room != 0 && are_all_ready && members >= 3)
     add(alert_kinds::no_reserve, "reserve", {},
-        {std::to_string(known.vms_without_room) + " VMs would find no room if their node failed",
+        {known.vms_without_room == 1 ? "1 VM would find no room if its node failed"
+                                     : std::to_string(known.vms_without_room) +
+                                           " VMs would find no room if their node failed",
          "add capacity, or stop VMs; `cluster plan` shows which would wait"});
 }
 
