@@ -18,6 +18,7 @@ constexpr std::uint64_t status_every_ms = 100;         // minimum interval betwe
 constexpr std::uint64_t status_again_ms = 5000;        // while QEMU is in a transitional state
 constexpr std::uint64_t status_after_command_ms = 50;  // time for the guard to forward a command
 constexpr std::uint64_t pause_ms = 300;  // longer than the guard needs to report a pause
+constexpr std::uint64_t deferral_max_ms = 3000;
 constexpr const char* disk_full_text = "host disk full: the guest is paused until there is space";
 
 void ignore(const qmp_client::answer& /*unused*/) {}
@@ -155,7 +156,11 @@ void qemu_hook::on_status(const std::string& status) {
       vm_.lifecycle_state.remark(remark, vm_.now_ms);
       return;
     case run_state::stalled:
-      explain_stall(remark);
+      if (!disk_error_.empty() || pause_requested_ || vm_.now_ms >= deferral_ends_ms_)
+        return explain_stall(remark);
+      // A deferred read of a backup has stopped the guest, which is no fault of the host's disk.
+      if (!holds_guest_) guard_.send(guard_commands::resume{});
+      status_ms_ = vm_.now_ms + settle_ms;
       return;
     case run_state::broken:
       vm_.lifecycle_state.broken(remark, vm_.now_ms);
@@ -188,6 +193,7 @@ void qemu_hook::explain_stall(const std::string& otherwise) {
 void qemu_hook::on_disk_error(const std::string& event) {
   if (json_text(event, "node-name") == node_of_disk(backup_disk) && json_flag(event, "nospace")) {
     has_deferred_read_ = true;
+    deferral_ends_ms_ = vm_.now_ms + deferral_max_ms;
     return;
   }
   if (json_text(event, "node-name") == "seed") return;  // it is read-only

@@ -80,10 +80,11 @@ class qemu_hook final : public vm_hook {
   bool has_responded_ = false;  // QEMU has responded since the last start
   bool seems_paused_ = false;   // according to the last response
   bool pause_requested_ = false;
-  bool has_deferred_read_ = false;    // since the last resume; see backup_disk_hook.hpp
-  bool saw_shutdown_status_ = false;  // QEMU has already reported the status "shutdown" once
-  bool announced_ = false;            // announce() was called since the last start
-  std::string disk_error_;            // the disk error that stopped the guest, if known
+  bool has_deferred_read_ = false;      // since the last resume; see backup_disk_hook.hpp
+  std::uint64_t deferral_ends_ms_ = 0;  // until then, a stall is put down to such a read
+  bool saw_shutdown_status_ = false;    // QEMU has already reported the status "shutdown" once
+  bool announced_ = false;              // announce() was called since the last start
+  std::string disk_error_;              // the disk error that stopped the guest, if known
 };
 
 }  // namespace blixard::vm
