@@ -237,6 +237,7 @@ void membership::on_tick() {
   // elect a leader.
   if (removed_ && !ctx_.core.is_leader() && ++removed_ticks_ > 5 * ctx_.opts.election_ticks)
     ctx_.env.end(static_cast<int>(exit_code::removed), "this node was removed from the cluster");
+  if (++silent_ticks_ % ctx_.opts.election_ticks == 0) probe_voters();
   if (own_removal_.frame && ctx_.ticks >= own_removal_.until_tick) finish_own_removal();
   if (transfer_.target && ctx_.env.now_ns() > transfer_.until_ns)
     ctx_.env.refuse(std::exchange(transfer_, {}).from,
@@ -254,6 +255,22 @@ void membership::on_conf_changed(const conf_state& conf) {
                                    : "this node is a witness: start it with --witness");
   removed_ = was_member_ && !member;
   was_member_ = was_member_ || member;
+}
+
+// A removed voter gets notices because it requests votes. A learner never does, so one that hears
+// from no leader sends a message without effect: a heartbeat response without a term.
+void membership::probe_voters() {
+  const auto& conf = ctx_.core.configuration();
+  const auto self = ctx_.core.id();
+  if (!conf.contains(self) || conf.is_voter(self)) return;
+  for (const auto voter : conf.voters) {
+    raft::message probe;
+    probe.type = raft::message_type::heartbeat_resp;
+    probe.from = self;
+    probe.to = voter;
+    ctx_.out.add(probe);
+  }
+  ctx_.env.flush_soon();
 }
 
 void membership::send_removal_notice(node_id node) {

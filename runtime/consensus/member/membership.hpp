@@ -44,7 +44,10 @@ class membership {
   void send_removal_notice(node_id node);
   /// Handles a notice from member `by` that this node has been removed.
   void on_removal_notice(node_id by);
-  void leader_contacted() { notices_.clear(); }
+  void leader_contacted() {
+    notices_.clear();
+    silent_ticks_ = 0;
+  }
 
  private:
   [[nodiscard]] bool is_present(node_id id) const {
@@ -53,6 +56,7 @@ class membership {
   [[nodiscard]] std::optional<error> check_join(const pb::AdminRequest& request) const;
   [[nodiscard]] std::optional<error> check_remove(node_id id) const;
   void finish_own_removal();
+  void probe_voters();
   void remove_member(const origin& from, const frame& request, node_id id);
 
   member_context& ctx_;
@@ -74,6 +78,7 @@ class membership {
   bool was_member_;
   bool removed_ = false;
   std::uint32_t removed_ticks_ = 0;  // ticks as a follower since the removal
+  std::uint64_t silent_ticks_ = 0;   // ticks since the leader's last message
   std::unordered_map<node_id, std::uint64_t>
       notified_at_ns_;  // time of the last notice per recipient
   struct notice_span {

@@ -326,6 +326,19 @@ class Membership(Case):
         self.assertEqual(cluster.ctl("cluster", "remove", str(removed.number))[0], 3)
 
     @full
+    def test_a_removed_learner_exits_13_also_if_it_was_hung_meanwhile(self):
+        cluster = self.cluster(3)
+        cluster.ok("cluster", "set", "--voters", "3")
+        awake, hung = cluster.add(), cluster.add()
+        cluster.wait_ready()
+        hung.suspend()
+        for node in (awake, hung):
+            cluster[0].ok("cluster", "remove", str(node.number), "--no-drain")
+        self.assertEqual(awake.process.wait(60), 13)
+        hung.resume()
+        self.assertEqual(hung.process.wait(60), 13)
+
+    @full
     def test_a_removed_leader_exits_13_and_another_one_leads(self):
         cluster = self.cluster(3)
         load = Workload(cluster, clients=6)
