@@ -19,6 +19,8 @@ install(FILES completion.bash DESTINATION share/bash-completion/completions RENA
 install(FILES completion.zsh DESTINATION share/zsh/vendor-completions RENAME _blixard)
 install(FILES sysusers.conf DESTINATION lib/sysusers.d RENAME blixard.conf)
 install(FILES tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME blixard.conf)
+install(FILES sysctl.conf DESTINATION lib/sysctl.d RENAME 50-blixard.conf)
+install(FILES slice.conf DESTINATION lib/systemd/system/system.slice.d RENAME blixard.conf)
 
 # The units contain the program's absolute path, which is known only at install time.
 install(CODE "

@@ -153,6 +153,7 @@ pid_t start(const std::vector<std::string>& argv, const std::vector<std::string>
                          ? ::posix_spawn(&pid, argv[0].c_str(), &actions, &how,
                                          pointers_to(argv).data(), pointers_to(environment).data())
                          : EMFILE;
+  inherit_background(pid);
   posix_spawnattr_destroy(&how);
   posix_spawn_file_actions_destroy(&actions);
   errno = failed;

@@ -6,6 +6,7 @@
 #include <spawn.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -21,6 +22,7 @@
 #include <map>
 #include <memory>
 #include <sstream>
+#include <tuple>
 
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/log.hpp"
@@ -74,6 +76,7 @@ pid_t start(std::vector<std::string> argv, int input, int output, bool errors_on
   pid_t pid = 0;
   const int failed = ::posix_spawn(&pid, argv[0].c_str(), &files, &how, pointers_to(argv).data(),
                                    pointers_to(environment).data());
+  inherit_background(pid);
   posix_spawnattr_destroy(&how);
   posix_spawn_file_actions_destroy(&files);
   return failed == 0 ? pid : 0;
@@ -257,7 +260,32 @@ std::multimap<pid_t, pid_t> processes_by_parent() {
   return result;
 }
 
+std::string& background_cgroup() {
+  static std::string path;
+  return path;
+}
+
 }  // namespace
+
+void expose_to_oom_killer(const char* path) noexcept {
+  const unique_fd score{::open(path, O_RDWR | O_CLOEXEC)};
+  char sign = 0;
+  if (::read(score.get(), &sign, 1) == 1 && sign == '-') std::ignore = ::write(score.get(), "0", 1);
+}
+
+void set_background_cgroup(const std::string& path) { background_cgroup() = path; }
+
+void inherit_background(pid_t child) {
+  if (child <= 0 ||
+      ::getpriority(PRIO_PROCESS, 0) <= ::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())))
+    return;
+  const auto pid = std::to_string(child);
+  expose_to_oom_killer(("/proc/" + pid + "/oom_score_adj").c_str());
+  if (background_cgroup().empty()) return;
+  const unique_fd group{
+      ::open((background_cgroup() + "/cgroup.procs").c_str(), O_WRONLY | O_CLOEXEC)};
+  std::ignore = ::write(group.get(), pid.data(), pid.size());
+}
 
 std::string program_result::last_line() const {
   const auto end = output.find_last_not_of(" \r\n");

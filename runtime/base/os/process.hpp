@@ -60,6 +60,14 @@ struct program_result {
 [[nodiscard]] program_result run_program(const std::vector<std::string>& argv,
                                          const program_options& how = {});
 
+/// Undoes the node's protection from the OOM killer, which a child has inherited. `path` is the
+/// child's oom_score_adj. Safe to call between fork and exec.
+void expose_to_oom_killer(const char* path) noexcept;
+/// Names the cgroup for background programs. Call it before starting any thread.
+void set_background_cgroup(const std::string& path);
+/// If the calling thread has a low priority (background.hpp), moves its child to that cgroup.
+void inherit_background(pid_t child);
+
 /// Builds a null-terminated array for exec. The pointers are valid as long as `words` is.
 [[nodiscard]] std::vector<char*> pointers_to(const std::vector<std::string>& words);
 

@@ -15,6 +15,7 @@
 #include <sstream>
 #include <vector>
 
+#include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/record.hpp"
 
@@ -22,6 +23,13 @@ namespace blixard::vm {
 namespace {
 
 constexpr const char* leaf = "/blixard-node";
+constexpr const char* background_leaf = "/blixard-background";
+// CPU weights. The node and its guards weigh as much as 500 vCPUs.
+constexpr std::uint32_t node_weight = 10'000;  // the kernel's maximum
+constexpr std::uint32_t vcpu_weight = 20;
+constexpr std::uint32_t background_weight = 10;
+/// Takes effect up to MemoryMin= of the service and of its slice.
+constexpr std::uint64_t node_memory_min_bytes = 512 * limits::MiB;
 constexpr std::array controllers{"memory", "cpu", "pids"};
 constexpr std::uint64_t unlimited = 1ULL << 60U;  // cgroup v1 reports "unlimited" as a huge number
 
@@ -194,13 +202,21 @@ vm_controllers::vm_controllers(const std::string& root) {
   watcher_pipe_ = unique_fd{watcher_pipe[1]};
   const auto watcher = ::fork();
   if (watcher == 0) watch(watched.get(), group);
-  if (watcher > 0 && set_controllers(group, '+') > 0) group_ = group;
+  if (watcher <= 0 || set_controllers(group, '+') == 0) return;
+  group_ = group;
+  write_control(own + "/cpu.weight", std::to_string(node_weight));
+  write_control(own + "/memory.min", std::to_string(node_memory_min_bytes));
+  const auto background = group + background_leaf;
+  ::mkdir(background.c_str(), 0755);
+  if (write_control(background + "/cpu.weight", std::to_string(background_weight)))
+    set_background_cgroup(background);
 }
 
 vm_controllers::~vm_controllers() = default;
 
 vm_cgroup::bounds bounds_of(const launch_plan& plan) {
-  vm_cgroup::bounds b{plan.memory_bytes, plan.vcpus, processes_max};
+  vm_cgroup::bounds b{plan.memory_bytes, plan.vcpus, processes_max,
+                      std::clamp(plan.vcpus, 1U, node_weight / vcpu_weight) * vcpu_weight};
   if (plan.backend == backend_kind::process) return b;
   // QEMU needs a fixed amount for its code, device buffers and I/O threads. Page tables and similar
   // structures grow with the guest.
@@ -221,7 +237,8 @@ vm_cgroup::bounds set_limits(const std::string& group, const vm_cgroup::bounds& 
   return {limited(wanted.memory_bytes, "/memory.max", std::to_string(wanted.memory_bytes)),
           limited(wanted.vcpus, "/cpu.max",
                   std::to_string(wanted.vcpus * period_us) + " " + std::to_string(period_us)),
-          limited(wanted.processes, "/pids.max", std::to_string(wanted.processes))};
+          limited(wanted.processes, "/pids.max", std::to_string(wanted.processes)),
+          limited(wanted.cpu_weight, "/cpu.weight", std::to_string(wanted.cpu_weight))};
 }
 
 void restore_vm_limits(const std::string& data_dir) {

@@ -11,6 +11,12 @@
 //     blixard.service/               no processes; enables memory, cpu, pids
 //         blixard-node/              the node process and the guards
 //         blixard-<hash>/            one per VM, with its limits
+//         blixard-background/        restic and qemu-img, for backups and imports
+//
+// On a busy host the node's group gets the CPU first, because it renews the lease and does the
+// replicated I/O. The VMs share the rest by their vCPUs, and background programs weigh half a vCPU.
+// A thread cannot leave its process's group, so the node's own background threads yield only to its
+// other threads and to the guards.
 //
 // The controllers are enabled only while the node process runs. systemd starts a service directly
 // in the service's group, which fails if that group has controllers enabled, as it would while VMs

@@ -100,6 +100,7 @@ void place_files(const child_files& files, int error_pipe) {
   if (::getppid() != r.guard) ::_exit(127);
   reset_signals(r.files.monitor >= 0);
   if (r.cgroup_procs >= 0 && ::write(r.cgroup_procs, "0", 1) != 1) fail_exec(r.error_pipe);
+  expose_to_oom_killer("/proc/self/oom_score_adj");
   if (r.files.protection >= 0 && !ram_protection::install_filter(r.files.protection))
     fail_exec(r.error_pipe);
   const rlimit no_core{0, 0};

@@ -32,6 +32,7 @@ class vm_cgroup {
     std::uint64_t memory_bytes = 0;  // 0 means unlimited, in all fields
     std::uint32_t vcpus = 0;
     std::uint32_t processes = 0;  // includes threads
+    std::uint32_t cpu_weight = 0;
   };
   /// Creates `blixard-<hash of tag>` in `parent`, replacing an old group of that name, and sets the
   /// limits that are available there. If the group cannot be created, the result has an empty path.
