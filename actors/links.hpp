@@ -103,12 +103,13 @@ struct shared_info {
   node_id self;
   cluster_id cluster;
   std::string version;
-  bool witness = false;                       // this node votes but stores no data
-  status_page* flags = nullptr;               // written by the Raft and node-state actors
-  metrics::registry* registry = nullptr;      // each actor resolves its handles at startup
-  atomic_value<raft_view> raft;               // writer: Raft actor
-  atomic_value<link_view> links;              // writer: router
-  std::shared_ptr<net::tls_credentials> tls;  // null without TLS
+  bool witness = false;                   // this node votes but stores no data
+  status_page* flags = nullptr;           // written by the Raft and node-state actors
+  metrics::registry* registry = nullptr;  // each actor resolves its handles at startup
+  atomic_value<raft_view> raft;           // writer: Raft actor
+  atomic_value<link_view> links;          // writer: router
+  atomic_value<std::vector<std::string>> service_addresses;  // writer: node-state, on the leader
+  std::shared_ptr<net::tls_credentials> tls;                 // null without TLS
   /// Users, tokens and roles, as of the published applied index or later. Null until something has
   /// been applied. Writer: node-state, which then increments permissions_version (release).
   atomic_value<state::permissions_view> permissions;

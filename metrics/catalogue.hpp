@@ -69,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 35> values;
+  std::array<std::string_view, 37> values;
   std::size_t count;
 };
 
@@ -119,6 +119,8 @@ inline constexpr std::array<label_info, label_count> labels{{
       "backup.late",
       "backup.test_failed",
       "cluster.no_reserve",
+      "cluster.power_off_planned",
+      "node.memory_held",
       "node.recovering",
       "node.network_conflict",
       "node.network_limited",
@@ -138,7 +140,7 @@ inline constexpr std::array<label_info, label_count> labels{{
       "quota.reached",
       "token.expiring",
       "access.open"},
-     35},
+     37},
     {"peer", {}, 0},
 }};
 

@@ -22,6 +22,7 @@
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/data/backup_view.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/host_view.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 
@@ -37,6 +38,14 @@ constexpr request_id down_request{101};
 constexpr request_id report_request{102};
 constexpr std::uint64_t ticks_per_node_count = 4;
 constexpr std::uint64_t usual_lease_ns = std::chrono::nanoseconds(limits::lease_duration).count();
+
+/// The Raft actor refuses a node that joins at one of these addresses.
+void publish_service_addresses(const state::machine& m, shared_info& info) {
+  auto now = state::floating_addresses(m.contents());
+  const auto known = info.service_addresses.load();
+  if (known ? *known != now : !now.empty())
+    info.service_addresses.store(std::make_shared<const std::vector<std::string>>(std::move(now)));
+}
 
 }  // namespace
 
@@ -273,6 +282,7 @@ void node_state::tick() {
   if (loop_ == nullptr) end_of_turn();
   const bool leads = info_.flags->is_leader();
   event_log_.tick(machine_, published_.initialized != 0, leads);
+  if (leads) publish_service_addresses(machine_, info_);
   const auto witnesses = leads ? up_to_date_witnesses(info_) : std::vector<std::uint64_t>{};
   controllers_.tick({info_.flags->leader(), leads, info_.witness, witnesses,
                      current_node_view(info_), reader_.watch_problems()},

@@ -10,6 +10,7 @@
 #include "actors/watchdog.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/text/endpoint.hpp"
 #include "runtime/consensus/storage/snapshots.hpp"
 #include "runtime/net/io/address.hpp"
 #include "runtime/net/io/loop.hpp"
@@ -182,6 +183,12 @@ tl::expected<node_id, error> raft_driver::who_is_at(const std::string& address) 
                    "\"" + address + "\" is not an address that other nodes can connect to",
                    "an IP address and a port, such as 127.0.0.1:7002"));
   if (where->to_string() == options_.advertise) return info_.self;
+  const auto host = parse_endpoint(where->to_string()).value_or(endpoint{}).host;
+  if (const auto taken = info_.service_addresses.load();
+      taken && std::ranges::count(*taken, host) != 0)
+    return tl::unexpected(make_error(errc::invalid_argument,
+                                     host + " is the floating address of a service",
+                                     "give the node an address of its own; see `service list`"));
   if (const auto view = info_.links.load())
     for (const auto& l : view->links)
       if (l.connected && l.where == *where) return l.node;

@@ -69,6 +69,10 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
   };
   write(vm::offered(host, given, config.overcommit), *n->mutable_capacity());
   write(host, *n->mutable_host());
+  if (given.memory_bytes == 0) n->set_held_memory_bytes(vm::held_memory_bytes());
+  for (const auto& at : {std::optional{config.metrics}, config.http.address})
+    if (at && at->port != 0 && !at->host.starts_with("127.") && at->host != "::1")
+      n->add_own_ports(at->port);
   n->set_overcommit(config.overcommit);
   for (const auto& [key, value] : config.labels) {
     auto& l = *n->add_labels();

@@ -67,6 +67,19 @@ void migrate_vms_away(const stopping_node& node) {
   info.evacuates.store(false, std::memory_order_release);
 }
 
+/// A witness knows nothing about VMs, so it assumes that some are running.
+state::stay_for witness_reason_to_stay(const actors::shared_info& info) {
+  const auto raft = info.raft.load();
+  const auto view = info.links.load();
+  if (!raft || !view) return state::stay_for::nothing;
+  const auto& voters = raft->conf.voters;
+  const auto others = std::ranges::count_if(view->links, [&](const auto& link) {
+    return link.connected && std::ranges::count(voters, link.node) != 0;
+  });
+  return others > std::ssize(voters) / 2 ? state::stay_for::nothing
+                                         : state::stay_for::running_guests;
+}
+
 /// Keeps voting and serving replicas while other hosts' guests need that. All hosts may be shutting
 /// down, as after a power failure with a UPS, and need not have begun at the same time.
 void stay_while_needed(const stopping_node& node) {
@@ -78,7 +91,8 @@ void stay_while_needed(const stopping_node& node) {
   bool has_logged = false;
   for (auto leader_seen = began; clock::now() < leader_seen + leaderless_max;
        std::this_thread::sleep_for(20ms)) {
-    const auto why = node.info.stays_for.load();
+    const auto why =
+        node.info.witness ? witness_reason_to_stay(node.info) : node.info.stays_for.load();
     const bool is_decided = why != stay_for::undecided;
     const auto limit = !is_decided                       ? lease_request_timeout
                        : why == stay_for::running_guests ? for_running_max

@@ -48,6 +48,8 @@ inline constexpr alert_kind backup_failed{"backup.failed", pb::SEVERITY_WARNING}
 inline constexpr alert_kind backup_late{"backup.late", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_test_failed{"backup.test_failed", pb::SEVERITY_WARNING};
 inline constexpr alert_kind no_reserve{"cluster.no_reserve", pb::SEVERITY_WARNING};
+inline constexpr alert_kind power_off_planned{"cluster.power_off_planned", pb::SEVERITY_WARNING};
+inline constexpr alert_kind memory_held{"node.memory_held", pb::SEVERITY_WARNING};
 inline constexpr alert_kind node_recovering{"node.recovering", pb::SEVERITY_WARNING};
 inline constexpr alert_kind network_conflict{"node.network_conflict", pb::SEVERITY_CRITICAL};
 inline constexpr alert_kind network_limited{"node.network_limited", pb::SEVERITY_WARNING};
@@ -68,41 +70,15 @@ inline constexpr alert_kind quota_reached{"quota.reached", pb::SEVERITY_INFO};
 inline constexpr alert_kind token_expiring{"token.expiring", pb::SEVERITY_INFO};
 inline constexpr alert_kind access_open{"access.open", pb::SEVERITY_INFO};
 /// In the order of the label of the metric blixard_problems.
-inline constexpr std::array all{no_majority,
-                                maintenance_failed,
-                                node_down,
-                                node_disk_full,
-                                certificate_expiring,
-                                pool_filling,
-                                pool_unavailable,
-                                vm_failed,
-                                vm_pending,
-                                vm_unhealthy,
-                                redundancy_lost,
-                                disk_damaged,
-                                backup_failed,
-                                backup_late,
-                                backup_test_failed,
-                                no_reserve,
-                                node_recovering,
-                                network_conflict,
-                                network_limited,
-                                bridge_missing,
-                                bridge_stp,
-                                no_kvm,
-                                unconfined,
-                                vm_degraded,
-                                vm_interrupted,
-                                image_damaged,
-                                snapshot_suspect,
-                                policy_broken,
-                                service_down,
-                                network_full,
-                                rule_idle,
-                                notify_failing,
-                                quota_reached,
-                                token_expiring,
-                                access_open};
+inline constexpr std::array all{
+    no_majority,     maintenance_failed, node_down,     node_disk_full,   certificate_expiring,
+    pool_filling,    pool_unavailable,   vm_failed,     vm_pending,       vm_unhealthy,
+    redundancy_lost, disk_damaged,       backup_failed, backup_late,      backup_test_failed,
+    no_reserve,      power_off_planned,  memory_held,   node_recovering,  network_conflict,
+    network_limited, bridge_missing,     bridge_stp,    no_kvm,           unconfined,
+    vm_degraded,     vm_interrupted,     image_damaged, snapshot_suspect, policy_broken,
+    service_down,    network_full,       rule_idle,     notify_failing,   quota_reached,
+    token_expiring,  access_open};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

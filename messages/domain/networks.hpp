@@ -61,6 +61,10 @@ inline constexpr std::string_view any_address = "any";
 [[nodiscard]] inline bool has_firewall(const pb::Network& network) noexcept {
   return !is_lan(network) || network.firewall();
 }
+/// The UDP ports of the tunnels between hosts: plain VXLAN, and WireGuard.
+inline constexpr int overlay_port = 4789;
+inline constexpr int tunnel_port = 7700;
+
 /// Returns the network's policy for one direction; never TRAFFIC_DEFAULT.
 [[nodiscard]] inline pb::TrafficPolicy policy_of(const pb::Network& network,
                                                  bool outbound) noexcept {

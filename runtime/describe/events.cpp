@@ -59,11 +59,20 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kMaintenanceStart,
      0,
      {"cluster.maintain", "told to maintain its hosts", "maintain its hosts"}},
+    {cmd::kPowerOff,
+     0,
+     {"cluster.power_off", "told to prepare a power-off", "prepare a power-off"}},
+    {cmd::kPowerOff,
+     1,
+     {"cluster.power_off", "its power-off was cancelled", "cancel its power-off"}},
+    {cmd::kPowerOn, 0, {"cluster.power_on", "starts its VMs after a power-off", "start its VMs"}},
     {cmd::kDiskCreate, 0, {"disk.create", "created with #", "create it"}},
     {cmd::kDiskAttach, 0, {"disk.attach", "attached to VM $", "attach it to VM $"}},
     {cmd::kDiskDetach, 0, {"disk.detach", "detached", "detach it"}},
     {cmd::kDiskSet, 0, {"disk.set", "resized to #", "resize it to #"}},
     {cmd::kDiskSet, 1, {"disk.set", "I/O limits changed", "change its I/O limits"}},
+    {cmd::kDiskSet, 2, {"disk.set", "protected", "protect it"}},
+    {cmd::kDiskSet, 3, {"disk.set", "no longer protected", "lift its protection"}},
     {cmd::kDiskMove, 0, {"disk.move", "told to move to pool $", "move it to pool $"}},
     {cmd::kPoolAdd, 0, {"pool.add", "added in $", "add it in $"}},
     {cmd::kPoolRemove, 0, {"pool.remove", "removed", "remove it"}},
@@ -336,6 +345,8 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
       return from == to ? "replicas" : "replicas" + amounts("");
     case s::kCopyLagSecondsFieldNumber:
       return "replica lag" + amounts(" s");
+    case s::kIsProtectedFieldNumber:
+      return "protection";
     case s::kQemuFieldNumber:
       return "boot settings";
     case s::kProcessFieldNumber:

@@ -30,6 +30,8 @@ enum class vm_state : std::uint8_t {
   suspending,
   suspended,
   migrating,
+  is_protected,
+  has_protected_disk,
   deleting,
   in_trash,
 };
@@ -61,6 +63,9 @@ enum class operation : std::uint8_t {
   snapshot,
   snapshot_memory,
   restore_snapshot,
+  accept_loss,
+  new_tpm,
+  expire,
   run_backup,
 };
 

@@ -2,6 +2,7 @@
 // rules, and computes the digest. See machine.hpp.
 #include "runtime/state/tables/machine.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/tables/dry_run.hpp"
 
 #include <algorithm>
 #include <array>
@@ -322,6 +323,13 @@ const rule_index& rules() {
 bool check_quotas(const command_context& w, const demand& more, pb::Answer& answer) {
   return std::ranges::all_of(rules().check_quota,
                              [&](const auto check_quota) { return check_quota(w, more, answer); });
+}
+
+pb::Answer apply_nested_command(const command_context& w, const pb::Command& c) {
+  applied_result out;
+  out.answer = std::make_unique<pb::Answer>();
+  rule_of_command(static_cast<std::uint32_t>(c.op_case()))->run(w, c, out);
+  return std::move(*out.answer);
 }
 
 const command_rule* rule_of_command(std::uint32_t field) noexcept {

@@ -159,8 +159,20 @@ std::vector<std::string> comma_parts(std::string_view text) {
   for (const char c : text)
     if (c == ',')
       out.emplace_back();
-    else if (c != ' ')
+    else
       out.back() += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  for (auto& part : out) {
+    const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+    part.erase(part.find_last_not_of(' ') + 1);
+    part.erase(0, part.find_first_not_of(' '));
+    // A space between two digits would change the number if it were removed.
+    for (std::size_t at = 1; at + 1 < part.size();)
+      if (part[at] == ' ' &&
+          (!is_digit(part[at - 1]) || part[at + 1] == ' ' || !is_digit(part[at + 1])))
+        part.erase(at, 1);
+      else
+        ++at;
+  }
   return out;
 }
 

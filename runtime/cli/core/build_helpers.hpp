@@ -64,7 +64,7 @@ using constraints = google::protobuf::RepeatedPtrField<pb::Constraint>;
 /// Adds a label constraint for each value of `flag`: "K=V", "K", "!K" or "K!=V".
 [[nodiscard]] checked add_constraints(const invocation& i, std::string_view flag, constraints& to);
 
-/// Splits `text` at commas, removes spaces, and converts it to lower case.
+/// Splits `text` at commas, removes spaces except between digits, and converts it to lower case.
 [[nodiscard]] std::vector<std::string> comma_parts(std::string_view text);
 
 }  // namespace blixard::cli::build

@@ -63,6 +63,7 @@ struct disk_row {
   std::string pool = {};          // empty for a leftover and for a user's image file
   pb::ObjectMeta meta = {};
   bool is_surveyed = false;  // the cluster still looks for its newest replica
+  bool is_protected = false;
 };
 /// A VM or a disk whose files the nodes have found, and for which no replica accounts.
 struct found_row {

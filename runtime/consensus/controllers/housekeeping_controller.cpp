@@ -9,6 +9,7 @@
 #include "runtime/consensus/controllers/stamped.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/data/verify.hpp"
+#include "runtime/state/rules/vm/power_off.hpp"
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::consensus {
@@ -73,6 +74,16 @@ void housekeeping_controller::empty_trash(const state::machine& m, std::vector<p
   });
 }
 
+void housekeeping_controller::power_on(const state::machine& m, std::uint64_t now_ns,
+                                       std::vector<pb::Command>& out) {
+  const auto hosts = state::power_on_state_of(*m.inventory());
+  if (hosts == state::power_on_state::not_begun) return power_on_ns_.reset();
+  if (!power_on_ns_)
+    power_on_ns_ = now_ns + std::uint64_t{state::power_on_wait_seconds} * 1'000'000'000;
+  if (hosts == state::power_on_state::complete || now_ns >= *power_on_ns_)
+    out.emplace_back().mutable_power_on();
+}
+
 /// Also notes the nodes that are busy with the verification of this disk.
 bool housekeeping_controller::may_begin_verifying(const pb::Disk& disk,
                                                   const pb::Verifying& running, bool is_due,
@@ -121,6 +132,7 @@ std::vector<slice> housekeeping_controller::due(const state::machine& m, std::in
   if (now_ns < next_ns_ || m.inventory()->level < state::verify_level) return {};
   next_ns_ = now_ns + scan_interval_ns;
   std::vector<pb::Command> commands;
+  power_on(m, now_ns, commands);
   empty_trash(m, commands);
   verify_replicas(m, unix_ms, commands);
   return stamped(std::move(commands), unix_ms);

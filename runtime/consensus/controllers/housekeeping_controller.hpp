@@ -1,5 +1,5 @@
-// The leader's controller for periodic housekeeping: it purges VMs from the trash and schedules the
-// verification of disk replicas.
+// The leader's controller for periodic housekeeping: it purges VMs from the trash, schedules the
+// verification of disk replicas, and starts the VMs after a planned power-off.
 //
 // A VM is purged when its retention time is over. VMs are also purged, oldest first, when a node
 // has allocated the space of their files to other VMs. A scheduled verification starts only if no
@@ -54,12 +54,14 @@ class housekeeping_controller {
     std::optional<std::uint64_t> read_clock_ns;
   };
   void empty_trash(const state::machine& m, std::vector<pb::Command>& out);
+  void power_on(const state::machine& m, std::uint64_t now_ns, std::vector<pb::Command>& out);
   void verify_replicas(const state::machine& m, std::int64_t unix_ms,
                        std::vector<pb::Command>& out);
   [[nodiscard]] bool may_begin_verifying(const pb::Disk& disk, const pb::Verifying& running,
                                          bool is_due, std::int64_t unix_ms);
 
   std::uint64_t next_ns_ = 0;
+  std::optional<std::uint64_t> power_on_ns_;  // when to stop waiting for the remaining hosts
   std::uint64_t next_timers_ns_ = 0;
   std::string last_deleted_;                   // the next scan step continues after this key
   std::map<std::string, trash_timer> timers_;  // by the key in the trash

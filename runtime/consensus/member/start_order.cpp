@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/domain/vm_health.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/vm_indexes.hpp"
 
@@ -19,6 +20,8 @@ bool is_starting_up(const pb::Vm& vm) {
   if (vm.phase() == pb::PHASE_PENDING) return vm.fixes().empty() && vm.gave_up().empty();
   if (vm.phase() == pb::PHASE_RUNNING)
     return !is_running_healthy(vm) && vm.health() != pb::HEALTH_UNWELL;
+  // A guest with replicas begins paused. One that its node keeps paused has a reason.
+  if (vm.phase() == pb::PHASE_PAUSED) return !is_paused_by_node(vm);
   return vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING ||
          vm.phase() == pb::PHASE_STOPPING;
 }

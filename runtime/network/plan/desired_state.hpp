@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "messages/domain/networks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -114,9 +115,7 @@ struct host {
 
 /// The tunnel interfaces between hosts: plain VXLAN and encrypted WireGuard.
 inline constexpr const char* overlay = "bx0";
-inline constexpr int overlay_port = 4789;
 inline constexpr const char* tunnel_link = "bx1";
-inline constexpr int tunnel_port = 7700;
 /// Returns the tunnel interface that always exists on this node. It has the node's address and the
 /// alias that marks its owner.
 [[nodiscard]] inline const char* main_link(const host& here) {

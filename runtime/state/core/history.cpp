@@ -29,14 +29,6 @@ std::uint64_t score_number(double score) {
   return score >= 0 && score < most ? static_cast<std::uint64_t>(score * 100 + 0.5) + 1 : 0;
 }
 
-reason running_reason(const pb::Vm& vm) {
-  auto out = make_reason(reason::RUNS, {vm.node(), vm.pid()});
-  if (vm.backend() == pb::BACKEND_PROCESS) return out;
-  out.add_names(std::string{backend_name(vm.backend())});
-  if (!vm.accelerator().empty()) out.add_names(vm.accelerator());
-  return out;
-}
-
 pb::VmEvent& add_event(pb::Vm& vm, const moment& now) {
   auto& events = *vm.mutable_events();
   if (static_cast<std::size_t>(events.size()) >= limits::vm_events_max)
@@ -220,6 +212,14 @@ reason placed(const pb::VmSpec& spec, const pb::Decision& decision, node_id chos
       {chosen.value(),
        pinned ? describe::is_pinned : static_cast<std::uint64_t>(spec.placement().strategy()),
        score, decision.fitting()});
+}
+
+reason running_reason(const pb::Vm& vm) {
+  auto out = make_reason(reason::RUNS, {vm.node(), vm.pid()});
+  if (vm.backend() == pb::BACKEND_PROCESS) return out;
+  out.add_names(std::string{backend_name(vm.backend())});
+  if (!vm.accelerator().empty()) out.add_names(vm.accelerator());
+  return out;
 }
 
 reason observed(const pb::Vm& before, const pb::Vm& now) {

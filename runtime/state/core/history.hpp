@@ -62,4 +62,7 @@ void reset_give_ups(pb::Vm& vm);
 /// contains nothing new.
 [[nodiscard]] describe::reason observed(const pb::Vm& before, const pb::Vm& now);
 
+/// Returns the event that says where and how the VM runs.
+[[nodiscard]] describe::reason running_reason(const pb::Vm& vm);
+
 }  // namespace blixard::state

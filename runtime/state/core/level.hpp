@@ -141,7 +141,15 @@ inline constexpr std::uint32_t start_order_level = 2;
 inline constexpr std::uint32_t problems_level = 4;
 
 /// A host's shutdown is recorded, so that the other nodes can wait for its guests.
+/// A power-off can be planned, and a migration kills a stalled guest only on request.
 inline constexpr std::uint32_t host_shutdown_level = 4;
+
+/// VMs and disks can be protected, only its owner can add objects to a stack, and one tenant cannot
+/// take all floating addresses of a shared network.
+inline constexpr std::uint32_t protection_level = 4;
+
+/// The ports of the nodes' APIs, metrics and tunnels cannot be published.
+inline constexpr std::uint32_t own_ports_level = 4;
 
 /// Returns the members that do not support `level`, in order of id. Witnesses do not register, so a
 /// witness is included unless it is in `vouched`: the witnesses whose handshake reported support.

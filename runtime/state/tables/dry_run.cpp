@@ -9,6 +9,7 @@
 #include "messages/domain/pools.hpp"
 #include "messages/domain/trash.hpp"
 #include "messages/proto.hpp"
+#include "runtime/model/idle_settings.hpp"
 
 namespace blixard::state {
 namespace {
@@ -64,6 +65,14 @@ void mark_lost_disks(const machine::tables& copy, const std::map<int, pb::Vm>& d
           results.mutable_items(at)->set_loses_data(true);
 }
 
+pb::Answer warnings_in(const pb::Answer& answer) {
+  auto out = answer.has_rules() || answer.has_policies() ? answer : pb::Answer{};
+  *out.mutable_warnings() = answer.warnings();
+  if (answer.has_vm() && answer.vm().desired() != pb::DESIRED_DELETED)
+    for (auto& text : model::idle_setting_warnings(answer.vm())) out.add_warnings(std::move(text));
+  return out;
+}
+
 }  // namespace
 
 pb::Answer try_command(machine::tables& copy, const pb::Command& command) {
@@ -76,6 +85,7 @@ pb::Answer try_command(machine::tables& copy, const pb::Command& command) {
 pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> commands) {
   pb::Answer out;
   auto& results = *out.mutable_trials();
+  std::map<int, pb::Answer> rules;
   std::map<int, pb::Vm> deleted;              // by the position of their result
   const auto vms = copy.vms_and_nodes.vms();  // some may be stopping, or being deleted, already
   if (!commands.empty())
@@ -90,8 +100,19 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
       return out;
     }
     if (answer.vm().desired() == pb::DESIRED_DELETED) deleted[results.items_size()] = answer.vm();
-    results.add_items()->set_node(answer.vm().node());
+    auto& result = *results.add_items();
+    result.set_node(answer.vm().node());
+    auto shown = warnings_in(answer);
+    if (shown.has_rules())
+      rules.emplace(results.items_size() - 1, std::move(shown));
+    else
+      result.set_answer(shown.SerializeAsString());
     report_guest_ended(copy, answer.vm(), command.time_ms());
+  }
+  for (auto& [at, shown] : rules) {  // the VMs that they match come after them
+    for (auto& rule : *shown.mutable_rules()->mutable_items())
+      show_rule_warning(copy, copy.caller_permissions, rule);
+    results.mutable_items(at)->set_answer(shown.SerializeAsString());
   }
   mark_lost_disks(copy, deleted, results);
   return out;

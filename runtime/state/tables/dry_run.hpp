@@ -14,4 +14,8 @@ namespace blixard::state {
 /// Stops at the first command that fails. The answer has its error, and pb::TrialResults.
 [[nodiscard]] pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> commands);
 
+/// Fills in pb::Rule.warning for the response to `rule create`.
+/// Defined in rules/network/firewall_rules.cpp.
+void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);
+
 }  // namespace blixard::state

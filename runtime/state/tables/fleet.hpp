@@ -255,5 +255,6 @@ class fleet {
 [[nodiscard]] const rule_set& survey_rules();
 [[nodiscard]] const rule_set& pool_rules();
 [[nodiscard]] const rule_set& stack_rules();
+[[nodiscard]] const rule_set& power_off_rules();
 
 }  // namespace blixard::state

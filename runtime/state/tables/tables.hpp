@@ -166,4 +166,7 @@ void no_such_vm(const machine::tables& t, pb::Answer& answer, std::string_view t
 /// Writes a node, including its allocated resources.
 void write_node(const node_usage& n, pb::Node& out);
 
+/// Applies a command as a part of the current one. It does not check the caller's permissions.
+pb::Answer apply_nested_command(const command_context& w, const pb::Command& c);
+
 }  // namespace blixard::state

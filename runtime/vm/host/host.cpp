@@ -230,6 +230,18 @@ capacity host_capacity(const std::string& data_dir) {
   return c;
 }
 
+std::uint64_t held_memory_bytes(const std::string& root) {
+  const auto value_in = [&](const char* file, std::string_view name, int column) {
+    std::istringstream lines{read_file(root + file).value_or("")};
+    std::uint64_t value = 0;
+    for (std::string word; lines >> word;)
+      for (int i = 0; word == name && i < column; ++i) lines >> value;
+    return value;
+  };
+  return value_in("/proc/meminfo", "Hugetlb:", 1) * limits::KiB +
+         value_in("/proc/spl/kstat/zfs/arcstats", "c_max", 2);
+}
+
 capacity offered(const capacity& host, const capacity& given, std::string_view preset) {
   struct factors {
     std::string_view name;

@@ -32,6 +32,9 @@ struct capacity {
 
 /// Returns this host's capacity. The disk capacity is 0 if `data_dir` does not exist.
 [[nodiscard]] capacity host_capacity(const std::string& data_dir);
+/// Returns the memory of huge pages, and the limit of the ZFS cache, which shrinks too slowly for a
+/// guest that touches its memory. `root` is a prefix for /proc, for tests.
+[[nodiscard]] std::uint64_t held_memory_bytes(const std::string& root = {});
 
 /// Returns the capacity that a node offers to VMs. `host` is the measured capacity, overridden by
 /// any flags. `given` holds the flags' values, or 0. `preset` is conservative, moderate, aggressive

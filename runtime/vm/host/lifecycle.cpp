@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "messages/check.hpp"
+#include "messages/domain/vm_stops.hpp"
 
 namespace blixard::vm {
 
@@ -155,7 +156,7 @@ void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
     failures_ = 0;
     why_ = stop_timed_out_ ? make_reason(pb::Why::NOT_STOPPED, {stop_timeout_ms()}) : pb::Why{};
     if (stop_timed_out_ && stall_)
-      why_ = verbatim_reason("killed, because the guest could not shut down: " + stall_->what);
+      why_ = verbatim_reason(std::string{killed_while_stalled} + stall_->what);
   } else if (before == condition::stopping) {
     fail(with_tail(std::exchange(stop_failure_, {}), info.tail), false, now_ms);
   } else {

@@ -27,7 +27,8 @@ SLEEPS = ("--command", "sleep 600")
 HALTS = b"\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa"  # a boot sector
 ELSEWHERE = {
     "unit/notifications/problems_test.cpp": {"node.recovering", "token.expiring", "backup.late", "backup.test_failed",
-                                             "image.damaged", "snapshot.suspect", "policy.broken"},
+                                             "image.damaged", "snapshot.suspect", "policy.broken",
+                                             "node.memory_held"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.
@@ -171,6 +172,12 @@ class Processes(ProblemCase):
         yield
         self.nodes.ok("vm", "delete", "big", "--now", "--yes")
 
+    @causes("cluster.power_off_planned")
+    def plan_power_off(self):
+        self.nodes.ok("cluster", "power-off")
+        yield
+        self.nodes.ok("cluster", "power-off", "--cancel")
+
     @causes("node.down", "vm.pending")
     def kill_node(self):
         self.nodes.ok("vm", "create", "pinned", "--node", "3", *SLEEPS)
@@ -183,6 +190,7 @@ class Processes(ProblemCase):
         self.nodes.ok("vm", "create", "idle-{1..70}", "--stopped", "--memory", "1M", *SLEEPS)  # searched by a thread
         self.assert_none_is_left()
         self.check("fail_vm", "fail_health_check", "fail_target", "break_pools", "fill_cluster")
+        self.check("plan_power_off")
         self.check("kill_node")
         self.assert_none_is_left()
 

@@ -71,6 +71,7 @@ class Full(Case):
         ballast = fill(self.nodes.node(vm_node).data)
         self.wait_until("the VM is paused", lambda: self.show()["phase"] == "paused")
         self.assertIn("host disk full", self.show()["reason"])
+        self.assertIn("cannot shut down while it is paused", str(self.nodes.ctl("vm", "migrate", "db")[1]))
         os.truncate(ballast, 0)
         self.wait_until("the VM resumes", lambda: self.show()["phase"] == "running")
         self.wait_for_writes()
@@ -85,7 +86,7 @@ class Full(Case):
         source = self.show()["node"]
         fill(self.nodes.node(source).data)
         self.wait_until("the VM is paused", lambda: self.show()["phase"] == "paused")
-        self.nodes.ok("vm", "migrate", "db", "--cold")
+        self.assertIn("did not shut down, and was killed", str(self.nodes.ctl("vm", "migrate", "db", "--cold")[1]))
         self.wait_until("the VM runs elsewhere", lambda: (vm := self.show())["node"] != source and vm["pid"])
         self.assertIn("could not shut down: host disk full", str(self.show()["events"]))
         self.wait_for_writes()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Shuts all hosts down with no preparation, as a UPS does, and starts them again."""
+"""Shuts all hosts down, with no preparation as a UPS does or with `cluster power-off`, and starts them again."""
 import os
 import pathlib
 import sys
@@ -20,7 +20,7 @@ poweroff -f
 
 
 class PowerOff(Case):
-    def power_off(self, order, seconds_apart):
+    def writing_guest(self):
         off, systemctl = self.directory / "off", self.directory / "systemctl"
         systemctl.write_text(f"#!/bin/sh\n[ -e {off} ] && echo stopping || echo running\n")
         systemctl.chmod(0o755)
@@ -34,7 +34,16 @@ class PowerOff(Case):
         write = ("vm", "exec", "db", "--", "sh", "-c", 'echo "$0" >/etc/acpi/PWRF/00000080', ON_POWER_BUTTON)
         eventually("the guest has its script", lambda: nodes.ctl(*write)[0] == 0, SECONDS)
         eventually("the replicas are in sync", lambda: nodes.ctl("disk", "verify", "db")[0] == 0)
+        return nodes, off
 
+    def expect_clean_disk(self, nodes):
+        read = ("vm", "exec", "db", "--", "head", "-n1", "/dev/vda")
+        self.assertIn("unmounted-cleanly", eventually("the guest answers", lambda: nodes.ctl(*read)[1].get("result"),
+                                                      SECONDS)["stdout"])
+        self.assertEqual(nodes.ok("event", "list", "--kind", "vm.map_discarded")["events"], [])
+
+    def power_off(self, order, seconds_apart):
+        nodes, off = self.writing_guest()
         off.touch()
         for number in order:
             nodes.node(number).process.terminate()
@@ -47,10 +56,49 @@ class PowerOff(Case):
         for node in reversed(nodes.nodes):
             node.start()
         nodes.wait_ready().ok("wait", "vm", "db", "--timeout", str(SECONDS), timeout=SECONDS)
-        read = ("vm", "exec", "db", "--", "head", "-n1", "/dev/vda")
-        self.assertIn("unmounted-cleanly", eventually("the guest answers", lambda: nodes.ctl(*read)[1].get("result"),
-                                                      SECONDS)["stdout"])
-        self.assertEqual(nodes.ok("event", "list", "--kind", "vm.map_discarded")["events"], [])
+        self.expect_clean_disk(nodes)
+
+    def test_a_planned_power_off_stops_in_order_and_the_vms_start_when_the_hosts_are_back(self):
+        nodes, off = self.writing_guest()
+        nodes.ok("vm", "create", "app", "--memory", "128M", "--after", "db", *guests.with_agent())
+        nodes.ok("vm", "create", "spare", "--memory", "128M", "--stopped")
+        eventually("the guest answers", lambda: nodes.ctl("vm", "exec", "app", "--", "true")[0] == 0, SECONDS)
+        self.assertEqual(nodes.ok("cluster", "power-off", timeout=SECONDS), {"stopped": 2, "started": 0, "killed": []})
+
+        def steps(kinds):
+            return [f"{e['kind']} {e['name']}" for e in nodes.ok("event", "list", "--limit", "500")["events"]
+                    if e["kind"] in kinds]
+
+        self.assertEqual(steps({"vm.stop", "vm.stopped"}),
+                         ["vm.stop app", "vm.stopped app", "vm.stop db", "vm.stopped db"])
+        off.touch()
+        for node in nodes:
+            node.process.terminate()
+        self.assertEqual([node.process.wait(SECONDS) for node in nodes], [0, 0, 0])
+        off.unlink()
+        for node in nodes:
+            node.start()
+        nodes.wait_ready()
+        eventually("both run again", lambda: steps({"vm.running"})[2:] == ["vm.running db", "vm.running app"], SECONDS)
+        self.expect_clean_disk(nodes)
+        self.assertEqual(nodes.ok("vm", "show", "spare")["phase"], "stopped")
+
+    @full
+    def test_a_planned_power_off_resumes_a_vm_whose_host_is_late_and_stops_one_that_cannot_be_suspended(self):
+        nodes = self.cluster(3, "--backend", "qemu", "--network", "off", "--memory", "2G")
+        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
+        for name, node in (("late", "3"), ("stuck", "1")):
+            nodes.ok("vm", "create", name, "--memory", "128M", "--node", node, "--on-host-stop", "suspend")
+            nodes.ok("wait", "vm", name, "--timeout", str(SECONDS), timeout=SECONDS)
+        (nodes[0].data / "vms" / str(nodes.ok("vm", "show", "stuck")["id"]) / "memory").mkdir()
+        self.assertEqual(nodes.ok("cluster", "power-off", timeout=SECONDS)["stopped"], 2)
+        for node in nodes:
+            node.end()
+        for node, name in ((nodes[0], None), (nodes[1], "stuck"), (nodes[2], "late")):
+            node.start()
+            if name:
+                eventually(f"{name} runs", lambda vm=name: nodes[0].ctl("vm", "show", vm)[1].get("phase") == "running",
+                           SECONDS)
 
     def test_a_guest_shuts_down_cleanly_when_all_hosts_begin_together(self):
         self.power_off((1, 2, 3), 0)

@@ -87,6 +87,8 @@ class Service(Case):
     def test_a_drain_moves_the_address_and_the_vm_without_a_failed_connection(self):
         cluster = self.start(("a", 1), ("b", 2))
         self.assertEqual(holders(), [1])
+        _, refused = cluster.ctl("cluster", "join", "4", f"{ADDRESS}:7001")
+        self.assertIn("floating address of a service", refused["error"]["message"])
         cluster.ok("vm", "set", "a", "--node", "any")
         with Repeater(lambda: get(seconds=30)) as answers, Repeater(lambda: len(holders())) as counts:
             cluster.ok("node", "drain", "1", timeout=hosts.BOOT_SECONDS)

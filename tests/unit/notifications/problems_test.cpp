@@ -42,6 +42,19 @@ struct problems : notified_cluster {
   }
 };
 
+TEST_F(problems, memory_that_huge_pages_and_zfs_may_take_from_vms_is_listed) {
+  create_running("web", 1);
+  auto node = f.node(1);
+  node.mutable_qemu();
+  node.mutable_host()->set_memory_bytes(std::uint64_t{8} << 30U);
+  for (const bool is_held : {true, false}) {
+    node.set_held_memory_bytes(is_held ? node.host().memory_bytes() : 1);
+    node.set_incarnation(node.incarnation() + 1);
+    f.register_node(node);
+    EXPECT_EQ(std::ranges::count(kinds(), "node.memory_held"), is_held ? 1 : 0);
+  }
+}
+
 TEST_F(problems, a_failover_is_one_message_even_if_the_node_is_back_at_once) {
   create_target("ops");
   create_running("web", 1);

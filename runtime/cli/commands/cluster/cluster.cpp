@@ -13,6 +13,7 @@
 #include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/cluster/cluster_plan.hpp"
 #include "runtime/cli/commands/cluster/maintain.hpp"
+#include "runtime/cli/commands/cluster/power_off.hpp"
 #include "runtime/cli/commands/cluster/problem.hpp"
 #include "runtime/cli/commands/cluster/rebalance.hpp"
 #include "runtime/cli/commands/cluster/selftest_report.hpp"
@@ -446,8 +447,8 @@ const resource& cluster_resource() {
       .commands = {command_spec{"cluster", "status", no_args, status_flags,
                                 "show the cluster's problems, leader, nodes, usage and settings",
                                 "cluster status", action::request, cluster_status, make_status},
-                   cluster_plan_command(), cluster_maintain_command(), cluster_rebalance_command(),
-                   selftest_command(), cluster_report_command(),
+                   cluster_plan_command(), cluster_maintain_command(), cluster_power_off_command(),
+                   cluster_rebalance_command(), selftest_command(), cluster_report_command(),
                    command_spec{"cluster", "set", no_args, cluster_set_flags,
                                 "change cluster-wide settings", "cluster set --voters 5",
                                 action::request, cluster_set, make_cluster_set},
@@ -471,7 +472,8 @@ const resource& cluster_resource() {
                                 "cluster backup today.blx", action::request, cluster_backup,
                                 make_backup},
                    cluster_rekey_command()},
-      .views = {{pb::Answer::kStatusFieldNumber,
+      .views = {power_off_view(),
+                {pb::Answer::kStatusFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    return status_text(r, inv, columns);
                  },

@@ -27,7 +27,15 @@ constexpr std::array disk_arg{arg_spec{.name = "DISK", .kind = completes::name}}
 constexpr std::array attach_args{arg_spec{.name = "DISK", .kind = completes::name},
                                  arg_spec{.name = "VM", .kind = completes::vm}};
 constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "disk size, such as 50G"};
-constexpr std::array set_disk_flags{size, without_default(device_flag::iops),
+constexpr flag_spec disk_protection{
+    .name = "--protection",
+    .value = "on|off",
+    .help =
+        "refuse every command that would destroy the disk's data; only an admin can turn it off",
+    .kind = completes::choice,
+    .choices = "on|off"};
+constexpr std::uint32_t disk_protection_level = 4;
+constexpr std::array set_disk_flags{size, disk_protection, without_default(device_flag::iops),
                                     without_default(device_flag::bandwidth), tenant};
 constexpr flag_spec pool_flag(std::string_view help) {
   return {.name = "--pool",
@@ -42,7 +50,7 @@ constexpr std::array create_disk_flags{
     flag_spec{.name = "--replicas",
               .value = "N",
               .help = "number of replicas, 1 to 3 [same as the VM that the disk is attached to]"},
-    tenant};
+    disk_protection, tenant};
 constexpr std::array tenant_flags{tenant};
 constexpr std::array show_flags{tenant, stale, wide};
 constexpr std::array disk_list_flags{
@@ -81,7 +89,8 @@ checked fill_pool(const invocation& i, Message& message) {
   return {};
 }
 
-std::unique_ptr<procedure> make_pool_gate(const procedure_plan& plan) {
+std::unique_ptr<procedure> make_disk_level_gate(const procedure_plan& plan) {
+  if (plan.inv.has(disk_protection.name)) return make_level_gated(plan, disk_protection_level);
   return plan.inv.has("--pool") ? make_level_gated(plan, pools_level) : nullptr;
 }
 
@@ -99,21 +108,25 @@ result sized_disk_request(const invocation& i, const request_context& c) {
     const auto replicas = number_flag(i, "--replicas", {1, 3}, 0);
     if (!replicas) return tl::unexpected(replicas.error());
     message.set_copies(static_cast<std::uint32_t>(*replicas));
+    message.set_is_protected(i.value(disk_protection.name) == "on");
     if (auto ok = fill_pool(i, message); !ok) return tl::unexpected(ok.error());
   }
   return propose(frame_kind::command, command, c);
 }
 
 result disk_set(const invocation& i, const request_context& c) {
-  if (!i.has("--iops") && !i.has("--bandwidth"))
+  const bool has_limits = i.has("--iops") || i.has("--bandwidth");
+  if (!has_limits && !i.has(disk_protection.name))
     return sized_disk_request<&pb::Command::mutable_disk_set>(i, c);
   const auto bytes = size_flag(i, "--size");
   if (!bytes) return tl::unexpected(bytes.error());
   pb::Command command;
   auto& set = *command.mutable_disk_set();
   set.set_bytes(*bytes);
-  const auto ok =
-      fill_disk_name(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
+  if (const auto protection = i.value(disk_protection.name))
+    set.set_is_protected(protection == "on");
+  const auto ok = fill_disk_name(i, set).and_then(
+      [&] { return has_limits ? fill_limits(i, *set.mutable_io()) : checked{}; });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
@@ -121,6 +134,7 @@ result disk_set(const invocation& i, const request_context& c) {
 /// Earlier releases would ignore the limits if the size is given too.
 std::unique_ptr<procedure> make_disk_change(const procedure_plan& plan) {
   const auto& i = plan.inv;
+  if (i.has(disk_protection.name)) return make_level_gated(plan, disk_protection_level);
   const bool sets_both = i.has("--size") && (i.has("--iops") || i.has("--bandwidth"));
   return sets_both ? make_level_gated(plan, stacks_level) : nullptr;
 }
@@ -196,6 +210,7 @@ json disk_row_json(const disk_row& row) {
                     {"copies", std::move(replicas)},
                     {"waits_for", row.waits_for},
                     {"leaving", row.leaving},
+                    {"protected", row.is_protected},
                     {"guest_bytes", row.guest_bytes == 0 ? json{} : json(row.guest_bytes)}},
                    row.meta);
 }
@@ -275,7 +290,8 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
     std::vector<std::string> cells{row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
                                    dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
                                    dash_if(row.bytes == 0, format_size(row.bytes)),
-                                   dash_if(nodes.empty(), nodes), disk_state_text(row)};
+                                   dash_if(nodes.empty(), nodes),
+                                   disk_state_text(row) + (row.is_protected ? ", protected" : "")};
     if (with_pools) cells.insert(cells.begin() + 3, dash_if(row.pool.empty(), row.pool));
     if (with_ids) cells.insert(cells.begin(), row.id);
     table.add(std::move(cells));
@@ -320,7 +336,7 @@ const resource& disk_resource() {
           {command_spec{"disk", "create", disk_arg, create_disk_flags,
                         "create an empty, detached disk", "disk create data --size 50G",
                         action::request, sized_disk_request<&pb::Command::mutable_disk_create>,
-                        make_pool_gate},
+                        make_disk_level_gate},
            command_spec{"disk", "attach", attach_args, tenant_flags,
                         "attach a disk to a VM, even while the VM runs", "disk attach data db",
                         action::request, disk_attach},
@@ -328,11 +344,12 @@ const resource& disk_resource() {
                         "detach a disk; the VM must be stopped only for its system disk",
                         "disk detach data", action::request, disk_detach},
            command_spec{"disk", "set", disk_arg, set_disk_flags,
-                        "enlarge a disk or set its I/O limits", "disk set data --size 100G",
-                        action::request, disk_set, make_disk_change},
+                        "enlarge a disk, or set its I/O limits or its protection",
+                        "disk set data --size 100G", action::request, disk_set, make_disk_change},
            command_spec{"disk", "move", disk_arg, move_disk_flags,
                         "move a disk to another pool, when no guest uses it",
-                        "disk move data --pool ssd", action::request, disk_move, make_pool_gate},
+                        "disk move data --pool ssd", action::request, disk_move,
+                        make_disk_level_gate},
            command_spec{"disk", "show", disk_arg, show_flags, "show a disk and its replicas",
                         "disk show data", action::request, disk_show},
            command_spec{"disk", "verify", disk_arg, verify_flags,

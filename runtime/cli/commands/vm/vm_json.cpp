@@ -199,6 +199,7 @@ const vm_key vm_keys[] = {
     {"revision", [](const pb::Vm& vm) -> json { return vm.meta().revision(); }},
     {"stack", [](const pb::Vm& vm) -> json { return vm.meta().stack(); }},
     {"track_changes", [](const pb::Vm& vm) -> json { return vm.spec().tracks_changes(); }},
+    {"protected", [](const pb::Vm& vm) -> json { return vm.spec().is_protected(); }},
     {"in_services", [](const pb::Vm& vm) -> json { return !vm.spec().out_of_services(); }},
 };
 

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
@@ -74,7 +75,10 @@ build::result propose_migration(const pb::VmMove& migration, const request_conte
 std::string plan_text(const pb::MovePlan& plan, const std::string& vm, const node_names& names) {
   auto out = "migrating " + vm + (plan.live() ? " live" : " cold") + " from node " +
              names.of(plan.from()) + " to node " + names.of(plan.to());
-  out += plan.live() ? "" : " (shutdown and restart): " + printable(plan.reason());
+  if (!plan.live())
+    out += (plan.kills() ? " (the paused guest cannot shut down, and is killed): "
+                         : " (shutdown and restart): ") +
+           printable(plan.reason());
   if (plan.disk_bytes() != 0)
     out += "; its disk (" + format_size(plan.disk_bytes()) + ") is copied first";
   if (plan.disk_bytes() != 0 && plan.why().code() == pb::Why::COLD_ONE_COPY)
@@ -213,7 +217,7 @@ class migration_watch final : public procedure {
       return wait(now, "migrating " + request_.name() + " " + migration_text(vm, inv_.names()));
     const auto& moved = vm.moved();
     if (moved.index() != migration_id_) {
-      if (vm.node() == target_node_) return finish_with(std::move(got));
+      if (vm.node() == target_node_) return finish_cold(std::move(got));
       const auto last = vm.events().empty() ? std::string{} : vm.events().rbegin()->text();
       return finish_with(make_error(errc::cancelled,
                                     request_.name() + " did not migrate to node " +
@@ -234,6 +238,17 @@ class migration_watch final : public procedure {
           errc::conflict, request_.name() + " was migrated, but lost its memory and is restarting",
           "`" + command_for_vm("vm show") + "` shows the VM's history"));
     auto note = downtime_text(vm);
+    auto step = finish_with(std::move(got));
+    step.note = std::move(note);
+    return step;
+  }
+
+  [[nodiscard]] task::step finish_cold(command_result got) const {
+    std::string note;
+    for (const auto& event : got.answer->vm().events())
+      if (event.index() > migration_id_ && was_killed(event.why()))
+        note = got.warnings.emplace_back("the guest of " + request_.name() +
+                                         " did not shut down, and was killed");
     auto step = finish_with(std::move(got));
     step.note = std::move(note);
     return step;

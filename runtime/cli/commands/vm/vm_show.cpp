@@ -292,6 +292,7 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   if (const auto lag = vm.spec().copy_lag_seconds(); lag != 0)
     f.add("replica lag",
           "up to " + std::to_string(lag) + " s; a failover can lose the writes of that period");
+  if (vm.spec().is_protected()) f.add("protection", "on");
   if (vm.spec().tracks_changes()) f.add("change tracking", "on, even with one replica");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
     f.add("disk", format_size(vm.spec().disk_bytes()));

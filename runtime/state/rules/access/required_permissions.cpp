@@ -122,6 +122,7 @@ typed_command tenant_command(const pb::Command& c) {
 std::string_view action_text(const pb::Command& c) {
   if (c.has_node_cordon()) return c.node_cordon().cordon() ? "`node cordon`" : "`node uncordon`";
   if (c.has_node_drain()) return "`node drain`";
+  if (c.has_power_off() || c.has_power_off_next()) return "`cluster power-off`";
   if (c.has_disk_remove()) return "`disk delete ID`";
   if (c.has_disk_recover()) return "`disk recover`";
   if (c.has_pool_add()) return "`pool add`";
@@ -281,6 +282,9 @@ void vm_set(const tables& t, const pb::Command& c, permission_check& j) {
   if (vm && has_chosen_mac(request.spec().nics()))
     for (const auto& nic : next_start_nics(*vm)) authorize_mac(t, nic.network(), j);
   const auto& fields = request.fields();
+  if (vm && vm->spec().is_protected() && !request.spec().is_protected() &&
+      std::ranges::count(fields, std::uint32_t{pb::VmSpec::kIsProtectedFieldNumber}) != 0)
+    j.require(pb::ROLE_ADMIN, tenant, "--protection off");
   if (!vm || std::ranges::find(fields, std::uint32_t{pb::VmSpec::kNicsFieldNumber}) == fields.end())
     return;
   const auto authorize_new_network = [&](const std::string& network) {
@@ -395,6 +399,7 @@ void admin_of_all(const tables& /*t*/, const pb::Query& q, permission_check& j) 
   j.require(pb::ROLE_ADMIN, everywhere,
             q.has_backup()        ? "`cluster backup`"
             : q.has_node_report() ? "`cluster report`"
+            : q.has_sso_check()   ? "`sso set`"
             : q.has_notify_list() ? "`notify list`"
                                   : "`cluster rekey`");
 }

@@ -247,6 +247,8 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
     case cmd::kDiskDetach:
       return tenant_object_summary("disk", c.disk_detach());
     case cmd::kDiskSet:
+      if (c.disk_set().has_is_protected())
+        return tenant_object_summary("disk", c.disk_set(), c.disk_set().is_protected() ? 2 : 3);
       if (c.disk_set().has_io()) return tenant_object_summary("disk", c.disk_set(), 1);
       return with_number(tenant_object_summary("disk", c.disk_set()), c.disk_set().bytes());
     case cmd::kDiskMove:
@@ -277,7 +279,9 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
       return {.about = {"node", {}, {}, c.node_drain().node()},
               .n = {0, c.node_drain().drain() ? 0U : 1U}};
     case cmd::kMaintenanceStart:
-      return {.about = {"cluster"}};
+    case cmd::kPowerOn:
+    case cmd::kPowerOff:
+      return {.about = {"cluster"}, .n = {0, c.power_off().cancel() ? 1U : 0U}};
     case cmd::kImageAdd:
       return image_summary(c.image_add().image(), c.image_add().node());
     case cmd::kImageDelete:

@@ -476,6 +476,9 @@ void carry_over_drain(const pb::Node* old, pb::Node& now) {
   now.set_live_only(known.live_only());
   now.clear_evacuating();
   now.clear_shuts_down();
+  const bool has_restarted =
+      known.power_off() == pb::Node::PLANNED && known.incarnation() != now.incarnation();
+  now.set_power_off(has_restarted ? pb::Node::RESTARTED : known.power_off());
 }
 
 void update_drains(const command_context& w) {

@@ -129,7 +129,8 @@ bool validate_maintained_nodes(const fleet& all, const pb::MaintenanceStart& req
     else if (!node->has_maintenance_hook())
       refuse(answer, errc::invalid_state,
              describe::sentence_for(make_reason(reason::HAS_NO_HOOK, {id})),
-             "copy /usr/share/blixard/maintenance-hook there, or write your own");
+             "copy /usr/share/blixard/maintenance-hook there, or write your own; "
+             "the node notices it within seconds");
     if (answer.error() != 0) break;
   }
   return answer.error() == 0;

@@ -11,6 +11,7 @@
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/problem_search.hpp"
+#include "runtime/state/rules/vm/power_off.hpp"
 
 namespace blixard::state {
 namespace {
@@ -60,6 +61,10 @@ void problem_search::check_cluster() {
     add(alert_kinds::maintenance_failed, "maintenance", {.node = current_node_of(in_.maintenance)},
         {with_cause("the maintenance has stopped", in_.maintenance.failure()),
          "remove the cause, then run `cluster maintain --resume`"});
+  if (is_power_off_planned(nodes_))
+    add(alert_kinds::power_off_planned, "power-off", {},
+        {"a power-off is planned, and has stopped the VMs that ran",
+         "power all hosts off and on, or run `cluster power-off --cancel`"});
   // A cluster that is smaller, or lacks a node, has no reserve for reasons that its user knows.
   if (known.vms_without_room != 0 && are_all_ready && members >= 3)
     add(alert_kinds::no_reserve, "reserve", {},
@@ -136,6 +141,14 @@ void problem_search::check_host(const pb::Node& node, const best_host& best) {
     add(alert_kinds::unconfined, key + "/unconfined", about,
         {"QEMU is not confined on " + name + ": " + node.qemu().why_unconfined(),
          "remove the cause, then restart the node's service"});
+  const auto held = node.held_memory_bytes();
+  const auto used = nodes_.find(node_id{node.id()})->allocated.memory_bytes;
+  if (held != 0 && used != 0 && used + held > node.host().memory_bytes())
+    add(alert_kinds::memory_held, key + "/memory", about,
+        {name + " may run out of memory: its VMs have " + format_size(used) +
+             ", and huge pages and the ZFS cache may take " + format_size(held) + " of its " +
+             format_size(node.host().memory_bytes()),
+         "lower zfs_arc_max or vm.nr_hugepages, then restart the node's service"});
   check_bridges(node);
 }
 

@@ -11,6 +11,7 @@
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/text.hpp"
 #include "runtime/state/core/node_names.hpp"
@@ -23,6 +24,7 @@
 #include "runtime/state/rules/cluster/notifications.hpp"
 #include "runtime/state/rules/cluster/problem_search.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -194,8 +196,7 @@ void problem_search::check_vm(const pb::Vm& vm) {
   check_outage(vm, about);
   if (vm.desired() == pb::DESIRED_STOPPED) return;
   const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
-  const bool is_stalled =
-      vm.phase() == pb::PHASE_PAUSED && vm.desired() == pb::DESIRED_RUNNING && vm.has_why();
+  const bool is_stalled = is_paused_by_node(vm);
   if (vm.phase() == pb::PHASE_FAILED)
     report(alert_kinds::vm_failed, " has failed", why_of(vm), "vm logs ");
   else if (is_stalled)
@@ -361,6 +362,16 @@ void problem_search::check_policy(const pb::Policy& policy) {
     add(alert_kinds::policy_broken, key + "/selection", about,
         {"policy " + policy.name() + " matches " + what,
          "correct its names, labels or tenant; see `policy show " + policy.name() + "`"});
+  in_.policies.items().for_each([&](const auto& i) {
+    const auto& other = *i.message;
+    const auto is_shared = [&](std::string_view vm) { return covered_[other.name()].contains(vm); };
+    if (policy.name() < other.name() && are_opposed(policy, other) &&
+        std::ranges::any_of(covered_[policy.name()], is_shared))
+      add(alert_kinds::policy_broken, key + "/clash", about,
+          {"policies " + policy.name() + " and " + other.name() +
+               " start and stop the same VMs at the same time",
+           "change a time with `policy set " + policy.name() + " --at TIME`"});
+  });
   if (policy.zone_unknown())
     add(alert_kinds::policy_broken, key + "/zone", about,
         {"policy " + policy.name() + " runs by UTC, because the leader does not know the zone " +

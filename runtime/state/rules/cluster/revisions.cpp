@@ -6,6 +6,7 @@
 #include <string>
 
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/network/networks.hpp"
@@ -121,6 +122,22 @@ bool is_stack_name(std::string_view name) {
          (slash == std::string_view::npos || is_dns_label(name.substr(slash + 1)));
 }
 
+/// TENANT/NAME belongs to that tenant's operators, and NAME to those of all tenants. Earlier
+/// releases gave such names to the stacks of other users too, who can still change their objects.
+bool may_use_stack(const machine::tables& t, const pb::Command& c) {
+  const auto& stack = c.stack();
+  const auto slash = stack.find('/');
+  if (t.caller_permissions.changes(
+          slash == std::string::npos ? everywhere : std::string_view{stack}.substr(0, slash)))
+    return true;
+  bool is_member = false;
+  if (const auto ref = object_changed_by(c))
+    with_object(t, *ref, [&](const auto& object, const auto& /*store*/) {
+      is_member = meta_of(object).stack() == stack;
+    });
+  return is_member;
+}
+
 /// Adopting an object requires the role that changing it does.
 void authorize_adoption(const machine::tables& t, const pb::Command& c, permission_check& j) {
   constexpr std::string_view what = "--adopt";
@@ -162,6 +179,14 @@ bool check_conditions(const machine::tables& t, const pb::Command& c, pb::Answer
   if (t.level() < stacks_level) return true;
   if (!c.stack().empty() && !is_stack_name(c.stack())) {
     refuse(answer, errc::invalid_argument, "stack " + quote(c.stack()) + name_rule);
+    return false;
+  }
+  if (t.level() >= protection_level && !c.stack().empty() && !may_use_stack(t, c)) {
+    refuse(
+        answer, errc::permission_denied,
+        "stack " + quote(c.stack()) + " belongs to another tenant, or to the cluster's operators",
+        "add a line such as `tenant: shop` to the file, with a tenant in which you are an "
+        "operator");
     return false;
   }
   if (!c.has_if_revision()) return true;

@@ -159,6 +159,7 @@ pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms) {
   out.set_doubted(disk.has_survey() || (is_newest_replica_unknown(vm) && disk.copies_size() > 1));
   out.set_since_ms(now_ms);
   out.set_copies(spec.copies());
+  if (spec.is_protected()) disk.set_is_protected(true);
   disk.clear_leaving();
   disk.clear_guest_bytes();
   vm.mutable_disks()->DeleteSubrange(index, 1);

@@ -58,6 +58,7 @@ class disk_commands : command_context {
   void attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
   void attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
   void cancel_detach(const pb::Vm& vm, int index, pb::Answer& answer);
+  void set_size_and_limits(const pb::DiskSet& request, pb::Answer& answer);
   void set_limits(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
                   pb::Answer& answer);
   void cancel_attach(const pb::NamedDisk& disk, pb::Answer& answer);
@@ -125,6 +126,7 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
   disk.mutable_disk()->set_bytes(request.bytes());
   disk.mutable_disk()->set_id(derive_disk_id(applied, time_ms, disk.key()));
   disk.set_copies(request.copies());
+  disk.mutable_disk()->set_is_protected(level() >= protection_level && request.is_protected());
   const auto pool = level() >= pools_level ? stored_pool(request.pool()) : std::string{};
   disk.mutable_disk()->set_pool(pool);
   record_change(*this, *disk.mutable_disk());
@@ -328,6 +330,36 @@ void disk_commands::set_limits(const pb::DiskSet& request, pb::NamedDisk disk, c
 }
 
 void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
+  if (level() < protection_level || !request.has_is_protected())
+    return set_size_and_limits(request, answer);
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
+  const int index = user ? index_of_disk(*user, request.name()) : 0;
+  if (user && user->disks(index).name().empty())
+    return refuse(answer, errc::invalid_argument, "a system disk has the protection of its VM",
+                  "use `vm set " + request.name() + " --protection on`, or off");
+  if (request.bytes() != 0 || request.has_io()) set_size_and_limits(request, answer);
+  if (answer.error() != 0) return;
+  answer.clear_disks();
+  const auto change = [&](pb::Disk& disk) {
+    disk.set_is_protected(request.is_protected());
+    record_change(*this, disk);
+  };
+  if (user) {
+    pb::Vm next = *vms_and_nodes.vm(vm_id{user->id()});
+    change(*next.mutable_disks(index));
+    show(to_named_disk(next, index), answer);
+    return vms_and_nodes.put_vm(std::move(next));
+  }
+  const auto* found = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
+  if (found == nullptr) return refuse_unknown_disk(tenant, request.name(), answer);
+  auto next = *found;
+  change(*next.mutable_disk());
+  show(next, answer);
+  vms_and_nodes.put_disk(std::move(next));
+}
+
+void disk_commands::set_size_and_limits(const pb::DiskSet& request, pb::Answer& answer) {
   const std::string tenant{tenant_or_default(request.tenant())};
   const auto* found = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
@@ -393,11 +425,28 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
                       worded(" is being attached to VM ", " is to go to VM ") +
                       quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
+  if (found->disk().is_protected())
+    return refuse(
+        answer, errc::invalid_state,
+        disk_label(request.name()) + " is protected, so it cannot be deleted",
+        "an admin of its tenant can run `disk set " + request.name() + " --protection off`");
   removal_lists lists;
   for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
   vms_and_nodes.remove_disk(key);
   request_removals(vms_and_nodes, lists);
   answer.mutable_done();
+}
+
+void authorize_disk_change(const machine::tables& t, const pb::Command& c, permission_check& j) {
+  needs::tenant_operator(t, c, j);
+  const auto& request = c.disk_set();
+  if (!request.has_is_protected() || request.is_protected()) return;
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto* detached = t.vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
+  const auto vm = t.vms_and_nodes.vm_with_disk(tenant, request.name());
+  if ((detached != nullptr && detached->disk().is_protected()) ||
+      (vm && vm->disks(index_of_disk(*vm, request.name())).is_protected()))
+    j.require(pb::ROLE_ADMIN, tenant, "--protection off");
 }
 
 // ---------------------------------------------------------------- queries
@@ -526,7 +575,7 @@ const rule_set& disk_rules() {
                    {c::kDiskDetachFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::tenant_operator, run<&c::disk_detach, &disk_commands::detach>},
                    {c::kDiskSetFieldNumber, 1, proposer::client, size_check::not_needed,
-                    needs::tenant_operator, run<&c::disk_set, &disk_commands::set>},
+                    authorize_disk_change, run<&c::disk_set, &disk_commands::set>},
                    {c::kDiskDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::tenant_operator, run<&c::disk_delete, &disk_commands::remove>}},
       .queries = {

@@ -154,4 +154,7 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
 void show_policy(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                  pb::Answer& out);
 
+/// Returns true if one policy starts VMs at the moment at which the other stops them.
+[[nodiscard]] bool are_opposed(const pb::Policy& a, const pb::Policy& b);
+
 }  // namespace blixard::state

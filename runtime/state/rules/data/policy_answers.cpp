@@ -39,15 +39,6 @@ std::vector<vm_ptr> check_selection(const fleet& all, pb::Policy& policy) {
   return selected;
 }
 
-/// Returns true if one policy of a tenant starts VMs at the time at which the other stops VMs.
-bool are_opposed(const pb::Policy& a, const pb::Policy& b) {
-  const bool share_a_day =
-      a.weekdays() == 0 || b.weekdays() == 0 || (a.weekdays() & b.weekdays()) != 0;
-  return is_power_policy(a) && is_power_policy(b) && a.action() != b.action() && !a.paused() &&
-         !b.paused() && a.tenant() == b.tenant() && a.minute() == b.minute() &&
-         a.zone() == b.zone() && share_a_day;
-}
-
 /// Adds the computed fields, which exist only in answers, to coverage rows and policies.
 class policy_presenter {
  public:
@@ -111,6 +102,14 @@ class policy_presenter {
 };
 
 }  // namespace
+
+bool are_opposed(const pb::Policy& a, const pb::Policy& b) {
+  const bool share_a_day =
+      a.weekdays() == 0 || b.weekdays() == 0 || (a.weekdays() & b.weekdays()) != 0;
+  return is_power_policy(a) && is_power_policy(b) && a.action() != b.action() && !a.paused() &&
+         !b.paused() && a.tenant() == b.tenant() && a.minute() == b.minute() &&
+         a.zone() == b.zone() && share_a_day;
+}
 
 pb::Policy with_warnings(const machine::tables& t, pb::Policy policy) {
   const auto selected = check_selection(t.vms_and_nodes, policy);

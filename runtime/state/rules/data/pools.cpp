@@ -181,7 +181,8 @@ bool pool_commands::check_replacement(const pb::Node& node, const pb::Pool& pool
   if (const auto user = user_of(id, pool.name()); is_available(pool) && !user.empty())
     return refuse_pool(
         answer, errc::invalid_state, where + " is available, and " + user + " uses it",
-        "--replace does not copy its files; unmount it first if its drive is faulty");
+        "--replace does not copy its files; unmount it first if its drive is faulty; "
+        "a node reports a missing pool within seconds");
   vms_and_nodes.vms().for_each([&](const vm_item& i) {
     const auto& vm = *i.vm;
     const bool has_ended = vm.phase() == pb::PHASE_STOPPED || vm.phase() == pb::PHASE_FAILED;

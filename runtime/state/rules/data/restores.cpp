@@ -40,14 +40,6 @@ const pb::Task* task_row(const command_context& w, std::uint64_t id) {
   return std::get<task_table>(w.tables.all).find(task_key(id));
 }
 
-/// Applies a nested command. Permissions were already checked for the outer one.
-pb::Answer apply_nested_command(const command_context& w, const pb::Command& c) {
-  applied_result out;
-  out.answer = std::make_unique<pb::Answer>();
-  rule_of_command(static_cast<std::uint32_t>(c.op_case()))->run(w, c, out);
-  return std::move(*out.answer);
-}
-
 bool nested_succeeded(const pb::Answer& nested, pb::Answer& outer) {
   if (nested.error() == 0) return true;
   refuse(outer, static_cast<errc>(nested.error()), nested.message(), nested.hint());

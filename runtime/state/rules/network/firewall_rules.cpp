@@ -14,7 +14,9 @@
 #include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/network/reach.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -195,6 +197,34 @@ void remove_rule(const command_context& w, const std::string& name, pb::Answer& 
   answer.mutable_done();
 }
 
+/// A rule sees a connection after its port has been translated.
+std::string warning_about_published_ports(const machine::tables& t, const pb::Rule& rule) {
+  std::string out;
+  if (rule.outbound() || rule.ports().empty()) return out;
+  const auto check = [&](std::uint32_t host, std::uint32_t guest, bool is_udp) {
+    const auto protocol = is_udp ? udp : tcp;
+    if (matches_port(rule, protocol, host) && !matches_port(rule, protocol, guest))
+      out = "on the published port " + std::to_string(host) +
+            ": rules match the guest's own port, which is " + std::to_string(guest);
+  };
+  const auto& services = std::get<service_table>(t.all).items();
+  (void)has_matching_vm(t.vms_and_nodes, rule.to_tenant(),
+                        [&](const pb::Vm& vm, const pb::Nic& nic) {
+                          if (!is_protected(rule, vm, nic)) return false;
+                          for (const auto& port : vm.spec().publish())
+                            check(port.host(), port.guest(), port.udp());
+                          for (const auto& port : vm.spec().ports())
+                            check(port.host(), port.guest(), false);
+                          services.for_each([&](const service_table::item& i) {
+                            if (!is_selected(*i.message, vm)) return;
+                            for (const auto& port : i.message->ports())
+                              check(port.host(), port.guest(), port.udp());
+                          });
+                          return !out.empty();
+                        });
+  return out;
+}
+
 /// Returns why the rule misses some of the VMs that exist, or an empty string.
 std::string warning_about_lans(const machine::tables& t, const permissions& caller,
                                const pb::Rule& rule) {
@@ -319,6 +349,7 @@ void show_rule_warning(const machine::tables& t, const permissions& caller, pb::
     rule.set_warning("no VM matches its " + peer + " yet");
   else
     rule.set_warning(warning_about_lans(t, caller, rule));
+  if (rule.warning().empty()) rule.set_warning(warning_about_published_ports(t, rule));
 }
 
 const rule_set& firewall_rules() {

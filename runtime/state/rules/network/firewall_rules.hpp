@@ -48,7 +48,5 @@ inline constexpr std::string_view udp = "udp";
 /// Returns why the rule has no effect, whichever VMs exist, or an empty string.
 [[nodiscard]] std::string warning_for(const pb::Rule& r, const rule_table& rules,
                                       const network_table& networks);
-/// Fills in pb::Rule.warning for the response to `rule create`.
-void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);
 
 }  // namespace blixard::state

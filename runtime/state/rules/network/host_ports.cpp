@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "messages/domain/networks.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -27,6 +28,17 @@ bool is_port_of_a_node(const inventory& in, std::uint32_t port) {
   return found;
 }
 
+/// Returns true for a port of a node's API or metrics, or of the tunnels between the hosts.
+bool is_other_port_of_a_node(const inventory& in, const pb::PublishedPort& port) {
+  if (port.udp()) return port.host() == tunnel_port || port.host() == overlay_port;
+  bool found = false;
+  in.nodes.for_each([&](const node_usage& n) {
+    found =
+        found || (!n.info->removed() && std::ranges::count(n.info->own_ports(), port.host()) != 0);
+  });
+  return found;
+}
+
 /// Returns who has the port on every node: another VM, a service, or the nodes themselves.
 std::optional<std::string> holder_on_all_nodes(const command_context& w, vm_id user,
                                                const pb::PublishedPort& port) {
@@ -37,7 +49,11 @@ std::optional<std::string> holder_on_all_nodes(const command_context& w, vm_id u
     return (is_visible ? "service " + quote(service->name()) : "a service of another tenant") +
            " publishes " + host_port_text(port);
   }
-  if (!port.udp() && is_port_of_a_node(w.vms_and_nodes.inventory(), port.host()))
+  const auto& in = w.vms_and_nodes.inventory();
+  const bool is_new =
+      w.level() >= own_ports_level && !w.vms_and_nodes.by<address_book>().publisher_of(port);
+  if ((!port.udp() && is_port_of_a_node(in, port.host())) ||
+      (is_new && is_other_port_of_a_node(in, port)))
     return "nodes listen on " + host_port_text(port);
   return std::nullopt;
 }

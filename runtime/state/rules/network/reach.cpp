@@ -358,7 +358,7 @@ class reach_explainer {
 
   /// Explains a connection of a routed VM that no rule can change. Returns false for any other.
   bool explain_fixed_rules(const connection_end& source, const ip_address& address) {
-    constexpr std::uint32_t dns_port = 53, tunnel_port = 4789;
+    constexpr std::uint32_t dns_port = 53;
     if (!source.is_routed()) return false;
     const auto plan = address_plan::of(source.network);
     const auto hosts = host_addresses(t_.vms_and_nodes.inventory());
@@ -368,7 +368,7 @@ class reach_explainer {
     if (plan && address == ip_address{false, plan->gateway()} && q_.port() == dns_port) {
       add_line("the node's DNS is always allowed");
       lines_.set_allowed(true);
-    } else if (protocol_ == udp && q_.port() == tunnel_port) {
+    } else if (protocol_ == udp && q_.port() == overlay_port) {
       add_line("VMs cannot send to udp port 4789, which the tunnel between hosts uses");
     } else if (protocol_ == tcp && where && where->port == q_.port()) {
       add_line("VMs cannot reach the nodes' ports");

@@ -238,6 +238,22 @@ bool check_service_ports(const command_context& w, const pb::Service& service, p
   return true;
 }
 
+/// On a network that tenants share, a tenant's operator can take half of the floating addresses.
+bool has_share_of_addresses(const command_context& w, const pb::Network& lan,
+                            const std::string& tenant) {
+  const bool is_shared =
+      lan.tenants_size() > 1 || std::ranges::count(lan.tenants(), everywhere) != 0;
+  if (w.level() < protection_level || !is_shared || w.tables.caller_permissions.changes(everywhere))
+    return false;
+  auto all = ip_address{}.number;
+  for (const auto& text : lan.floating())
+    if (const auto range = parse_ip_range(text))
+      all += range->last.number - range->first.number + 1;
+  const auto own =
+      std::ranges::count(services_on(w.tables, lan.name()), tenant, &pb::Service::tenant);
+  return 2 * static_cast<std::uint64_t>(own) >= all;
+}
+
 /// Checks the requested floating address, or chooses the first free one.
 bool choose_floating_address(const command_context& w, pb::Service& service, pb::Answer& answer) {
   const auto lan = network_of(w.tables, service.network());
@@ -249,6 +265,11 @@ bool choose_floating_address(const command_context& w, pb::Service& service, pb:
   if (lan->floating().empty())
     return refuse_service(answer, errc::invalid_argument, label + " has no floating addresses",
                           "an admin can set a range on a bridged network: see `help network set`");
+  if (has_share_of_addresses(w, *lan, service.tenant()))
+    return refuse_service(answer, errc::quota_exceeded,
+                          "tenant " + quote(service.tenant()) +
+                              " already has half of the floating addresses of " + label,
+                          "an operator of all tenants can create the service, or add a range");
   std::map<ip_address, std::string> taken;  // by whom
   for (const auto* other : services_on(w.tables, lan->name()))
     taken[parse_ip(other->address()).value_or(ip_address{})] = "another service";
@@ -410,6 +431,14 @@ std::vector<const pb::Service*> services_on(const machine::tables& t, std::strin
   services_in(t).items().for_each([&](const service_table::item& i) {
     if (!i.message->name().empty() && i.message->network() == network)
       out.push_back(i.message.get());
+  });
+  return out;
+}
+
+std::vector<std::string> floating_addresses(const machine::tables& t) {
+  std::vector<std::string> out;
+  std::get<service_table>(t.all).items().for_each([&](const service_table::item& i) {
+    if (!i.message->address().empty()) out.push_back(i.message->address());
   });
   return out;
 }

@@ -53,6 +53,7 @@ namespace blixard::state {
 [[nodiscard]] const pb::Service* service_with_host_port(const machine::tables& t,
                                                         const pb::PublishedPort& port);
 
+[[nodiscard]] std::vector<std::string> floating_addresses(const machine::tables& t);
 /// Returns true if the node has yet to release a floating address.
 [[nodiscard]] bool is_releasing_address(const machine::tables& t, node_id node);
 /// Assigns and recalls floating addresses. Call it whenever a node has changed.

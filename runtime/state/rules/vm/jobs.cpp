@@ -104,6 +104,9 @@ tl::expected<void, error> check_job(const pb::VmSpec& spec) {
   if (!pb::OnExit_IsValid(spec.on_exit())) return reject("unknown --on-exit", "use keep or delete");
   if (spec.ttl_seconds() > job_limits::ttl_seconds)
     return reject("the TTL is longer than a year", "use a shorter one, such as --ttl 10m");
+  if (spec.is_protected() && is_job(spec))
+    return reject("a protected VM cannot delete itself",
+                  "omit --ttl and --on-exit, or --protection");
   if (is_deleted_on_exit(spec) && spec.restart().when() == pb::RESTART_ALWAYS)
     return reject("a VM with --restart always never exits, so --on-exit delete would not delete it",
                   "use --restart never or --restart on-failure");

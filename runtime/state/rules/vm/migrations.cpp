@@ -11,6 +11,7 @@
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/migration_state.hpp"
 #include "runtime/state/core/node_names.hpp"
@@ -108,6 +109,7 @@ class migration_planner {
       out.set_disk_bytes(disk_bytes_of(vm_.spec()));
     auto why = cold_reason_for(to);
     out.set_live(why.code() == reason::NOTHING);
+    out.set_kills(!out.live() && level_ >= host_shutdown_level && is_paused_by_node(vm_));
     if (!out.live()) *out.mutable_why() = std::move(why);
     // An emulated guest is paused for the whole transfer, and any guest for the comparison.
     if (level_ >= downtime_limit_level && out.live() && vm_.accelerator() == kvm_accelerator &&
@@ -127,6 +129,11 @@ class migration_planner {
           "returns free memory to its host, so its memory differs between source and target",
           "migrate it without --verify");
     if (plan.live()) return !has_own_limit() || check_own_limit(plan);
+    if (plan.kills() && !request_.cold() && request_.for_node() == 0)
+      return reject(
+          "cannot migrate live, and cannot shut down while it is paused: " +
+              describe::sentence_for(vm_.why(), limits::level, names_of(all_.inventory())),
+          "remove the cause; with --cold the guest is killed, and boots on the target node");
     if (!request_.only_live() && !request_.verify() && !has_own_limit()) return true;
     return reject("cannot migrate live: " +
                       describe::sentence_for(plan.why(), limits::level, names_of(all_.inventory())),

@@ -236,7 +236,9 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (w.level() >= screens_level && !create.has_restored() && !decide_screen(spec, answer))
     return false;
   if (is_restored) resolver.drop_conflicts(spec);
-  if (is_restored && is_beside_original(w, create.restored(), spec)) spec.set_out_of_services(true);
+  const bool is_copy = is_restored && is_beside_original(w, create.restored(), spec);
+  if (is_copy) spec.set_out_of_services(true);
+  if (is_copy || is_test) spec.clear_is_protected();
   const auto reject = [&](errc code, std::string why, std::string hint = {}) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
@@ -309,6 +311,7 @@ void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& 
     if (verdict.node() == 0)
       return unplaceable(vm.spec().name(), decision_at_level(std::move(verdict), w.level()),
                          w.level(), answer);
+    if (w.level() >= protection_level) vm.set_node(verdict.node());  // for the upload
   }
   *answer.mutable_vm() = std::move(vm);
 }

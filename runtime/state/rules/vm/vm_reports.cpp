@@ -266,6 +266,10 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   set_why(out, now(), std::move(why));
   // Record events in causal order: "running" before "healthy", and "unhealthy" before "stopped".
   if (phase != pb::PHASE_RUNNING) apply_health_report(out, now(), one);
+  // A guest may first be reported while it is paused, for example until its replicas answer.
+  if (level() >= problems_level && phase == pb::PHASE_PAUSED && !is_saved &&
+      vm.pid() != out.pid() && !vm.has_arrival())
+    emit_observation(out, now(), running_reason(out));
   if (auto event = state::observed(vm, out);
       event.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
     emit_observation(out, now(), std::move(event));

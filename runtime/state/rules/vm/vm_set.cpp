@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
@@ -381,6 +382,17 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   to = changed_spec(before, request, level());
   if (sets_all && (!check_same_backend(before, to, answer) ||
                    !match_addresses_to_nics(*this, request, to, answer)))
+    return false;
+  // These are checked with the new settings, which may both protect the VM and endanger it.
+  if (to.is_protected() && !before.is_protected() && before.new_tpm() && to.new_tpm()) {
+    refuse(answer, errc::invalid_state, vm_label(old) + " gets a new TPM at its next start",
+           "start or restart it first");
+    return false;
+  }
+  if (to.is_protected() &&
+      ((to.new_tpm() && !before.new_tpm() &&
+        !check_allowed(operation::new_tpm, next, level(), answer)) ||
+       (is_job(to) && !check_allowed(operation::expire, next, level(), answer))))
     return false;
   if (changes_tpm_or_os(before, to) && !check_hardware_may_change(old, level(), answer))
     return false;

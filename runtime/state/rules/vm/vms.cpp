@@ -58,7 +58,7 @@ void refuse_in_vm_state(const pb::Vm& vm, std::string_view why, pb::Answer& answ
 /// Returns true if the disk came with the VM's image and holds nothing else. A disk that was rolled
 /// back has no file either, but belongs to the user.
 bool is_unused_image_disk(const command_context& w, const pb::Vm& vm, const pb::Disk& d) {
-  return !d.base().empty() && d.format().empty() && !d.has_rollback() &&
+  return !d.base().empty() && d.format().empty() && !d.has_rollback() && !d.is_protected() &&
          (w.level() < snapshot_identity_level ||
           d.id() == derive_disk_id(log_index{vm.created_index()}, vm.created_ms(), d.name()));
 }
@@ -198,6 +198,16 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   auto vm = vms_and_nodes.vm(tenant, action.name());
   if (!vm) return no_such_vm(tables, answer, tenant, action.name());
   if (!check_allowed(operation_of(action, level()), *vm, level(), answer)) return;
+  if (action.action() == pb::VM_START && action.accept_loss() &&
+      !check_allowed(operation::accept_loss, *vm, level(), answer))
+    return;
+  // A user's stop holds beyond a planned power-off.
+  if (vm->has_after_power_on() && action.action() == pb::VM_STOP) {
+    pb::Vm unmarked = *vm;
+    unmarked.clear_after_power_on();
+    vms_and_nodes.put_vm(std::move(unmarked));
+    vm = vms_and_nodes.vm(tenant, action.name());
+  }
   if (vm = apply_action_to_saved_memory(*this, vm, action, answer); !vm) return;
   switch (action.action()) {
     case pb::VM_START:
@@ -437,6 +447,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
           *vm, "has yet to give away disk " + quote(disk.name()), answer,
           "`vm stop " + vm->spec().name() + "` takes it from it; --keep-disk keeps all");
   pb::Vm next = with_next_generation(*vm, why);
+  next.clear_after_power_on();
   next.set_desired(pb::DESIRED_DELETED);
   next.set_force_stop(force);
   if (level() != 0 && !is_deleting(*vm)) next.set_keep_disks(how.keep_disks());

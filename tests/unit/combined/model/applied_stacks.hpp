@@ -10,6 +10,7 @@
 
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/task.hpp"
+#include "runtime/state/tables/tables.hpp"
 #include "tests/unit/combined/model/typed_commands.hpp"
 
 namespace blixard::model {
@@ -29,7 +30,9 @@ class applied_stacks : public typed_commands {
     for (auto step = work.start(now_);;) {
       if (step.result) out += step.result->ok() ? cli::render_text(*step.result, inv) : "";
       if (step.what == cli::task::step::kind::finish)
-        return step.result->ok() ? out : cli::render_failure(*step.result, nullptr);
+        return step.result->ok() ? out
+                                 : cli::render_failure(*step.result, nullptr) +
+                                       cli::render_text(*step.result, inv);
       for (const auto& r : step.send) {
         if (r.kind != frame_kind::query && commands_left-- == 0) return "interrupted";
         answers.push_back(answer_to(r).SerializeAsString());
@@ -52,6 +55,10 @@ class applied_stacks : public typed_commands {
   /// Lets the nodes report that the VMs are as they should be.
   void settle() {
     for (const auto& vm : f.sm.vms_after({}, SIZE_MAX)) {
+      if (!vm->joining().empty() || std::ranges::any_of(vm->disks(), &pb::Disk::leaving)) {
+        change_replicas(vm->spec().name(), change::CLOSE);
+        change_replicas(vm->spec().name(), change::REFIT);
+      }
       const bool starts = vm->phase() == pb::PHASE_SCHEDULED;
       if (!starts && vm->phase() != pb::PHASE_STOPPING && vm->phase() != pb::PHASE_DELETING &&
           vm->taken_index() >= vm->set_index())
@@ -78,6 +85,9 @@ class applied_stacks : public typed_commands {
 
   std::int64_t commands_left = -1;  // the client is interrupted before the next one
   std::function<void()> while_asking;
+  std::string user;                                 // empty for an admin of all tenants
+  std::function<bool(const pb::Command&)> refuses;  // only after the dry run
+  std::vector<pb::Command> sent;
   std::set<std::string> failing;                      // VMs that do not start
   std::vector<std::vector<std::string>> started{{}};  // the VMs that were starting together
 
@@ -85,16 +95,40 @@ class applied_stacks : public typed_commands {
   pb::Answer answer_to(const cli::request& r) {
     pb::Command command;
     pb::Query query;
-    if (r.kind != frame_kind::query)
-      return parse(command, r.body) ? run_with_ids(command) : pb::Answer{};
+    const auto sign = [&](auto& request) {
+      if (!user.empty()) request.mutable_who()->set_name(user);
+    };
+    if (r.kind != frame_kind::query) {
+      EXPECT_TRUE(parse(command, r.body));
+      sign(command);
+      if (refuses && refuses(command)) return refusal();
+      return run_with_ids(sent.emplace_back(command));
+    }
     EXPECT_TRUE(parse(query, r.body));
+    sign(query);
+    if (query.has_whoami()) return caller(query.who());
     if (query.has_cluster_status())
       return from_text<pb::Answer>("status { level: " + std::to_string(limits::level) + " }");
     if (!query.has_trials()) return f.ask(query);
     std::vector<pb::Command> all;
-    for (const auto& bytes : query.trials().commands())
+    for (const auto& bytes : query.trials().commands()) {
       EXPECT_TRUE(all.emplace_back().ParseFromString(bytes));
+      sign(all.back());
+    }
     return f.sm.view().dry_run(all);
+  }
+
+  static pb::Answer refusal() {
+    pb::Answer out;
+    state::refuse(out, errc::invalid_state, "refused for the test");
+    return out;
+  }
+
+  [[nodiscard]] pb::Answer caller(const pb::Who& who) const {
+    pb::Answer out;
+    *out.mutable_caller()->mutable_who() = who;
+    *out.mutable_caller()->mutable_grants() = f.sm.contents().permissions_of(who).grants().grants();
+    return out;
   }
 
   cli::task_clock now_{1, 1234};

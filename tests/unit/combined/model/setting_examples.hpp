@@ -38,6 +38,7 @@ inline example example_of(const vm_setting& s) {
       {"--device", {"dongle"}},
       {"--screen", {"off", "--image base"}},
       {"--services", {"off"}},
+      {"--protection", {"on"}},
       {"--uuid", {"4c4c4544-0042-3510-8054-b7c04f4e3432"}},
       {"--node", {"1"}},
       {"--strategy", {"round_robin"}},

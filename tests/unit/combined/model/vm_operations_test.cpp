@@ -31,7 +31,11 @@ void bring_into(typed_commands& c, vm_state state) {
   if (state == vm_state::starting) return ok("vm start db");
   c.run_in_sync("db");
   const auto node = c.f.vm("db").node();
-  if (state == vm_state::stopped) c.stop("db");
+  if (state == vm_state::is_protected) ok("vm set db --protection on");
+  if (state == vm_state::has_protected_disk) ok("disk set data --protection on");
+  if (state == vm_state::stopped || state == vm_state::is_protected ||
+      state == vm_state::has_protected_disk)
+    c.stop("db");
   if (state == vm_state::pending) c.f.node_down(node, node * 100 + 1);
   if (state == vm_state::paused) ok("vm pause db");
   if (state == vm_state::paused || state == vm_state::stalled) c.f.observe("db", pb::PHASE_PAUSED);
@@ -59,6 +63,8 @@ std::optional<std::string> line_of(operation what) {
       {operation::detach_system_disk, "disk detach db"},
       {operation::grow_disk, "disk set db --size 2G"},
       {operation::move_disk, "disk move db --pool word"},
+      {operation::new_tpm, "vm set db --tpm --new-tpm"},
+      {operation::expire, "vm set db --ttl 1h"},
       {operation::restore_snapshot, "snapshot restore db base"}};
   if (what == operation::snapshot || what == operation::snapshot_memory) return std::nullopt;
   if (lines.contains(what)) return lines.at(what);
@@ -102,7 +108,8 @@ bool is_refused_for_other_reasons(operation what, const pb::Answer& answer) {
   };
   return (what == operation::run_backup && has("no policy backs up")) ||
          (what == operation::restore_snapshot && has("does not contain disk 'data'")) ||
-         (what == operation::set_hardware && has("may still be paused on a node that is down"));
+         ((what == operation::set_hardware || what == operation::new_tpm) &&
+          has("may still be paused on a node that is down"));
 }
 
 TEST(vm_operations, the_state_machine_allows_and_refuses_what_the_table_says) {

@@ -21,6 +21,14 @@ TEST(clock, detects_the_clock_source_of_a_virtual_machine) {
   EXPECT_EQ(virtual_clock_source(h.root.path()), "kvm-clock");
 }
 
+TEST(held_memory, is_that_of_huge_pages_and_the_limit_of_the_zfs_cache) {
+  const fake_host h;
+  EXPECT_EQ(held_memory_bytes(h.root.path()), 0U);
+  h.write("/proc/meminfo", "MemTotal: 8388608 kB\nHugepagesize: 2048 kB\nHugetlb: 1048576 kB\n");
+  h.write("/proc/spl/kstat/zfs/arcstats", "name type data\nc_min 4 1\nc_max 4 2147483648\n");
+  EXPECT_EQ(held_memory_bytes(h.root.path()), 3 * GiB);
+}
+
 TEST(address_bits, are_those_of_the_first_processor) {
   EXPECT_EQ(
       address_bits_in("model name\t: x\naddress sizes\t: 39 bits physical, 48 bits virtual\n"),

@@ -283,7 +283,9 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
   ASSERT_EQ(code_as("", "cluster_level { level: 4 }"), errc::ok);
   check({{"disk_recover { id: 'x' }", admins_of_all},
          {"problem_silence {}", admins_of_all},
-         {"problem_unsilence: 'x'", admins_of_all}});
+         {"problem_unsilence: 'x'", admins_of_all},
+         {"power_off {}", admins_of_all},
+         {"power_off_next {}", admins_of_all}});
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(all.field(i)->number()));
