@@ -28,13 +28,23 @@ void state_reader::sign_in(const origin& from, const pb::Query& q, const frame_p
     a.mutable_done();
     return answer(from, a);
   }
+  ask_provider(from, *settings, q);
+}
+
+void state_reader::check_sso(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  auto as_step = q;
+  as_step.mutable_sign_in()->set_step(pb::SignIn::CHECK_PROVIDER);
+  ask_provider(from, q.sso_check(), as_step);
+}
+
+void state_reader::ask_provider(const origin& from, const pb::Sso& settings, const pb::Query& q) {
   if (sign_ins_->load() >= sign_in_worker::concurrent_max) {
     auto busy = make_error(errc::overloaded, "too many sign-ins are in progress", "try again");
     busy.retry_after_ms = 1000;
     return refuse(from, busy);
   }
   sign_ins_->fetch_add(1);
-  system_.spawn<sign_in_worker, caf::detached>(to_, info_, from, *settings, q, sign_ins_);
+  system_.spawn<sign_in_worker, caf::detached>(to_, info_, from, settings, q, sign_ins_);
 }
 
 sign_in_worker::sign_in_worker(caf::actor_config& config, const links& to, const shared_info& info,

@@ -192,6 +192,7 @@ const state_reader::rule* state_reader::find_rule(pb::Query::QCase what) {
       rule{q::kVmFigures, uses::data, needs::vm_viewer, &state_reader::answer_stats},
       rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
       rule{q::kSignIn, uses::data, needs::nothing, &state_reader::sign_in},
+      rule{q::kSsoCheck, uses::data, needs::admin_of_all, &state_reader::check_sso},
       rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_enrollment},
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_enrollment},
       rule{q::kTrial, uses::data, needs::any_operator, &state_reader::dry_run},

@@ -102,6 +102,8 @@ class state_reader {
   void ask_enrollment(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void sign_in(const origin& from, const pb::Query& q, const frame_ptr& frame);  // sign_in.cpp
+  void check_sso(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void ask_provider(const origin& from, const pb::Sso& settings, const pb::Query& q);
   void dry_run(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] static frame_ptr delegate_to_peer(const origin& from, const pb::Answer& head);

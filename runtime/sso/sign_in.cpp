@@ -91,6 +91,10 @@ class sign_in_step {
       : settings_(settings), request_(request), now_ms_(now_ms), http_(http) {}
 
   outcome<sign_in_outcome> run() {
+    if (request_.step() == pb::SignIn::CHECK_PROVIDER)
+      return discover()
+          .and_then([&] { return url_in(provider_, "token_endpoint"); })
+          .map([](const auto& /*url*/) { return sign_in_outcome{pb::SignInPrompt{}}; });
     if (request_.hash().size() != sha256::bytes)
       return sign_in_error(errc::invalid_argument, "a sign-in needs the hash of a secret");
     if (request_.step() == pb::SignIn::FINISH_BROWSER && request_.state() != derived("state"))
@@ -200,6 +204,8 @@ class sign_in_step {
     if (got->contains("error")) return refusal_in(*got);
     auto url = url_in(*got, "verification_uri_complete");
     if (!url) url = url_in(*got, "verification_uri");
+    if (!url && got->contains("verification_url"))
+      url = url_in(*got, "verification_url");  // Google
     if (!url) return tl::unexpected(url.error());
     pb::SignInPrompt prompt;
     prompt.set_url(*url);
@@ -238,7 +244,7 @@ class sign_in_step {
       return sign_in_error(errc::permission_denied,
                            "the provider's ID token was rejected: " + claims.error());
     return with_user_info(std::move(*claims), text_member(*tokens, "access_token"))
-        .map([&](const json& all) { return sign_in_outcome{session_for(all)}; });
+        .and_then([&](const json& all) { return session_for(all); });
   }
 
   /// Many providers put only the subject into the ID token.
@@ -257,15 +263,32 @@ class sign_in_step {
     return info;
   }
 
-  [[nodiscard]] pb::SessionCreate session_for(const json& claims) const {
+  [[nodiscard]] outcome<sign_in_outcome> session_for(const json& claims) const {
+    const auto& name = settings_.groups_claim();
+    const auto groups = claim_in(claims, name);
+    const auto elsewhere = claims.value("_claim_names", json{});
+    if (groups.is_null() && (elsewhere.contains(name) || claims.value("hasgroups", json{}) == true))
+      return sign_in_error(
+          errc::permission_denied,
+          "you are in too many groups for the provider to list them in the token",
+          "in Entra, emit only the groups that are assigned to the application, or use "
+          "application roles with --groups-claim roles");
+    if (const auto verified = claim_in(claims, name + "_verified");
+        verified == false || verified == "false")
+      return sign_in_error(errc::permission_denied,
+                           "the provider has not verified your claim '" + printable(name) +
+                               "', so it grants no role",
+                           "verify it at the provider, and sign in again");
     pb::SessionCreate out;
     out.set_hash(request_.hash());
     auto& identity = *out.mutable_identity();
     identity.set_issuer(settings_.issuer());
     identity.set_subject(text_member(claims, "sub"));
-    // A single string iterates like a list of one.
-    for (const auto& group : claim_in(claims, settings_.groups_claim()))
-      if (group.is_string() && identity.groups_size() < claimed_groups_max &&
+    // A single string iterates like a list of one. Zitadel's roles are the keys of an object.
+    for (const auto& item : groups.items())
+      if (const json group = groups.is_object() ? json(item.key()) : item.value();
+          group.is_string() && item.value() != false &&
+          identity.groups_size() < claimed_groups_max &&
           is_valid_group(std::string{group_prefix} + group.get<std::string>()))
         identity.add_groups(group.get<std::string>());
     out.set_name(user_name_of(claims, identity));

@@ -25,14 +25,14 @@ class SingleSignOn(Case):
         certs = Certificates(self.directory / "certs", 1)
         self.node = self.cluster(1, *certs.flags("node-1"), env={"no_proxy": "*"}, client_env=certs.env("node-1"))[0]
         eventually("the feature level is 3", lambda: self.node.ok("cluster", "status")["level"] >= 3)
-        ca, self.port = make_server_certificate(self.directory), free_port()
+        self.ca, self.port = make_server_certificate(self.directory), free_port()
         shutil.copy(HERE / "provider.mjs", self.directory)
         (self.directory / "node_modules").symlink_to(modules_with(PROVIDER))
         self.start_provider()
         (self.directory / "secret").write_text("client secret+&=\n")
         self.login_code = self.node.ok(
             "sso", "set", "--issuer", f"https://localhost:{self.port}", "--client-id", "blixard", "--secret-file",
-            str(self.directory / "secret"), "--ca-file", str(ca))["login_code"]
+            str(self.directory / "secret"), "--ca-file", str(self.ca))["login_code"]
         self.node.ok("access", "grant", "group:shop-team", "operator", "--tenant", "shop")
         for tenant in ("shop", "crm"):
             self.node.ok("vm", "create", f"{tenant}-db", "--tenant", tenant, "--stopped", "--command", "sleep 1000")
@@ -113,6 +113,26 @@ class SingleSignOn(Case):
         self.sign_in("ann+chess+shop-team")
         self.browser.sees("shop-db")
         self.assertEqual(self.sessions()[0]["name"], session["name"])
+
+    def test_the_claims_of_common_providers_and_a_mistyped_issuer(self):
+        def sign_in_with(claim, claims, sees, user=None):
+            self.node.ok("sso", "set", "--groups-claim", claim)
+            (self.directory / "tamper.json").write_text(json.dumps({"claims": claims}))
+            self.sign_in(user)
+            self.browser.sees(sees)
+
+        self.node.ok("access", "grant", "group:ann@example.org", "viewer", "--tenant", "crm")
+        sign_in_with("email", {"email": "ann@example.org", "email_verified": False}, "has not verified", "ann")
+        sign_in_with("roles", {"_claim_names": {"roles": "src1"}}, "too many groups")
+        self.assertEqual(self.sessions(), [])
+        sign_in_with("roles", {"roles": {"shop-team": {"1": "example.org"}}}, "shop-db")
+
+        other = ("sso", "set", "--issuer", f"https://localhost:{self.port}/", "--client-id", "blixard", "--ca-file",
+                 str(self.ca))
+        self.assertIn("the provider calls itself", self.node.ctl(*other)[1]["error"]["message"])
+        self.assertEqual(len(self.sessions()), 1)
+        self.node.ok(*other, "--no-check")
+        self.assertEqual(self.sessions(), [])
 
     def test_the_command_line_signs_in_with_a_code_and_needs_the_provider_no_further(self):
         home = {"XDG_CONFIG_HOME": str(self.directory / "config")}

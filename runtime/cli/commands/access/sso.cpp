@@ -2,7 +2,9 @@
 #include <array>
 #include <utility>
 
+#include "messages/check.hpp"
 #include "messages/domain/identities.hpp"
+#include "messages/proto.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -42,7 +44,8 @@ constexpr std::array sso_flags{
               .value = "ON|OFF",
               .help = "let signed-in users create tokens, which outlast their sessions [off]",
               .kind = completes::choice,
-              .choices = "on|off"}};
+              .choices = "on|off"},
+    flag_spec{.name = "--no-check", .help = "accept a new issuer without asking the provider"}};
 
 checked check_issuer(const invocation& i) {
   if (!i.has("--issuer")) return {};
@@ -135,9 +138,66 @@ class with_login_code final : public procedure {
   command_result result_;
 };
 
+/// Lets the node ask a new provider first. A failure keeps the present provider and its sessions.
+/// If there is none, nothing is at stake, and the failure is only a warning.
+class with_provider_check final : public procedure {
+ public:
+  explicit with_provider_check(const procedure_plan& plan) : inv_(plan.inv), work_(plan) {}
+
+  task::step start(task_clock /*now*/) override {
+    const auto built = inv_.spec->build(inv_, {});
+    if (!built) return finish_with(built.error());
+    CHECK(parse(command_, built->body));
+    pb::Query query;
+    query.mutable_sso_show();
+    return send_one(make_request(frame_kind::query, query, {}));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    if (work_offset_ != 0) {
+      auto next = work_.on_reply(r, now, which - work_offset_);
+      if (next.result && next.result->ok() && !warning_.empty())
+        next.note = next.result->warnings.emplace_back(warning_);
+      return next;
+    }
+    auto got = result_of(r);
+    if (which == 0) has_provider_ = got.ok();
+    if (which == 0 && !got.ok() && got.failure.code != errc::not_found)
+      return finish_with(std::move(got));
+    if (which == 0 && (!got.ok() || got.answer->sso().issuer() != command_.sso_set().issuer())) {
+      pb::Query query;
+      query.mutable_sso_check()->set_issuer(command_.sso_set().issuer());
+      query.mutable_sso_check()->set_ca(command_.sso_set().ca());
+      return send_one(make_request(frame_kind::local, query, {}));
+    }
+    // A node of an earlier release cannot check.
+    const auto code = got.failure.code;
+    const bool has_failed = code == errc::unavailable || code == errc::invalid_state ||
+                            code == errc::timeout || code == errc::overloaded;
+    if (has_failed && has_provider_)
+      return finish_with(make_error(
+          errc::invalid_state, got.failure.message + "; nothing was changed",
+          "--issuer must be exactly the provider's issuer; --no-check skips this check"));
+    if (has_failed) warning_ = "warning: nobody can sign in yet: " + got.failure.message;
+    work_offset_ = which + 1;
+    return work_.start(now);
+  }
+
+ private:
+  const invocation inv_;
+  with_login_code work_;
+  pb::Command command_;
+  std::size_t work_offset_ = 0;  // the number of the first request of `work_`
+  bool has_provider_ = false;
+  std::string warning_;
+};
+
 std::unique_ptr<procedure> make_sso_command(const procedure_plan& plan) {
   std::unique_ptr<procedure> work;
-  if (plan.inv.spec->verb != "delete") work = std::make_unique<with_login_code>(plan);
+  if (plan.inv.has("--issuer") && !plan.inv.has("--no-check"))
+    work = std::make_unique<with_provider_check>(plan);
+  else if (plan.inv.spec->verb != "delete")
+    work = std::make_unique<with_login_code>(plan);
   return make_level_gated(plan, audit_level, std::move(work));
 }
 
