@@ -302,7 +302,8 @@ checked jobs::backup_restorer::read_manifest() {
   if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
   const auto& spec = manifest_.spec;
-  const bool is_of_level_4 = manifest_.is_disk || spec.tracks_changes() || spec.out_of_services();
+  const bool is_of_level_4 =
+      manifest_.is_disk || spec.tracks_changes() || spec.out_of_services() || spec.is_protected();
   if (all_.level() < (is_of_level_4          ? disk_backups_level
                       : manifest_.has_layers ? file_ids_level
                                              : 0))

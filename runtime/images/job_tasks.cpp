@@ -93,6 +93,7 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk
     known = uploads_.try_emplace(purpose.job()).first;
     known->second.task = board_.begin(std::move(what), who);
     known->second.tenant = purpose.tenant();
+    if (check_image_pool(purpose.pool())) known->second.pool = purpose.pool();
   }
   auto& u = known->second;
   u.last_poll = clock::now();
@@ -101,7 +102,8 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk
   if (u.files.size() < uploads_known_max) u.files.insert(chunk.id());
   // Touch the completed files, so that they do not expire while the last one is being uploaded.
   if (chunk.offset() % touch_every_bytes < chunk.data().size())
-    for (const auto id : u.files) ::utimensat(AT_FDCWD, path_of_upload(id).c_str(), nullptr, 0);
+    for (const auto id : u.files)
+      ::utimensat(AT_FDCWD, path_of_upload(id, u.pool).c_str(), nullptr, 0);
   auto received_bytes = write_chunk(chunk);
   if (received_bytes)
     u.task.progress(pb::Task::UPLOADING, *received_bytes, u.total);
@@ -193,7 +195,8 @@ void jobs::end_stopped_tasks() {
     }
   for (auto& [id, u] : uploads_)
     if (const auto stop = u.task.status().stop) {
-      for (const auto file : std::exchange(u.files, {})) ::unlink(path_of_upload(file).c_str());
+      for (const auto file : std::exchange(u.files, {}))
+        ::unlink(path_of_upload(file, u.pool).c_str());
       u.task.end(*stop);
     }
   std::erase_if(uploads_, [this](const auto& each) {

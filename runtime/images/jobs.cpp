@@ -12,6 +12,7 @@
 #include <optional>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/background.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/url.hpp"
@@ -93,14 +94,27 @@ error jobs::cancellation_error(const job& j) const {
 
 /// Uploads are not synced, so the name contains the boot id and an upload starts over after a
 /// reboot.
-std::string jobs::path_of_upload(std::uint64_t id) const {
-  return files_.directory() + "/" + upload_prefix() + hex_digits(id);
+std::string jobs::path_of_upload(std::uint64_t id, const std::string& pool) const {
+  return (pool.empty() ? files_.directory() : files_.directory_in(pool)) + "/" + upload_prefix() +
+         hex_digits(id);
+}
+
+checked jobs::check_image_pool(const std::string& pool) const {
+  if (pool.empty() || (is_dns_label(pool) && files_.directory_in(pool) != files_.directory()))
+    return {};
+  return tl::unexpected(
+      make_error(errc::not_found,
+                 "node " + std::to_string(self_) + " has no usable pool " + describe::quote(pool),
+                 "see `pool list`, and connect to a node that has the pool"));
 }
 
 std::string jobs::upload_prefix() { return "upload-" + hex_digits(vm::boot_id_hash()) + "-"; }
 
 tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) const {
-  const auto path = path_of_upload(chunk.id());
+  const auto& purpose = chunk.purpose();
+  if (auto ok = check_image_pool(purpose.pool()); !ok) return tl::unexpected(ok.error());
+  const auto path = path_of_upload(chunk.id(), purpose.pool());
+  const auto directory = path.substr(0, path.rfind('/'));
   // Only the first chunk creates the file, because later chunks may still arrive after a rejection.
   const bool begins = chunk.offset() == 0 && !chunk.data().empty();
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC | (begins ? O_CREAT : 0), 0600)};
@@ -110,14 +124,15 @@ tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) co
   const bool is_next = fd && !chunk.data().empty() && chunk.offset() == received_bytes;
   const auto zeroes = std::min(chunk.zeroes(), UINT64_MAX / 2);  // the sum must not overflow
   const auto end = is_next ? received_bytes + chunk.data().size() + zeroes : 0;
-  if (auto fits = check_fits(files_.directory(), "FILE", std::max(chunk.total(), end),
-                             chunk.takes() - std::min(chunk.takes(), received_bytes));
+  const auto takes = std::max(chunk.takes(), !fd && chunk.data().empty() ? purpose.takes() : 0);
+  if (auto fits = check_fits(directory, "FILE", std::max(chunk.total(), end),
+                             takes - std::min(takes, received_bytes));
       !fits) {
     ::unlink(path.c_str());
     return tl::unexpected(fits.error());
   }
   if (is_next) {
-    auto done = check_free_space(files_.directory(), chunk.data().size()).and_then([&] {
+    auto done = check_free_space(directory, chunk.data().size()).and_then([&] {
       return write_sparse(fd.get(), chunk.offset(), chunk.data());
     });
     // Reject an unusable file after its first chunk instead of after the whole upload.
@@ -172,9 +187,11 @@ bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
 
 pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   if (all_.contains(wanted.id())) return show(wanted.id());
+  const auto& pool = wanted.image().pool();
+  if (const auto ok = check_image_pool(pool); !ok) return error_answer(ok.error());
   tidy();
   if (const auto* same = find_identical_job(wanted, who)) {
-    ::unlink(path_of_upload(wanted.image().upload()).c_str());
+    ::unlink(path_of_upload(wanted.image().upload(), pool).c_str());
     uploads_.erase(wanted.id());
     return show(same->wanted.id());
   }
@@ -199,13 +216,14 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   j.who = who;
   j.task = task_for(wanted, who);
   j.shown.set_id(wanted.id());
+  if (!pool.empty()) j.directory = files_.directory_in(pool);
   // Rename the uploads so that no client can modify them after they are hashed. A missing upload is
   // reported later.
   if (const auto& image = wanted.image(); image.upload() != 0) {
     const auto own = sources_of(j);
     for (std::size_t i = 0; i < own.size(); ++i) {
       const auto upload = i == 0 ? image.upload() : image.more(static_cast<int>(i) - 1).upload();
-      (void)::rename(path_of_upload(upload).c_str(), own[i].path.c_str());
+      (void)::rename(path_of_upload(upload, pool).c_str(), own[i].path.c_str());
     }
   }
   j.thread = std::thread{[this, &j] { run(j); }};
@@ -227,7 +245,9 @@ pb::Answer jobs::show(std::uint64_t id) const {
 }
 
 pb::Answer jobs::end(std::uint64_t id) {
-  ::unlink(path_of_upload(id).c_str());
+  ::unlink(path_of_upload(id, {}).c_str());
+  for (const auto& [job_id, u] : uploads_)
+    if (u.files.contains(id)) ::unlink(path_of_upload(id, u.pool).c_str());
   if (const auto it = all_.find(id); it != all_.end()) {
     auto& j = *it->second;
     j.is_cancelled = true;
@@ -253,6 +273,8 @@ void jobs::tidy() {
 }
 
 void jobs::run(job& j) const {
+  std::optional<background> low_priority;
+  if (j.wanted.has_image()) low_priority.emplace();
   auto image =
       j.wanted.has_restore() ? restore_backup(j)
       : j.wanted.has_snapshot()
@@ -303,11 +325,12 @@ std::string jobs::file_of_job(job& j, const std::string& suffix, const std::stri
 std::vector<jobs::incoming_file> jobs::sources_of(const job& j) const {
   const auto& what = j.wanted.image();
   const auto of_job = [&](std::size_t place) {
-    return files_.temporary("job", hex_digits(j.wanted.id()) + "-" + std::to_string(place));
+    return files_.temporary("job", hex_digits(j.wanted.id()) + "-" + std::to_string(place),
+                            what.pool());
   };
   std::vector<incoming_file> out;
   if (what.upload() == 0) {
-    out.push_back({files_.temporary("job", hex_digits(j.wanted.id())),
+    out.push_back({files_.temporary("job", hex_digits(j.wanted.id()), what.pool()),
                    what.path().empty() ? what.url() : what.path(),
                    what.hash(),
                    {}});
@@ -336,6 +359,7 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
     const auto made = convert_foreign(j, all, image);
     for (const auto& one : all) ::unlink(one.path.c_str());
     if (!made) return tl::unexpected(made.error());
+    for (auto& file : *image.mutable_files()) file.set_pool(what.pool());
     checked placed;
     for (int i = 0; const auto& path : *made) {
       if (placed) placed = files_.place(path, image.files(i++).hash());
@@ -368,6 +392,7 @@ checked jobs::identify(const std::string& path, const progress_fn& progress,
 /// Copies the source to `path`, from a local file or from a web server.
 checked jobs::fetch_file(job& j, const std::string& path) const {
   const auto& what = j.wanted.image();
+  const auto directory = path.substr(0, path.rfind('/'));
   if (!what.path().empty()) {
     if (what.path().front() != '/')
       return tl::unexpected(
@@ -375,7 +400,7 @@ checked jobs::fetch_file(job& j, const std::string& path) const {
     const auto size = size_of(what.path());
     return detect_format(what.path(), what.path())
         .and_then([&](const image_info&) {
-          return check_fits(files_.directory(), what.path(), size, allocated_bytes_of(what.path()));
+          return check_fits(directory, what.path(), size, allocated_bytes_of(what.path()));
         })
         .and_then([&] {
           return copy_sparse_file(what.path(), path, progress_of(j, pb::Task::COPYING, size));
@@ -401,7 +426,7 @@ checked jobs::fetch_file(job& j, const std::string& path) const {
                           keep_going);
   ::unlink(headers.c_str());
   if (done) return done;
-  if (auto space = check_free_space(files_.directory(), 0); !space) return space;
+  if (auto space = check_free_space(directory, 0); !space) return space;
   return tl::unexpected(
       make_error(done.error().code == errc::internal ? errc::unavailable : done.error().code,
                  what.url() + ": " + done.error().message, done.error().hint));
@@ -453,6 +478,7 @@ checked jobs::verify_and_describe(job& j, const incoming_file& from, pb::ImageFi
   as.set_disk_bytes(info->disk_bytes);
   as.set_format(info->format);
   as.set_disk(from.disk);
+  as.set_pool(j.wanted.image().pool());
   return {};
 }
 

@@ -156,6 +156,7 @@ class jobs {
   struct upload_task {
     running_task task;
     std::string tenant;
+    std::string pool;
     std::set<std::uint64_t> files;  // pb::Upload.id
     std::uint64_t total = 0;        // size of the file being uploaded
     clock::time_point last_poll;
@@ -238,7 +239,8 @@ class jobs {
                                                                      const send_fn& send) const;
   [[nodiscard]] pb::Answer request_once(const job& j, const send_fn& send) const;
   [[nodiscard]] progress_fn progress_of(job& j, pb::Task::Step step, std::uint64_t total) const;
-  [[nodiscard]] std::string path_of_upload(std::uint64_t id) const;
+  [[nodiscard]] std::string path_of_upload(std::uint64_t id, const std::string& pool) const;
+  [[nodiscard]] checked check_image_pool(const std::string& pool) const;
 
   const store& files_;
   const std::uint64_t self_;

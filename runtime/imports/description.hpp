@@ -78,6 +78,7 @@ struct description {
   bool is_x86 = true;
   bool has_tpm = false;
   bool has_watchdog = false;
+  bool is_protected = false;
   described_file variables;           // OVMF's UEFI variables
   described_file tpm_state;           // swtpm's state file
   std::vector<described_disk> disks;  // in boot order

@@ -142,6 +142,8 @@ class proxmox_reader {
       out_.lose_host_device(key + " " + std::string{value});
     else if (kind == "watchdog")
       out_.has_watchdog = true;
+    else if (kind == "protection")
+      out_.is_protected = value != "0";
     else if (kind == "lock" || kind == "vmstate")
       out_.warn(
           "the VM is locked or suspended in Proxmox (" + key + ": " + std::string{value} + ")",

@@ -54,6 +54,8 @@ void snapshots_hook::handle_request(snapshot_request order, const std::string& b
     snapshot_ = make_snapshot(vm_.lifecycle_state.now() == condition::running, order);
     return snapshot_->start(std::move(order), {{.vm = vm_.id, .disks = disks_to_snapshot()}});
   }
+  if (const auto placed = vm_.environment.store().place_disks(vm_.files); !placed)
+    return fail(placed.error());
   if (auto unmade = vm_.environment.store().disks_to_create(vm_.files); !unmade.empty()) {
     vm_.environment.make_disks(vm_.id, std::move(unmade));
     return reject(errc::unavailable, "has a disk that is still being created from its image",

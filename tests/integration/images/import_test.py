@@ -5,6 +5,7 @@ problems are reported before anything is copied. The tests create all sources wi
 import hashlib
 import json
 import pathlib
+import random
 import shutil
 import socket
 import subprocess
@@ -14,8 +15,9 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
+import disk  # noqa: E402
 import efi_guest  # noqa: E402
-from harness import SharedCluster, eventually, full, main, run  # noqa: E402
+from harness import Case, Cluster, SharedCluster, eventually, full, main, run  # noqa: E402
 
 MIB = 1 << 20
 BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
@@ -199,6 +201,35 @@ class Import(SharedCluster):
         renewed = pathlib.Path(plan["tpm"]["disk"]).read_bytes()[:MIB // 2]
         for key in (b"Microsoft Corporation UEFI CA 2011", b"Windows UEFI CA 2023"):
             self.assertIn(key, renewed)
+
+
+class SmallSystemDrive(Case):
+    def test_an_import_a_restore_and_an_image_need_room_only_in_the_pool(self):
+        pool, source = self.directory / "pool", self.directory / "100.conf"
+        pool.mkdir()
+        content = random.Random(1).randbytes(120 * MIB)
+        (self.directory / "vm-100-disk-0.raw").write_bytes(content)
+        source.write_text("name: wiki\nmemory: 32\nprotection: 1\nscsi0: local:100/vm-100-disk-0.raw\n")
+        self.clusters.append(Cluster(disk.mount(self, "100M"), ["--backend", "qemu", "--network", "off",
+                                                                "--segment-bytes", "1M"]))
+        node = self.clusters[-1].add()
+        eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
+        node.ok("pool", "add", "big", str(pool))
+        self.assertNotEqual(node.ctl("vm", "import", str(source))[0], 0)
+        vm = node.ok("vm", "import", str(source), "--pool", "big", "--hostname", "wiki2")
+        self.assertEqual((vm["protected"], vm["first_boot"]["hostname"]), (True, "wiki2"))
+        node.ok("backup", "create", "wiki", str(self.directory / "wiki.tar"))
+        node.ok("backup", "restore", str(self.directory / "wiki.tar"), "copy", "--stopped")
+        node.ok("image", "add", "base", str(self.directory / "vm-100-disk-0.raw"), "--pool", "big")
+        node.ok("vm", "create", "clone", "--image", "base", "--pool", "big", "--memory", "32M", "--stopped")
+        for name in ("wiki", "copy", "clone"):
+            node.ok("vm", "start", name)
+            disk_id = node.ok("wait", "vm", name, "--timeout", "120", timeout=120)["disks"][0]["id"]
+            self.assertEqual([sha256(file.read_bytes()) for file in pool.glob(f"**/{disk_id}/data")], [sha256(content)])
+
+        node.ok("quota", "set", "shop", "--disk", "50M")
+        _, refused = node.ctl("image", "add", "own", str(self.directory / "vm-100-disk-0.raw"), "--tenant", "shop")
+        self.assertIn("disk quota of 50M", refused["error"]["message"])
 
 
 if __name__ == "__main__":

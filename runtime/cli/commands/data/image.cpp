@@ -8,6 +8,7 @@
 
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/objects.hpp"
+#include "messages/domain/pools.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -49,6 +50,11 @@ constexpr std::array add_flags{
               .value = "T",
               .help = "make the image visible only to users of this tenant [all tenants]",
               .kind = completes::name},
+    flag_spec{.name = "--pool",
+              .value = "POOL",
+              .help = "store the image in this pool, on the nodes that have it [default]",
+              .kind = completes::listed,
+              .choices = "pool"},
     time_limit};
 constexpr std::array image_list_flags{limit, after, stale};
 
@@ -236,6 +242,10 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   const auto owner = i.value("--tenant").value_or(std::string{star});
   if (auto ok = check_name_or_star("--tenant: ", owner); !ok) return tl::unexpected(ok.error());
   if (owner != star) out.set_tenant(owner);
+  const auto pool = i.value("--pool").value_or(std::string{default_pool});
+  if (!is_dns_label(pool))
+    return refuse("--pool: " + build::quoted(pool) + " is not a name", label_hint(pool));
+  out.set_pool(stored_pool(pool));
   const auto from = i.arg(1);
   const bool is_url = from.starts_with("http://") || from.starts_with("https://");
   const auto on_node = i.value("--on-node");

@@ -2,6 +2,7 @@
 // For a URL or --on-node there is no upload, because the node fetches the file itself.
 #include <algorithm>
 
+#include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/data/upload.hpp"
@@ -46,6 +47,8 @@ class image_add final : public procedure {
         return on_name(result_of(r));
       case stage::permissions:
         return on_permissions(result_of(r));
+      case stage::quota:
+        return on_quota(result_of(r));
       case stage::upload:
         if (auto next = file_->on_reply(r)) return std::move(*next);
         return file_->end().ok() ? begin_job(file_->node()) : finish_with(file_->end());
@@ -67,7 +70,7 @@ class image_add final : public procedure {
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  enum class stage : std::uint8_t { level, name, permissions, upload, job };
+  enum class stage : std::uint8_t { level, name, permissions, quota, upload, job };
 
   /// Checks the feature level. A node of an earlier release would ignore --tenant and make the
   /// image visible to all tenants.
@@ -110,6 +113,25 @@ class image_add final : public procedure {
     };
     if (got.ok() && std::ranges::none_of(got.answer->caller().grants(), is_enough))
       return begin_job({});
+    if (import_.tenant().empty()) return on_quota({});
+    stage_ = stage::quota;
+    pb::Query q;
+    q.set_quota_show(import_.tenant());
+    return send_one(build::make_request(frame_kind::query, q, {.timeout_ms = timeout_ms_}));
+  }
+
+  /// The cluster checks the quota again when it adds the image.
+  task::step on_quota(const command_result& got) {
+    for (const auto& quota :
+         (got.answer ? *got.answer : pb::Answer::default_instance()).quotas().items())
+      if (const auto used = quota.used().takes().disk_bytes();
+          quota.has_disk_bytes() && used + file_->allocated_bytes() > quota.disk_bytes())
+        return finish_with(
+            make_error(errc::quota_exceeded,
+                       "the image has " + format_size(file_->allocated_bytes()) + ", and tenant '" +
+                           import_.tenant() + "' already uses " + format_size(used) +
+                           " of its disk quota of " + format_size(quota.disk_bytes()),
+                       "free some of it, or shrink the file with `qemu-img convert -O qcow2`"));
     stage_ = stage::upload;
     return file_->start({}, job_.purpose_of(import_));
   }

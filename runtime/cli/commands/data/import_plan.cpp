@@ -123,6 +123,7 @@ class import_planner {
     spec_.set_firmware(firmware_for(source_vm_.firmware_type));
     spec_.set_tpm(source_vm_.has_tpm);
     spec_.set_watchdog(source_vm_.has_watchdog);
+    spec_.set_is_protected(source_vm_.is_protected);
     const auto os = inv_.value("--os");
     if (os ? *os == "windows" : source_vm_.is_windows) spec_.set_os(pb::OS_WINDOWS);
     if (source_vm_.notes.empty()) return;
@@ -144,6 +145,8 @@ class import_planner {
       return std::string{s.firmware() == pb::FIRMWARE_UNKNOWN ? unspecified : firmware_name(s)};
     };
     add_comparison_row("firmware", name(described, ""), name(spec_, "detected from the disk"));
+    if (source_vm_.is_protected)
+      add_comparison_row("protection", "on", spec_.is_protected() ? "on" : "off");
     if (spec_.watchdog()) add_row(report_row::TAKEN, "watchdog", "", "resets a hung guest");
     if (spec_.os() == pb::OS_WINDOWS)
       add_row(report_row::TRANSLATED, "system", "Windows", "--os windows");

@@ -42,6 +42,7 @@ class upload {
   /// Returns the result, which is a success if node() has the whole file.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
   [[nodiscard]] node_id node() const noexcept { return node_; }
+  [[nodiscard]] std::uint64_t allocated_bytes() const noexcept { return allocated_; }
   /// Returns pb::Upload.id. The id changes when the file changes.
   [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 

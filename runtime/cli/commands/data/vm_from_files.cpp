@@ -12,8 +12,12 @@ task::step vm_from_files::on_reply(const reply& r, task_clock now, std::size_t /
   switch (stage_) {
     case stage::first:
       return on_first_answer(result_of(r), now);
-    case stage::check:
-      return on_check(result_of(r));
+    case stage::check: {
+      auto got = result_of(r);
+      if (got.ok()) pool_ = got.answer->vm().spec().pool();
+      if (!pool_.empty()) node_with_pool_ = node_id{got.answer->vm().node()};
+      return on_check(std::move(got));
+    }
     case stage::image:
       return on_image(result_of(r), now);
     case stage::upload: {
@@ -74,6 +78,7 @@ task::step vm_from_files::transfer(std::string subject) {
   stage_ = stage::image;
   job_.emplace(std::move(subject), timeout_ms_);
   import_ = image_to_add();
+  import_.set_pool(pool_);
   pb::Query q;
   q.set_image_show(import_.name());
   return send_one(build::make_request(frame_kind::query, q, context()));
@@ -85,7 +90,10 @@ task::step vm_from_files::on_image(command_result got, task_clock now) {
     return create_vm(got, now);
   if (!got.ok() && got.failure.code != errc::not_found) return finish_with(std::move(got));
   stage_ = stage::upload;
-  return files_.front().file_upload.start({}, job_->purpose_of(import_));
+  auto purpose = job_->purpose_of(import_);
+  for (const auto& file : files_)
+    purpose.set_takes(purpose.takes() + file.file_upload.allocated_bytes());
+  return files_.front().file_upload.start(node_with_pool_, std::move(purpose));
 }
 
 task::step vm_from_files::upload_step(task::step s) {
@@ -102,6 +110,7 @@ task::step vm_from_files::upload_next_or_import() {
     return files_[files_uploaded_].file_upload.start(on, job_->purpose_of(import_));
   stage_ = stage::job;
   import_ = image_to_add();
+  import_.set_pool(pool_);
   pb::JobStart what;
   *what.mutable_image() = import_;
   return job_->start(std::move(what), on);

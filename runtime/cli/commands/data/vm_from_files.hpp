@@ -88,6 +88,9 @@ class vm_from_files : public procedure {
   std::vector<named_upload> files_;
   std::size_t files_uploaded_ = 0;  // number of files that are uploaded
   pb::ImageImport import_;
+  // The files go into the VM's pool, on a node that has it:
+  std::string pool_;
+  node_id node_with_pool_;
   std::optional<node_job> job_;
   command_result end_;
 };

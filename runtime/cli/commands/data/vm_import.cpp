@@ -33,7 +33,11 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t imports_level = 2;
+/// Returns the feature level that the import needs.
+std::uint32_t import_level_for(const pb::VmSpec& spec) {
+  if (spec.is_protected()) return 4;
+  return spec.pool().empty() && spec.first_boot().network_config().empty() ? 2 : pools_level;
+}
 
 constexpr std::array import_args{
     arg_spec{.name = "FILE", .kind = completes::file},
@@ -63,9 +67,11 @@ std::span<const flag_spec> import_flags() {
       if (imports::is_one_of(flag.name,
                              "--vcpus --memory --firmware --mac --uuid --iops --bandwidth"))
         flag.help = flag.help.substr(0, flag.help.rfind(" ["));
-      else if (!imports::is_one_of(flag.name,
-                                   "--cpu --replicas --os --hardware --tpm --no-tpm --ip "
-                                   "--node --require --label --tenant"))
+      else if (!imports::is_one_of(
+                   flag.name,
+                   "--cpu --replicas --os --hardware --tpm --no-tpm --ip "
+                   "--node --require --label --tenant --pool --protection --hostname "
+                   "--user --ssh-key --password-hash --ssh-password --user-data --network-config"))
         continue;
       out.push_back(flag);
     }
@@ -149,10 +155,7 @@ class vm_import final : public vm_from_files {
     if (!plan_.report.problems().empty())
       return end_with_report(result_of(failure_of(plan_.report)));
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
-    if (plan_.addresses.empty()) return send_one(build::local_status(context().timeout_ms));
-    pb::Query networks;  // a cluster that is too old then refuses the dry run
-    networks.mutable_network_list();
-    return send_one(build::make_request(frame_kind::query, networks, context()));
+    return send_one(build::local_status(context().timeout_ms));
   }
 
  private:
@@ -197,14 +200,22 @@ class vm_import final : public vm_from_files {
     return s;
   }
 
+  [[nodiscard]] task::step ask_for_networks() const {
+    pb::Query query;
+    query.mutable_network_list();
+    return send_one(build::make_request(frame_kind::query, query, context()));
+  }
+
   /// Starts the dry run. The VM is checked as if it were to run, because importing a VM that no
   /// node can start is pointless.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (!got.ok()) return end_with_report(std::move(got));
     if (got.answer->has_networks())
       keep_addresses(plan_, got.answer->networks());
-    else if (got.answer->status().level() < imports_level)
+    else if (got.answer->status().level() < import_level_for(plan_.spec))
       return finish_with(feature_level_error());
+    else if (!plan_.addresses.empty())
+      return ask_for_networks();
     pb::VmCheck wanted;
     auto& spec = *wanted.mutable_create()->mutable_spec();
     spec = plan_.spec;

@@ -48,7 +48,8 @@ class restore_from_file final : public vm_from_files {
     create_ = std::move(*vm);
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
     // A node of an earlier release would store these settings, but not act on them.
-    checks_level_ = manifest_.spec.tracks_changes() || manifest_.spec.out_of_services();
+    checks_level_ = manifest_.spec.tracks_changes() || manifest_.spec.out_of_services() ||
+                    manifest_.spec.is_protected();
     return checks_level_ ? send_one(local_status(context().timeout_ms)) : look_for_vm();
   }
 
