@@ -91,7 +91,8 @@ json envelope_of(const json& result) {
            {"node", number},
            {"dry_run", {{"type", "boolean"}}},
            {"result", failed ? any_object() : result},
-           {"warnings", {{"type", "array"}, {"items", {{"type", "string"}}}}}};
+           {"warnings", {{"type", "array"}, {"items", {{"type", "string"}}}}},
+           {"notes", {{"type", "array"}, {"items", {{"type", "string"}}}}}};
   if (failed) all["error"] = reference_to("schemas/Error");
   return {{"type", "object"},
           {"required", json::array({"op", failed ? "error" : "result"})},

@@ -258,6 +258,17 @@ tl::expected<void, error> add_text_value(const parameter& m, std::string text,
   return {};
 }
 
+/// Returns true for an empty list that selects, where an omitted one means "all" or "any". The
+/// lists of a VM or a network are settings.
+bool would_widen(const route& r, const parameter& m, const nlohmann::json& value) {
+  if (!value.is_array() || !value.empty()) return false;
+  const auto& c = *r.spec;
+  const bool has_settings = c.group.empty() || c.group == "network" || c.group == "quota" ||
+                            (c.group == "vm" && c.act != cli::action::several);
+  if (m.to == parameter::target::argument) return !m.required;
+  return m.to == parameter::target::flag && !(m.repeated && has_settings);
+}
+
 tl::expected<void, error> add_json_value(const parameter& m, const nlohmann::json& value,
                                          std::vector<std::string>& values) {
   if (value.is_null()) return {};
@@ -440,6 +451,8 @@ tl::expected<parsed_request, error> parse_body_request(const route& r, std::stri
   for (const auto& [name, value] : object->items()) {
     const auto at = index_of(r, name);
     if (!at) return tl::unexpected(at.error());
+    if (would_widen(r, r.parameters[*at], value))
+      return refuse(name + " is empty", "give it a value, or omit it");
     if (auto ok = add_json_value(r.parameters[*at], value, given[*at]); !ok)
       return tl::unexpected(ok.error());
     // Without names, `label` would select VMs instead of labelling them.

@@ -74,7 +74,11 @@ json json_of(const command_result& r, const invocation* inv) {
       r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
   if (r.ok() || has_result) out["result"] = result_json(r, inv);
   if (!r.warnings.empty()) out["warnings"] = r.warnings;
+  if (!r.notes.empty()) out["notes"] = r.notes;
   add_node_warnings(r, out);
+  if (r.ok() && r.answer && inv != nullptr &&
+      (inv->spec->verb == "create" || inv->spec->verb == "set"))
+    for (auto& warning : object_warnings(*r.answer)) out["warnings"].push_back(std::move(warning));
   if (r.ok() && inv != nullptr)
     for (auto& warning : unit_warnings(*inv)) out["warnings"].push_back(std::move(warning));
   if (r.ok() && r.answer && r.answer->has_vm())

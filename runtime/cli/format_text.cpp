@@ -69,7 +69,7 @@ std::string render_failure(const command_result& r, const invocation* inv) {
 std::string render_text(const command_result& r, const invocation& inv, std::size_t columns) {
   if (r.each) return each_text(*r.each, inv.names());
   const bool has_report = r.answer && (r.answer->has_import_report() || r.answer->has_selftest() ||
-                                       r.answer->has_status());
+                                       r.answer->has_status() || r.answer->has_plan());
   if (!r.ok() && !has_report) return {};
   if (r.disks) return disks_text(*r.disks, inv, columns);
   if (!r.answer) return r.text;

@@ -90,8 +90,12 @@ std::string local_text(std::string_view zone, std::int64_t unix_ms) {
 
 std::optional<std::uint32_t> parse_time_of_day(std::string_view text) {
   std::string plain;
-  for (const char c : text)
+  bool follows_space = false;
+  for (const char c : text) {
+    if (follows_space && !plain.empty() && c >= '0' && c <= '9') return std::nullopt;
+    follows_space = c == ' ';
     if (c != ' ') plain += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  }
   if (plain == "midnight") return 0;
   if (plain == "noon") return 12 * 60;
   const auto letter = std::min(plain.find_first_of("ap"), plain.size());

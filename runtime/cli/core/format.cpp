@@ -135,6 +135,7 @@ disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view
   if (row.image.empty()) row.pool = shown_pool(d.pool());
   row.leaving = d.leaving();
   row.is_surveyed = d.has_survey();
+  row.is_protected = d.is_protected();
   row.meta = d.meta();
   row.guest_bytes = d.guest_bytes();
   for (const auto& c : d.copies()) row.replicas.push_back(shown_replica(c));

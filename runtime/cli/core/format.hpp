@@ -36,7 +36,8 @@ struct command_result {
   std::string about;
   // What the command left undone. Only for JSON: people have already seen these as notes.
   std::vector<std::string> warnings;
-  int exit_code = 0;  // of a command that has succeeded
+  std::vector<std::string> notes = {};  // the other notes of its steps; only for JSON
+  int exit_code = 0;                    // of a command that has succeeded
 
   [[nodiscard]] bool ok() const noexcept { return failure.code == errc::ok; }
 };

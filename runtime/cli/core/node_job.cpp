@@ -128,6 +128,7 @@ pb::Upload::Purpose node_job::purpose_of(const pb::ImageImport& image) const {
   out.set_tenant(image.tenant());
   out.set_vm(image.vm());
   out.set_foreign(image.has_foreign());
+  out.set_pool(image.pool());
   return out;
 }
 

@@ -87,6 +87,8 @@ tl::unexpected<error> unknown_command(std::span<const std::string> words) {
       return parse_error("unknown command " + words[0], "did you mean quit?");
     if (words[0].size() > word_max)
       return parse_error("unknown command " + shortened(words[0]), "try help");
+    if (words[0].starts_with('-'))
+      return parse_error("unknown command " + words[0], "flags come after the command; try help");
     auto hint = did_you_mean(lower_case(words[0]), first);
     return parse_error("unknown command " + words[0], hint.empty() ? "try help" : std::move(hint));
   }
@@ -212,8 +214,22 @@ class invocation_parser {
       return parse_error(name + " needs a value", name + " " + std::string(flag->value));
     if (auto ok = check_text(*flag, value); !ok) return ok;
     if (auto ok = check_choice(*flag, value); !ok) return ok;
+    if (value.find_first_not_of(" \t,") == std::string::npos && !may_be_empty(*flag))
+      return parse_error(name + " is empty",
+                         "give it a value, or omit it; see help " + spec().name());
     values.push_back(std::move(value));
     return {};
+  }
+
+  /// An empty value usually comes from an unset variable, and must not select everything. The
+  /// settings of a VM have parsers of their own, and an empty cursor begins a list.
+  [[nodiscard]] bool may_be_empty(const flag_spec& flag) const {
+    const bool has_settings =
+        spec().group == "vm" &&
+        (spec().verb == "create" || spec().verb == "set" || spec().verb == "import");
+    return flag.bytes || flag.name == "--after" || flag.name == "--expect" ||
+           flag.name == "--input" ||
+           (has_settings && flag.name != "--tenant" && flag.name != "--like");
   }
 
   /// Adds a word to a list of names. New names must be adjacent, so `vm create web --stopped yes`
@@ -298,6 +314,9 @@ class invocation_parser {
     if (out_.args.size() > args.size() && !takes_rest && !several)
       return unexpected_word(out_.args[args.size()]);
     for (std::size_t i = 0; i < std::min(args.size(), out_.args.size()); ++i) {
+      if (args[i].optional && out_.args[i].empty() &&
+          (is_label(args[i].kind) || args[i].kind == completes::node))
+        return parse_error(std::string{args[i].name} + " is empty", short_usage());
       if (args[i].kind != completes::choice) continue;
       const flag_spec as_flag{
           .name = spec().verb, .kind = args[i].kind, .choices = args[i].choices};

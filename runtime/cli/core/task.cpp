@@ -152,11 +152,20 @@ task::step task::start(task_clock now) {
   }
   if (act_ == action::selftest)  // shell::run_task() runs it instead
     return finish(result_of(make_error(errc::unsupported, "this client cannot run a self-test")));
-  auto first = procedure_ ? procedure_->start(now) : ask(now);
+  auto first = procedure_ ? with_notes(procedure_->start(now)) : ask(now);
   if (first.what == step::kind::finish) return first;
   for (const auto& warning : unit_warnings(shown_command_))
     first.note += (first.note.empty() ? "" : "; ") + warning;
   return first;
+}
+
+task::step task::with_notes(step next) {
+  constexpr std::size_t notes_max = 100;
+  if (!next.note.empty() && notes_.size() < notes_max) notes_.push_back(next.note);
+  if (next.what != step::kind::finish || !next.result) return next;
+  for (const auto& warning : next.result->warnings) std::erase(notes_, warning);
+  next.result->notes = std::move(notes_);
+  return next;
 }
 
 task::step task::ask(task_clock now) {
@@ -184,7 +193,7 @@ task::step task::ask(task_clock now) {
 }
 
 task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
-  if (procedure_) return procedure_->on_reply(r, now, which);
+  if (procedure_) return with_notes(procedure_->on_reply(r, now, which));
   auto result = result_of(r);
   switch (act_) {
     case action::wait_vm:
@@ -209,12 +218,12 @@ task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
 }
 
 task::step task::on_timer(task_clock now) {
-  if (procedure_) return procedure_->on_timer(now);
+  if (procedure_) return with_notes(procedure_->on_timer(now));
   return ask(now);
 }
 
 task::step task::on_confirmation(bool yes, task_clock now) {
-  return procedure_ ? procedure_->on_confirmation(yes, now) : ask(now);
+  return procedure_ ? with_notes(procedure_->on_confirmation(yes, now)) : ask(now);
 }
 
 std::string task::background_hint() const {

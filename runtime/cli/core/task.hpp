@@ -86,6 +86,8 @@ class task {
 
  private:
   void select_procedure(const invocation& inv);
+  /// Collects the notes of a procedure, and adds them to its result.
+  [[nodiscard]] step with_notes(step next);
   [[nodiscard]] step ask(task_clock now);
   [[nodiscard]] step poll_after(std::uint32_t ms);
   [[nodiscard]] static step finish(command_result r);
@@ -109,6 +111,7 @@ class task {
   std::optional<error> flag_error_;          // invalid flags; reported by start()
   std::vector<std::string> previous_lines_;  // the console lines of the previous --follow answer
   std::string last_phase_;                   // from the last successful poll of `wait vm`
+  std::vector<std::string> notes_;
   std::string last_reason_;
   std::string last_fix_;
   bool first_answer_ = true;

@@ -53,10 +53,10 @@ export const notifyDone = (text, line, next) => toast(close => [
 export const notifyFailed = (failure, line) =>
   toast(() => [errorNotice(failure), commandBox(line)], { persistent: true });
 
-const notifyWarnings = warnings => toast(() => [
-  h('p', badge('warn', 'warning', h('b', plural(warnings.length, 'warning')))),
-  h('div.notice', warnings.map(warning => h('p', messageView(warning)))),
-], { persistent: true });
+const notifyWarnings = (warnings, notes) => toast(() => [
+  warnings.length > 0 && h('p', badge('warn', 'warning', h('b', plural(warnings.length, 'warning')))),
+  h('div.notice', [...warnings, ...notes].map(text => h('p', messageView(text)))),
+], { persistent: warnings.length > 0 });
 
 /** Runs a command without a form. Use it for harmless commands that need no input. */
 export function runNow(name, requests, doneText) {

@@ -29,7 +29,7 @@ export function apiUrl(command, values = {}) {
 async function request(url, options, fallback, onWarnings = null) {
   const response = await fetch(url, options).catch(() => null);
   const body = await response?.json().catch(() => null) ?? fallback;
-  if (body.warnings) onWarnings?.(body.warnings);
+  if (body.warnings || body.notes) onWarnings?.(body.warnings ?? [], body.notes ?? []);
   if (body.op !== 'ok') throw new Failure(body, response?.status);
   return body.result;
 }

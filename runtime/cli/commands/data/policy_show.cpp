@@ -239,17 +239,6 @@ std::string idle_settings_warning(const P& p) {
   return out;
 }
 
-/// Returns one line for each problem that needs the user's attention.
-std::string warnings_of(const P& p) {
-  std::string out = idle_settings_warning(p);
-  if (p.lacks_secrets())
-    out += p.name() + " is missing its secrets: run `policy set " + p.name() + " --secrets FILE`\n";
-  if (p.zone_unknown())
-    out += p.name() + " uses UTC, because the leader's host lacks the time zone " +
-           printable(p.zone()) + "; update the tzdata package there\n";
-  return out;
-}
-
 std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
   text_table table({"POLICY", "ACTION", "WHEN", "NEXT", "VMS"});
   std::string below;
@@ -409,6 +398,16 @@ json policy_json(const P& p) {
 }
 
 }  // namespace
+
+std::string warnings_of(const pb::Policy& p) {
+  std::string out = idle_settings_warning(p);
+  if (p.lacks_secrets())
+    out += p.name() + " is missing its secrets: run `policy set " + p.name() + " --secrets FILE`\n";
+  if (p.zone_unknown())
+    out += p.name() + " uses UTC, because the leader's host lacks the time zone " +
+           printable(p.zone()) + "; update the tzdata package there\n";
+  return out;
+}
 
 settings settings_of(const pb::Policy& p) {
   settings out{{"tenant", {p.tenant()}},

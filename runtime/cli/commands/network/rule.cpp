@@ -5,6 +5,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/network/selectors.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
@@ -204,9 +205,7 @@ std::string rules_text(const pb::RuleItems& rules) {
   text_table table({"RULE", "ACTION", "FROM", "TO", "TRAFFIC", "NETWORK"});
   std::string warnings;
   for (const auto& r : rules.items()) {
-    if (!r.warning().empty())
-      warnings += "warning: rule " + r.name() + " has no effect" +
-                  (r.warning().starts_with("on ") ? " " : ": ") + printable(r.warning()) + "\n";
+    if (!r.warning().empty()) warnings += "warning: " + printable(warning_of(r)) + "\n";
     std::string what = r.protocol();
     for (const auto& p : r.ports()) what += " " + port_text(p);
     const auto own = selected_vms_text(r.to_tenant(), r.to());

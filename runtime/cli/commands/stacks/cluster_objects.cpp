@@ -32,7 +32,7 @@ task::step cluster_objects::start(std::uint32_t timeout_ms) {
   task::step out{.what = task::step::kind::send};
   for (const auto field :
        {q::kClusterStatus, q::kNodeList, q::kVmList, q::kDiskList, q::kImageList, q::kNetworkList,
-        q::kRuleList, q::kServiceList, q::kPolicyList, q::kQuotaList, q::kAccessList}) {
+        q::kRuleList, q::kServiceList, q::kPolicyList, q::kQuotaList, q::kAccessList, q::kWhoami}) {
     pb::Query query;
     request_in(query, field);
     if (query.has_node_list()) query.mutable_node_list()->set_names(true);
@@ -52,6 +52,7 @@ std::optional<task::step> cluster_objects::on_reply(const reply& r, std::size_t 
   if (!got.ok()) return finish_with(got.failure);
   task::step out{.what = task::step::kind::send};
   if (got.answer->has_nodes()) nodes_ = node_names{got};
+  if (got.answer->has_caller()) caller_ = got.answer->caller();
   if (got.answer->has_status()) level_ = got.answer->status().level();
   add_page(*pages_.emplace_back(got.answer));
   if (all_.size() > items_max)
@@ -115,6 +116,13 @@ void cluster_objects::add_page(const pb::Answer& page) {
 const existing_object* cluster_objects::find(const object_id& id) const {
   const auto found = all_.find(id);
   return found == all_.end() ? nullptr : &found->second;
+}
+
+pb::Role cluster_objects::role_in(std::string_view tenant) const {
+  auto out = caller_.grants().empty() ? pb::ROLE_ADMIN : pb::ROLE_NONE;  // a cluster without users
+  for (const auto& grant : caller_.grants())
+    if (grant.tenant() == tenant || grant.tenant() == "*") out = std::max(out, grant.role());
+  return out;
 }
 
 const pb::Image* cluster_objects::image(const std::string& name) const {

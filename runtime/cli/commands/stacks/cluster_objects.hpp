@@ -37,6 +37,9 @@ class cluster_objects {
   [[nodiscard]] const existing_object* find(const object_id& id) const;
   /// Finds images and snapshots.
   [[nodiscard]] const pb::Image* image(const std::string& name) const;
+  [[nodiscard]] const pb::Caller& caller() const noexcept { return caller_; }
+  /// Returns the caller's role in a tenant, or in "*".
+  [[nodiscard]] pb::Role role_in(std::string_view tenant) const;
   [[nodiscard]] const node_names& nodes() const noexcept { return nodes_; }
   [[nodiscard]] std::uint32_t level() const noexcept { return level_; }
 
@@ -54,6 +57,7 @@ class cluster_objects {
   std::map<object_id, existing_object> all_;
   std::map<std::string, const pb::Image*> images_;
   node_names nodes_;
+  pb::Caller caller_;
   std::uint32_t level_ = 0;
 };
 

@@ -60,7 +60,7 @@ void shorten_vm_settings(const pb::Vm& vm, const node_names& nodes, settings& al
   drop_if("pool", "default");
   drop_if("replicas", vm.spec().backend() == pb::BACKEND_PROCESS ? "1" : "2");
   if (!boots_own_system) drop_if("firmware", "bios");
-  if (!boots_own_system) drop_if("screen", "off");
+  if (!boots_own_system) all.erase("screen");
   if (boots_own_system || all.contains("command") || vm.spec().backend() == pb::BACKEND_AUTO)
     all.erase("backend");
   if (all.contains("node")) all["node"] = {nodes.of(vm.spec().placement().node())};
@@ -91,7 +91,11 @@ class exporter {
         if (id.kind == exported_kind::VM && values.contains(key))
           for (const auto& name : values[key]) used_.insert({kind, {}, name});
       if (id.kind == exported_kind::VM && depends_on_more(*object.vm)) incomplete_.add(id.label());
-      if (id.kind == exported_kind::VM) shorten_vm_settings(*object.vm, cluster_.nodes(), values);
+      if (id.kind == exported_kind::VM) {
+        shorten_vm_settings(*object.vm, cluster_.nodes(), values);
+        for (auto& [key, addresses] : assigned_addresses_of(*object.vm))
+          values[key] = std::move(addresses);
+      }
       all.emplace_back(id, std::move(values));
     }
     std::ranges::stable_sort(all, [](const auto& a, const auto& b) {
@@ -120,7 +124,10 @@ class exporter {
     if (!filter_.vm.empty())
       return id ==
              object_id{exported_kind::VM, std::string{tenant_or_default(tenant_)}, filter_.vm};
-    if (!filter_.stack.empty()) return object.meta.stack() == filter_.stack;
+    if (!filter_.stack.empty())
+      return object.meta.stack() == filter_.stack ||
+             (cluster_.role_in("*") < pb::ROLE_OPERATOR &&
+              object.meta.stack().ends_with("/" + filter_.stack));
     if (id.kind == exported_kind::NETWORK && id.name == default_network &&
         values == settings{{"subnet", {default_subnet}}})
       return false;

@@ -9,6 +9,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/stacks/object_settings.hpp"
+#include "runtime/cli/core/quantities.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -28,6 +29,7 @@ settings settings_created_by(const pb::Command& c) {
   pb::Disk disk;
   disk.set_bytes(c.has_disk_set() ? c.disk_set().bytes() : c.disk_create().bytes());
   disk.set_pool(c.disk_create().pool());
+  disk.set_is_protected(c.disk_create().is_protected());
   *disk.mutable_io() = c.disk_set().io();
   return settings_of(disk);
 }
@@ -48,6 +50,7 @@ pb::Image image_added_by(const request& r) {
   auto& file = *out.add_files();
   file.set_hash(wanted.hash().substr(0, file_id_bytes));
   file.set_format("raw");
+  file.set_pool(wanted.pool());
   file.set_disk_bytes(limits::MiB);
   return out;
 }
@@ -59,12 +62,6 @@ bool is_used_as_cd(const stack_definition& stack, const std::string& image) {
   });
 }
 
-const setting_values& values_in(const settings& all, std::string_view key) {
-  static const setting_values none;
-  const auto found = all.find(key);
-  return found == all.end() ? none : found->second;
-}
-
 /// Addresses are matched to networks in any order, and one that is omitted stays.
 bool has_all_addresses(setting_values has, setting_values wanted) {
   std::ranges::sort(has);
@@ -73,6 +70,12 @@ bool has_all_addresses(setting_values has, setting_values wanted) {
 }
 
 }  // namespace
+
+const setting_values& values_in(const settings& all, std::string_view key) {
+  static const setting_values none;
+  const auto found = all.find(key);
+  return found == all.end() ? none : found->second;
+}
 
 std::string value_in(const settings& all, std::string_view key) {
   const auto& values = values_in(all, key);
@@ -172,10 +175,22 @@ tl::expected<settings, error> object_plan::cached_canonical_values() const {
   return out;
 }
 
+/// A tenant's export also has what only the cluster's admins manage, such as its quota.
+bool object_plan::may_adopt() const {
+  const auto role = context.cluster.role_in("*");
+  if (id.kind == pb::ObjectRef::QUOTA || id.kind == pb::ObjectRef::NETWORK)
+    return role == pb::ROLE_ADMIN;
+  if (id.kind == pb::ObjectRef::GRANT) return context.cluster.role_in(id.tenant) == pb::ROLE_ADMIN;
+  if (id.kind == pb::ObjectRef::POLICY && current.contains("to"))
+    return context.cluster.role_in(tenant_or_default(value_in(current, "tenant"))) ==
+           pb::ROLE_ADMIN;
+  return id.kind != pb::ObjectRef::IMAGE || current.contains("tenant") || role >= pb::ROLE_OPERATOR;
+}
+
 build::checked object_plan::check_owner() {
   const auto& owner = existing->meta.stack();
   const auto& stack = context.stack.stack;
-  if (owner == stack || stack.empty()) return {};
+  if (context.stack.owns(existing->meta) || stack.empty() || !may_adopt()) return {};
   if (owner.empty() && !context.options.adopt)
     return refusal("it exists, but belongs to no stack", "--adopt makes it part of stack " + stack,
                    errc::already_exists);
@@ -205,9 +220,15 @@ build::checked object_plan::compare() {
   for (const auto& key : section_of(id.kind).keys) {
     const bool is_omitted = !declared->values.contains(key.name);
     const bool is_address = key.name == "ip" || key.name == "mac";
-    const bool stays = (is_omitted && (key.is_chosen || key.is_secret)) ||
-                       (is_address && has_all_addresses(values_in(current, key.name),
-                                                        values_in(wanted, key.name)));
+    const auto has_them = [&](const settings& has) {
+      return has_all_addresses(values_in(has, key.name), values_in(wanted, key.name));
+    };
+    const bool stays =
+        (is_omitted && (key.is_chosen || key.is_secret)) ||
+        (is_address &&
+         (has_them(current) || (id.kind == pb::ObjectRef::VM && existing != nullptr &&
+                                values_in(wanted, "network") == values_in(current, "network") &&
+                                has_them(assigned_addresses_of(*existing->vm)))));
     if (!stays) continue;
     wanted.erase(key.name);
     if (current.contains(key.name)) wanted[key.name] = current[key.name];
@@ -257,9 +278,17 @@ build::checked object_plan::run(plan_stage stage, std::string_view command,
     return refusal("it belongs to stack " + printable(existing->meta.stack()),
                    "change it in the files of that stack", errc::already_exists);
   auto inv = resolved(command, values);
-  if (inv) inv->conditions = {context.stack.stack, revision_};
+  // An object keeps the former name of its stack, unless it is created again.
+  const bool has_former_name = existing != nullptr && !context.stack.former_name.empty() &&
+                               existing->meta.stack() == context.stack.former_name &&
+                               change.action() != pb::Plan::REPLACE;
+  if (inv)
+    inv->conditions = {has_former_name ? context.stack.former_name : context.stack.stack,
+                       revision_};
   const auto built = inv.and_then([](const invocation& i) { return i.spec->build(i, {}); });
   if (!built) return tl::unexpected(declared ? declared->locate(id, built.error()) : built.error());
+  for (const auto& warning : unit_warnings(*inv))
+    add_plan_warning(context.plan.summary, id, warning);
   plan_step step{.about = id, .change = context.plan.summary.changes_size()};
   step.send = build::with_conditions(*built, inv->conditions);
   step.trial = step.send->body.text();
@@ -278,9 +307,13 @@ build::checked object_plan::run(plan_stage stage, std::string_view command,
     step.command = std::move(*inv);
   }
   if (!can_be_tried) step.trial.clear();
+  const auto verb = command.substr(command.find(' ') + 1);
+  step.starts_vm = verb == "start" || verb == "resume" || verb == "restart" ||
+                   (command == "vm create" && !values.contains("stopped"));
+  step.stops_guest = verb == "stop" || verb == "restart";
+  step.deletes = verb == "delete" || verb == "revoke";
   last_ = &context.plan.stages[stage].emplace_back(std::move(step));
   has_commands_ = true;
-  const auto verb = command.substr(command.find(' ') + 1);
   if (verb != "start" && verb != "stop" && verb != "resume" && verb != "restart") revision_.reset();
   return {};
 }

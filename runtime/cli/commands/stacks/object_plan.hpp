@@ -24,6 +24,12 @@ struct plan_context {
   std::set<object_id> vms_with_disks = {};  // they are created stopped, and get their disks first
   std::set<object_id> deleted_vms = {};     // including those that are replaced
   std::map<object_id, int> start_depths = {};
+  // Only with plan_options::makes_room (room.cpp):
+  name_list deleted_first = {};
+  std::map<std::string, object_id> claims = {};   // declared addresses and host ports
+  std::map<std::string, object_id> holders = {};  // the addresses that VMs have
+  std::set<std::string> old_networks = {};        // pruned, and in the way of a new one
+  std::set<std::string> late_networks = {};       // created after those
   /// For a rolling restart, by tenant and anti-affinity group:
   struct vm_group {
     int restarted = 0;
@@ -80,6 +86,7 @@ class object_plan {
  private:
   [[nodiscard]] tl::expected<settings, error> canonical_values() const;
   [[nodiscard]] tl::expected<settings, error> cached_canonical_values() const;
+  [[nodiscard]] bool may_adopt() const;
   [[nodiscard]] build::checked check_owner();
   [[nodiscard]] tl::expected<invocation, error> resolved(std::string_view command,
                                                          const settings& values) const;
@@ -93,6 +100,19 @@ class object_plan {
 [[nodiscard]] build::checked plan_vm(object_plan& vm);
 [[nodiscard]] build::checked plan_vm_deletion(object_plan& vm);
 
+// For plan_options::makes_room (room.cpp):
+/// Returns true if a pruned VM, service or policy is deleted before the new objects are created.
+[[nodiscard]] bool has_to_go_first(const object_plan& pruned);
+void find_contested(plan_context& context);
+/// Returns the values of `publish` or `port` without those that go to another object.
+[[nodiscard]] setting_values ports_that_stay(const object_plan& plan, std::string_view key);
+/// Returns true if one of the VM's addresses goes to another VM.
+[[nodiscard]] bool gives_address_away(const object_plan& vm);
+/// Returns how many VMs have to give up an address, one after the other, before this one gets its
+/// own.
+[[nodiscard]] int address_round(const plan_context& context, const object_id& vm);
+
+[[nodiscard]] const setting_values& values_in(const settings& all, std::string_view key);
 /// Returns the number of bytes in a setting, or 0 if it is missing.
 [[nodiscard]] std::uint64_t bytes_in(const settings& all, std::string_view key);
 /// Returns the setting's first value, or an empty string.

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <sstream>
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/networks.hpp"
@@ -218,10 +219,26 @@ settings settings_of(const pb::Vm& vm) {
   return without_defaults(pb::ObjectRef::VM, std::move(out));
 }
 
+settings assigned_addresses_of(const pb::Vm& vm) {
+  settings out;
+  const auto& nics = vm.next().nics().empty() ? vm.nics() : vm.next().nics();
+  // On other networks, the MAC and the IPv6 address follow from the IPv4 address.
+  const bool has_own_macs = std::ranges::any_of(
+      nics, [](const pb::Nic& nic) { return is_on_lan(nic) || !nic.made_mac().empty(); });
+  for (const auto& nic : nics) {
+    if (!nic.address().empty()) out["ip"].push_back(address_setting(nic.address()));
+    if (!nic.address6().empty() && is_on_lan(nic))
+      out["ip"].push_back(address_setting(nic.address6()));
+    if (has_own_macs) out["mac"].push_back(hex_encode(nic.mac(), ":"));
+  }
+  return out;
+}
+
 settings settings_of(const pb::Disk& disk) {
   return without_defaults(pb::ObjectRef::DISK,
                           {{"size", {size_setting(disk.bytes())}},
                            {"pool", {shown_pool(disk.pool())}},
+                           {"protection", {disk.is_protected() ? "on" : "off"}},
                            {"iops", {std::to_string(disk.io().iops())}},
                            {"bandwidth", {size_setting(disk.io().bandwidth())}}});
 }
@@ -231,6 +248,7 @@ settings settings_of(const pb::Image& image) {
   return without_defaults(pb::ObjectRef::IMAGE,
                           {{"tenant", {image.tenant()}},
                            {"url", {image.url()}},
+                           {"pool", {image.files().empty() ? "" : image.files(0).pool()}},
                            {image.checksum().size() == sha512_bytes ? "sha512" : "sha256",
                             {hex_encode(image.checksum())}}});
 }
@@ -238,8 +256,11 @@ settings settings_of(const pb::Image& image) {
 settings settings_of(const pb::Network& n) {
   // In a command, the VLAN is still part of the bridge's name.
   const auto slash = std::min(n.bridge().find('/'), n.bridge().size());
-  const auto vlan = n.vlan() != 0 ? std::to_string(n.vlan())
-                                  : n.bridge().substr(std::min(slash + 1, n.bridge().size()));
+  const auto number =
+      n.vlan() != 0
+          ? n.vlan()
+          : parse_unsigned(n.bridge().substr(std::min(slash + 1, n.bridge().size()))).value_or(0);
+  const auto vlan = number == 0 ? "" : std::to_string(number);
   settings out{{"subnet", {prefix_setting(n.subnet())}},
                {"dns", in_order(n.dns(), address_setting)},
                {"reserve", in_any_order(n.reserved(), range_setting)},
@@ -301,6 +322,23 @@ settings settings_of(const pb::Quota& q) {
 }
 
 settings settings_of(const pb::Access::Grant& grant) { return {{"role", {role_name(grant)}}}; }
+
+std::string warning_of(const pb::Rule& rule) {
+  if (rule.warning().empty()) return {};
+  return "rule " + rule.name() + " has no effect" +
+         (rule.warning().starts_with("on ") ? " " : ": ") + rule.warning();
+}
+
+std::vector<std::string> object_warnings(const pb::Answer& answer) {
+  std::vector<std::string> out;
+  for (const auto& rule : answer.rules().items())
+    if (!rule.warning().empty()) out.push_back(warning_of(rule));
+  for (const auto& policy : answer.policies().items()) {
+    std::istringstream lines{warnings_of(policy)};
+    for (std::string line; std::getline(lines, line);) out.push_back(line);
+  }
+  return out;
+}
 
 json changeable_settings_json(const pb::Answer& a) {
   using ref = pb::ObjectRef;

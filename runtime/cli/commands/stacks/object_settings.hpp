@@ -14,6 +14,8 @@ namespace blixard::cli {
 
 /// Includes secrets, and the changes that wait for the next start.
 [[nodiscard]] settings settings_of(const pb::Vm& vm);
+/// Returns `ip` and `mac` with the addresses that the cluster has chosen, too.
+[[nodiscard]] settings assigned_addresses_of(const pb::Vm& vm);
 [[nodiscard]] settings settings_of(const pb::Disk& disk);
 [[nodiscard]] settings settings_of(const pb::Image& image);
 [[nodiscard]] settings settings_of(const pb::Network& network);
@@ -26,6 +28,12 @@ namespace blixard::cli {
 /// Returns the `settings` of a `show` answer: those that `set` accepts, without secrets. Returns
 /// null for other kinds of objects.
 [[nodiscard]] json changeable_settings_json(const pb::Answer& answer);
+
+/// Returns why the rules or policies in an answer do not do what they seem to.
+[[nodiscard]] std::vector<std::string> object_warnings(const pb::Answer& answer);
+[[nodiscard]] std::string warnings_of(
+    const pb::Policy& policy);  // one per line; in policy_show.cpp
+[[nodiscard]] std::string warning_of(const pb::Rule& rule);
 
 /// Removes the settings that are empty or have key_spec::by_default.
 [[nodiscard]] settings without_defaults(object_kind kind, settings all);

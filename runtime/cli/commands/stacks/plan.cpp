@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/identities.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_defaults.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -44,7 +45,7 @@ build::checked plan_attachment(object_plan& disk, bool is_requested) {
   if (vm.name.empty()) return {};
   const auto* found = disk.context.cluster.find(vm);
   if (found != nullptr && !disk.context.declared.contains(vm) && !found->meta.stack().empty() &&
-      found->meta.stack() != disk.context.stack.stack)
+      !disk.context.stack.owns(found->meta))
     return disk.refusal(vm.label() + " belongs to stack " + printable(found->meta.stack()),
                         "declare the disk in that stack");
   disk.await({plan_phase::disks, 4}, vm, vm_goal::has_disk);
@@ -70,7 +71,9 @@ build::checked plan_disk(object_plan& disk) {
     ok = disk.run({plan_phase::disks}, "disk create", disk.creation_values());
   else if (ok && disk.changes("pool"))
     ok = disk.run({plan_phase::disks}, "disk move", {{"pool", values["pool"]}});
-  for (const char* key : {"pool", "replicas", "vm", is_new ? "size" : ""}) values.erase(key);
+  for (const char* key :
+       {"pool", "replicas", "vm", is_new ? "size" : "", is_new ? "protection" : ""})
+    values.erase(key);
   if (ok && !values.empty()) ok = disk.run({plan_phase::disks, 1}, "disk set", values);
   if (!ok || (!moves && !is_new && disk.existing->vm != nullptr)) return ok;
   return plan_attachment(disk, !moves);
@@ -128,18 +131,57 @@ settings changed_quota_values(const object_plan& quota) {
   return out;
 }
 
-plan_stage stage_for(const object_id& id) {
-  if (id.kind == planned_kind::RULE) return {plan_phase::rules};
+bool may_affect_caller(const object_plan& grant) {
+  const auto& caller = grant.context.cluster.caller();
+  const auto& name = grant.id.name;
+  return name == caller.who().name() || (name == "*" && caller.as_anybody()) ||
+         (name.starts_with(group_prefix) && is_sso_user(caller.who().name()));
+}
+
+/// The caller gains roles before "*" loses them, and loses the role in all tenants last.
+plan_stage stage_for_grant(const object_plan& grant) {
+  if (!may_affect_caller(grant)) return {plan_phase::grants, grant.declared == nullptr ? 1 : 0};
+  const bool is_for_all = grant.id.tenant == "*";
+  if (grant.existing == nullptr && grant.id.name != "*")
+    return {plan_phase::own_grants, 0, is_for_all ? 0 : 1};
+  return {plan_phase::own_grants, grant.id.name == "*" ? 1 : 2, is_for_all ? 1 : 0};
+}
+
+plan_stage stage_for(const object_plan& plan) {
+  const auto& id = plan.id;
+  const auto& late = plan.context.late_networks;
+  if (id.kind == planned_kind::RULE)
+    return late.contains(value_in(plan.wanted, "network")) ? plan_stage{plan_phase::networks, 2}
+                                                           : plan_stage{plan_phase::rules};
+  // A declared floating address comes before one that the cluster chooses.
   if (id.kind == planned_kind::SERVICE || id.kind == planned_kind::POLICY)
-    return {plan_phase::services};
-  if (id.kind == planned_kind::GRANT) return {plan_phase::grants, id.name == "*" ? 1 : 0};
-  return {plan_phase::prepare};
+    return {plan_phase::services, plan.wanted.contains("ip") ? 0 : 1};
+  if (id.kind == planned_kind::GRANT) return stage_for_grant(plan);
+  if (id.kind == planned_kind::NETWORK && late.contains(id.name)) return {plan_phase::networks, 1};
+  return {id.kind == planned_kind::IMAGE ? plan_phase::images : plan_phase::prepare};
+}
+
+/// A service that would be left without a port or a network is created again, with its address.
+build::checked plan_service_that_makes_room(object_plan& service, const setting_values& ports) {
+  const bool keeps_network =
+      !service.context.old_networks.contains(value_in(service.current, "network"));
+  if (keeps_network && !ports.empty())
+    return service.run({plan_phase::release}, "service set", {{"publish", ports}}).and_then([&] {
+      return service.run(stage_for(service), "service set", service.changed_values());
+    });
+  service.change.set_action(pb::Plan::REPLACE);
+  auto values = service.creation_values();
+  if (service.wanted.contains("ip") && values.contains("network"))
+    values["ip"] = service.wanted["ip"];
+  return service.run({plan_phase::release}, "service delete").and_then([&] {
+    return service.run(stage_for(service), "service create", values);
+  });
 }
 
 build::checked plan_declared(object_plan& plan) {
   if (auto ok = plan.compare(); !ok) return ok;
   const auto kind = plan.id.kind;
-  const auto stage = stage_for(plan.id);
+  const auto stage = stage_for(plan);
   const auto create = section_of(kind).create;
   if (kind == planned_kind::VM) return plan_vm(plan);
   if (kind == planned_kind::DISK) return plan_disk(plan);
@@ -151,6 +193,11 @@ build::checked plan_declared(object_plan& plan) {
   if (kind == planned_kind::RULE || kind == planned_kind::GRANT)
     return plan.run(stage, create, plan.creation_values());
   if (kind == planned_kind::QUOTA) return plan.run(stage, create, changed_quota_values(plan));
+  if (const auto ports = ports_that_stay(plan, "publish");
+      kind == planned_kind::SERVICE &&
+      ((!plan.current.contains("network") && ports != plan.current["publish"]) ||
+       plan.context.old_networks.contains(value_in(plan.current, "network"))))
+    return plan_service_that_makes_room(plan, ports);
   return check_unchanged(plan, {"bridge", "vlan", "network", "ip"}).and_then([&] {
     return plan.run(stage, std::string{noun_of(kind)} + " set", plan.changed_values());
   });
@@ -162,15 +209,21 @@ build::checked plan_deletion(object_plan& plan) {
   const auto kind = plan.id.kind;
   plan.change.set_action(pb::Plan::DELETE);
   if (kind == planned_kind::VM) return plan_vm_deletion(plan);
-  if (kind == planned_kind::GRANT) return plan.run({plan_phase::grants, 2}, "access revoke");
+  if (kind == planned_kind::GRANT) return plan.run(stage_for_grant(plan), "access revoke");
   if (kind == planned_kind::DISK) {
+    // The dry run cannot try to delete a disk that a guest has yet to release.
+    if (value_in(plan.existing->values(), "protection") == "on")
+      return plan.refusal("it is protected, so it cannot be deleted",
+                          "an admin of its tenant can declare it with `protection: off` first");
     if (!plan.context.options.deletes_data)
       return plan.refusal("deleting it would destroy its data, because the trash takes only VMs",
                           "--delete-data deletes it anyway");
     plan.change.set_deletes_data(true);
     plan.current = plan.existing->values();
     return plan_detachment(plan).and_then([&] {
-      return plan.run({plan_phase::detach, 2}, "disk delete");
+      return plan.run(plan.context.options.deletes_first ? plan_stage{plan_phase::detach, 2}
+                                                         : plan_stage{plan_phase::delete_rest},
+                      "disk delete");
     });
   }
   if (kind == planned_kind::IMAGE && !plan.existing->values().contains("url")) {
@@ -188,10 +241,16 @@ build::checked plan_deletion(object_plan& plan) {
       !plan.context.deleted_vms.empty())
     plan.context.plan.summary.add_notes("undeleting a VM that uses " + plan.id.label() +
                                         " may require it again");
-  const auto phase = kind == planned_kind::SERVICE || kind == planned_kind::POLICY
-                         ? plan_phase::delete_vms
-                     : kind == planned_kind::RULE ? plan_phase::delete_rules
-                                                  : plan_phase::delete_rest;
+  auto phase = plan_phase::delete_rest;
+  if (kind == planned_kind::SERVICE || kind == planned_kind::POLICY)
+    phase = has_to_go_first(plan) ? plan_phase::delete_first : plan_phase::delete_vms;
+  if (kind == planned_kind::RULE)
+    phase =
+        plan.existing->values().contains("deny") ? plan_phase::delete_rules : plan_phase::revoke;
+  if (kind == planned_kind::NETWORK && plan.context.old_networks.contains(plan.id.name)) {
+    phase = plan_phase::networks;
+    plan.can_be_tried = true;
+  }
   return plan.run({phase}, std::string{noun_of(kind)} + " delete");
 }
 
@@ -201,9 +260,7 @@ build::checked prune(plan_context& context, bool vms) {
   name_list kept;
   for (const auto& [id, object] : context.cluster.all()) {
     const bool is_permanent = id.kind == planned_kind::NETWORK && id.name == default_network;
-    if (context.stack.stack.empty() || object.meta.stack() != context.stack.stack ||
-        context.declared.contains(id) || is_permanent)
-      continue;
+    if (!context.stack.owns(object.meta) || context.declared.contains(id) || is_permanent) continue;
     if (!context.options.prune) kept.add(id.label());
     if (!context.options.prune || (id.kind == planned_kind::VM) != vms) continue;
     object_plan plan{context, id, nullptr};
@@ -227,6 +284,7 @@ build::checked begin_plan(plan_context& context) {
     return build::refuse("--prune is refused for files that declare nothing",
                          "it would delete the whole stack; check the path, and the files' content");
   context.plan.summary.set_stack(stack.stack);
+  for (const auto& note : stack.notes) context.plan.summary.add_notes(note);
   for (const auto& one : stack.objects) {
     context.declared.emplace(one.id, one.is.get());
     context.in_order.push_back(&one);
@@ -238,6 +296,7 @@ build::checked begin_plan(plan_context& context) {
   for (const auto& vm : options.replace)
     if (!context.declared.contains(vm))
       return build::refuse("--replace: the files do not declare " + printable(vm.label()));
+  if (options.makes_room) find_contested(context);
   return prune(context, true);
 }
 
@@ -253,10 +312,23 @@ build::checked end_plan(plan_context& context) {
   for (const auto& vm : context.options.replace)
     if (!context.deleted_vms.contains(vm) && context.cluster.find(vm) != nullptr)
       plan.summary.add_notes(vm.label() + " is not replaced, because no change requires that");
-  return prune(context, false);
+  return prune(context, false).map([&] {
+    if (!context.deleted_first.empty())
+      plan.summary.add_notes("deleted first, to make room: " + context.deleted_first.text());
+  });
 }
 
 }  // namespace
+
+void add_plan_warning(pb::Plan& plan, const object_id& about, const std::string& text) {
+  constexpr int warnings_max = 100;
+  const bool names_it = about.kind == planned_kind::RULE || about.kind == planned_kind::POLICY;
+  auto line =
+      names_it && text.find(about.name) != std::string::npos ? text : about.label() + ": " + text;
+  if (plan.warnings_size() == warnings_max) line = "further warnings are not shown";
+  if (plan.warnings_size() <= warnings_max && std::ranges::count(plan.warnings(), line) == 0)
+    plan.add_warnings(std::move(line));
+}
 
 stack_planner::stack_planner(const stack_definition& stack, const cluster_objects& cluster,
                              const plan_options& options)

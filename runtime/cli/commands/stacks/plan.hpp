@@ -22,16 +22,24 @@ struct plan_options {
   bool restart = false;
   bool deletes_data = false;
   std::set<object_id> replace = {};
+  // These cost the safety of deleting last, so each is used only if the dry run fails without it.
+  bool makes_room = false;     // frees addresses and ports before anything takes them
+  bool deletes_first = false;  // also deletes all pruned objects, for their quota and capacity
 };
 
-/// The order of a plan. What frees names, ports and quota comes before what needs them, and the
-/// rules exist before the VMs that they protect.
+/// The order of a plan. What takes access away waits for no VM, the rules exist before the VMs that
+/// they protect, and an object is deleted after its replacement works.
 enum class plan_phase : std::uint8_t {
   adopt,
-  prepare,  // quotas, images, networks
-  delete_vms,
+  grants,
+  prepare,  // quotas, networks
   rules,
+  revoke,  // deletes rules that allow
+  images,
+  delete_first,  // VMs that are replaced; what has to make room
   stop,
+  release,   // what other objects are going to take
+  networks,  // those that get the subnet of a deleted one
   detach,
   vms,  // in the order of `after`
   disks,
@@ -39,9 +47,10 @@ enum class plan_phase : std::uint8_t {
   services,  // and policies
   restart,
   await,
-  delete_rules,
+  delete_vms,    // and services and policies
+  delete_rules,  // that deny
   delete_rest,
-  grants,  // last, because they may take the caller's own role away
+  own_grants,  // last, because they may take the caller's own role away
 };
 
 /// A stage begins when all steps of the one before have finished. Its own steps run in parallel.
@@ -74,7 +83,10 @@ struct plan_step {
   /// depends on something that only a guest can do.
   std::string trial = {};
   vm_goal goal = vm_goal::none;
-  std::string disk = {};         // for has_disk and lacks_disk
+  std::string disk = {};  // for has_disk and lacks_disk
+  bool starts_vm = false;
+  bool stops_guest = false;
+  bool deletes = false;
   bool only_if_pending = false;  // skip it unless the VM had changes that wait for a start
 };
 
@@ -102,6 +114,9 @@ class stack_planner {
   std::unique_ptr<plan_context> context_;
   std::size_t next_ = 0;
 };
+
+/// Adds a warning once, up to a limit.
+void add_plan_warning(pb::Plan& plan, const object_id& about, const std::string& text);
 
 /// Returns true if the running VM has changes that take effect only at its next start.
 [[nodiscard]] bool has_pending_changes(const pb::Vm& vm);

@@ -56,9 +56,16 @@ tl::expected<std::string, error> missing_for(const plan_step& step, const pb::Vm
 
 }  // namespace
 
-plan_runner::plan_runner(const stack_plan& plan, std::uint32_t patience_ms)
-    : plan_(plan), patience_ms_(patience_ms), next_stage_(plan.stages.begin()) {
+plan_runner::plan_runner(const stack_plan& plan, pb::Plan& summary, failed_steps& failed,
+                         std::uint32_t patience_ms)
+    : plan_(plan),
+      summary_(summary),
+      failed_(failed),
+      patience_ms_(patience_ms),
+      next_stage_(plan.stages.begin()) {
   for (const auto& [stage, steps] : plan.stages) total_ += steps.size();
+  for (auto& change : *summary.mutable_changes())
+    changes_[{change.object().kind(), change.object().tenant(), change.object().name()}] = &change;
 }
 
 task::step plan_runner::start(task_clock now) {
@@ -80,15 +87,40 @@ void plan_runner::send(const plan_step& step, task_clock now, task::step& out) {
   in_flight_[requests_++] = &step;
 }
 
+/// Returns null if no step can begin now.
+const plan_step* plan_runner::next_step(bool is_idle, std::uint64_t now_ms) {
+  for (;;) {
+    if (ready_.empty() && is_idle && next_stage_ != plan_.stages.end()) {
+      phase_ = next_stage_->first.phase;
+      progress_ms_ = now_ms;
+      for (const auto& step : (next_stage_++)->second) ready_.push_back(&step);
+      continue;
+    }
+    if (ready_.empty() || (ready_.front()->command && !is_idle)) return nullptr;
+    const auto* step = ready_.front();
+    ready_.pop_front();
+    if (!has_given_up_ && !failed_.blocks(*step, phase_)) return step;
+    leave_out(*step, pb::Plan::Change::SKIPPED);
+  }
+}
+
+task::step plan_runner::finish() {
+  if (!failure_) return finish_with(command_result{});
+  if (summary_.failures_size() > 1)
+    failure_->message += " (and " + std::to_string(summary_.failures_size() - 1) + " more)";
+  failure_->hint += (failure_->hint.empty() ? "" : "; ") + std::to_string(done_) + " of " +
+                    std::to_string(total_) +
+                    " steps are done, and the same command continues from there";
+  return finish_with(*failure_);
+}
+
 task::step plan_runner::proceed(task_clock now) {
   task::step out{.what = task::step::kind::send};
   const auto active = [&] { return in_flight_.size() + to_repeat_.size(); };
-  while (!failure_ && active() < parallel_max) {
-    if (ready_.empty() && active() == 0 && next_stage_ != plan_.stages.end())
-      for (const auto& step : (next_stage_++)->second) ready_.push_back(&step);
-    if (ready_.empty() || (ready_.front()->command && active() != 0)) break;
-    const auto& step = *ready_.front();
-    ready_.pop_front();
+  while (active() < parallel_max) {
+    const auto* next = next_step(active() == 0, now.mono_ms);
+    if (next == nullptr) break;
+    const auto& step = *next;
     if (step.command) {
       command_.emplace(running_command{&step, task{*step.command, {}, step_timeout_ms}, requests_});
       return forward(command_->work.start(now), now);
@@ -98,8 +130,7 @@ task::step plan_runner::proceed(task_clock now) {
     else
       send(step, now, out);
   }
-  if (in_flight_.empty() && failure_) return finish_with(*failure_);
-  if (active() == 0) return finish_with(command_result{});
+  if (active() == 0) return finish();
   if (in_flight_.empty() && !std::exchange(is_pausing_, true))
     out.wait_ms = static_cast<std::uint32_t>(
         std::clamp<std::uint64_t>((now.mono_ms - progress_ms_) / 8, 20, 500));
@@ -112,12 +143,15 @@ task::step plan_runner::forward(task::step inner, task_clock now) {
   if (inner.what == task::step::kind::finish) {
     const auto& step = *command_->step;
     command_.reset();
+    for (const auto* texts : {&inner.result->notes, &inner.result->warnings})
+      for (const auto& text : *texts) add_plan_warning(summary_, step.about, text);
     inner.result->ok() ? on_result(step, *inner.result, now) : fail(step, inner.result->failure);
     return proceed(now);
   }
   for (auto& r : inner.send)
     r = build::with_conditions(std::move(r), command_->step->command->conditions);
   requests_ += inner.send.size();
+  inner.note.clear();  // they come with its result
   return inner;
 }
 
@@ -160,20 +194,34 @@ void plan_runner::on_result(const plan_step& step, const command_result& r, task
     return;
   }
   waits_for_ = printable(step.about.label() + " " + *missing);
-  to_repeat_.push_back(&step);
-  if (now.mono_ms - progress_ms_ >= patience_ms_ && !failure_)
-    failure_ = make_error(
-        errc::timeout,
-        "gave up after " + format_duration_ms(patience_ms_) + " of waiting for " + waits_for_,
-        "run the same command again to continue; --timeout waits longer");
+  if (now.mono_ms - progress_ms_ < patience_ms_) return to_repeat_.push_back(&step);
+  has_given_up_ = has_given_up_ || !r.ok();
+  fail(step, make_error(errc::timeout,
+                        "gave up after " + format_duration_ms(patience_ms_) + " of waiting for " +
+                            waits_for_,
+                        "--timeout waits longer"));
+}
+
+void plan_runner::leave_out(const plan_step& step, pb::Plan::Change::Outcome how) {
+  // A step that waits for a disk is about the disk's VM.
+  const bool is_of_disk = step.goal == vm_goal::has_disk || step.goal == vm_goal::lacks_disk;
+  const auto id =
+      is_of_disk ? object_id{pb::ObjectRef::DISK, step.about.tenant, step.disk} : step.about;
+  failed_.add(id);
+  if (const auto change = changes_.find(id);
+      change != changes_.end() && change->second->outcome() == pb::Plan::Change::NOT_TRIED)
+    change->second->set_outcome(how);
 }
 
 void plan_runner::fail(const plan_step& step, error why) {
-  if (failure_) return;
-  why.message = printable(step.about.label()) + ": " + why.message;
-  why.hint += (why.hint.empty() ? "" : "; ") + std::to_string(done_) + " of " +
-              std::to_string(total_) + " steps are done, and the same command continues from there";
-  failure_ = std::move(why);
+  leave_out(step, pb::Plan::Change::FAILED);
+  if (why.code != errc::timeout || !why.message.starts_with("gave up"))
+    why.message = printable(step.about.label()) + ": " + why.message;
+  if (summary_.failures_size() < failures_max) summary_.add_failures(why.message);
+  // If a command's outcome is unknown, so is what depends on it.
+  has_given_up_ = has_given_up_ || summary_.failures_size() == failures_max ||
+                  (step.send && outcome_of(why.code) == outcome::info);
+  if (!failure_) failure_ = std::move(why);
 }
 
 }  // namespace blixard::cli

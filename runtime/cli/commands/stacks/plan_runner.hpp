@@ -1,4 +1,5 @@
-// Carries out a plan, stage by stage, and stops at the first failure. Pure.
+// Carries out a plan, stage by stage. After a failure it continues with the steps that do not
+// depend on it (failed_steps.hpp). Pure.
 //
 // It keeps no record of its progress: the next plan begins where this one has ended.
 #pragma once
@@ -9,6 +10,7 @@
 #include <set>
 #include <vector>
 
+#include "runtime/cli/commands/stacks/failed_steps.hpp"
 #include "runtime/cli/commands/stacks/plan.hpp"
 
 namespace blixard::cli {
@@ -18,8 +20,12 @@ class plan_runner final : public procedure {
  public:
   static constexpr std::size_t parallel_max = 64;
 
-  /// Fails when no step has finished for `patience_ms`. `plan` must outlive the runner.
-  plan_runner(const stack_plan& plan, std::uint32_t patience_ms);
+  static constexpr int failures_max = 100;
+
+  /// The steps that wait fail when none has finished for `patience_ms`. The runner records the
+  /// outcomes in `summary`. The arguments must outlive it.
+  plan_runner(const stack_plan& plan, pb::Plan& summary, failed_steps& failed,
+              std::uint32_t patience_ms);
 
   task::step start(task_clock now) override;
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override;
@@ -32,8 +38,16 @@ class plan_runner final : public procedure {
   [[nodiscard]] task::step forward(task::step inner, task_clock now);
   void on_result(const plan_step& step, const command_result& r, task_clock now);
   void fail(const plan_step& step, error why);
+  void leave_out(const plan_step& step, pb::Plan::Change::Outcome how);
+  [[nodiscard]] const plan_step* next_step(bool is_idle, std::uint64_t now_ms);
+  [[nodiscard]] task::step finish();
 
   const stack_plan& plan_;
+  pb::Plan& summary_;
+  failed_steps& failed_;
+  std::map<object_id, pb::Plan::Change*> changes_;
+  plan_phase phase_ = plan_phase::adopt;
+  bool has_given_up_ = false;  // the cluster does not answer, or too much has failed
   const std::uint32_t patience_ms_;
   std::map<plan_stage, std::vector<plan_step>>::const_iterator next_stage_;
   std::deque<const plan_step*> ready_;
@@ -53,7 +67,7 @@ class plan_runner final : public procedure {
   std::size_t done_ = 0;
   std::size_t total_ = 0;
   std::string waits_for_;
-  std::optional<error> failure_;
+  std::optional<error> failure_;  // the first
 };
 
 }  // namespace blixard::cli

@@ -1,9 +1,12 @@
 // Prints a plan; see stack_views.hpp.
 #include <algorithm>
 #include <array>
+#include <deque>
+#include <sstream>
 #include <utility>
 
 #include "messages/domain/objects.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/stacks/stack_views.hpp"
 
@@ -11,6 +14,7 @@ namespace blixard::cli {
 namespace {
 
 constexpr std::array<const char*, 4> plan_action_names{"change", "create", "replace", "delete"};
+constexpr std::array<const char*, 4> plan_outcome_names{"planned", "done", "failed", "skipped"};
 constexpr std::array<const char*, 3> plan_restart_names{"no", "maybe", "yes"};
 
 std::string plan_values_text(const pb::Plan::Setting& setting, bool is_new) {
@@ -28,6 +32,34 @@ std::string plan_values_text(const pb::Plan::Setting& setting, bool is_new) {
   return out.empty() ? "(default)" : out;
 }
 
+/// Shows the lines of a text from its first to its last change.
+std::string changed_lines_text(const pb::Plan::Setting& setting) {
+  constexpr std::size_t shown_max = 40;
+  const auto lines_of = [](const auto& values) {
+    std::deque<std::string> out;
+    for (const auto& value : values) {
+      std::istringstream text{value};
+      for (std::string line; std::getline(text, line);) out.push_back(line);
+    }
+    return out;
+  };
+  auto before = lines_of(setting.before());
+  auto after = lines_of(setting.after());
+  for (; !before.empty() && !after.empty() && before.front() == after.front(); after.pop_front())
+    before.pop_front();
+  for (; !before.empty() && !after.empty() && before.back() == after.back(); after.pop_back())
+    before.pop_back();
+  std::string out;
+  for (const auto& [sign, lines] : {std::pair{"      - ", &before}, {"      + ", &after}}) {
+    for (std::size_t i = 0; i < std::min(lines->size(), shown_max); ++i)
+      out += sign + printable((*lines)[i]) + "\n";
+    if (lines->size() > shown_max)
+      out +=
+          sign + ("(" + std::to_string(lines->size() - shown_max)) + " more lines; see -o json)\n";
+  }
+  return out;
+}
+
 std::string plan_setting_line(const pb::Plan::Change& change, const pb::Plan::Setting& setting) {
   const bool is_new = change.action() == pb::Plan::CREATE;
   std::string out = "    " + setting.key() + ": ";
@@ -38,7 +70,12 @@ std::string plan_setting_line(const pb::Plan::Change& change, const pb::Plan::Se
         (is_new ? "" : plan_values_text(setting, false) + " -> ") + plan_values_text(setting, true);
   if (setting.restart() == pb::Plan::NEEDS_RESTART) out += "  (needs a restart)";
   if (setting.restart() == pb::Plan::MAY_NEED_RESTART) out += "  (may need a restart)";
-  return out + "\n";
+  const auto is_text = [](const std::string& value) {
+    return value.find('\n') != std::string::npos;
+  };
+  const bool has_lines = std::ranges::any_of(setting.before(), is_text) ||
+                         std::ranges::any_of(setting.after(), is_text);
+  return out + "\n" + (has_lines ? changed_lines_text(setting) : "");
 }
 
 std::string plan_heading(const pb::Plan::Change& change) {
@@ -73,11 +110,36 @@ std::string plan_counts_text(const pb::Plan& plan) {
   return (out.empty() ? "no changes, " : out) + std::to_string(plan.unchanged()) + " unchanged\n";
 }
 
+std::string plan_warnings_text(const pb::Plan& plan) {
+  std::string out;
+  for (auto i = static_cast<int>(plan.warnings_shown()); i < plan.warnings_size(); ++i)
+    out += "warning: " + printable(plan.warnings(i)) + "\n";
+  return out;
+}
+
+std::string plan_outcome_text(const pb::Plan& plan) {
+  std::array<name_list, plan_outcome_names.size()> by_outcome;
+  for (const auto& change : plan.changes()) {
+    const auto& object = change.object();
+    by_outcome.at(change.outcome())
+        .add(plan_action_names.at(change.action()) +
+             (" " + printable(object_id{object.kind(), object.tenant(), object.name()}.label())));
+  }
+  const auto& done = by_outcome.at(pb::Plan::Change::DONE);
+  const auto& skipped = by_outcome.at(pb::Plan::Change::SKIPPED);
+  std::string out = "done: " + (done.empty() ? "nothing" : done.text()) + "\n";
+  for (const auto& failure : plan.failures()) out += "failed: " + printable(failure) + "\n";
+  return out + (skipped.empty() ? "" : "not done because of that: " + skipped.text() + "\n");
+}
+
 }  // namespace
 
 std::string stack_plan_text(const pb::Plan& plan) {
   // `apply` has shown the changes and the notes before.
-  if (plan.status() == pb::Plan::APPLIED && !plan.changes().empty()) return plan_counts_text(plan);
+  if (plan.status() == pb::Plan::PARTLY_APPLIED)
+    return plan_warnings_text(plan) + plan_outcome_text(plan);
+  if (plan.status() == pb::Plan::APPLIED && !plan.changes().empty())
+    return plan_warnings_text(plan) + plan_counts_text(plan);
   std::string out;
   std::string previous;
   for (const auto& change : plan.changes()) {
@@ -89,7 +151,7 @@ std::string stack_plan_text(const pb::Plan& plan) {
   }
   out += previous;
   for (const auto& note : plan.notes()) out += "note: " + printable(note) + "\n";
-  return out + plan_counts_text(plan);
+  return out + plan_warnings_text(plan) + plan_counts_text(plan);
 }
 
 json plan_json(const pb::Plan& plan) {
@@ -112,12 +174,14 @@ json plan_json(const pb::Plan& plan) {
                        {"adopts", change.adopts()},
                        {"restarts", change.restarts()},
                        {"deletes_data", change.deletes_data()},
+                       {"outcome", plan_outcome_names.at(change.outcome())},
                        {"node", change.node()}});
   }
   return {{"stack", plan.stack()},
           {"applied", plan.status() == pb::Plan::APPLIED},
           {"changes", std::move(changes)},
           {"unchanged", plan.unchanged()},
+          {"failures", texts(plan.failures())},
           {"notes", texts(plan.notes())}};
 }
 

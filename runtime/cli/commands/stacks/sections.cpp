@@ -32,15 +32,17 @@ struct section_row {
 constexpr auto section_rows = std::to_array<section_row>({
     {object_ref::QUOTA, "quotas", "quota set", false, "vms=none|vcpus=none|memory=none|disk=none"},
     {object_ref::GRANT, "grants", "access grant", true},
-    {object_ref::IMAGE, "images", "image add", false, "tenant=*"},
+    {object_ref::IMAGE, "images", "image add", false, "tenant=*|pool=default"},
     {object_ref::NETWORK, "networks", "network create", false,
      "subnet=none|dns=none|nat=on|reserve=none|tenant=none|subnet6=none|gateway=none|gateway6=none|"
      "range=none|floating=none|firewall=off|inbound=tenant|outbound=allow"},
     {object_ref::RULE, "rules", "rule create", false, "tenant=default"},
     {object_ref::VM, "vms", "vm create", true,
      "replica_lag=0s|iops=0|bandwidth=0|max_per_node=1|network=default",
-     "disk|pool|replicas|backend|firmware|screen|uuid|ip|mac", "env|password_hash|user_data"},
-    {object_ref::DISK, "disks", "disk create", true, "pool=default|iops=0|bandwidth=0", "replicas"},
+     "disk|pool|replicas|backend|firmware|screen|uuid|ip|mac|protection",
+     "env|password_hash|user_data"},
+    {object_ref::DISK, "disks", "disk create", true,
+     "pool=default|iops=0|bandwidth=0|protection=off", "replicas|protection"},
     {object_ref::SERVICE, "services", "service create", true, {}, "ip"},
     {object_ref::POLICY, "policies", "policy create", false,
      "tenant=default|every=day|on=daily|limit_upload=none|time_limit=12h|freeze_timeout=1m|"

@@ -3,11 +3,13 @@
 //   files ─► read the cluster ─► plan ─► dry run ─► [show ─► ask ─► dry run again ─► carry out]
 #include <algorithm>
 #include <array>
+#include <map>
 
 #include "messages/domain/objects.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/stacks/plan_runner.hpp"
 #include "runtime/cli/commands/stacks/stack_views.hpp"
 #include "runtime/cli/commands/vm/first_boot.hpp"
@@ -62,17 +64,34 @@ constexpr std::array stack_export_flags{
 constexpr std::uint32_t stack_read_timeout_ms = 60'000;
 constexpr std::uint32_t stack_patience_ms = 15 * 60'000;  // without --timeout
 
-tl::expected<stack_definition, error> stack_named_by(const invocation& i) {
+tl::expected<stack_input, error> stack_named_by(const invocation& i) {
   const auto document = i.value(document_flag);
   if (i.args.empty() == !document)
     return build::refuse(i.spec->name() + " needs either a PATH or --document",
                          "such as " + std::string{i.spec->example});
   if (!document) return read_local_stack(i.args);
   const bool is_inline = i.texts.contains(*document);
-  return text_of_file(i, document_flag, *document).and_then([&](std::string text) {
-    return parse_stack(
-        std::array{stack_source{is_inline ? "document" : *document, std::move(text)}}, nullptr);
+  return text_of_file(i, document_flag, *document).map([&](std::string text) {
+    return stack_input{{{is_inline ? "document" : *document, std::move(text)}}};
   });
+}
+
+/// A plain NAME is for the operators of all tenants, and the others get TENANT/NAME. But existing
+/// objects keep the name that they have.
+void resolve_stack_name(stack_definition& stack, const cluster_objects& cluster) {
+  if (stack.stack.empty()) return;
+  const auto plain = stack.stack.substr(stack.stack.find('/') + 1);
+  const auto prefixed = stack.tenant + "/" + plain;
+  const bool is_global = cluster.role_in("*") >= pb::ROLE_OPERATOR;
+  if (stack.names_tenant ? stack.tenant != default_tenant : is_global) return;
+  const auto is_in_use = [&](const std::string& name) {
+    return std::ranges::any_of(stack.objects, [&](const declared_object& one) {
+      const auto* found = cluster.find(one.id);
+      return found != nullptr && found->meta.stack() == name;
+    });
+  };
+  if (!is_global && is_in_use(plain)) stack.former_name = plain;
+  stack.stack = is_global && (is_in_use(plain) || !is_in_use(prefixed)) ? plain : prefixed;
 }
 
 tl::expected<plan_options, error> plan_options_of(const invocation& i,
@@ -108,25 +127,30 @@ class stack_procedure final : public procedure {
     if (asks_ && inv_.spec->verb == "apply" && std::ranges::count(inv_.args, "-") != 0)
       return finish_with(make_error(errc::invalid_argument,
                                     "apply cannot ask while it reads standard input", "add --yes"));
-    auto stack = stack_named_by(inv_);
-    auto options = stack.and_then([&](const auto& read) { return plan_options_of(inv_, read); });
-    if (!options) return finish_with(options.error());
-    stack_ = std::move(*stack);
-    options_ = std::move(*options);
+    const auto ok = stack_named_by(inv_).and_then([&](stack_input read) {
+      input_ = std::move(read);
+      return parse_input({});
+    });
+    if (!ok) return finish_with(ok.error());
     return counted(cluster_.start(read_timeout_ms_));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    if (runner_) return ended(runner_->on_reply(r, now, which - runner_offset_));
+    if (runner_) return ended(runner_->on_reply(r, now, which - runner_offset_), now);
     if (plan_) return on_dry_run(result_of(r), now);
     if (auto next = cluster_.on_reply(r, which)) return counted(std::move(*next));
     if (cluster_.level() < stacks_level) return finish_with(feature_level_error());
+    const auto& roles = cluster_.caller().grants();
+    if (!stack_.names_tenant && roles.size() == 1 && is_dns_label(roles[0].tenant()) &&
+        roles[0].tenant() != default_tenant)
+      if (const auto ok = parse_input(roles[0].tenant()); !ok) return finish_with(ok.error());
+    resolve_stack_name(stack_, cluster_);
     planner_.emplace(stack_, cluster_, options_);
     return on_timer(now);
   }
 
   task::step on_timer(task_clock now) override {
-    if (runner_) return ended(runner_->on_timer(now));
+    if (runner_) return ended(runner_->on_timer(now), now);
     if (plan_ && !asks_) return carry_out(now);
     if (plan_) {
       asked_ms_ = now.mono_ms;
@@ -152,6 +176,19 @@ class stack_procedure final : public procedure {
   }
 
  private:
+  build::checked parse_input(std::string_view implied_tenant) {
+    auto stack =
+        parse_stack(input_.sources, input_.local ? &*input_.local : nullptr, implied_tenant);
+    if (stack && stack->objects.empty() && inv_.has("--exit-code"))
+      return build::refuse("the files declare nothing", "check the path, and the files' content");
+    auto options = stack.and_then([&](const auto& read) { return plan_options_of(inv_, read); });
+    if (!options) return tl::unexpected(options.error());
+    stack_ = std::move(*stack);
+    stack_.notes.insert(stack_.notes.end(), input_.notes.begin(), input_.notes.end());
+    options_ = std::move(*options);
+    return {};
+  }
+
   task::step counted(task::step next) {
     requests_ += next.send.size();
     return next;
@@ -162,9 +199,12 @@ class stack_procedure final : public procedure {
     pb::Query query;
     auto& commands = *query.mutable_trials()->mutable_commands();
     tried_.clear();
-    for (const auto& [stage, steps] : plan_->stages)
-      for (const auto& step : steps)
-        if (!step.trial.empty()) {
+    for (auto& [stage, steps] : plan_->stages)
+      for (auto& step : steps)
+        if (const auto why = untried_.find(step.about);
+            why != untried_.end() && (step.starts_vm || cluster_.find(step.about) == nullptr)) {
+          add_plan_warning(plan_->summary, step.about, "its start will fail: " + why->second);
+        } else if (!step.trial.empty()) {
           *commands.Add() = step.trial;
           tried_.push_back(&step);
         }
@@ -202,8 +242,43 @@ class stack_procedure final : public procedure {
     return hint_of(make_error(errc::ok, {}, hint), about ? &*about : nullptr);
   }
 
+  /// Changes of access must not wait for a VM that cannot start. A new VM only stops a plan that
+  /// takes nothing away.
+  [[nodiscard]] bool may_leave_untried(const plan_step& step, errc why) const {
+    constexpr std::size_t untried_max = 20;
+    const bool is_new = cluster_.find(step.about) == nullptr;
+    const bool lacks_room = why == errc::unplaceable || why == errc::quota_exceeded;
+    if (step.about.kind != pb::ObjectRef::VM || !(is_new ? lacks_room : step.starts_vm) ||
+        untried_.size() == untried_max)
+      return false;
+    return std::ranges::any_of(plan_->summary.changes(), [&](const pb::Plan::Change& change) {
+      const auto kind = change.object().kind();
+      return (kind == pb::ObjectRef::RULE || kind == pb::ObjectRef::GRANT) &&
+             (!is_new || change.action() != pb::Plan::CREATE);
+    });
+  }
+
+  /// Tries the next way of making room. If none helps, begins again without the VM that fails.
+  task::step on_failed_dry_run(const command_result& got) {
+    const bool is_first_plan = !is_confirmed_ && got.answer && got.answer->has_trials() &&
+                               !got.answer->has_other_revision();
+    if (!is_first_plan || got.failure.code == errc::permission_denied)
+      return finish_with(dry_run_error(got));
+    const auto& step = *tried_.at(static_cast<std::size_t>(got.answer->trials().items_size()));
+    if (options_.deletes_first) {
+      if (!may_leave_untried(step, got.failure.code)) return finish_with(dry_run_error(got));
+      untried_.emplace(step.about, got.failure.message);
+      options_.makes_room = options_.deletes_first = false;
+    } else {
+      options_.deletes_first = std::exchange(options_.makes_room, true);
+    }
+    plan_.reset();
+    planner_.emplace(stack_, cluster_, options_);
+    return {.what = task::step::kind::wait};
+  }
+
   task::step on_dry_run(const command_result& got, task_clock now) {
-    if (!got.ok()) return finish_with(dry_run_error(got));
+    if (!got.ok()) return failed_ ? give_up_rest(dry_run_error(got)) : on_failed_dry_run(got);
     for (std::size_t i = 0; const auto& result : got.answer->trials().items()) {
       const auto& step = *tried_.at(i++);
       auto& change = *plan_->summary.mutable_changes(step.change);
@@ -215,6 +290,12 @@ class stack_procedure final : public procedure {
                            "or short of room" +
                            outcome_text(),
                        "--delete-data deletes it anyway"));
+      if (pb::Answer shown; shown.ParseFromString(result.answer())) {
+        for (const auto& text : shown.warnings())
+          add_plan_warning(plan_->summary, step.about, text);
+        for (const auto& text : object_warnings(shown))
+          add_plan_warning(plan_->summary, step.about, text);
+      }
       change.set_deletes_data(change.deletes_data() || result.loses_data());
       if (step.about.kind != pb::ObjectRef::VM ||
           (change.action() != pb::Plan::CREATE && change.action() != pb::Plan::REPLACE))
@@ -232,25 +313,45 @@ class stack_procedure final : public procedure {
   /// The size of a new image is known only after its download, so the rest is then tried again.
   task::step carry_out(task_clock now) {
     auto& stages = plan_->stages;
-    const auto is_download = [](const plan_step& step) { return step.command.has_value(); };
-    const auto prepare = stages.find({plan_phase::prepare});
-    const bool downloads =
-        prepare != stages.end() && std::ranges::any_of(prepare->second, is_download);
+    const bool downloads = stages.contains({plan_phase::images});
     running_.stages.clear();
-    while (!stages.empty() && (!downloads || stages.begin()->first.phase <= plan_phase::prepare))
+    while (!stages.empty() && (!downloads || stages.begin()->first.phase <= plan_phase::images))
       running_.stages.insert(stages.extract(stages.begin()));
     is_confirmed_ = true;
     runner_offset_ = requests_;
-    runner_.emplace(running_, patience_ms_);
-    return ended(runner_->start(now));
+    if (!failed_) {
+      failed_.emplace(stack_, plan_->summary);
+      plan_->summary.set_warnings_shown(static_cast<std::uint32_t>(plan_->summary.warnings_size()));
+    }
+    runner_.emplace(running_, plan_->summary, *failed_, patience_ms_);
+    return ended(runner_->start(now), now);
   }
 
-  task::step ended(task::step next) {
+  task::step ended(task::step next, task_clock now) {
     if (next.what != task::step::kind::finish) return counted(std::move(next));
     runner_.reset();
-    if (next.result->ok() && !plan_->stages.empty()) return dry_run();
-    auto end = result_with(next.result->ok() ? pb::Plan::APPLIED : pb::Plan::PLANNED);
-    end.failure = next.result->failure;
+    if (!failure_ && !next.result->ok()) failure_ = next.result->failure;
+    if (plan_->stages.empty()) return finish_applying();
+    return failure_ ? carry_out(now) : dry_run();
+  }
+
+  /// The dry run after the downloads has failed.
+  task::step give_up_rest(error why) {
+    plan_->summary.add_failures(why.message);
+    failure_ = std::move(why);
+    for (const auto& [stage, steps] : plan_->stages)
+      for (const auto& step : steps)
+        if (step.change >= 0)
+          plan_->summary.mutable_changes(step.change)->set_outcome(pb::Plan::Change::SKIPPED);
+    return finish_applying();
+  }
+
+  task::step finish_applying() {
+    for (auto& change : *plan_->summary.mutable_changes())
+      if (change.outcome() == pb::Plan::Change::NOT_TRIED)
+        change.set_outcome(pb::Plan::Change::DONE);
+    auto end = result_with(failure_ ? pb::Plan::PARTLY_APPLIED : pb::Plan::APPLIED);
+    if (failure_) end.failure = *failure_;
     return finish_with(std::move(end));
   }
 
@@ -258,20 +359,25 @@ class stack_procedure final : public procedure {
     auto answer = std::make_shared<pb::Answer>();
     *answer->mutable_plan() = plan_->summary;
     answer->mutable_plan()->set_status(status);
-    return {.answer = std::move(answer)};
+    const auto& warnings = plan_->summary.warnings();
+    return {.answer = std::move(answer), .warnings = {warnings.begin(), warnings.end()}};
   }
 
   const invocation inv_;
   const bool asks_;
   const std::uint32_t read_timeout_ms_;
   const std::uint32_t patience_ms_;
+  stack_input input_;
   stack_definition stack_;
   plan_options options_;
   cluster_objects cluster_;
   std::optional<stack_planner> planner_;
   std::optional<stack_plan> plan_;
-  std::vector<const plan_step*> tried_;  // the steps of the dry run
-  stack_plan running_;                   // the stages that have been handed to the runner
+  std::vector<plan_step*> tried_;       // the steps of the dry run
+  stack_plan running_;                  // the stages that have been handed to the runner
+  std::optional<failed_steps> failed_;  // set once the first stage has begun
+  std::optional<error> failure_;
+  std::map<object_id, std::string> untried_;  // VMs that cannot start, and why
   std::optional<plan_runner> runner_;
   std::size_t requests_ = 0;
   std::size_t runner_offset_ = 0;  // the number of the runner's first request
@@ -303,8 +409,18 @@ class export_procedure final : public procedure {
           errc::not_found, "there is no VM " + build::quoted(shown_name(tenant_name, filter_.vm))));
     std::set<std::string> stacks;
     for (const auto& [id, object] : cluster_.all()) stacks.insert(object.meta.stack());
-    if (filter_.stack.empty() || stacks.contains(filter_.stack))
-      return finish_with(result_of_text(export_text(cluster_, filter_)));
+    // The stacks of a user of the tenant "default" have that prefix.
+    if (const auto own = tenant_name + "/" + filter_.stack;
+        !stacks.contains(filter_.stack) && stacks.contains(own))
+      filter_.stack = own;
+    if (filter_.stack.empty() || stacks.contains(filter_.stack)) {
+      auto text = export_text(cluster_, filter_);
+      if (filter_.tenant.empty() || filter_.tenant == default_tenant ||
+          std::ranges::count(text, '\n') > 1)
+        return finish_with(result_of_text(std::move(text)));
+      return finish_with(make_error(errc::not_found, "tenant " + build::quoted(filter_.tenant) +
+                                                         " has no objects that you can see"));
+    }
     name_list known;
     for (const auto& name : stacks)
       if (!name.empty()) known.add(name);

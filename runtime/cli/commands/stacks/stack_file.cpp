@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <set>
+#include <sstream>
 #include <utility>
 
 #include "messages/http.hpp"
@@ -77,9 +78,49 @@ std::size_t bytes_of_settings(const settings& all) {
   return out;
 }
 
+/// Replaces the error of a file that was pasted or merged badly by one that says so.
+error with_likely_cause(const stack_source& source, error otherwise) {
+  std::istringstream lines{plain_text(source.bytes).value_or("")};
+  std::size_t number = 0;
+  for (std::string line; std::getline(lines, line);) {
+    const auto cause = [&, at = ++number](const char* what, const char* hint) {
+      return make_error(errc::invalid_argument,
+                        source.name + ":" + std::to_string(at) + ": " + what, hint);
+    };
+    const auto rest =
+        std::string_view{line}.substr(std::min(line.find_first_not_of(" \t"), line.size()));
+    const bool is_json =
+        source.bytes.find('{') < source.bytes.find(':') || source.name.ends_with(".json");
+    if (line.starts_with("<<<<<<<") || line.starts_with(">>>>>>>"))
+      return cause("the file has merge conflict marks", "resolve the conflict");
+    if (line.starts_with("```"))
+      return cause("the file has a Markdown fence", "remove the lines with ```");
+    if (rest.starts_with("\u00a0") || rest.find(":\u00a0") != std::string_view::npos)
+      return cause("the line has a no-break space", "type normal spaces");
+    if (is_json && (rest.starts_with("//") || rest.starts_with("/*") ||
+                    rest.find(", //") != std::string_view::npos))
+      return cause("JSON has no comments", "remove the comment, or begin it with # as in YAML");
+  }
+  return otherwise;
+}
+
+/// Returns true if omitting the key allows or selects more, so that an empty value is a mistake.
+bool widens_if_omitted(object_kind kind, std::string_view key) {
+  const auto is_one_of = [&](std::string_view keys) {
+    return std::ranges::count(split_choices(keys), key) != 0;
+  };
+  if (kind == pb::ObjectRef::RULE || kind == pb::ObjectRef::QUOTA) return true;
+  if (kind == pb::ObjectRef::NETWORK) return is_one_of("firewall|inbound|outbound|nat");
+  if (kind == pb::ObjectRef::VM)
+    return is_one_of("tenant|node|require|state|network|services|anti_affinity");
+  return is_one_of("tenant|label|select|network|keep|on") ||
+         (kind == pb::ObjectRef::POLICY && key == "vm");
+}
+
 class stack_reader {
  public:
-  explicit stack_reader(const local_context* local) : local_(local) {}
+  stack_reader(const local_context* local, std::string_view implied_tenant)
+      : local_(local), implied_tenant_(implied_tenant) {}
 
   tl::expected<stack_definition, error> read(std::span<const stack_source> sources) {
     std::vector<std::pair<const stack_source*, yaml_ptr>> documents;
@@ -89,7 +130,7 @@ class stack_reader {
       auto parsed = text.and_then(parse_yaml);
       if (!parsed) {
         parsed.error().message.insert(0, source.name + (text ? ":" : " "));
-        return tl::unexpected(parsed.error());
+        return tl::unexpected(with_likely_cause(source, parsed.error()));
       }
       for (auto& document : *parsed) {
         if ((bytes += document->bytes) > yaml_bytes_max) return too_large_error();
@@ -97,11 +138,20 @@ class stack_reader {
       }
     }
     // The stack, the tenant and the profiles apply to all files, in whatever order they come.
-    for (const auto pass : {&stack_reader::read_shared, &stack_reader::read_objects})
+    for (const auto pass : {&stack_reader::read_shared, &stack_reader::read_objects}) {
       for (const auto& [source, document] : documents) {
         source_ = source;
-        if (auto ok = for_each(*document, "the file", pass); !ok) return tl::unexpected(ok.error());
+        if (auto ok = for_each(*document, "the file", pass); !ok)
+          return tl::unexpected(with_likely_cause(*source, ok.error()));
       }
+      if (out_.tenant.empty()) out_.tenant = implied_tenant_;
+    }
+    if (!variables_.empty()) {
+      std::string names;
+      for (const auto& name : variables_) names += (names.empty() ? "" : ", ") + name;
+      out_.notes.push_back("taken from this client's environment: " + names +
+                           "; $${ stands for a literal ${");
+    }
     if (!out_.stack.empty() && !out_.tenant.empty())
       out_.stack = shown_name(out_.tenant, out_.stack);
     if (out_.tenant.empty()) out_.tenant = default_tenant;
@@ -151,8 +201,14 @@ class stack_reader {
   // ---------------------------------------------------------------- values
 
   /// Replaces ${NAME} by an environment variable, and $${ by ${.
-  [[nodiscard]] parsed_text text_of(const yaml_node& node, const std::string& key) const {
-    if (node.is == node_shape::list || node.is == node_shape::map)
+  [[nodiscard]] parsed_text text_of(const yaml_node& node, const std::string& key) {
+    if (node.is == node_shape::list)
+      return invalid(node, key + " takes a single value, not a list",
+                     key == "on" || key == "keep" ? "separate the parts with commas"
+                     : key.ends_with("_address")
+                         ? "declare one rule for each address or range"
+                         : "give one value, or put a text with [ in quotes");
+    if (node.is == node_shape::map)
       return invalid(node, key + " takes a single value", "put a text with { or [ in quotes");
     std::string out;
     std::string_view rest = node.text;
@@ -171,6 +227,8 @@ class stack_reader {
                            ? key + ": ${ is not closed"
                            : "the environment variable " + build::quoted(name) + " is not set",
                        "write $${ for a literal ${");
+      if (!is_escaped && variables_.size() < variables_shown_max)
+        variables_.insert("${" + name + "} in " + key);
       out.append(rest.substr(0, at)).append(*value);
       rest.remove_prefix(end + 1);
       if (out.size() > yaml_bytes_max) return too_large_error();
@@ -178,7 +236,7 @@ class stack_reader {
     return out.append(rest);
   }
 
-  [[nodiscard]] parsed_text value_of(const yaml_node& node, const key_spec& key) const {
+  [[nodiscard]] parsed_text value_of(const yaml_node& node, const key_spec& key) {
     auto text = text_of(node, key.name);
     if (!text) return text;
     const auto truth = truth_of(*text);
@@ -236,6 +294,9 @@ class stack_reader {
                                                bool has_profiles) {
     declaration own{.place = place_of(*object.key)};
     declaration out = own;
+    if (object.value->is == node_shape::null && widens_if_omitted(of.kind, {}))
+      return invalid(*object.key, build::quoted(object.key->text) + " is empty",
+                     "give it a key, or write {} if you mean all defaults");
     const auto ok =
         for_each(*object.value, build::quoted(object.key->text),
                  [&](auto&, const yaml_node::member& member) -> build::checked {
@@ -253,6 +314,12 @@ class stack_reader {
                    });
                  });
     if (!ok) return tl::unexpected(ok.error());
+    const bool is_profile = of.kind == pb::ObjectRef::VM && !has_profiles;
+    for (const auto& [name, values] : own.values)
+      if ((values.empty() || (name == "tenant" && values[0].empty())) && !is_profile &&
+          !out.values.contains(name) && widens_if_omitted(of.kind, name))
+        return build::refuse(own.places[name] + ": " + name + " is empty",
+                             "give it a value; remove the key only if you mean its default");
     override_settings(of, out, own);
     return out;
   }
@@ -283,8 +350,11 @@ class stack_reader {
 
   // ---------------------------------------------------------------- sections
 
-  build::checked read_name(const yaml_node::member& member, std::string& to) const {
+  build::checked read_name(const yaml_node::member& member, std::string& to) {
     const auto& key = member.key->text;
+    if (member.value->is == node_shape::null)
+      return invalid(*member.key, key + " is empty", "give it a name, or remove the line");
+    out_.names_tenant = out_.names_tenant || key == "tenant";
     const auto name = text_of(*member.value, key).map(in_lower_case);
     if (!name) return tl::unexpected(name.error());
     if (!is_dns_label(*name))
@@ -342,6 +412,7 @@ class stack_reader {
     };
     if (user.value->is != node_shape::map) return grant({}, *user.value);
     return for_each(*user.value, {}, [&](auto&, const yaml_node::member& one) {
+      if (one.key->text.empty()) return build::checked{invalid(*one.key, "the tenant is empty")};
       return grant(one.key->text, *one.value);
     });
   }
@@ -385,7 +456,10 @@ class stack_reader {
     return {};
   }
 
+  static constexpr std::size_t variables_shown_max = 100;
   const local_context* local_;
+  const std::string implied_tenant_;
+  std::set<std::string> variables_;  // those that were substituted, with their keys
   const stack_source* source_ = nullptr;
   std::map<std::string, declaration> profiles_;
   std::map<object_id, std::string> places_;
@@ -393,6 +467,14 @@ class stack_reader {
   std::size_t bytes_ = 0;       // of all objects
   stack_definition out_;
 };
+
+/// Returns true if a command stands in the last clause of the text, outside backticks.
+bool has_bare_command(std::string_view text) {
+  const auto clause = text.substr(text.find_last_of("`;") + 1);
+  return std::ranges::any_of(command_table(), [&](const command_spec& c) {
+    return !c.group.empty() && clause.find(c.name() + " ") != std::string_view::npos;
+  });
+}
 
 }  // namespace
 
@@ -408,7 +490,7 @@ error declaration::locate(const object_id& id, error e) const {
       const auto before = std::string_view{*text}.substr(0, dashes);
       // Commands in backticks and the user's own text in quotes stay as they are.
       if (key == keys.end() || std::ranges::count(before, '`') % 2 != 0 ||
-          std::ranges::count(before, '"') % 2 != 0)
+          std::ranges::count(before, '"') % 2 != 0 || (text == &e.hint && has_bare_command(before)))
         continue;
       text->replace(dashes, flag.size(), key->name);
       if (at == nullptr && text == &e.message && places.contains(key->name))
@@ -419,8 +501,9 @@ error declaration::locate(const object_id& id, error e) const {
 }
 
 tl::expected<stack_definition, error> parse_stack(std::span<const stack_source> sources,
-                                                  const local_context* local) {
-  return stack_reader{local}.read(sources);
+                                                  const local_context* local,
+                                                  std::string_view implied_tenant) {
+  return stack_reader{local, implied_tenant}.read(sources);
 }
 
 }  // namespace blixard::cli

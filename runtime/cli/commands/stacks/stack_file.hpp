@@ -12,6 +12,7 @@
 #include <tl/expected.hpp>
 #include <vector>
 
+#include "messages/schema/meta.pb.h"
 #include "runtime/cli/commands/stacks/sections.hpp"
 
 namespace blixard::cli {
@@ -42,6 +43,14 @@ struct stack_definition {
   std::string stack;  // pb::ObjectMeta.stack; empty if the files name none
   std::string tenant;
   std::vector<declared_object> objects;  // in the order of the files
+  bool names_tenant = false;
+  std::vector<std::string> notes = {};
+  /// The plain name that an earlier release gave to a tenant's stack. Its objects keep it.
+  std::string former_name = {};
+
+  [[nodiscard]] bool owns(const pb::ObjectMeta& object) const {
+    return !object.stack().empty() && (object.stack() == stack || object.stack() == former_name);
+  }
 };
 
 struct stack_source {
@@ -58,12 +67,18 @@ struct local_context {
   std::function<std::optional<std::string>(const std::string& name)> variable;
 };
 
-/// An error message begins with the file and the line. `local` may be null.
+/// An error message begins with the file and the line. `local` may be null. `implied_tenant`
+/// applies if the files have no `tenant` line.
 [[nodiscard]] tl::expected<stack_definition, error> parse_stack(
-    std::span<const stack_source> sources, const local_context* local);
+    std::span<const stack_source> sources, const local_context* local,
+    std::string_view implied_tenant = {});
 
+struct stack_input {
+  std::vector<stack_source> sources;
+  std::optional<local_context> local = {};
+  std::vector<std::string> notes = {};  // about what was skipped
+};
 /// Reads files, and the YAML and JSON files in directories (local_files.cpp).
-[[nodiscard]] tl::expected<stack_definition, error> read_local_stack(
-    std::span<const std::string> paths);
+[[nodiscard]] tl::expected<stack_input, error> read_local_stack(std::span<const std::string> paths);
 
 }  // namespace blixard::cli

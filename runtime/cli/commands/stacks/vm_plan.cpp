@@ -2,10 +2,14 @@
 #include <algorithm>
 #include <array>
 
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_suspension.hpp"
+#include "runtime/base/text/text_table.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/stacks/object_plan.hpp"
 #include "runtime/cli/commands/vm/next_start.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
@@ -85,8 +89,12 @@ class vm_planner {
       return secret_refusal("password_hash");
     if (fixed.empty()) return change(*plan_.existing->vm);
     if (context_.options.replace.contains(plan_.id)) return replace();
-    return plan_.refusal(fixed + " cannot be changed in place",
-                         "--replace " + shown_name(plan_.id.tenant, plan_.id.name) +
+    std::string keys;
+    for (const auto& key : fixed)
+      keys += (keys.empty() ? "" : ", ") + key + (key == "disk" ? " (it can only grow)" : "");
+    return plan_.refusal(keys + " cannot be changed in place",
+                         present_values_hint(fixed) + "--replace " +
+                             shown_name(plan_.id.tenant, plan_.id.name) +
                              " creates the VM again, and moves the old one to the trash");
   }
 
@@ -108,15 +116,29 @@ class vm_planner {
       if (image != nullptr && image->has_memory() && is_omitted(key)) keep(key);
     if (is_temporary_image(spec.image())) keep("image");
     if (!plan_.current.contains("backend")) keep("backend");  // no node has chosen one yet
+    if (is_omitted("replicas") && !spec.qemu().disk_image().empty()) keep("replicas");
     // The cluster gives a disk two replicas, unless it cannot be replicated.
-    if (is_omitted("replicas") && spec.disk_bytes() != 0 && spec.backend() != pb::BACKEND_PROCESS)
+    if (is_omitted("replicas") && spec.disk_bytes() != 0 && spec.backend() != pb::BACKEND_PROCESS &&
+        spec.qemu().disk_image().empty())
       plan_.wanted["replicas"] = {"2"};
     plan_.list_settings();
   }
 
-  [[nodiscard]] std::string unchangeable_settings() const {
-    const auto& vm = *plan_.existing->vm;
+  [[nodiscard]] std::string present_values_hint(const std::vector<std::string>& keys) const {
     std::string out;
+    for (const auto& key : keys) {
+      const auto value = value_in(plan_.current, key);
+      out += out.empty() ? "to keep the VM, " : " and ";
+      out += value.empty()                 ? "remove " + key
+             : vm_key_named(key).is_secret ? "omit " + key
+                                           : "write `" + key + ": " + printable(value) + "`";
+    }
+    return out + "; otherwise, ";
+  }
+
+  [[nodiscard]] std::vector<std::string> unchangeable_settings() const {
+    const auto& vm = *plan_.existing->vm;
+    std::vector<std::string> out;
     for (const auto& setting : plan_.change.settings()) {
       const auto& key = setting.key();
       const auto when = vm_key_named(key).of_vm->change;
@@ -127,8 +149,7 @@ class vm_planner {
           (key == "command" && setting.before().empty() != setting.after().empty()) ||
           (key == "disk" &&
            (vm.spec().disk_bytes() == 0 || bytes_in(plan_.wanted, key) < vm.spec().disk_bytes()));
-      if (is_fixed)
-        out += (out.empty() ? "" : ", ") + key + (key == "disk" ? " (it can only grow)" : "");
+      if (is_fixed) out.push_back(key);
     }
     return out;
   }
@@ -139,13 +160,71 @@ class vm_planner {
       if (auto ok = plan_vm_deletion(plan_); !ok) return ok;
       plan_.change.set_action(pb::Plan::CREATE);
     }
-    const bool starts_later = state_ != "stopped" && context_.vms_with_disks.contains(plan_.id);
+    // A VM waits only for one that is starting, and that one may have to get its disks first.
+    const bool starts_later = state_ != "stopped" && (context_.vms_with_disks.contains(plan_.id) ||
+                                                      values.contains("after"));
     if (state_ == "stopped" || starts_later) values["stopped"] = {"true"};
     if (is_state_given_) note_state({});
-    auto ok = plan_.run({plan_phase::vms, start_depth(context_, plan_.id), 2}, "vm create", values);
-    if (ok && starts_later) ok = plan_.run({plan_phase::start}, "vm start");
+    auto stage = settings_stage();
+    stage.part = 2;
+    auto ok = run_with_order(stage, "vm create", std::move(values));
+    if (ok && starts_later) ok = plan_.run(start_stage(), "vm start");
     if (state_ != "stopped") await_running();
     return ok;
+  }
+
+  [[nodiscard]] plan_stage start_stage() const {
+    return {plan_phase::start, start_depth(context_, plan_.id)};
+  }
+
+  /// To make room, declared addresses are taken before the cluster chooses any.
+  [[nodiscard]] plan_stage settings_stage() const {
+    constexpr int addresses_first = -1000;
+    if (!context_.options.makes_room) return {plan_phase::vms, start_depth(context_, plan_.id)};
+    const bool has_address = plan_.declared->values.contains("ip") ||
+                             plan_.declared->values.contains("mac") ||
+                             (plan_.existing != nullptr && gives_address_away(plan_));
+    return {plan_phase::vms,
+            has_address ? addresses_first + address_round(context_, plan_.id) : -1};
+  }
+
+  /// A VM that `after` names must exist, so that setting waits if the command comes early.
+  build::checked run_with_order(plan_stage stage, std::string_view command, settings values) {
+    settings order;
+    if (stage.round < 0 && values.contains("after")) order.insert(values.extract("after"));
+    auto ok = values.empty() && command == "vm set" ? build::checked{}
+                                                    : plan_.run(stage, command, values);
+    if (ok && !order.empty())
+      ok = plan_.run({plan_phase::vms, start_depth(context_, plan_.id)}, "vm set", order);
+    return ok;
+  }
+
+  [[nodiscard]] bool leaves_old_network() const {
+    return std::ranges::any_of(values_in(plan_.current, "network"), [&](const std::string& name) {
+      return context_.old_networks.contains(name);
+    });
+  }
+
+  /// Gives up what other objects are going to take, before the rest of its changes.
+  build::checked release() {
+    settings values;
+    for (const auto& [key, undo] :
+         {std::pair{"publish", "no_published_ports"}, {"port", "no_ports"}}) {
+      auto ports = ports_that_stay(plan_, key);
+      if (ports == values_in(plan_.current, key)) continue;
+      values[undo] = {"true"};
+      if (!ports.empty()) values[key] = std::move(ports);
+    }
+    const auto number = [](const settings& all) {
+      return parse_unsigned(value_in(all, "vcpus")).value_or(0);
+    };
+    if (plan_.changes("memory") &&
+        bytes_in(plan_.wanted, "memory") < bytes_in(plan_.current, "memory"))
+      values["memory"] = plan_.wanted["memory"];
+    if (plan_.changes("vcpus") && number(plan_.wanted) < number(plan_.current))
+      values["vcpus"] = plan_.wanted["vcpus"];
+    if (leaves_old_network()) values["network"] = {std::string{default_network}};
+    return values.empty() ? build::checked{} : plan_.run({plan_phase::release}, "vm set", values);
   }
 
   [[nodiscard]] bool omits(const char* key) const {
@@ -225,8 +304,7 @@ class vm_planner {
   }
 
   build::checked set(plan_stage stage) {
-    build::checked ok;
-    if (const auto values = set_values(); !values.empty()) ok = plan_.run(stage, "vm set", values);
+    auto ok = run_with_order(stage, "vm set", set_values());
     ++stage.part;
     // The VM's own disk has the VM's name.
     if (ok && plan_.changes("pool"))
@@ -239,13 +317,26 @@ class vm_planner {
   build::checked change(const pb::Vm& vm) {
     const auto has = declared_state_of(vm);
     const bool has_changes = !plan_.change.settings().empty();
-    const bool stops = state_ == "stopped" && vm.desired() != pb::DESIRED_STOPPED;
     // A job that has ended is not run again, unless the file says so.
     const bool has_ended =
-        has == "finished" || (has == "failed" && vm.spec().restart().when() == pb::RESTART_NEVER);
-    const bool starts = state_ == "running" && has != "running" && (!has_ended || is_state_given_);
-    const bool keeps_running =
-        (!stops && (has == "running" || has == "paused")) || (has == "suspended" && starts);
+        has == "finished" || (has == "failed" && vm.spec().restart().when() == pb::RESTART_NEVER &&
+                              !plan_.changes("restart"));
+    const bool needs_start =
+        state_ == "running" && has != "running" && (!has_ended || is_state_given_);
+    // A guest keeps its addresses and forwarded ports until it stops.
+    const bool is_in_the_way = context_.options.makes_room && vm.desired() != pb::DESIRED_STOPPED &&
+                               state_ != "stopped" &&
+                               (leaves_old_network() || gives_address_away(plan_));
+    if (is_in_the_way && (!context_.options.restart || state_ == "any"))
+      return plan_.refusal(
+          "it has to stop before another object can get its address, port or subnet",
+          "with `state: running`, --restart stops the VM for that");
+    // A failed VM is stopped first, because some changes are possible only then.
+    const bool stops = is_in_the_way || (needs_start && has == "failed" && has_changes) ||
+                       (state_ == "stopped" && vm.desired() != pb::DESIRED_STOPPED);
+    const bool starts = needs_start || (is_in_the_way && has == "running");
+    const bool keeps_running = (!stops && (has == "running" || has == "paused")) ||
+                               (has == "suspended" && starts && !stops);
     const auto latest = keeps_running ? mark_restarts() : effect::immediately;
     const bool restarts = context_.options.restart && keeps_running &&
                           (has == "running" || starts) &&
@@ -259,17 +350,18 @@ class vm_planner {
       ok = stop({plan_phase::stop});
     else if (vm.phase() == pb::PHASE_STOPPING && !vm.has_suspension())
       plan_.await({plan_phase::stop, 0, 1}, plan_.id, vm_goal::stopped);
-    if (ok && latest < effect::when_stopped)
-      ok = set({plan_phase::vms, start_depth(context_, plan_.id)});
+    if (ok && context_.options.makes_room) ok = release();
+    if (ok && latest < effect::when_stopped) ok = set(settings_stage());
     if (ok && starts)
-      ok = plan_.run({plan_phase::start},
-                     has == "paused" || has == "suspended" ? "vm resume" : "vm start");
+      ok = plan_.run(start_stage(),
+                     !stops && (has == "paused" || has == "suspended") ? "vm resume" : "vm start");
     if (restarts && has == "suspended") {
-      plan_.await({plan_phase::start, 1}, plan_.id, vm_goal::running);
+      plan_.await({plan_phase::start, start_stage().round, 1}, plan_.id, vm_goal::running);
       plan_.can_be_tried = false;
     }
     if (ok && restarts) ok = restart(latest, has_pending_changes(vm));
-    if (stops || starts) note_state(has);
+    if (is_in_the_way) plan_.change.set_restarts(true);
+    if ((stops || starts) && has != state_) note_state(has);
     const bool will_run = starts || (!stops && has == "running" && state_ == "running");
     if (will_run && (has_changes || starts || !is_running_healthy(vm))) await_running();
     if (will_run && !restarts) group().others.push_back(plan_.id);
@@ -330,10 +422,20 @@ build::checked plan_vm(object_plan& vm) { return vm_planner{vm}.run(); }
 
 build::checked plan_vm_deletion(object_plan& vm) {
   vm.change.set_action(pb::Plan::DELETE);
+  // A pruned VM outlasts its successor's start, unless it has something that only one can have.
+  const auto& old = *vm.context.cluster.find(vm.id)->vm;
+  const auto is_named = [](const pb::Disk& disk) {
+    return !disk.name().empty() && !is_firmware(disk);
+  };
+  const bool is_in_the_way =
+      vm.declared != nullptr || has_to_go_first(vm) || std::ranges::any_of(old.disks(), is_named) ||
+      !old.joining().empty() || !old.spec().devices().empty() ||
+      !old.spec().qemu().disk_image().empty() || !old.spec().first_boot().network_config().empty();
+  const auto phase = is_in_the_way ? plan_phase::delete_first : plan_phase::delete_vms;
   vm.context.deleted_vms.insert(vm.id);
-  vm.await({plan_phase::delete_vms, 1}, vm.id, vm_goal::deleted);
+  vm.await({phase, 1}, vm.id, vm_goal::deleted);
   // An interrupted run may have begun the deletion.
-  return vm.existing == nullptr ? build::checked{} : vm.run({plan_phase::delete_vms}, "vm delete");
+  return vm.existing == nullptr ? build::checked{} : vm.run({phase}, "vm delete");
 }
 
 }  // namespace blixard::cli

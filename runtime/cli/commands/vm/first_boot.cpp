@@ -248,7 +248,8 @@ checked put_ssh_keys(const invocation& i, pb::FirstBoot& to) {
 
 checked put_user_data(const invocation& i, pb::FirstBoot& to) {
   const auto name = i.value("--user-data");
-  if (i.has("--user") || i.has("--password-hash") || i.has("--ssh-password"))
+  const auto sets = [&](const char* flag) { return !i.value(flag).value_or("").empty(); };
+  if (sets("--user") || sets("--password-hash") || i.has("--ssh-password"))
     return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
                   "define the user under `users:` in the user data, or omit --user-data");
   const auto text = text_of_file(i, "--user-data", *name);

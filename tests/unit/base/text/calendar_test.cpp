@@ -94,7 +94,8 @@ TEST(time_of_day, is_parsed_in_the_12_hour_and_24_hour_forms) {
                                      {"noon", 720U},
                                      {"Midnight", 0U}})
     EXPECT_EQ(calendar::parse_time_of_day(text), minute) << text;
-  for (const char* text : {"", "2", "24:00", "2:5", "2:60", "13pm", "0am", "2a", "am", "2:00:30"})
+  for (const char* text :
+       {"1 2:30", "1 1pm", "", "2", "24:00", "2:5", "2:60", "13pm", "0am", "2a", "am", "2:00:30"})
     EXPECT_FALSE(calendar::parse_time_of_day(text)) << text;
 }
 

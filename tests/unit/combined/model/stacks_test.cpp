@@ -244,7 +244,7 @@ TEST_F(stacks, an_image_is_known_by_its_checksum_and_an_uploaded_one_is_data) {
   expect_refused("apply --adopt", declared("sha512: " + std::string(128, 'c')),
                  {"another checksum"});
   expect_applied("apply --adopt", declared("sha256: " + hex_encode(std::string(32, 'b'))));
-  expect_refused("apply --prune", "stack: images\nquotas: {a: }",
+  expect_refused("apply --prune", "stack: images\nquotas: {a: {}}",
                  {"image installer", "--delete-data"});
 }
 
@@ -280,7 +280,9 @@ TEST(stack_runs, every_vm_setting_survives_an_export_and_is_set_and_reset_in_pla
     if (key == nullptr || key->is_secret || s.flag == "--ssh-password") continue;
     applied_stacks empty;
     EXPECT_THAT(empty.stack("apply", text), HasSubstr("1 created"));
-    EXPECT_EQ(cli::settings_of(empty.f.vm("db")), cli::settings_of(with.f.vm("db")));
+    auto expected = cli::settings_of(with.f.vm("db"));
+    expected.merge(cli::assigned_addresses_of(with.f.vm("db")));
+    EXPECT_EQ(cli::settings_of(empty.f.vm("db")), expected);
     if (s.change == effect::never || s.flag == "--disk") continue;
     // The CD gives a new VM a screen, which one that boots the default guest cannot have.
     const auto changed = s.flag == "--cdrom" ? edited(text, "screen: \"on\"", "") : text;

@@ -61,7 +61,9 @@ struct permissions_requests : ::testing::Test {
   }
 
   command_result run(const std::string& line, const operation_id& op = {}) {
-    inv = parse_command(split_words(line).value()).value();
+    const auto parsed = parse_command(split_words(line).value());
+    if (!parsed) return result_of(parsed.error());
+    inv = *parsed;
     task t(inv, op, 10'000);
     task_clock now{1000, 0};
     auto s = t.start(now);

@@ -60,7 +60,7 @@ TEST(stack_files, profiles_and_the_tenant_apply_to_all_files) {
   EXPECT_EQ(
       declared_in({{"a.yaml",
                     "vms:\n  w-{1,2}: {profile: [p, q], label: {b: 3}, cpu: }\n  lab/x:\n"
-                    "rules: {r: }\ngrants: {'group:Ops': viewer, bob: {lab: admin}}"},
+                    "rules: {r: {}}\ngrants: {'group:Ops': viewer, bob: {lab: admin}}"},
                    {"b.yaml",
                     "tenant: shop\nprofiles:\n  p: {vcpus: 1, cpu: host, label: {a: 1, b: 2}}\n"
                     "  q: {vcpus: 2}"}}),

@@ -1,0 +1,245 @@
+// Tests the order in which `apply` works, what it does after a failure, and who owns a stack.
+#include <gmock/gmock.h>
+
+#include "tests/unit/combined/model/applied_stacks.hpp"
+
+namespace blixard::model {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::HasSubstr;
+using ::testing::Not;
+
+struct stack_order : ::testing::Test {
+  /// Applies both stacks, and expects that nothing is left to do.
+  void expect_change(const std::string& from, const std::string& to,
+                     const std::string& flags = {}) {
+    SCOPED_TRACE(to);
+    applied_stacks fresh;
+    ASSERT_THAT(fresh.stack("apply", "{stack: s, " + from + "}"), Not(HasSubstr("error")));
+    EXPECT_THAT(fresh.stack("apply --prune " + flags, "{stack: s, " + to + "}"),
+                Not(HasSubstr("error")));
+    EXPECT_THAT(fresh.stack("diff --prune", "{stack: s, " + to + "}"), HasSubstr("no changes"));
+  }
+  std::string apply(const std::string& content) {
+    return c.stack("apply --prune", "{stack: s, " + content + "}");
+  }
+  bool has_vm(const std::string& name) {
+    return c.f.sm.contents().vms_and_nodes.vm("default", name) != nullptr;
+  }
+  std::string exported() { return c.stack("export"); }
+  applied_stacks c;
+};
+
+TEST_F(stack_order, what_one_object_gives_up_another_can_take) {
+  const std::string off = "state: stopped";
+  expect_change("vms: {a: {}, b: {publish: ['80:80']}}", "vms: {a: {publish: ['80:80']}, b: {}}");
+  expect_change("vms: {a: {publish: ['81:80']}, b: {publish: ['80:80']}}",
+                "vms: {a: {publish: ['80:80']}, b: {publish: ['81:80']}}");
+  expect_change("vms: {old: {publish: ['80:80']}}", "vms: {new: {publish: ['80:80']}}");
+  expect_change("vms: {a: {}}, services: {s: {select: a=b, publish: ['80:80']}}",
+                "vms: {a: {publish: ['80:80']}}, services: {s: {select: a=b, publish: ['81:80']}}");
+  expect_change("quotas: {default: {memory: 4G}}, vms: {a: {memory: 1G, " + off +
+                    "}, b: {memory: 2G, " + off + "}}",
+                "quotas: {default: {memory: 4G}}, vms: {a: {memory: 2G, " + off +
+                    "}, b: {memory: 1G, " + off + "}}");
+  expect_change("vms: {a: {ip: 10.77.0.20}, b: {ip: 10.77.0.21}}",
+                "vms: {a: {ip: 10.77.0.21}, b: {ip: 10.77.0.22}}", "--restart");
+  expect_change("networks: {old: {subnet: 10.60.0.0/24}}, vms: {a: {network: old, ip: 10.60.0.9}}",
+                "networks: {new: {subnet: 10.60.0.0/24}}, vms: {a: {network: new, ip: 10.60.0.9}}",
+                "--restart");
+}
+
+TEST_F(stack_order, making_room_for_a_port_does_not_delete_a_vm_whose_replacement_fails) {
+  apply("vms: {db1: {}, x: {publish: ['80:80']}, y: {}}");
+  c.failing = {"db2"};
+  EXPECT_THAT(apply("vms: {db2: {}, y: {publish: ['80:80']}, x: {}}"), HasSubstr("error"));
+  EXPECT_TRUE(has_vm("db1"));
+  EXPECT_THAT(c.stack("diff --prune", "{stack: s, vms: {x: {}, z: {publish: ['80:80']}}}"),
+              HasSubstr("deleted first, to make room: vm y"));
+}
+
+TEST_F(stack_order, a_new_vm_that_fits_nowhere_holds_up_no_revocation) {
+  apply("vms: {a: {}}, rules: {remote: {from_address: any, port: 22}}");
+  EXPECT_THAT(apply("vms: {a: {}, big: {memory: 1000G}}"), HasSubstr("error"));
+  EXPECT_THAT(exported(), Not(HasSubstr("remote")));
+}
+
+TEST_F(stack_order, a_declared_address_is_not_given_to_another_vm) {
+  expect_change(
+      "vms: {x: {}}",
+      "networks: {small: {subnet: 10.60.0.0/28}}, vms: {'app-{1..11}': {network: small}, "
+      "db: {network: small, ip: 10.60.0.5, after: app-1}, dns: {network: small, ip: 10.60.0.10}}");
+}
+
+TEST_F(stack_order, a_running_vm_gives_up_its_address_only_with_restart) {
+  apply("vms: {a: {ip: 10.77.0.20}, b: {ip: 10.77.0.21}}");
+  EXPECT_THAT(apply("vms: {a: {ip: 10.77.0.21}, b: {ip: 10.77.0.22}}"),
+              AllOf(HasSubstr("vm b"), HasSubstr("--restart")));
+}
+
+TEST_F(stack_order, a_vm_starts_after_one_that_has_to_get_a_disk_first) {
+  apply("vms: {app: {after: db}, db: {}}, disks: {data: {size: 1G, vm: db}}");
+  std::vector<std::string> starts;
+  for (const auto& command : c.sent)
+    if (command.has_vm_action()) starts.push_back(command.vm_action().name());
+  EXPECT_THAT(starts, ::testing::ElementsAre("db", "app"));
+}
+
+TEST_F(stack_order, a_broken_vm_holds_up_neither_a_revocation_nor_other_vms) {
+  apply(
+      "vms: {job: {}}, grants: {contractor: admin}, rules: {remote: {from_address: any, port: "
+      "22}}");
+  c.failing = {"job"};
+  c.f.observe("job", pb::PHASE_FAILED);
+  EXPECT_THAT(apply("vms: {job: {}, web: {}}"),
+              AllOf(HasSubstr("failed: vm job"), HasSubstr("create vm web"),
+                    HasSubstr("delete rule remote")));
+  EXPECT_THAT(exported(), AllOf(Not(HasSubstr("contractor")), Not(HasSubstr("remote"))));
+  EXPECT_EQ(c.f.vm("web").phase(), pb::PHASE_RUNNING);
+}
+
+TEST_F(stack_order, a_vm_that_no_node_can_take_does_not_hold_up_a_revocation) {
+  apply("vms: {big: {memory: 500G, state: stopped}}, grants: {contractor: admin}");
+  EXPECT_THAT(apply("vms: {big: {memory: 500G}}"), HasSubstr("failed: vm big"));
+  EXPECT_THAT(exported(), Not(HasSubstr("contractor")));
+}
+
+TEST_F(stack_order, a_file_can_repair_a_failed_vm) {
+  c.failing = {"db"};
+  ASSERT_THAT(apply("vms: {db: {disk: 1G}}"), HasSubstr("failed: vm db"));
+  c.failing = {};
+  EXPECT_THAT(apply("vms: {db: {disk: 1G, firmware: uefi}}"), HasSubstr("1 changed"));
+  EXPECT_EQ(c.f.vm("db").phase(), pb::PHASE_RUNNING);
+}
+
+TEST_F(stack_order, nothing_is_deleted_whose_replacement_has_failed) {
+  apply("vms: {old: {}}, rules: {wall: {deny: true, port: 22}}");
+  c.failing = {"new"};
+  EXPECT_THAT(apply("vms: {new: {}}"), HasSubstr("not done because of that: delete vm old"));
+  EXPECT_TRUE(has_vm("old"));
+  EXPECT_THAT(exported(), HasSubstr("wall"));
+  c.failing = {};
+  EXPECT_THAT(apply("vms: {new: {}}"), HasSubstr("2 deleted"));
+}
+
+TEST_F(stack_order, no_vm_starts_if_a_rule_that_protects_it_has_failed) {
+  c.refuses = [](const pb::Command& command) { return command.has_rule_create(); };
+  EXPECT_THAT(
+      apply("vms: {db: {label: tier=db}, web: {}}, rules: {wall: {deny: true, to: tier=db}}"),
+      AllOf(HasSubstr("failed: rule wall"), HasSubstr("because of that: create vm db")));
+  EXPECT_FALSE(has_vm("db"));
+  EXPECT_TRUE(has_vm("web"));
+}
+
+TEST_F(stack_order, the_callers_own_role_goes_last_and_stays_after_a_failure) {
+  ASSERT_THAT(apply("grants: {ann: {'*': admin}, bob: {'*': admin}}"), HasSubstr("2 created"));
+  c.user = "ann";
+  c.failing = {"web"};
+  apply("grants: {bob: {'*': admin}}, vms: {web: {}}");
+  EXPECT_THAT(exported(), HasSubstr("ann"));
+  c.failing = {};
+  EXPECT_THAT(apply("grants: {bob: {'*': admin}}, vms: {web: {}}"), HasSubstr("1 deleted"));
+  EXPECT_TRUE(c.sent.back().has_access_set());
+}
+
+TEST_F(stack_order, the_plan_shows_changed_lines_warnings_and_the_harmless_fix) {
+  const auto with = [](const std::string& address) {
+    return "vms: {a: {state: stopped, image: base, disk: 2G, network_config: \"version: 2\\nx: " +
+           address + "\\n\"}}";
+  };
+  apply(with("one"));
+  EXPECT_THAT(apply(with("two")), HasSubstr("      - x: one\n      + x: two\n"));
+  EXPECT_THAT(apply("vms: {a: {state: stopped, image: base, disk: 1G}}"),
+              HasSubstr("to keep the VM, write `disk: 2G`"));
+  const auto shown = c.stack(
+      "diff",
+      "{vms: {web: {publish: ['8080:80'], boot: cdrom}}, rules: {out: {deny: true, port: 8080}}}");
+  EXPECT_THAT(shown,
+              AllOf(HasSubstr("warning: vm web: --boot cdrom has no effect"),
+                    HasSubstr("warning: rule out has no effect on the published port 8080")));
+}
+
+TEST_F(stack_order, flags_are_neither_widened_nor_repaired_and_the_nodes_keep_their_ports) {
+  for (const char* line :
+       {"rule create r --from-address ''", "rule create r --port ' '", "rule create r --network ''",
+        "vm stop --label a=b --tenant ''", "policy create p --do snapshot --vm ''"})
+    EXPECT_THAT(c.type(line).message(), HasSubstr(" is empty")) << line;
+  EXPECT_THAT(c.type("rule create r --port '80 443'").message(), HasSubstr("not a valid port"));
+  EXPECT_THAT(c.type("policy create p --do snapshot --all --keep '3 7d'").message(),
+              HasSubstr("--keep"));
+  EXPECT_EQ(c.type("policy create p --do snapshot --all --keep '3, 7 d'").message(), "");
+  auto node = c.f.node(1);
+  node.add_own_ports(7080);
+  c.f.register_node(node);
+  for (const std::string port : {"--publish 7080:80", "--port 7080:80", "--publish 7700:53/udp"})
+    EXPECT_THAT(c.type("vm create web " + port).message(), HasSubstr("nodes listen on"));
+}
+
+struct stack_owner : stack_order {
+  void SetUp() override {
+    for (const char* line :
+         {"access grant root admin --tenant *", "access grant ci operator --tenant shop",
+          "access grant boss admin --tenant shop", "access grant olga operator --tenant default",
+          "quota set shop --vms 10"})
+      ASSERT_EQ(c.type(line).message(), "");
+  }
+  std::string as(const std::string& user, const std::string& line, const std::string& text = {}) {
+    c.user = user;
+    return c.stack(line, text);
+  }
+};
+
+TEST_F(stack_owner, nobody_joins_a_stack_of_the_admin_or_of_another_tenant) {
+  const std::string admins = "{stack: prod, vms: {dns: {}}}";
+  as("root", "apply", admins);
+  EXPECT_THAT(as("ci", "apply", "{stack: prod, vms: {shop/api: {}}}"), HasSubstr("1 created"));
+  EXPECT_THAT(as("olga", "apply", "{stack: prod, vms: {mine: {}}}"), HasSubstr("1 created"));
+  EXPECT_THAT(as("ci", "apply", "{stack: prod, tenant: lab, vms: {shop/other: {}}}"),
+              HasSubstr("belongs to another tenant"));
+  EXPECT_THAT(as("root", "diff --prune", admins), HasSubstr("no changes"));
+}
+
+TEST_F(stack_owner, a_stack_from_an_earlier_release_keeps_its_objects_and_can_grow) {
+  as("root", "apply", "{stack: old, vms: {shop/api: {}}}");
+  EXPECT_THAT(as("ci", "apply", "{stack: old, vms: {shop/api: {}, shop/web: {}}}"),
+              HasSubstr("1 created, 1 unchanged"));
+  EXPECT_THAT(as("ci", "export --stack old"), AllOf(HasSubstr("api"), HasSubstr("web")));
+  // The stack may also be an admin's, so the new VM does not join it.
+  EXPECT_THAT(as("root", "diff --prune", "{stack: old, vms: {shop/api: {}}}"),
+              HasSubstr("no changes"));
+  EXPECT_THAT(as("ci", "apply --prune", "{stack: old, vms: {shop/api: {vcpus: 2}}}"),
+              AllOf(HasSubstr("1 changed"), HasSubstr("1 deleted")));
+}
+
+TEST_F(stack_owner, a_tenants_admin_adopts_the_export_and_need_not_name_the_tenant) {
+  EXPECT_THAT(as("boss", "apply", "{vms: {web: {}}}"), HasSubstr("+ vm shop/web"));
+  const auto text = "stack: mine\n" + as("boss", "export --tenant shop");
+  ASSERT_THAT(text, HasSubstr("quotas"));
+  EXPECT_THAT(as("boss", "apply --adopt", text), Not(HasSubstr("error")));
+  EXPECT_THAT(as("boss", "diff", "{vms: {lab/web: {}}}"), HasSubstr("--tenant lab"));
+  EXPECT_THAT(as("root", "export --tenant shpo"), HasSubstr("not_found"));
+}
+
+TEST_F(stack_order, an_empty_value_never_widens_and_a_pasted_file_is_told_why_it_fails) {
+  for (const char* content :
+       {"rules: {r: {port: []}}", "rules: {r: {port: }}", "rules: {r: {deny: }}",
+        "rules: {r: {outbound: true, to_address: }}", "rules: {r: {from_address: ''}}",
+        "rules: {r: {to: {}}}", "quotas: {default: {memory: }}",
+        "networks: {n: {subnet: 10.1.0.0/24, outbound: }}", "vms: {a: {require: []}}",
+        "policies: {p: {do: snapshot, label: []}}", "tenant: null", "rules: {r: }",
+        "policies: {p: {do: stop, on: }}", "vms: {a: {state: }}", "grants: {bob: {'': admin}}"})
+    EXPECT_THAT(apply(content), HasSubstr(" is empty")) << content;
+  EXPECT_THAT(apply("profiles: {p: {require: zone=b}}, vms: {a: {profile: p, require: }}"),
+              HasSubstr("1 created"));
+  for (const auto& [text, cause] :
+       {std::pair{"```yaml\nvms: {}\n```\n", "Markdown fence"},
+        {"vms:\n<<<<<<< HEAD\n  a: {}\n=======\n>>>>>>> x\n", "merge conflict"},
+        {"vms:\n\u00a0\u00a0a: {}\n", "no-break space"},
+        {"{\n  // the VMs\n  \"vms\": {}\n}\n", "JSON has no comments"},
+        {"rules: {r: {from_address: [a, b]}}", "one rule for each"}})
+    EXPECT_THAT(c.stack("diff", text), HasSubstr(cause));
+}
+
+}  // namespace
+}  // namespace blixard::model
