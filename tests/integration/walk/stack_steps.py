@@ -1,9 +1,11 @@
 """The operations of the walk that export, apply and rename. See steps.py."""
+import contextlib
 import json
 
+from expected import Disk, Vm
 from rig import Mismatch
 from step import Refused
-from steps import operation
+from steps import forget_vm, operation
 
 
 def exported(s, *flags):
@@ -41,22 +43,80 @@ def placements(found):
     return {(vm["tenant"], vm["name"], vm["node"]) for vm in found["vms"] if vm["node"]}
 
 
-@operation
-def apply_label(s):
-    """Changes one label through a file that declares the VM as `vm show` describes it."""
+def declaration(s):
+    """Returns the VM as `vm show` describes it, in the keys of a stack file."""
     if not s.vm or s.world.state_of(s.slot) == "in trash":
         raise Refused
     s.settle()
     shown = s.shown()
-    label = [f"n={s.random.randrange(100)}"]
-    declared = {**shown["settings"], "label": label, "state": "any", "tenant": shown["tenant"]}
-    declared.update({"image": shown["base_image"]} if shown["base_image"] else {})
+    return {**shown["settings"], "state": "any", **({"image": shown["base_image"]} if shown["base_image"] else {})}
+
+
+def apply(s, objects, *flags, **reasons):
+    """Each VM has a stack of its own."""
     file = s.rig.directory / "stack.json"
-    file.write_text(json.dumps({"vms": {shown["name"]: declared}}))
-    s.attempt("apply", str(file), row="vm set")
-    after = s.shown()["settings"]
-    if after != {**shown["settings"], "label": label}:
-        raise Mismatch("`apply` has changed other settings", f"{shown['settings']} became {after}")
+    file.write_text(json.dumps({"stack": s.slot.key, "tenant": s.slot.tenant, **objects}))
+    return s.attempt("apply", str(file), "--adopt", *flags, **reasons)
+
+
+@operation
+def apply_label(s):
+    declared, label = declaration(s), [f"n={s.random.randrange(100)}"]
+    before = s.shown()["settings"]
+    apply(s, {"vms": {s.slot.name: {**declared, "label": label}}}, row="vm set")
+    if (after := s.shown()["settings"]) != {**before, "label": label}:
+        raise Mismatch("`apply` has changed other settings", f"{before} became {after}")
+
+
+@operation
+def apply_restart(s):
+    declared = declaration(s)
+    apply(s, {"vms": {s.slot.name: {**declared, "watchdog": not declared.get("watchdog")}}}, "--restart", row="vm set")
+    if s.vm.state == "running":
+        s.enter("running", boots=True)
+        if waiting := s.shown()["next_start"]:
+            raise Mismatch("`apply --restart` has left changes", json.dumps(waiting))
+
+
+@operation
+def apply_replace(s):
+    """Another UUID needs a new VM."""
+    declared = declaration(s)
+    if s.vm.attached:
+        raise Refused
+    uuid = f"4c4c4544-0042-3510-8054-{s.random.getrandbits(48):012x}"
+    new = {"image": "guest", "memory": "32M", "stop_timeout": 1, "replicas": 2, "state": "stopped", "uuid": uuid}
+    apply(s, {"vms": {s.slot.name: new}}, "--replace", s.slot.name, may=["which the file omits"])
+    s.world.trash[s.slot] = forget_vm(s, s.slot)
+    s.world.vms[s.slot] = Vm("new", Disk(is_system_disk=True))
+    if s.shown()["settings"].get("label") and declared.get("label"):
+        raise Mismatch("a replaced VM has kept its labels", json.dumps(s.shown()["settings"]))
+
+
+@operation
+def apply_service_and_prune(s):
+    """Prunes the service, and in half of the cases the VM. The quota keeps the file from being empty."""
+    vms, rest = {s.slot.name: declaration(s)}, {"quotas": {s.slot.key: {"vms": 9}}}
+    service = {"select": f"service={s.slot.key}", "publish": "18080:80"}
+    apply(s, {"vms": vms, "services": {"front": service}, **rest}, may=["has no firewall or services"])
+    keeps_vm = s.random.random() < 0.5
+    apply(s, {"vms": vms if keeps_vm else {}, **rest}, "--prune")
+    s.rig.ok("quota", "delete", s.slot.key)
+    if not keeps_vm:
+        s.world.trash[s.slot] = forget_vm(s, s.slot)
+    if services := s.rig.read("service", "list")["services"]:
+        raise Mismatch("`apply --prune` has left a service", json.dumps(services))
+
+
+@operation
+def protect(s):
+    """Whatever the VM's state, nothing destroys it while it is protected."""
+    s.act("vm set", "--protection", "on")
+    for words in (("vm", "delete"), ("vm", "delete", "--now"), ("vm", "start", "--accept-loss"),
+                  ("vm", "set", "--ttl", "1s")):
+        with contextlib.suppress(Refused):
+            s.attempt(*words[:2], *s.slot.words, *words[2:], must=["is protected"], may=["is paused"])
+    s.act("vm set", "--protection", "off")
 
 
 @operation

@@ -17,6 +17,7 @@ import typing
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import backup_steps  # noqa: E402,F401  (registers its operations)
+import cluster_steps  # noqa: E402,F401
 import drive_steps  # noqa: E402,F401
 import snapshot_steps  # noqa: E402,F401
 import stack_steps  # noqa: E402,F401

@@ -1,0 +1,50 @@
+"""The operations of the walk that concern the whole cluster. See steps.py."""
+import contextlib
+
+from marker_guest import NO_MARKER
+from rig import Mismatch
+from step import Refused
+from steps import operation
+
+
+@operation
+def power_off_and_cancel(s):
+    """The VMs that ran or were paused boot again, and the others stay as they are."""
+    s.settle()
+    up = [vm for vm in s.world.vms.values() if vm.state in ("running", "paused")]
+    stopped = s.rig.ok("cluster", "power-off")["stopped"]
+    if stopped != len(up) or any(vm["pid"] for vm in s.rig.vms().values()):
+        raise Mismatch("`cluster power-off` has not stopped all guests", f"{stopped} of {len(up)}")
+    s.rig.ok("cluster", "power-off", "--cancel")
+    for vm in up:
+        vm.memory, vm.passing = NO_MARKER, ("starting",)
+
+
+@operation
+def silence_and_report(s):
+    s.rig.ok("problem", "silence", "node.down", "--for", "1m")
+    s.rig.ok("problem", "unsilence", "node.down")
+    if "## event list" not in s.rig.read("cluster", "report")["text"]:
+        raise Mismatch("the report lacks the events", "")
+
+
+@operation
+def pool_remove(s):
+    """A pool that has a disk is not removed, and an empty one comes back."""
+    s.settle()
+    is_used = any(disk["pool"] == "ssd" and disk["copies"] for disk in s.rig.read("disk", "list")["disks"])
+    with contextlib.suppress(Refused):
+        s.attempt("pool", "remove", "ssd", must=[is_used and "pool 'ssd'"], may=["pool 'ssd'"])
+        s.rig.add_pool()
+
+
+@operation
+def restore_all(s):
+    """With its VM in place, a backup is not restored over it."""
+    if not s.world.backups or not s.world.backups.keys() <= s.world.vms.keys():
+        raise Refused
+    s.settle()
+    before = {key: vm["id"] for key, vm in s.rig.vms().items()}
+    s.rig.run("backup", "restore", "--all", "--tenant", s.slot.tenant)
+    if (after := {key: vm["id"] for key, vm in s.rig.vms().items()}) != before:
+        raise Mismatch("`backup restore --all` has changed existing VMs", f"{before} became {after}")
