@@ -191,12 +191,15 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
     const auto* n = in.find(node_id{node});
     return n == nullptr || !is_healthy(*n->info);
   };
+  const auto lacks_disk = [&](std::uint64_t node) {
+    return is_away(node) || usability_of(in, vm.now(), node_id{node}) == pb::Disk::POOL_UNAVAILABLE;
+  };
   const auto locations = locations_of(vm.now(), in);
   auto out = outcome_of(*vm.was, pb::Fate::NO_ROOM);
   if (const auto pinned = vm.now().spec().placement().node(); pinned != 0 && is_away(pinned)) {
     out.set_what(pb::Fate::PINNED);
     out.set_note("it is pinned to node " + names(pinned));
-  } else if (!locations.empty() && std::ranges::all_of(locations, is_away)) {
+  } else if (!locations.empty() && std::ranges::all_of(locations, lacks_disk)) {
     out.set_what(pb::Fate::WAITS_FOR_DISK);
     out.set_note("no remaining node has an in-sync replica");
   } else {

@@ -230,6 +230,7 @@ void problem_search::check_guest(const pb::Vm& vm, const subject& about) {
                                          code == reason::LOADER_REFUSED ||
                                          code == reason::NOTHING_TO_BOOT)
     report("/guest", with_cause(" is impaired", vm.why()));
+  if (vm.spec().placement().node() != 0) return;  // its user wants no failover
   if (const auto node = node_without_failover(nodes_, vm))
     report("/failover", " cannot fail over to its replica on node " + names_(node.value()));
 }
