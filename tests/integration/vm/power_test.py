@@ -66,7 +66,7 @@ class PowerOff(Case):
         self.assertEqual(nodes.ok("cluster", "power-off", timeout=SECONDS), {"stopped": 2, "started": 0, "killed": []})
 
         def steps(kinds):
-            return [f"{e['kind']} {e['name']}" for e in nodes.ok("event", "list", "--limit", "500")["events"]
+            return [f"{e['kind']} {e['name']}" for e in nodes.ok("event", "list", "-n", "500")["events"]
                     if e["kind"] in kinds]
 
         self.assertEqual(steps({"vm.stop", "vm.stopped"}),

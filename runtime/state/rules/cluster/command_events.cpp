@@ -330,7 +330,8 @@ bool produces_event(const pb::Command& c, bool was_denied) noexcept {
     case cmd::kKvCas:
     case cmd::kKvDelete:
       return false;
-    case cmd::kVmCheck:  // changes nothing
+    case cmd::kPowerOffNext:  // repeats every poll
+    case cmd::kVmCheck:       // changes nothing
       return was_denied;
     case cmd::kImageAdd:
     case cmd::kHostClaim:
