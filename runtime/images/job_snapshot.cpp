@@ -154,7 +154,7 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
   if (auto ok = check_snapshot_allowed(*before, what); !ok) return tl::unexpected(ok.error());
   const bool replicas_differ = has_unrepaired_difference(*before);
   if (replicas_differ) mark = {};  // a mark would claim that the copy equals every replica
-  const auto& pool = before->spec().pool();
+  const auto& pool = j.pool_of_vm = before->spec().pool();
   tl::expected<vm::snapshot_info, error> info;
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before))) {
     info = ask_supervisor(j, what, mark, pool);
@@ -216,7 +216,8 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTak
   std::vector<disk_copy> copies;
   for (const auto& disk : info->view.disks) {
     if (!done) break;
-    const auto pool = disks::pool_of_disk(files_.data_dir(), disk.id);
+    const bool is_placed = ::access((files_.data_dir() + "/disks/" + disk.id).c_str(), F_OK) == 0;
+    const auto pool = is_placed ? disks::pool_of_disk(files_.data_dir(), disk.id) : j.pool_of_vm;
     auto& copy =
         copies.emplace_back(disk_copy{file_of_job(j, "-" + std::to_string(copies.size()), pool)});
     done = copy_disk(j, disk, copy);

@@ -146,6 +146,7 @@ class jobs {
     mutable std::atomic<bool> is_cancelled{false};
     mutable std::mutex mutex;  // protects `shown`, `directory` and `space_error`
     std::string directory;     // that the job writes to, if it is in a pool
+    std::string pool_of_vm;    // for the copy of a disk that has no directory yet
     pb::Job shown;
     error space_error{.code = errc::ok};  // set if the job ran out of disk space
     clock::time_point ended;

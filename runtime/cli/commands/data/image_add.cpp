@@ -126,12 +126,12 @@ class image_add final : public procedure {
          (got.answer ? *got.answer : pb::Answer::default_instance()).quotas().items())
       if (const auto used = quota.used().takes().disk_bytes();
           quota.has_disk_bytes() && used + file_->allocated_bytes() > quota.disk_bytes())
-        return finish_with(
-            make_error(errc::quota_exceeded,
-                       "the image has " + format_size(file_->allocated_bytes()) + ", and tenant '" +
-                           import_.tenant() + "' already uses " + format_size(used) +
-                           " of its disk quota of " + format_size(quota.disk_bytes()),
-                       "free some of it, or shrink the file with `qemu-img convert -O qcow2`"));
+        return finish_with(make_error(
+            errc::quota_exceeded,
+            "the image has " + format_size(file_->allocated_bytes()) + ", and tenant '" +
+                import_.tenant() + "' already uses " + format_size(used) +
+                " of its disk quota of " + format_size(quota.disk_bytes()),
+            "see `quota show " + import_.tenant() + "`, `image list` and `snapshot list`"));
     stage_ = stage::upload;
     return file_->start({}, job_.purpose_of(import_));
   }
