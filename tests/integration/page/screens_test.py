@@ -195,6 +195,8 @@ class Screens(PageCase):
         b.fill("Label", BACKSPACE)
         b.sees("^blixard policy set evening --vm mail --at 20:15$", "dialog .command pre")
         self.submit("Save")
+        b.sees("warning", ".toasts")  # it stays, and may cover the table
+        b.run("document.querySelectorAll('.toasts .close').forEach(button => button.click())")
         self.act("evening", "Pause")
         self.submit("Pause")
         b.sees("evening stop, tenant default mail daily at 20:15 .*paused", "main")

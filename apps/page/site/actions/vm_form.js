@@ -21,7 +21,7 @@ const GROUPS = {
     'return_memory', 'renew_keys', 'reset_variables'],
   Placement: ['node', 'strategy', 'require', 'priority', 'anti_affinity', 'max_per_node', 'spread', 'soft'],
   'Start and stop': ['stopped', 'cold', 'after', 'restart', 'restarts', 'backoff', 'stop_timeout', 'on_host_stop',
-    'ttl', 'on_exit'],
+    'ttl', 'on_exit', 'protection'],
   'Health check': ['health', 'health_interval', 'health_timeout', 'health_threshold', 'health_boot'],
   'Programs and files of the host': ['command', 'env', 'backend', 'kernel', 'initrd', 'append', 'disk_image',
     'backing_image'],
