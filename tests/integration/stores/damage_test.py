@@ -97,6 +97,7 @@ class Snapshots(Damage):
 
     def test_a_node_that_sends_a_damaged_copy_restores_its_own(self):
         self.start_on("ext4", 3, 4)
+        self.write((3, 1))  # otherwise the third node may have the same file, from the image
         self.nodes.ok("snapshot", "create", "web@good")
         first, second = self.snapshot_files("web@good")
         damage(first)
