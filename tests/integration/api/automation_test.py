@@ -61,7 +61,9 @@ class Tools(SharedCluster):
         env = {"BLIXARD_BIN": BIN, "BLIXARD_CONNECT": node.address, "HOME": str(self.directory), "LC_ALL": "C.UTF-8"}
         script = str(HERE.parents[2] / "apps/package/ansible-inventory")
         found = json.loads(self.run_ok("ansible-inventory", "-i", script, "--list", **env))
-        self.assertEqual([found[group]["hosts"] for group in ("tenant_shop", "label_app_tier_web")], [["api.shop"]] * 2)
+        self.assertEqual([found[group]["hosts"] for group in ("tenant_shop", "tenant_shop_label_app_tier_web")],
+                         [["api.shop"]] * 2)
+        self.assertNotIn("label_app_tier_web", found, "any tenant can choose any label")
         self.assertEqual(sorted(found["node_1"]["hosts"]), ["api.shop", "plain"])
         shown = self.run_ok("ansible", "-i", script, "api.shop", "-m", "debug", "-a", "var=blixard_labels.note", **env)
         self.assertIn("{{ 6 * 7 }}", shown, "a label must not be evaluated")

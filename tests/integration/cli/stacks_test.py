@@ -112,7 +112,8 @@ class Stacks(Case):
         self.assertEqual((applied["applied"], [one["restarts"] for one in applied["changes"]]), (True, [True, True]))
         self.assertFalse(set(pids()) & set(before))
         eventually("the new variable is in use", lambda: "second" in self.blixard("vm", "logs", "shop/worker-2"))
-        self.assertEqual(self.blixard("apply", file, "--restart", WORD="second"), "no changes, 2 unchanged\n")
+        self.assertRegex(self.blixard("apply", file, "--restart", WORD="second"),
+                         r"^note: .*\$\{WORD\} in env.*\nno changes, 2 unchanged\n$")
 
         self.write("work.yaml", WORKERS.replace("{1..2}", "1"))
         self.assertIn("1 deleted", self.blixard("apply", file, "--prune", WORD="second"))

@@ -201,7 +201,7 @@ bool expect_convergence(applied_stacks& c, const json& b) {
   EXPECT_THAT(fresh.stack("apply", b.dump()), Not(HasSubstr("error")));
   const auto before = c.sent.size();
   if (const auto out = c.stack("apply" + flags_for(b), b.dump()); out.starts_with("error")) {
-    EXPECT_THAT(out, ContainsRegex(fixed_setting)) << c.type("vm list").ShortDebugString();
+    EXPECT_THAT(out, ContainsRegex(fixed_setting));
     EXPECT_EQ(c.sent.size(), before) << out;
     return false;
   }
