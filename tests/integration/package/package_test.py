@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Tests the Debian package in a container with systemd, from installation to purge.
 
-The tests run in the order of their names. They boot the guest from scripts/guest under emulation.
+The tests run in the order of their names. They boot the guest from scripts/guest under emulation. BLIXARD_PACKAGE names
+a package to install instead of one that is built from the checkout.
 """
 import functools
 import json
@@ -29,7 +30,8 @@ DEADLINE_SECONDS = 120
 
 @functools.cache
 def package():
-    return pack()
+    given = os.environ.get("BLIXARD_PACKAGE")
+    return pathlib.Path(given).resolve() if given else pack()
 
 
 def pack(*flags, **env):
@@ -48,7 +50,7 @@ class File(unittest.TestCase):
 
     @full
     def test_the_package_is_reproducible(self):
-        first = package().read_bytes()
+        first = pack().read_bytes()
         self.assertEqual(pack().read_bytes(), first)
 
 
