@@ -217,6 +217,11 @@ class Service(unittest.TestCase):
         self.wait_for_restart(node)
         self.assertEqual(self.vm_pids(), vms)
 
+    def test_6_a_reload_returns_when_the_node_is_ready(self):
+        (self.root / SETTINGS).write_text("id = 1\nname = 'reloaded'\n")
+        output = self.run_inside("sh", "-ec", "systemctl reload blixard; blixard node list")
+        self.assertRegex(output, r"(?m)^ *1 +reloaded +\S+ +ready ")
+
     def test_6_without_a_guest_the_node_starts_and_finds_it_later(self):
         cached, aside = (self.root / "var/cache/blixard" / name for name in ("guest", "aside"))
         cached.rename(aside)  # there is no mirror, so the guest cannot be rebuilt
