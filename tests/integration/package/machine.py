@@ -80,12 +80,22 @@ class Machine:
         (self.root / "etc/hostname").write_text("machine\n")
         (self.root / "etc/machine-id").write_text("b11a" * 8 + "\n")  # skip systemd's first-boot setup
 
+    def _container(self):
+        return ["systemd-nspawn", "--quiet", f"--directory={self.root}", "--register=no", "--keep-unit",
+                "--private-network", "--console=pipe", "--boot"]
+
+    def _command(self):
+        return [*self._container(), "--bind=/dev/net/tun"]
+
     def _boot(self):
-        self.log = open(self.directory / "boot.log", "wb")
-        self.process = subprocess.Popen(
-            ["systemd-nspawn", "--quiet", f"--directory={self.root}", "--register=no", "--keep-unit",
-             "--private-network", "--bind=/dev/net/tun", "--console=pipe", "--boot"],
-            stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
+        self._start()
+        self._wait_for_boot()
+
+    def _start(self):
+        self.log = self.log or open(self.directory / "boot.log", "wb")
+        self.process = subprocess.Popen(self._command(), stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
+
+    def _wait_for_boot(self):
         end = time.monotonic() + BOOT_SECONDS
         while self.run("systemctl", "is-system-running", check=False).stdout.strip() not in (
                 "running", "degraded"):

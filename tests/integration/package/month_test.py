@@ -1,0 +1,497 @@
+#!/usr/bin/env python3
+"""Takes the installed package through an operator's month, with the manual's commands.
+
+    client ──► floating address ──► VM db: Debian, SQLite ──► pool ssd on the hosts a, b and c ──► NAS
+
+The hosts are containers with systemd, on a bridged LAN. The client commits numbered transactions all the time. Each
+test is one step, and continues where the previous one ended; after a failure the rest is skipped. After each step:
+
+- the database passes its integrity check, and has every commit that was ever acknowledged;
+- the guest has not booted again, unless the step took its host away;
+- the nodes are ready, the replicas are in sync, and the list of problems is empty.
+
+The outages are printed and not asserted, because the guest is emulated and the machine may be busy. Under KVM, the
+target for a live migration or a moved address is under 2 s.
+"""
+import contextlib
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+
+import debian_guest  # adds lib/ to sys.path
+import guests
+import lan
+import nas
+import released
+import repack
+from debian_root import dependencies_of, this_release
+from harness import eventually
+from lan_host import COMMAND_SECONDS, POOL, LanHost
+from ledger_client import LedgerClient
+from ledger_server import DATABASE, PORT
+from machine import NoMachine, clean_root
+from package_test import package
+from suite import full, main
+
+RELEASE = "eb9338e"
+GUEST, FLOATING = f"{lan.PREFIX}20", f"{lan.PREFIX}50"
+KERNEL = "linux-image-test"  # upgrading a package with such a name makes the example hook request a reboot
+SECONDS = 600
+INVALID_USAGE = 2
+SHORTEST_OUTAGE_SECONDS = 1
+AFTER_MAX_MS = 290_000  # a little less than the time for which `--after` waits
+
+SET_UP_GUEST = f"""
+printf '[Match]\\nMACAddress=%s\\n[Network]\\nAddress={GUEST}/24\\nGateway={lan.TEST}\\n' \
+  $(cat /sys/class/net/eth0/address) >/etc/systemd/network/10-lan.network
+networkctl reload
+printf '[Service]\\nExecStart=python3 /srv/ledger_server.py serve\\n' >/etc/systemd/system/ledger.service
+systemctl add-wants multi-user.target ledger.service
+systemctl start ledger
+echo 'the only copy' >/srv/contract.txt
+"""
+GROW = "echo , + | sfdisk --force --no-reread -N 1 /dev/vda; partx --update /dev/vda; resize2fs /dev/vda1"
+BACKUP = "/dev/disk/by-id/virtio-backup-part1"
+# What the stack adds to the export.
+ADDED_TO_DB = f"    health: tcp:{PORT}\n    health_boot: {SECONDS}\n"
+WEB = "  web: {memory: 128M, disk: 16M, pool: ssd, after: [db]}\n"
+
+
+class Site:
+    """The hosts, the NAS and the client, and what the steps have to remember."""
+
+    def __init__(self, stack):
+        self.stack = stack
+        self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="blixard-month.")))
+        self.package = pathlib.Path(shutil.copy(package(), self.directory / "new.deb"))
+        self.needs = [*dependencies_of(self.package), "xfsprogs"]
+        # These need a Debian mirror, which the LAN does not have.
+        self.image, self.default_guest = debian_guest.image(), guests.make(agent=True)
+        clean_root(self.needs, this_release())
+        lan.enter()
+        self.target, self.secrets = stack.enter_context(nas.serve(self.directory / "nas"))
+        self.hosts = {}  # by node id
+        self.every_host = []
+        self.client = stack.enter_context(LedgerClient(FLOATING, PORT))
+        self.guest_boot = None
+        self.in_backup = set()  # the commits that were acknowledged before the last backup began
+        self.outages = []  # (step, seconds of each outage)
+        self.has_failed = False
+
+    def new_host(self, name, number):
+        host = self.stack.enter_context(LanHost(self.needs, this_release(), name, number, self.directory))
+        self.every_host.append(host)
+        # Otherwise the node sees the boot id of the machine that runs the test.
+        host.write("/etc/systemd/system/blixard.service.d/container.conf", "[Service]\nProtectKernelTunables=no\n")
+        shutil.copytree(self.default_guest, host.root / "var/cache/blixard/guest")
+        return host
+
+
+@full
+@released.needs_release
+class Month(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        lan.require("systemd-nspawn", "mmdebstrap", "mkfs.xfs", "tc", "sshd")
+        cls.site = Site(cls.enterClassContext(contextlib.ExitStack()))
+        cls.addClassCleanup(cls.print_outages)
+        try:
+            cls.site.hosts = {number: cls.site.new_host(name, number) for number, name in enumerate("abc", 1)}
+        except NoMachine as reason:
+            raise unittest.SkipTest(f"no systemd can run here: {reason}") from reason
+
+    @classmethod
+    def print_outages(cls):
+        print(f"\n{'step':<40}{'longest outage':>16}   all of {SHORTEST_OUTAGE_SECONDS} s or more", file=sys.stderr)
+        for step, gaps in cls.site.outages:
+            long = ", ".join(f"{gap:.1f}" for gap in gaps if gap >= SHORTEST_OUTAGE_SECONDS)
+            print(f"{step:<40}{gaps[0]:>14.1f} s   {long}", file=sys.stderr)
+        print(f"{len(cls.site.client.acknowledged())} commits were acknowledged", file=sys.stderr)
+
+    def setUp(self):
+        if self.site.has_failed:
+            self.skipTest("an earlier step has failed")
+        self.hosts = self.site.hosts
+
+    # Commands
+
+    def any_host(self):
+        return next(host for host in self.hosts.values() if host.is_on())
+
+    def blixard(self, command, *words, on=None):
+        """Runs a command as `sudo blixard` does, and returns its text."""
+        return (on or self.any_host()).run("blixard", *command.split(), *words, timeout=3 * SECONDS).stdout
+
+    def query(self, command):
+        """Returns the result of a command that only reads. Waits for a leader."""
+        answer = {}
+
+        def is_answered():
+            done = self.any_host().run("blixard", *command.split(), "-o", "json", check=False, timeout=60)
+            output = done.stdout
+            self.assertNotEqual(done.returncode, INVALID_USAGE, output)
+            answer.update(json.loads(output) if output.startswith("{") else {"error": output})
+            return answer.get("op") == "ok"
+
+        eventually(lambda: f"`{command}` is answered: {answer}", is_answered, SECONDS)
+        return answer["result"]
+
+    def in_guest(self, script, vm="db"):
+        return self.blixard(f"vm exec {vm} --timeout {COMMAND_SECONDS} -- sh -ec", script).strip()
+
+    def wait_for_agent(self, vm):
+        eventually(f"the agent of {vm} responds", lambda: self.any_host().run(
+            "blixard", "vm", "exec", vm, "--timeout", 30, "--", "true", check=False).returncode == 0, SECONDS)
+
+    def install(self, host, deb):
+        shutil.copy(deb, host.root / "root/blixard.deb")
+        host.shell("apt-get install --yes /root/blixard.deb")
+
+    def node_of_db(self):
+        return self.query("vm show db")["node"]
+
+    def holders(self):
+        """Returns the nodes whose hosts have the floating address."""
+        return [number for number, host in self.hosts.items() if host.shell(f"ip address show to {FLOATING}")]
+
+    def write_file(self, name, mebibytes):
+        self.in_guest(f"head -c {mebibytes}M /dev/urandom >/srv/{name}; md5sum /srv/{name} >>/srv/sums; sync")
+
+    # Checks
+
+    @contextlib.contextmanager
+    def step(self, name, reboots=False):
+        """Measures the outages of the enclosed commands, and checks the cluster and the data after them."""
+        self.site.has_failed = True
+        began = time.monotonic()
+        try:
+            yield
+            self.wait_for_commit()
+            self.wait_until_healthy()
+            self.site.outages.append((name, self.site.client.outages(began)))
+            self.check_guest(reboots)
+        except Exception:
+            self.print_diagnosis()
+            raise
+        self.site.has_failed = False
+
+    def print_diagnosis(self):
+        for host in self.site.every_host:
+            print(f"--- {host.name}\n{host.journal('--unit=blixard*', '--lines=60')}", file=sys.stderr)
+        for host in [host for host in self.hosts.values() if host.is_on()][:1]:
+            for command in ("cluster status", "vm show db", "disk list", "event list"):
+                print(host.run("blixard", *command.split(), check=False).stdout, file=sys.stderr)
+
+    def wait_for_commit(self):
+        last = max(self.site.client.acknowledged(), default=0)
+        eventually("a commit is acknowledged", lambda: max(self.site.client.acknowledged(), default=0) > last, SECONDS)
+
+    def faults(self):
+        """Returns what is wrong according to the lists of nodes, VMs and disks."""
+        nodes = {node["id"]: node["state"] for node in self.query("node list")["nodes"]}
+        found = [] if nodes == dict.fromkeys(self.hosts, "ready") else [nodes]
+        found += [(vm["name"], vm["phase"], vm["health"]) for vm in self.query("vm list")["vms"]
+                  if vm["phase"] != "running" or (vm["health"] and vm["health"]["state"] != "well")]
+        found += [(disk["name"], disk["copies"]) for disk in self.query("disk list")["disks"]
+                  if disk["name"] in ("db", "web") and [copy["state"] for copy in disk["copies"]] != ["sync"] * 2]
+        return found
+
+    def problems(self):
+        return self.query("problem list")["problems"]
+
+    def wait_until_healthy(self):
+        eventually(lambda: f"the cluster is healthy: {self.faults()}", lambda: not self.faults(), SECONDS)
+        self.wait_for_problems()
+        self.assertEqual(self.holders(), [self.query("service show ledger")["node"]])
+
+    def wait_for_problems(self, *expected):
+        """Waits until the list has exactly these kinds of problems, and returns it."""
+        seen = []
+
+        def is_as_expected():
+            seen[:] = self.problems()
+            return {problem["kind"] for problem in seen} == set(expected)
+
+        eventually(lambda: f"the problems are {expected}, and not {seen}", is_as_expected, 120)
+        return seen
+
+    def check_database(self, acknowledged, vm="db", path=DATABASE):
+        """Drops the guest's cache first, because that could hide what the disk has lost."""
+        audit = json.loads(self.in_guest(
+            f"sync; echo 1 >/proc/sys/vm/drop_caches; python3 /srv/ledger_server.py audit {path}", vm))
+        self.assertEqual(audit["integrity"], ["ok"])
+        self.assertTrue(acknowledged)
+        self.assertEqual(sorted(acknowledged - set(audit["numbers"])), [], "acknowledged commits are missing")
+
+    def check_files(self, vm="db"):
+        self.in_guest("md5sum --check /srv/sums; test $(cat /sys/fs/ext4/vda1/errors_count) = 0", vm)
+
+    def check_guest(self, reboots):
+        self.check_database(self.site.client.acknowledged())
+        before, self.site.guest_boot = self.site.guest_boot, self.in_guest("cat /proc/sys/kernel/random/boot_id")
+        self.assertEqual(self.site.guest_boot != before, reboots, "whether the guest has booted again")
+
+    def check_replicas(self):
+        self.blixard("disk verify db")
+        self.assertTrue(self.query("disk show db")["verified"]["ok"])
+
+    # Steps
+
+    def test_01_set_up_the_released_version(self):
+        self.site.has_failed = True
+        old = repack.released(self.site.package, RELEASE, released.SHARED / f"compat/blixard-{RELEASE}",
+                              self.site.directory / "old.deb")
+        for number, host in self.hosts.items():
+            self.install(host, old)
+            if number == 1:
+                self.blixard("init --name", host.name)
+            else:
+                self.join(host)
+            host.shell(f"chown blixard {POOL}")
+        self.blixard(f"pool add ssd {POOL}")
+        self.blixard(f"network create lan --bridge br0 --subnet {lan.PREFIX}0/24 --gateway {lan.TEST}")
+        self.blixard(f"network set lan --floating {FLOATING}-{FLOATING}")
+        self.create_db()
+        self.blixard(f"service create ledger --select app=ledger --publish {PORT}:{PORT} --network lan")
+        self.wait_for_commit()
+        self.check_guest(reboots=True)
+        self.site.has_failed = False
+
+    def join(self, host, *flags):
+        token = re.search(r"blx1\w+", self.blixard("node invite", *flags))[0]
+        self.blixard("join", token, "--name", host.name, on=host)
+
+    def create_db(self):
+        first = self.any_host()
+        lan.sh("cp", self.site.image, pathlib.Path(__file__).with_name("ledger_server.py"), first.root / "root")
+        self.blixard(f"image add debian /root/{self.site.image.name}")
+        (first.root / "root" / self.site.image.name).unlink()
+        self.blixard(f"vm create db --image debian --memory 384M --pool ssd --network lan --ip {GUEST}",
+                     "--label", "app=ledger")
+        self.wait_for_agent("db")
+        self.blixard("vm copy /root/ledger_server.py db:/srv/")
+        self.in_guest(SET_UP_GUEST)
+        self.write_file("archive", 350)
+        self.assertGreater(int(self.in_guest("df --output=pcent / | tr -cd 0-9")), 75)
+
+    def test_02_update(self):
+        with self.step(f"update from {RELEASE}"):
+            for number, host in self.hosts.items():
+                self.install(host, self.site.package)
+                host.shell("systemctl restart blixard")
+                eventually("the node is ready", lambda: self.query(f"node show {number}")["state"] == "ready", SECONDS)
+            self.assertEqual({node["version"] for node in self.query("node list")["nodes"]},
+                             {repack.version_of(self.site.package)})
+            eventually("the feature level is raised",
+                       lambda: not re.search(r"(?m)^level", self.blixard("cluster status")), SECONDS)
+
+    def test_03_apply_a_stack(self):
+        with self.step("apply a stack"):
+            exported = self.blixard("export --tenant default")
+            stack = exported.replace("\n  db:\n", "\n  db:\n" + ADDED_TO_DB).replace("\nvms:\n", "\nvms:\n" + WEB)
+            self.any_host().write("/root/shop.yaml", "stack: shop\n" + stack)
+            self.blixard("diff /root/shop.yaml --adopt")
+            self.blixard("apply /root/shop.yaml --adopt")
+            self.blixard("diff /root/shop.yaml --exit-code")
+            db, web = self.query("vm show db"), self.query("vm show web")
+            self.assertEqual((db["stack"], db["health"]["check"], web["after"]), (web["stack"], f"tcp:{PORT}", ["db"]))
+
+    def test_04_move_the_vm_and_the_address(self):
+        source = self.node_of_db()
+        with self.step("migrate live"):
+            self.blixard("vm migrate db --live --until-done")
+            self.assertNotEqual(self.node_of_db(), source)
+        [holder] = self.holders()
+        with self.step("move the address" + (" and the VM" if holder == self.node_of_db() else "")):
+            self.blixard(f"node drain {holder} --keep-replicas")
+            eventually("another host has the address", lambda: self.holders() not in ([], [holder]), SECONDS)
+            self.wait_for_commit()
+            self.blixard(f"node undrain {holder}")
+
+    def test_05_grow_the_disk(self):
+        with self.step("grow the disk"):
+            self.blixard("disk set db --size 1300M")
+            eventually("the guest sees the new size",
+                       lambda: int(self.in_guest("blockdev --getsize64 /dev/vda")) == 1300 << 20, SECONDS)
+            self.in_guest(GROW)
+            self.write_file("second-archive", 200)  # more than was free before
+
+    def back_up(self):
+        self.site.in_backup = self.site.client.acknowledged()
+        [run] = json.loads(self.blixard("backup run db -o json"))["result"]["runs"]
+        return run
+
+    def test_06_back_up_to_a_slow_target(self):
+        with self.step("back up"):
+            self.any_host().write("/root/secrets", self.site.secrets)
+            at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
+            self.blixard(f"policy create nightly --label app=ledger --at {at} --zone UTC --keep 7d,4w,6m --test off",
+                         "--to", self.site.target, "--secrets", "/root/secrets")
+            first = self.back_up()
+        with self.step("back up the changes"):
+            second = self.back_up()
+            self.assertEqual(second["why_full"], "")
+            self.assertLess(second["read_bytes"], first["read_bytes"] / 2)
+            self.assertEqual([(backup["good"], backup["suspect"], backup["consistency"])
+                              for backup in self.query("backup list db")["backups"]],
+                             [(True, False, "application")] * 2)
+
+    def test_07_restore_a_file(self):
+        with self.step("restore a file"):
+            self.in_guest("rm /srv/contract.txt")
+            self.blixard("backup attach db")
+            self.in_guest(f"until [ -e {BACKUP} ]; do sleep 1; done; mount -o ro,noload {BACKUP} /mnt\n"
+                          f"cp -a /mnt/srv/contract.txt /srv/; cp /mnt{DATABASE}* /tmp/; umount /mnt")
+            self.blixard("backup detach db")
+            self.assertEqual(self.in_guest("cat /srv/contract.txt"), "the only copy")
+            self.check_database(self.site.in_backup, path="/tmp/ledger.db")
+            self.in_guest("rm /tmp/ledger.db*")
+
+    def test_08_restore_the_vm(self):
+        # If the copy got some of the client's connections, their commits would be missing from the original.
+        with self.step("restore the VM beside the original"):
+            self.blixard("backup restore --vm db --as db-old")
+            self.wait_for_agent("db-old")
+            self.check_database(self.site.in_backup, "db-old")
+            self.check_files("db-old")
+            self.blixard("vm delete db-old --now")
+            self.blixard(f"wait vm db-old --for deleted --timeout {SECONDS}")
+
+    def publish_upgrades(self):
+        """Gives each host a repository with a newer Blixard and a newer kernel. Returns that Blixard's version."""
+        repository = self.site.directory / "apt"
+        repository.mkdir()
+        self.site.package = repack.newer(self.site.package, repository / "blixard.deb")
+        repack.empty(KERNEL, "2", repository / "kernel.deb")
+        repack.index(repository)
+        old_kernel = repack.empty(KERNEL, "1", self.site.directory / "kernel.deb")
+        for host in self.hosts.values():
+            self.install(host, old_kernel)
+            shutil.copytree(repository, host.root / "srv/apt")
+            host.shell("rm -f /etc/apt/sources.list.d/*")
+            host.write("/etc/apt/sources.list", "deb [trusted=yes] file:/srv/apt ./\n")
+        return repack.version_of(self.site.package)
+
+    def from_laptop(self, command):
+        """Runs a command with a token, outside the hosts, so that it outlives their reboots."""
+        self.blixard("access grant alice admin --tenant *")
+        token = re.search(r"blx\S+", self.blixard("token create alice"))[0]
+        laptop = self.site.directory / "laptop"
+        lan.sh("dpkg-deb", "--extract", self.site.package, laptop)
+        done = subprocess.run([laptop / "usr/bin/blixard", *command.split()], env={"BLIXARD_TOKEN": token},
+                              capture_output=True, text=True, timeout=3 * SECONDS, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+    def test_09_patch_all_hosts(self):
+        with self.step("patch all hosts"):
+            version, home = self.publish_upgrades(), self.node_of_db()
+            boots = {host.boot_id() for host in self.hosts.values()}
+            for host in self.hosts.values():
+                host.shell("install -m 755 /usr/share/blixard/maintenance-hook /etc/blixard/maintenance-hook")
+            eventually("the nodes have noticed their hooks",
+                       lambda: all(node["has_maintenance_hook"] for node in self.query("node list")["nodes"]), SECONDS)
+            self.from_laptop("cluster maintain")
+            self.assertEqual(self.query("cluster status")["maintenance"]["status"], "done")
+            for host in self.hosts.values():
+                self.assertNotIn(host.boot_id(), boots)
+                self.assertEqual(host.shell("dpkg-query --show --showformat='${Version}' blixard"), version)
+            self.assertEqual(self.node_of_db(), home)
+
+    def test_10_lose_a_drive(self):
+        number = self.node_of_db()
+        host = self.hosts[number]
+        with self.step("lose the drive under the VM"):
+            host.fail_drive(POOL)
+            eventually("the VM has left", lambda: self.node_of_db() != number, SECONDS)
+            problems = self.wait_for_problems("pool.unavailable", "disk.redundancy_lost")
+            self.assertEqual([problem["node"] for problem in problems if problem["kind"] == "pool.unavailable"],
+                             [number])
+            self.wait_for_commit()
+            host.shell(f"umount {POOL}; mkfs.xfs -q -f /drives/ssd; mount /drives/ssd {POOL}; chown blixard {POOL}")
+            self.blixard(f"pool add ssd {POOL} --node {number} --replace")
+        self.check_replicas()
+
+    def test_11_lose_and_replace_a_host(self):
+        number = self.node_of_db()
+        with self.step("lose the VM's host and replace it", reboots=True):
+            self.hosts[number].cut_power()
+            eventually("the VM fails over", lambda: self.node_of_db() != number, SECONDS)
+            self.wait_for_commit()
+            problems = self.wait_for_problems("node.down", "disk.redundancy_lost")
+            self.assertEqual([problem["node"] for problem in problems if problem["kind"] == "node.down"], [number])
+            new = self.site.new_host("d", number)
+            self.install(new, self.site.package)
+            self.join(new, "--id", number)
+            self.hosts[number] = new
+            self.wait_for_problems("pool.unavailable", "disk.redundancy_lost")
+            new.shell(f"chown blixard {POOL}")
+            self.blixard(f"pool add ssd {POOL} --node {number} --replace")
+        self.check_replicas()
+
+    def power_on(self):
+        for host in self.hosts.values():
+            host.power_on()
+        for host in self.hosts.values():
+            host.wait_for_boot()
+
+    def shut_down(self):
+        for host in self.hosts.values():
+            host.begin_shutdown()
+        for host in self.hosts.values():
+            host.wait_until_off()
+
+    def was_shut_down_cleanly(self):
+        """After any other end of the guest, fsck or the kernel reports that it has recovered the journal."""
+        return self.in_guest("cat /run/initramfs/fsck.log; dmesg | grep EXT4").count("recover") == 0
+
+    def check_start_order(self):
+        db, web = self.query("vm show db"), self.query("vm show web")
+        due_ms = min(db["health"]["since_ms"], db["phase_ms"] + AFTER_MAX_MS)
+        self.assertGreaterEqual(web["phase_ms"], due_ms, "web has started before db was healthy")
+
+    def prepare_power_off(self):
+        self.blixard("cluster power-off")
+        self.assertEqual({vm["phase"] for vm in self.query("vm list")["vms"]}, {"stopped"})
+        events = self.query("event list --kind vm.stop --kind vm.stopped")["events"]
+        stops = [(event["name"], event["kind"]) for event in events]
+        self.assertEqual(stops[-4:], [(vm, kind) for vm in ("web", "db") for kind in ("vm.stop", "vm.stopped")])
+
+    def test_12_power_off_as_planned(self):
+        with self.step("prepare a power-off and cancel it", reboots=True):
+            self.prepare_power_off()
+            self.blixard("cluster power-off --cancel")
+        with self.step("power off as planned", reboots=True):
+            self.prepare_power_off()
+            self.shut_down()
+            self.power_on()
+        self.assertTrue(self.was_shut_down_cleanly())
+        self.check_start_order()
+
+    def test_13_shut_all_hosts_down_without_preparation(self):
+        with self.step("shut all hosts down, as a UPS does", reboots=True):
+            self.shut_down()
+            self.power_on()
+        self.assertTrue(self.was_shut_down_cleanly())
+        self.check_start_order()
+
+    def test_14_cut_the_power_of_all_hosts(self):
+        with self.step("cut the power of all hosts", reboots=True):
+            for host in self.hosts.values():
+                host.unplug()
+            for host in self.hosts.values():
+                host.cut_power()
+            self.power_on()
+        self.assertFalse(self.was_shut_down_cleanly())
+        self.check_replicas()
+        self.check_files()
+        self.check_start_order()
+
+
+if __name__ == "__main__":
+    main()
