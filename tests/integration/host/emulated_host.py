@@ -10,8 +10,8 @@ operate a host by hand. DIRECTORY holds the state of one host, so hosts with dif
     emulated_host.py DIRECTORY run 'blixard init && blixard vm create web && blixard wait vm web'
     emulated_host.py DIRECTORY cut-power
 
-DIRECTORY/share is mounted at /share in the host, and DIRECTORY/console.log is the host's serial console. Requires root,
-mmdebstrap, e2fsprogs and qemu-system-x86, but not KVM.
+DIRECTORY/share is mounted at /share in the host, and DIRECTORY/console.log is the host's serial console. Requires root
+and the packages of `scripts/deps integration`, but not KVM.
 """
 import argparse
 import base64
@@ -30,14 +30,17 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
+import emulator
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from debian_root import CACHE, RELEASES, dependencies_of, install  # noqa: E402
 
 BASE_PACKAGES = ["systemd-sysv", "udev", "dbus", "kmod", "procps", "sudo", "linux-image-amd64", "qemu-guest-agent",
                  "python3-minimal", "socat"]
 # QEMU can emulate only AMD's virtualization. Every CPU model that a node offers includes VME, which the emulator lacks
-# and a 64-bit guest never uses. The host therefore claims VME, but no other feature that the emulator lacks.
-CPU = ("EPYC,+svm,+npt,+vme,x-force-features=on,check=off,"
+# and a 64-bit guest never uses. The host therefore claims VME. It also claims CmpLegacy, which every AMD
+# processor with several cores has, and without which QEMU 10 starts no guest with several vCPUs.
+CPU = ("EPYC,+svm,+npt,+vme,+cmp-legacy,x-force-features=on,check=off,"
        "-rdseed,-sha-ni,-fxsr-opt,-misalignsse,-3dnowprefetch,-osvw,-topoext,-nrip-save,-xsavec")
 KERNEL_ARGUMENTS = ("root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check tsc=reliable "
                     "cryptomgr.notests kvm.halt_poll_ns=0")
@@ -130,7 +133,7 @@ class EmulatedHost:
         if self.pid():
             raise RuntimeError("the host is already running")
         subprocess.run(
-            ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-nic", "none",
+            [emulator.program(), *emulator.FIRMWARE, "-nodefaults", "-display", "none", "-nic", "none",
              "-machine", "q35", "-accel", "tcg", "-icount", "shift=0", "-cpu", CPU, "-smp", "1", "-m", "6G",
              "-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd.img", "-append", KERNEL_ARGUMENTS,
              "-drive", f"file={self.disk},if=virtio,cache=unsafe,discard=unmap", "-device", "virtio-rng-pci",
