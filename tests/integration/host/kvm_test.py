@@ -23,7 +23,6 @@ from debian_root import dependencies_of  # noqa: E402
 from suite import main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-PROFILE = pathlib.Path(os.environ["BLIXARD_BIN"]).parents[1].name
 SMALL_GUEST = "--memory 128M --disk 16M --append quiet"
 # Starts a second cluster, with two nodes in network namespaces. Only the first node may open /dev/vhost-net.
 TWO_NODES = """
@@ -50,7 +49,11 @@ SECOND_CLUSTER = ("ip netns exec n1 blixard ctl --connect 10.1.0.1:7001 --tls-ca
 
 @functools.cache
 def package():
-    return pathlib.Path(subprocess.check_output([ROOT / "scripts/package", PROFILE], text=True).strip())
+    """Returns the file that BLIXARD_PACKAGE names, or else packages the build of BLIXARD_BIN."""
+    if given := os.environ.get("BLIXARD_PACKAGE"):
+        return pathlib.Path(given).resolve()
+    profile = pathlib.Path(os.environ["BLIXARD_BIN"]).parents[1].name
+    return pathlib.Path(subprocess.check_output([ROOT / "scripts/package", profile], text=True).strip())
 
 
 class HostCases:
