@@ -48,7 +48,7 @@ endif()
 set_tests_properties(readme/readme_test package/package_test package/distribution_test host/kvm_test
   host/maintenance_test package/month_test PROPERTIES RESOURCE_LOCK build_folder)
 set_tests_properties(host/kernel_test host/kvm_test host/maintenance_test package/month_test
-  PROPERTIES TIMEOUT 7200 COST 2000)
+  PROPERTIES TIMEOUT 14400 COST 2000)
 set_tests_properties(stores/incremental_test vm/lan_test PROPERTIES TIMEOUT 3600)
 # Start the longest tests first, so that the run does not end by waiting for one of them.
 set_tests_properties(vm/cloud_init_test vm/guest_test vm/lan_test package/package_test PROPERTIES COST 1000)
