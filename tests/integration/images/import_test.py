@@ -207,7 +207,8 @@ class SmallSystemDrive(Case):
     def test_an_import_a_restore_and_an_image_need_room_only_in_the_pool(self):
         pool, source = self.directory / "pool", self.directory / "100.conf"
         pool.mkdir()
-        content = random.Random(1).randbytes(120 * MIB)
+        boot_sector = b"\xfa\xf4".ljust(510, b"\0") + b"\x55\xaa"  # halts
+        content = boot_sector + random.Random(1).randbytes(120 * MIB - 512)
         (self.directory / "vm-100-disk-0.raw").write_bytes(content)
         source.write_text("name: wiki\nmemory: 32\nprotection: 1\nscsi0: local:100/vm-100-disk-0.raw\n")
         self.clusters.append(Cluster(disk.mount(self, "100M"), ["--backend", "qemu", "--network", "off",
