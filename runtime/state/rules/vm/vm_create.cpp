@@ -209,6 +209,15 @@ bool is_vm_name_free(const command_context& w, const pb::VmSpec& spec, pb::Answe
   return false;
 }
 
+void record_creation(const command_context& w, pb::Vm& vm) {
+  vm.set_desired(vm.spec().desired());
+  vm.set_generation(1);
+  vm.set_created_index(w.applied.value());
+  vm.set_created_ms(w.time_ms);
+  record_change(w, vm);
+  emit_event(vm, w.now(), reason::CREATED);
+}
+
 }  // namespace
 
 bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Image* pending_image,
@@ -219,8 +228,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   const bool is_restored =
       w.level() >= restored_identity_level && create.has_restored() && !is_test;
   const restored_vm_resolver resolver{w, create.restored()};
-  pb::VmSpec& spec = *vm.mutable_spec();
-  spec = create.spec();
+  pb::VmSpec& spec = *vm.mutable_spec() = create.spec();
   if (w.level() != 0) spec.clear_attached_bytes();
   pb::Image image;
   if (w.level() != 0 && !resolve_image(w, spec, pending_image, image, answer)) return false;
@@ -239,20 +247,20 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   const bool is_copy = is_restored && is_beside_original(w, create.restored(), spec);
   if (is_copy) spec.set_out_of_services(true);
   if (is_copy || is_test) spec.clear_is_protected();
-  const auto reject = [&](errc code, std::string why, std::string hint = {}) {
-    refuse(answer, code, std::move(why), std::move(hint));
+  if (const auto ok = validate(spec, w.level()); !ok) {
+    refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
     return false;
-  };
-  if (const auto ok = validate(spec, w.level()); !ok)
-    return reject(ok.error().code, ok.error().message, ok.error().hint);
+  }
   if (!is_vm_name_free(w, spec, answer) || !choose_pool(w, spec, create.has_restored(), answer))
     return false;
   if (is_restored)
     drop_start_order_cycles(w.vms_and_nodes, spec);
   else if (w.level() >= start_order_level && !check_start_order(w.vms_and_nodes, {}, spec, answer))
     return false;
-  if (w.vms_and_nodes.vms().size() >= limits::vms_max)
-    return reject(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit");
+  if (w.vms_and_nodes.vms().size() >= limits::vms_max) {
+    refuse(answer, errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit");
+    return false;
+  }
   if (w.level() != 0 && spec.disk_bytes() != 0 &&
       !is_disk_name_free(w.vms_and_nodes, spec.tenant(), spec.name(), answer))
     return false;
@@ -262,12 +270,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (w.level() != 0 && !is_test &&
       !(assign_addresses(w, vm, answer) && check_requested_ports(w, vm, answer)))
     return false;
-  vm.set_desired(spec.desired());
-  vm.set_generation(1);
-  vm.set_created_index(w.applied.value());
-  vm.set_created_ms(w.time_ms);
-  record_change(w, vm);
-  emit_event(vm, w.now(), reason::CREATED);
+  record_creation(w, vm);
   begin_job(create, w.now(), vm);
   if (w.level() == 0) return true;
   set_new_vm_file_ids(w, create, vm);
