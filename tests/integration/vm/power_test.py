@@ -97,7 +97,7 @@ class PowerOff(Case):
         for node, name in ((nodes[0], None), (nodes[1], "stuck"), (nodes[2], "late")):
             node.start()
             if name:
-                eventually(f"{name} runs", lambda vm=name: nodes[0].ctl("vm", "show", vm)[1].get("phase") == "running",
+                eventually(f"{name} runs", lambda vm=name: nodes[0].ctl("wait", "vm", vm, "--timeout", "5")[0] == 0,
                            SECONDS)
 
     def test_a_guest_shuts_down_cleanly_when_all_hosts_begin_together(self):
