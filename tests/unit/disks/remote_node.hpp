@@ -2,6 +2,7 @@
 // with its own data directory. Also provides a network link to that node that tests can cut.
 #pragma once
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
@@ -21,6 +22,7 @@
 #include <vector>
 
 #include "messages/check.hpp"
+#include "runtime/consensus/storage/file_identity.hpp"
 #include "runtime/disks/io/receiver.hpp"
 #include "runtime/net/io/loop.hpp"
 #include "runtime/net/io/socket.hpp"
@@ -79,6 +81,17 @@ inline std::string content(const std::string& path) {
 /// Returns the path of the test disk's data file in `data_dir`.
 inline std::string data_in(const directory& data_dir) {
   return directory_of(data_dir.path(), disk_uuid) + "/data";
+}
+/// Replaces a file with a copy of itself, as restoring a backup with `cp` and `mv` does.
+inline void replace_with_copy(const std::string& path) {
+  const auto identity_of = [](const std::string& file) {
+    return storage::identity_of(unique_fd{::open(file.c_str(), O_RDONLY | O_CLOEXEC)}.get());
+  };
+  do {  // birth times have the resolution of the kernel's tick
+    std::filesystem::remove(path + ".backup");
+    std::filesystem::copy_file(path, path + ".backup");
+  } while (!storage::differ(identity_of(path), identity_of(path + ".backup")));
+  std::filesystem::rename(path + ".backup", path);
 }
 
 class remote_node final : net::transport_handler {

@@ -1,7 +1,6 @@
 // Tests the replication of detached disks (disks that no running VM has open). A new replica is
 // created only from a local replica that is in sync.
 #include "runtime/disks/io/detached_replicator.hpp"
-#include "runtime/consensus/storage/file_identity.hpp"
 
 #include <gtest/gtest.h>
 
@@ -40,18 +39,6 @@ struct detached : ::testing::Test {
     ASSERT_TRUE(file->write(0, std::as_bytes(std::span{text})));
     if (mark.status == condition::none) return;
     ASSERT_TRUE(write_stamp(file->directory(), mark));
-  }
-  /// Replaces the data file with a copy of itself, as restoring a backup with `cp` and `mv` does.
-  void restore_from_backup() const {
-    const auto path = data_in(local);
-    const auto identity_of = [](const std::string& file) {
-      return storage::identity_of(unique_fd{::open(file.c_str(), O_RDONLY | O_CLOEXEC)}.get());
-    };
-    do {  // birth times have the resolution of the kernel's tick
-      std::filesystem::remove(path + ".backup");
-      std::filesystem::copy_file(path, path + ".backup");
-    } while (!storage::differ(identity_of(path), identity_of(path + ".backup")));
-    std::filesystem::rename(path + ".backup", path);
   }
   /// Runs the task and returns the first outcome that it reports.
   outcome replicate() {
@@ -126,7 +113,7 @@ TEST_F(detached, a_disk_that_never_had_a_stamp_counts_as_in_sync) {
 
 TEST_F(detached, a_disk_restored_from_a_backup_is_neither_replicated_nor_marked_in_sync) {
   write("of yesterday", {5, condition::complete});
-  restore_from_backup();
+  replace_with_copy(data_in(local));
   task.stamp = 5;
   EXPECT_EQ(replicate(), outcome::unfit);
   EXPECT_EQ(local_stamp(), (replication::stamp{5, condition::restored}));
@@ -148,7 +135,7 @@ TEST_F(detached, a_task_without_a_target_only_checks_the_local_disk) {
   task.to = {};
   task.stamp = 5;
   EXPECT_EQ(replicate(), outcome::done);
-  restore_from_backup();
+  replace_with_copy(data_in(local));
   EXPECT_EQ(replicate(), outcome::unfit);
   EXPECT_FALSE(std::filesystem::exists(data_in(remote)));
 }

@@ -149,9 +149,7 @@ TEST(replica_server, a_stamp_is_valid_only_for_the_file_that_it_was_written_for)
     EXPECT_EQ(caller{node}.server_stamp(),
               (replication::stamp{7, replication::stamp::condition::complete}));
   }
-  const auto path = data_in(data);
-  std::filesystem::copy_file(path, path + ".backup");
-  std::filesystem::rename(path + ".backup", path);
+  replace_with_copy(data_in(data));
   remote_node node{node_id{2}, data.path()};
   EXPECT_EQ(caller{node}.server_stamp(),
             (replication::stamp{7, replication::stamp::condition::restored}));

@@ -129,8 +129,7 @@ TEST_F(node_pools, a_bounded_number_of_disks_is_found_and_none_of_a_member) {
 TEST_F(node_pools, a_file_that_was_restored_from_a_backup_stays_suspect_after_a_move) {
   fs::resize_file(disk() + "/data", 4096);
   ASSERT_TRUE(write_stamp(disk(), {5, replication::stamp::condition::complete}));
-  fs::copy_file(disk() + "/data", disk() + "/backup");
-  fs::rename(disk() + "/backup", disk() + "/data");
+  replace_with_copy(disk() + "/data");
   ASSERT_TRUE(move_to("ssd"));
   EXPECT_EQ(read_stamp(disk()).status, replication::stamp::condition::restored);
 }
