@@ -73,16 +73,20 @@ tl::expected<void, error> grow_data_file(const std::string& directory, std::uint
 tl::expected<void, error> check_data_file(const std::string& directory, int fd,
                                           std::uint64_t bytes) {
   const std::string path = directory + "/data";
-  struct stat open {};
-  struct stat named {};
-  if (::fstat(fd, &open) != 0 || ::stat(path.c_str(), &named) != 0) {
+  // Since Linux 6.13, asking for a file's times makes the next write update its inode.
+  constexpr unsigned wanted = STATX_INO | STATX_NLINK | STATX_SIZE;
+  struct statx open {};
+  struct statx named {};
+  if (::statx(fd, "", AT_EMPTY_PATH, wanted, &open) != 0 ||
+      ::statx(AT_FDCWD, path.c_str(), 0, wanted, &named) != 0) {
     // A pool that was lazily unmounted still holds the file.
-    if (errno == ENOENT && open.st_nlink != 0 && ::access(directory.c_str(), F_OK) != 0) return {};
+    if (errno == ENOENT && open.stx_nlink != 0 && ::access(directory.c_str(), F_OK) != 0) return {};
     return tl::unexpected(system_error("cannot find " + path));
   }
-  if (open.st_ino != named.st_ino || open.st_dev != named.st_dev)
+  if (open.stx_ino != named.stx_ino || open.stx_dev_major != named.stx_dev_major ||
+      open.stx_dev_minor != named.stx_dev_minor)
     return tl::unexpected(make_error(errc::internal, path + " was replaced while it was in use"));
-  if (static_cast<std::uint64_t>(open.st_size) < bytes)
+  if (open.stx_size < bytes)
     return tl::unexpected(make_error(errc::internal, path + " has lost its end"));
   return {};
 }
