@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/io/detached_replicator.hpp"
@@ -38,8 +39,8 @@ void idle_disks::on_task_done(const replication::idle_task& what, bool unfit) {
 std::optional<pb::Command> idle_disks::progress_report(const replication::idle_task& what,
                                                        const replication::idle_progress& progress) {
   const auto change = replicas_.report(what, progress);
-  if (!change || incarnation_ == 0 || nodes_->level < state::transfers_level ||
-      (!change->failure().empty() && nodes_->level < state::damage_level))
+  if (!change || incarnation_ == 0 || nodes_->level < transfers_level ||
+      (!change->failure().empty() && nodes_->level < damage_level))
     return {};
   return command_for(*change);
 }
@@ -77,9 +78,9 @@ void idle_disks::plan() {
                                 : replicas_.next(address_of, usability_of);
   changes_ = std::move(next.changes);
   // An older version would take a change of an idle VM for one from its guard.
-  if (!changes_.empty() && nodes_->level < state::replica_repair_level)
+  if (!changes_.empty() && nodes_->level < replica_repair_level)
     std::erase_if(changes_, [](const pb::CopiesChange& c) { return c.disk().empty(); });
-  if (!changes_.empty() && nodes_->level < state::damage_level)
+  if (!changes_.empty() && nodes_->level < damage_level)
     std::erase_if(changes_, [](const auto& c) { return c.what() == pb::CopiesChange::CHECKED; });
   is_copying_ = !next.tasks.empty() && (next.tasks.back().to || next.tasks.back().verify != 0);
   if (info_.detached != nullptr) info_.detached->set(info_.cluster, std::move(next.tasks));

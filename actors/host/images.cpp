@@ -8,6 +8,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/watchdog.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/images/chunk.hpp"
 #include "runtime/net/io/loop.hpp"
@@ -167,7 +168,7 @@ void image_manager::schedule_verification(std::uint64_t now_ns) {
 }
 
 void image_manager::open_tasks() {
-  if (info_.level.load(std::memory_order_relaxed) >= state::tasks_level) store_.tasks().open();
+  if (info_.level.load(std::memory_order_relaxed) >= tasks_level) store_.tasks().open();
 }
 
 void image_manager::report_tasks() {

@@ -7,6 +7,7 @@
 
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/disk_description.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
@@ -57,7 +58,7 @@ void pools::set_node(const pb::Node& node) {
 }
 
 void pools::set_members(const state::inventory& nodes) {
-  if (nodes.level < state::survey_level) return;
+  if (nodes.level < survey_level) return;
   std::set<node_id> members;
   nodes.nodes.for_each([&](const state::node_usage& n) {
     if (n.info->state() != pb::NODE_LEFT) members.insert(n.id);
@@ -116,8 +117,7 @@ std::optional<pb::Command> pools::tick(std::uint64_t incarnation, std::uint64_t 
   filling_.set(static_cast<std::size_t>(std::ranges::count_if(all, &pb::Pool::is_filling)));
   unavailable_.set(static_cast<std::size_t>(
       std::ranges::count_if(all, [](const auto& pool) { return !pool.problem().empty(); })));
-  if (incarnation == 0 || info_.level.load(std::memory_order_relaxed) < state::pools_level)
-    return {};
+  if (incarnation == 0 || info_.level.load(std::memory_order_relaxed) < pools_level) return {};
   pb::Command c;
   if (auto page = info_.pools->next_page()) {
     page->set_node(info_.self.value());

@@ -8,6 +8,7 @@
 #include "actors/frames.hpp"
 #include "actors/host/remote_console.hpp"
 #include "actors/watchdog.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_incoming.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -137,7 +138,7 @@ void vm_manager::update_nodes(std::shared_ptr<const state::inventory> nodes,
                               std::uint64_t resync_bandwidth) {
   if (!nodes) return;
   nodes_ = std::move(nodes);
-  resync_bandwidth_ = nodes_->level >= state::transfers_level ? resync_bandwidth : 0;
+  resync_bandwidth_ = nodes_->level >= transfers_level ? resync_bandwidth : 0;
   if (info_.detached != nullptr) info_.detached->set_bandwidth(resync_bandwidth_);
   const auto all = needs_addresses_;
   for (const auto& [id, vm] : all) pass_to_supervisor(vm);
@@ -229,7 +230,7 @@ void vm_manager::propose_replica_change(const replica_proposal& w) {
   const bool is_failure_report =
       w.change.what == replication::change::progress && !w.change.failure.empty();
   if ((is_failure_report || w.change.diskless) &&
-      info_.level.load(std::memory_order_relaxed) < state::damage_level)
+      info_.level.load(std::memory_order_relaxed) < damage_level)
     return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
@@ -320,7 +321,7 @@ void vm_manager::report_files() {
     const cluster_id by{kept.found().cluster()};
     if (kept.has_found() && (by ? by != info_.cluster : node_->has_survey()))
       kept.mutable_found()->set_is_foreign(true);
-    if (info_.level.load(std::memory_order_relaxed) < state::survey_level) kept.clear_found();
+    if (info_.level.load(std::memory_order_relaxed) < survey_level) kept.clear_found();
     *file_report.add_kept() = std::move(kept);
   }
   for (const auto& id : files->removed)

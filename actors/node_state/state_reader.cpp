@@ -13,6 +13,7 @@
 #include "actors/node_state/series_reader.hpp"
 #include "actors/node_state/status.hpp"
 #include "actors/post.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/guest_limits.hpp"
 #include "metrics/registry.hpp"
@@ -86,10 +87,10 @@ void drop_stale_traces(const state::inventory& nodes, pb::Vm& vm) {
 /// Returns true if `node` is reachable and new enough to snapshot the disks of a VM that is not
 /// assigned to it.
 bool can_snapshot_replica(const shared_info& info, node_id node) {
-  constexpr std::uint32_t since_level = 2;
   const auto view = info.links.load();
   return view && std::ranges::any_of(view->links, [&](const link_view::one& l) {
-           return l.node == node && l.connected && !l.silent && l.level >= since_level;
+           return l.node == node && l.connected && !l.silent &&
+                  l.level >= unassigned_snapshots_level;
          });
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/level.hpp"
@@ -144,7 +145,7 @@ void identify(const authenticator_state& info, std::int64_t now_ms, client_ident
   v.who.set_via(info.self.value());
   v.since_ms = now_ms;
   v.ends_ms = 0;
-  const bool supports_users = info.known && info.known->nodes->level >= state::permissions_level;
+  const bool supports_users = info.known && info.known->nodes->level >= permissions_level;
   if (!v.credentials) {
     v.category = client_identity::kind::named;
     v.global_role = pb::ROLE_ADMIN;

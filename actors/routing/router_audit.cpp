@@ -7,6 +7,7 @@
 #include "actors/frames.hpp"
 #include "actors/routing/router.hpp"
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
@@ -35,7 +36,7 @@ void router::note_denial(const client_identity& v, const frame& f, state::subjec
 }
 
 void router::record_note(const pb::Event& note) {
-  if (info_.witness || info_.level.load(std::memory_order_relaxed) < state::events_level) return;
+  if (info_.witness || info_.level.load(std::memory_order_relaxed) < events_level) return;
   const bool had_space =
       std::exchange(notes_have_space_, notes_.offer(note, now(), unix_time_ms()));
   if (had_space && !notes_have_space_)

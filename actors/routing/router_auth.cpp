@@ -12,6 +12,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/routing/router.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/net/tls/tls_credentials.hpp"
 #include "runtime/state/core/level.hpp"
@@ -176,7 +177,7 @@ void router::accept_request(client_session& session, received_frame a, subject a
     else if (session.sends_identity && !is_about_keys(about))
       a.frame = with_identity(session.signature, unix_time_ms(), *a.frame);
     else if (!session.credentials && is_command(kind) && about == subject::other &&
-             info_.level >= state::permissions_level)
+             info_.level >= permissions_level)
       a.frame = with_identity({}, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return reject_request(
@@ -239,7 +240,7 @@ frame_ptr router::with_node_identity(frame_ptr f) {
   const auto kind = f->header().kind;
   const auto level = info_.level.load(std::memory_order_relaxed);
   const bool sends_identity =
-      level >= state::permissions_level && (auth_.has_tls || auth_.are_permissions_in_force());
+      level >= permissions_level && (auth_.has_tls || auth_.are_permissions_in_force());
   pb::Who itself;
   itself.set_node(info_.self.value());
   itself.set_via(info_.self.value());

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "actors/frames.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/generation.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/net/io/loop.hpp"
@@ -21,7 +22,6 @@ using namespace std::chrono_literals;
 constexpr auto replacement_poll_interval = 2s;
 constexpr std::uint32_t member_timeout_ms = 400;  // per member
 constexpr std::uint64_t name_check_every = 32;    // in checks; more often at first
-constexpr std::uint32_t names_level = 2;          // first feature level that stores witness names
 
 struct caller {
   cluster_id cluster;
@@ -189,7 +189,7 @@ bool replacement_check::update_name() const {
   pb::Query q;
   q.mutable_cluster_status();
   const auto seen = query_member(*where, as, to_slice(q));
-  if (!seen || seen->status().level() < names_level) return false;
+  if (!seen || seen->status().level() < witness_name_level) return false;
   const auto& members = seen->status().members();
   const auto self = std::ranges::find(members, info_.self.value(), &pb::MemberStatus::id);
   if (self == members.end()) return false;

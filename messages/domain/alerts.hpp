@@ -10,8 +10,6 @@
 
 namespace blixard {
 
-inline constexpr std::uint32_t notifications_level = 3;
-
 inline constexpr std::size_t notifiers_max = 16;
 /// Messages that wait for one target. Beyond this, the oldest is dropped.
 inline constexpr std::size_t notification_backlog_max = 50;

@@ -8,10 +8,6 @@
 
 namespace blixard {
 
-/// From this feature level on, a drain can keep the replicas, and the cluster can maintain its
-/// hosts and rebalance them.
-inline constexpr std::uint32_t maintenance_level = 3;
-
 inline constexpr std::uint32_t default_keep_replicas_seconds = 2 * 3600;
 inline constexpr std::uint32_t keep_replicas_max_seconds = 7 * 86'400;
 inline constexpr std::uint32_t default_step_timeout_seconds = 3600;

@@ -7,10 +7,6 @@
 
 namespace blixard {
 
-/// From this feature level on, there are single sign-on and auditors, events record old and new
-/// values, and tokens record their last use.
-inline constexpr std::uint32_t audit_level = 3;
-
 inline constexpr std::string_view group_prefix = "group:";
 inline constexpr std::string_view sso_user_prefix = "sso:";
 inline constexpr std::size_t group_name_max_bytes = 120;

@@ -6,14 +6,12 @@
 #include <cstdint>
 #include <string_view>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard {
-
-/// From this feature level on, idle disks are copied.
-inline constexpr std::uint32_t idle_replicas_level = 3;
 
 /// Returns true if the VM's disks can be replicated, and one in-sync replica is as good a source as
 /// another. A disk that has yet to be created from its image has no file to copy.

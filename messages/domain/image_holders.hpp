@@ -11,8 +11,6 @@
 namespace blixard {
 
 inline constexpr std::size_t holders_wanted = 2;
-/// From this feature level on, the snapshots of a draining node get holders on other nodes.
-inline constexpr std::uint32_t drained_snapshots_level = 3;
 
 /// Returns true if the node serves and fetches files.
 [[nodiscard]] inline bool can_hold_files(const pb::Node& n) noexcept {

@@ -9,9 +9,6 @@
 
 namespace blixard {
 
-/// From this feature level on, objects have revisions and stacks, and VMs can be renamed.
-inline constexpr std::uint32_t stacks_level = 3;
-
 /// Returns the word that commands and events use for the kind, such as "vm".
 [[nodiscard]] inline std::string_view noun_of(pb::ObjectRef::Kind kind) noexcept {
   constexpr std::array<std::string_view, pb::ObjectRef::Kind_ARRAYSIZE> nouns{

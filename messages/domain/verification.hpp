@@ -5,13 +5,11 @@
 #include <cstdint>
 
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard {
-
-/// From this feature level on, idle disks are verified, and checksums are stored.
-inline constexpr std::uint32_t stored_checksums_level = 4;
 
 /// Returns true if the replicas can be compared, either now or as soon as the VM has started or
 /// stopped and another replica is in sync.

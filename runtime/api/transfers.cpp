@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/api/http_file.hpp"
 #include "runtime/api/responses.hpp"
@@ -111,7 +112,7 @@ class image_upload final : public transfer {
     if (stage_ == stage::upload) return on_chunk_reply(got);
     if (stage_ == stage::name) return on_name_reply(got);
     if (!got.ok()) return end(got);
-    if (got.answer->status().level() < cli::permissions_level)
+    if (got.answer->status().level() < permissions_level)
       return end(cli::result_of(cli::feature_level_error()));
     check_name_is_free();
   }

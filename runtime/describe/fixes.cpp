@@ -1,5 +1,6 @@
 #include "runtime/describe/fixes.hpp"
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/describe/text.hpp"
 

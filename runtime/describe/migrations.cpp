@@ -3,6 +3,8 @@
 #include <cstdint>
 #include <string>
 
+#include "messages/domain/levels.hpp"
+
 namespace blixard::describe {
 namespace {
 

@@ -2,6 +2,7 @@
 
 #include <string_view>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/data_safety.hpp"
 #include "runtime/describe/devices.hpp"

@@ -25,9 +25,6 @@ namespace blixard::describe {
 using reason = pb::Why;
 using reasons = google::protobuf::RepeatedPtrField<pb::Why>;
 
-/// From this feature level on, the state stores codes instead of sentences.
-inline constexpr std::uint32_t codes_level = 2;
-
 [[nodiscard]] reason make_reason(reason::Code code, std::initializer_list<std::uint64_t> n = {},
                                  std::initializer_list<std::string_view> names = {});
 /// Wraps text from another program, such as QEMU, in a reason. Empty text gives an empty reason.

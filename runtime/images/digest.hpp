@@ -20,9 +20,6 @@
 
 namespace blixard::images {
 
-/// The feature level from which all nodes can verify a sparse digest.
-inline constexpr std::uint32_t sparse_digest_level = 3;
-
 enum class digest_kind : std::uint8_t { sha256, sha512, sparse };
 
 /// Receives the number of bytes done. Returns false to cancel, for example when the node stops.

@@ -15,6 +15,7 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/proto.hpp"
 #include "messages/unique_fd.hpp"

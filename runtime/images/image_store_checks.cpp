@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/text/hash_text.hpp"

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"

@@ -13,6 +13,7 @@
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/freeze_limit.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_suspension.hpp"

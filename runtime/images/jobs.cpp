@@ -11,6 +11,7 @@
 #include <fstream>
 #include <optional>
 
+#include "messages/domain/levels.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/system.hpp"

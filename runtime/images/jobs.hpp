@@ -46,16 +46,6 @@ using attach_fn = std::function<void(vm::backup_disk_request)>;
 using offline_view_fn = std::function<tl::expected<disks::vm_view, error>(
     const pb::Vm&, const std::string& temporary, const progress_fn&)>;
 
-/// From this feature level on, a file can have an id instead of a digest
-/// (messages/domain/file_ids.hpp), and that of a snapshot records its disk.
-inline constexpr std::uint32_t file_ids_level = 3;
-
-/// From this feature level on, the cluster records damaged files, and checksums of reflinked ones.
-inline constexpr std::uint32_t checksums_level = 4;
-/// From this feature level on, all nodes know unattached disks in backups, and the VM settings
-/// --track-changes and --services.
-inline constexpr std::uint32_t disk_backups_level = 4;
-
 /// The callbacks of a local caller that runs a job in place of a client.
 struct job_watcher {
   std::function<bool(pb::Task::Step step, std::uint64_t done, std::uint64_t total)> progress;

@@ -1,6 +1,7 @@
 // The entry points of the state machine: applies entries, dispatches commands and queries to their
 // rules, and computes the digest. See machine.hpp.
 #include "runtime/state/tables/machine.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/tables/dry_run.hpp"
 

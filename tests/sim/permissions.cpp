@@ -2,6 +2,7 @@
 // commands, and a node ignores peers that it knows are removed, as the product's router does.
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/core/level.hpp"
@@ -34,7 +35,7 @@ void world::run_officials() {
   const auto* lead = leader();
   const auto* via = random_running_member();
   if (!dice_.chance(probability(fault::permissions)) || lead == nullptr || via == nullptr ||
-      lead->machine().inventory()->level < state::permissions_level)
+      lead->machine().inventory()->level < permissions_level)
     return;
   const client_request r{
       .client = official_client,

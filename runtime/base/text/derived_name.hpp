@@ -9,14 +9,11 @@
 #include <string>
 #include <string_view>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
 
 namespace blixard {
-
-/// The feature level from which the state machine shortens the names that it derives, and numbers
-/// those that are taken.
-inline constexpr std::uint32_t derived_names_level = 3;
 
 /// Returns "BASE-SUFFIX", shortened to a valid name if it is too long. A short suffix, such as a
 /// date or a number, is always kept.

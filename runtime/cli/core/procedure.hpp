@@ -153,17 +153,6 @@ class detached_disks {
 [[nodiscard]] std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan,
                                                           std::uint32_t level,
                                                           std::unique_ptr<procedure> work);
-/// The feature level of incremental backups, and of the flags and commands that came with them.
-inline constexpr std::uint32_t layers_level = 3;
-/// The feature level of pools and bandwidth limits.
-inline constexpr std::uint32_t pools_level = 3;
-/// The feature level of addresses and firewalls on LANs, outbound rules and services.
-inline constexpr std::uint32_t lans_level = 3;
-/// The feature level of backups of unattached disks, of the options of a manual run, and of the VM
-/// settings --track-changes and --services.
-inline constexpr std::uint32_t backup_options_level = 4;
-/// The feature level of silences, and of `notify create --tls`.
-inline constexpr std::uint32_t problems_level = 4;
 /// Returns the error for a command that needs a higher feature level.
 [[nodiscard]] error feature_level_error();
 

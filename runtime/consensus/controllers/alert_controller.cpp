@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/consensus/controllers/stamped.hpp"
 #include "runtime/describe/text.hpp"
 #include "runtime/state/core/level.hpp"
@@ -54,8 +55,7 @@ void alert_controller::find_raised(const state::problem_list& problems, scan& s)
   for (const auto& [key, alert] : problems.all) {
     if (s.open.find(key) != nullptr || alert.has_silence() || alert.is_incident()) continue;
     // Earlier releases would also queue it for the target that is failing.
-    if (s.level >= state::problems_level || alert.kind() != alert_kinds::notify_failing.name)
-      raise(alert);
+    if (s.level >= problems_level || alert.kind() != alert_kinds::notify_failing.name) raise(alert);
   }
   for (const auto& each : incidents_) raise(each.second);
   // In a crash loop, the failure is on the list only while its outage is not.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -52,7 +53,7 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   state::set_network_problems(network, at.network_reason, at.network_problems,
                               m.inventory()->level);
   const bool shortens_lease = known && known->lease_seconds() > usual && lease == 0;
-  const bool reports_lans = at.lans && m.inventory()->level >= state::lans_level;
+  const bool reports_lans = at.lans && m.inventory()->level >= lans_level;
   const bool lans_changed =
       known && reports_lans &&
       (known->lans().SerializeAsString() != at.lans->SerializeAsString() ||
@@ -68,7 +69,7 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   if (stopping_ || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
-  if (shortens_lease && m.inventory()->level < state::node_update_level) registered_ = false;
+  if (shortens_lease && m.inventory()->level < node_update_level) registered_ = false;
   // The incarnation must exceed any that the state has for this node: use the wall clock, or the
   // last one plus one.
   const auto last = known ? known->incarnation() : 0;
@@ -81,7 +82,7 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   node.set_incarnation(incarnation_);
   if (registered_) node.set_updated_index(known->updated_index());
   node.set_disk_full(at.disk_full);
-  node.set_read_only(at.read_only && m.inventory()->level >= state::read_only_level);
+  node.set_read_only(at.read_only && m.inventory()->level >= read_only_level);
   node.set_guest_missing(at.guest_missing);
   node.set_certificate_ends(at.certificate_ends);
   node.set_has_maintenance_hook(has_hook);
@@ -98,7 +99,7 @@ slice registration::register_node(const state::machine& m, const moment& at) {
 // full, it cannot be committed, but then no node could act on it anyway.
 slice registration::disk_report(const state::machine& m, const moment& at) {
   const auto known = m.node(node_id{self_->id()});
-  const bool read_only = at.read_only && m.inventory()->level >= state::read_only_level;
+  const bool read_only = at.read_only && m.inventory()->level >= read_only_level;
   if (!registered_ || !known ||
       (known->disk_full() == at.disk_full && known->read_only() == read_only) ||
       at.now_ns - disk_sent_ns_ < pace_.report_ns)
@@ -126,7 +127,7 @@ slice registration::longer_lease(std::uint32_t seconds, const moment& at, bool e
 }
 
 slice registration::host_shutdown(const state::machine& m, const moment& at) {
-  if (!registered_ || m.inventory()->level < state::host_shutdown_level) return {};
+  if (!registered_ || m.inventory()->level < host_shutdown_level) return {};
   stopping_ = true;
   pb::Command c;
   c.set_time_ms(at.unix_ms);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "messages/domain/identity.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/base/text/endpoint.hpp"
@@ -24,7 +25,7 @@ class policy_builder {
   policy_builder(const desired_state& all, const host& here, bool ipv6)
       : all_(all), here_(here), range6_(all.range6()) {
     out_.is_6 = ipv6;
-    out_.trusts_nodes = all.nodes->level >= state::lans_level;
+    out_.trusts_nodes = all.nodes->level >= lans_level;
     out_.own_ports.insert(here.own_ports.begin(), here.own_ports.end());
     all.of<state::rule_table>().for_each(
         [&](const auto& i) { unused_rules_.push_back(i.message); });

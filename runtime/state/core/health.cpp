@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "messages/domain/health_defaults.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/limits.hpp"
 #include "runtime/describe/text.hpp"

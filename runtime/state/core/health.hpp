@@ -16,9 +16,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, a VM can have a health check.
-inline constexpr std::uint32_t health_level = 2;
-
 [[nodiscard]] tl::expected<void, error> check_health(const pb::VmSpec& spec);
 
 /// Applies the health check settings in `request`. Settings that it omits keep their values.

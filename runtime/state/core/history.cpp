@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"

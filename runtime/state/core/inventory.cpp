@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/level.hpp"

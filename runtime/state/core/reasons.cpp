@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "runtime/state/core/text.hpp"
 

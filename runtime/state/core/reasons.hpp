@@ -5,6 +5,7 @@
 
 #include <cstdint>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/history.hpp"
@@ -12,7 +13,6 @@
 namespace blixard::state {
 
 using describe::because;
-using describe::codes_level;
 using describe::make_reason;
 using describe::reason;
 using describe::reasons;

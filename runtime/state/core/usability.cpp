@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"

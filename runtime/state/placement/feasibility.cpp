@@ -8,6 +8,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/limits.hpp"
 #include "runtime/state/core/level.hpp"

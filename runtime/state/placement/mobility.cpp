@@ -7,6 +7,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "messages/machines.hpp"

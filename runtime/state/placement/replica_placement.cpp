@@ -12,6 +12,7 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"

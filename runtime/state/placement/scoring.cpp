@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/level.hpp"

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/table.hpp"

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
 #include "runtime/describe/reasons.hpp"
@@ -91,7 +92,7 @@ struct command_context {
   /// levels 0 and 1. At those levels the text is hashed with the client's session, so it must match
   /// the released versions byte for byte.
   [[nodiscard]] std::string worded(std::string today, std::string released) const {
-    return level() < describe::codes_level ? std::move(released) : std::move(today);
+    return level() < codes_level ? std::move(released) : std::move(today);
   }
 };
 

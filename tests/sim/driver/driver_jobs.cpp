@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "tests/sim/driver/driver.hpp"
@@ -110,7 +111,7 @@ void driver::manage_job(const pb::Vm* vm) {
 
 void driver::work_on_jobs() {
   if (common_.jobs == 0 || common_.checks_forecast || ticks_ % 10 != 0 ||
-      !state_->registration().registered() || machine().inventory()->level < state::jobs_level)
+      !state_->registration().registered() || machine().inventory()->level < jobs_level)
     return;
   const auto vm = machine().vm("default", job_name);
   if (vm) supervise_job(*vm);

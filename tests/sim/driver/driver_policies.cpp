@@ -7,6 +7,7 @@
 // replicas are simulated here; tests/sim/disks simulates their data.
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/proto.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -137,7 +138,7 @@ struct driver::run_work {
 
 void driver::work_on_policies() {
   if (!common_.policy_checks || ticks_ % 5 != 0 || !state_->registration().registered() ||
-      where_.witness || where_.generation != 0 || level() < state::policies_level)
+      where_.witness || where_.generation != 0 || level() < policies_level)
     return;
   auto& chance = world_.chance();
   if (is_leader() && chance.one_in(3))

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/proto.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
@@ -131,7 +132,7 @@ void driver::manage_suspendable_vm(const pb::Vm* vm) {
 
 void driver::work_on_suspends() {
   if (common_.suspends == 0 || ticks_ % 10 != 0 || !state_->registration().registered() ||
-      machine().inventory()->level < state::suspension_level)
+      machine().inventory()->level < suspension_level)
     return;
   const auto vm = machine().vm("default", suspendable_vm_name);
   if (vm && vm->has_suspension() && vm->node() == 0)

@@ -9,6 +9,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "runtime/images/local_tasks.hpp"
 #include "runtime/state/core/level.hpp"
@@ -131,7 +132,7 @@ struct driver::task_work {
 
 void driver::work_on_tasks() {
   if (common_.tasks == 0 || ticks_ % 5 != 0 || !state_->registration().registered() ||
-      where_.witness || where_.generation != 0 || level() < state::tasks_level)
+      where_.witness || where_.generation != 0 || level() < tasks_level)
     return;
   if (!tasks_) tasks_ = std::make_shared<task_work>(where_.id, world_.chance().next());
   auto& work = *tasks_;

@@ -2,6 +2,7 @@
 // the leader. driver_state.cpp places and runs the VMs without disks.
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -188,7 +189,7 @@ void driver::manage_vms() {
         spec.set_backend(pb::BACKEND_PROCESS);
         spec.mutable_process()->add_argv("/bin/true");
       }
-      if (i == 0 && !common_.policy_checks && machine().inventory()->level >= state::health_level) {
+      if (i == 0 && !common_.policy_checks && machine().inventory()->level >= health_level) {
         spec.mutable_health()->set_kind(pb::HealthCheck::TCP);
         spec.mutable_health()->set_port(1);
       }

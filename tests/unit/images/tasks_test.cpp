@@ -12,6 +12,7 @@
 #include <thread>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "runtime/images/chunk.hpp"
 #include "runtime/images/image_store.hpp"

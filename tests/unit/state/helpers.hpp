@@ -11,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
@@ -32,7 +33,7 @@ inline std::uint32_t tested_level() {
 /// Returns the expected text for the tested feature level: `released` at levels 0 and 1, otherwise
 /// `today`.
 inline std::string worded(const char* today, const char* released) {
-  return tested_level() < describe::codes_level ? released : today;
+  return tested_level() < codes_level ? released : today;
 }
 
 inline constexpr std::uint64_t MiB = limits::MiB;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"

@@ -11,8 +11,6 @@
 
 namespace blixard::cli {
 
-/// The feature level that introduces users, and tenants for images and networks.
-inline constexpr std::uint32_t permissions_level = 2;
 /// As a user, means every user without an entry. As a tenant, means all tenants.
 inline constexpr std::string_view star = "*";
 

@@ -3,6 +3,7 @@
 #include <array>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"

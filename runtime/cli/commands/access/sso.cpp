@@ -4,6 +4,7 @@
 
 #include "messages/check.hpp"
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/text_table.hpp"

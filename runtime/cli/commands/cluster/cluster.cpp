@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/failover.hpp"
@@ -144,14 +145,13 @@ result cluster_set(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
-  constexpr std::uint32_t required_level = 2;
   const auto& i = plan.inv;
   if (i.has("--resync-bandwidth") || i.has("--migration-bandwidth") || i.has("--notify-after"))
     return make_level_gated(plan, pools_level);
   const bool is_new = i.has("--failover-after") || i.has("--keep-deleted") ||
                       i.has("--verify-every") || i.has("--max-migrations") ||
                       i.has("--shutdown-drain");
-  return is_new ? make_level_gated(plan, required_level) : nullptr;
+  return is_new ? make_level_gated(plan, failover_level) : nullptr;
 }
 
 result cluster_join(const invocation& i, const request_context& c) {

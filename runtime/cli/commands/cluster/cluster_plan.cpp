@@ -9,6 +9,7 @@
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"
@@ -136,8 +137,7 @@ result cluster_plan(const invocation& i, const request_context& c) {
 
 /// Nodes with an earlier release do not support this query.
 std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
-  constexpr std::uint32_t plan_level = 2;
-  return make_level_gated(plan, plan.inv.has("--keep-replicas") ? maintenance_level : plan_level);
+  return make_level_gated(plan, plan.inv.has("--keep-replicas") ? maintenance_level : drains_level);
 }
 
 // ---------------------------------------------------------------- answers

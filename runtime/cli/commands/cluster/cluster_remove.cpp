@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/schema/cluster.pb.h"

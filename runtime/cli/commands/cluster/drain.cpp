@@ -23,6 +23,7 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"

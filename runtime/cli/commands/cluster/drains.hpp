@@ -10,9 +10,6 @@
 
 namespace blixard::cli {
 
-/// The feature level that introduces forecasts, tasks, and drains that record their VMs.
-inline constexpr std::uint32_t drains_level = 2;
-
 /// Sends a query with a short timeout, for procedures that poll.
 [[nodiscard]] task::step send_poll(const pb::Query& query);
 [[nodiscard]] task::step poll_task(std::uint64_t id);

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"

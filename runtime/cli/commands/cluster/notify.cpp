@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"

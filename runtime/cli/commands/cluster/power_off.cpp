@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/node_job.hpp"
@@ -12,7 +13,6 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t power_off_level = 4;
 constexpr std::array power_off_flags{
     flag_spec{.name = "--cancel", .help = "start the VMs again without powering the hosts off"},
     yes};
@@ -97,7 +97,7 @@ class power_off_procedure final : public procedure {
 };
 
 std::unique_ptr<procedure> make_power_off(const procedure_plan& plan) {
-  return make_level_gated(plan, power_off_level, std::make_unique<power_off_procedure>(plan));
+  return make_level_gated(plan, host_shutdown_level, std::make_unique<power_off_procedure>(plan));
 }
 
 std::string power_off_text(const command_result& r, const invocation& inv,

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"

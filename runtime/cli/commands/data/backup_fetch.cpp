@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -16,7 +17,6 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t fetch_level = 2;
 constexpr const char* attached_device = "/dev/disk/by-id/virtio-backup";
 
 tl::expected<pb::TestWishes, error> test_options_of(const invocation& i) {
@@ -110,7 +110,7 @@ class backup_fetch final : public procedure {
   task::step on_level(command_result got) {
     if (!got.ok()) return finish_with(std::move(got));
     const bool is_new = fetch_.has_attach() || fetch_.restore().replace();
-    if (got.answer->status().level() < (is_new ? layers_level : fetch_level))
+    if (got.answer->status().level() < (is_new ? layers_level : restores_level))
       return finish_with(feature_level_error());
     stage_ = stage::job;
     pb::JobStart what;

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"

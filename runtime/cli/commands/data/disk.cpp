@@ -2,6 +2,7 @@
 // disks, and leftover files on nodes.
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
@@ -34,7 +35,6 @@ constexpr flag_spec disk_protection{
         "refuse every command that would destroy the disk's data; only an admin can turn it off",
     .kind = completes::choice,
     .choices = "on|off"};
-constexpr std::uint32_t disk_protection_level = 4;
 constexpr std::array set_disk_flags{size, disk_protection, without_default(device_flag::iops),
                                     without_default(device_flag::bandwidth), tenant};
 constexpr flag_spec pool_flag(std::string_view help) {
@@ -90,7 +90,7 @@ checked fill_pool(const invocation& i, Message& message) {
 }
 
 std::unique_ptr<procedure> make_disk_level_gate(const procedure_plan& plan) {
-  if (plan.inv.has(disk_protection.name)) return make_level_gated(plan, disk_protection_level);
+  if (plan.inv.has(disk_protection.name)) return make_level_gated(plan, protection_level);
   return plan.inv.has("--pool") ? make_level_gated(plan, pools_level) : nullptr;
 }
 
@@ -134,7 +134,7 @@ result disk_set(const invocation& i, const request_context& c) {
 /// Earlier releases would ignore the limits if the size is given too.
 std::unique_ptr<procedure> make_disk_change(const procedure_plan& plan) {
   const auto& i = plan.inv;
-  if (i.has(disk_protection.name)) return make_level_gated(plan, disk_protection_level);
+  if (i.has(disk_protection.name)) return make_level_gated(plan, protection_level);
   const bool sets_both = i.has("--size") && (i.has("--iops") || i.has("--bandwidth"));
   return sets_both ? make_level_gated(plan, stacks_level) : nullptr;
 }

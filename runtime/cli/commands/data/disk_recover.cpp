@@ -6,6 +6,7 @@
 
 #include "messages/domain/disk_description.hpp"
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -17,8 +18,6 @@ namespace blixard::cli {
 namespace {
 
 using namespace build;
-
-constexpr std::uint32_t recovery_level = 4;
 
 constexpr std::array recover_args{arg_spec{.name = "ID", .optional = true}};
 constexpr std::array recover_flags{
@@ -152,7 +151,7 @@ class disk_recovery final : public procedure {
 };
 
 std::unique_ptr<procedure> make_disk_recovery(const procedure_plan& plan) {
-  return make_level_gated(plan, recovery_level, std::make_unique<disk_recovery>(plan));
+  return make_level_gated(plan, survey_level, std::make_unique<disk_recovery>(plan));
 }
 
 }  // namespace

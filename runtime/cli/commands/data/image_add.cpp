@@ -2,6 +2,7 @@
 // For a URL or --on-node there is no upload, because the node fetches the file itself.
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/data/image.hpp"

@@ -9,6 +9,7 @@
 #include <memory>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/backup_target.hpp"
 #include "runtime/base/text/calendar.hpp"
@@ -551,7 +552,7 @@ class forget_confirmation final : public preparing_procedure {
 std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
   auto work = names_target(plan.inv) ? std::make_unique<target_check>(plan) : nullptr;
   if (plan.inv.value("--unattached-disks") == "on")
-    return make_level_gated(plan, backup_options_level, std::move(work));
+    return make_level_gated(plan, disk_backups_level, std::move(work));
   if (!plan.inv.has("--every") && !plan.inv.has(freeze_flag.name)) return work;
   return make_level_gated(plan, layers_level, std::move(work));
 }
@@ -573,7 +574,7 @@ pb::PolicyRun run_with_options(const invocation& i) {
 std::unique_ptr<procedure> with_options_gated(const procedure_plan& plan,
                                               std::unique_ptr<procedure> work) {
   if (!run_with_options(plan.inv).has_options()) return work;
-  return make_level_gated(plan, backup_options_level, std::move(work));
+  return make_level_gated(plan, disk_backups_level, std::move(work));
 }
 
 const resource& policy_resource() {

@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"

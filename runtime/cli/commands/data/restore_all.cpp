@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_replicas.hpp"

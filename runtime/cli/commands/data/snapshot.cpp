@@ -5,6 +5,7 @@
 
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -38,7 +39,6 @@ constexpr std::array snapshot_restore_flags{
         .name = "--force",
         .help = "restore even if the snapshot is of an earlier VM or disk with the same name"},
     tenant};
-constexpr std::uint32_t memory_level = 2;
 constexpr std::array snapshot_list_flags{limit, after, stale};
 
 /// Returns the full name under which the cluster stores the snapshot.
@@ -162,7 +162,7 @@ class snapshot_create final : public procedure {
 std::unique_ptr<procedure> make_create(const procedure_plan& plan) {
   std::unique_ptr<procedure> work = std::make_unique<snapshot_create>(plan);
   if (plan.inv.has(freeze_flag.name) || plan.inv.has("--memory"))
-    work = make_level_gated(plan, plan.inv.has(freeze_flag.name) ? layers_level : memory_level,
+    work = make_level_gated(plan, plan.inv.has(freeze_flag.name) ? layers_level : warm_level,
                             std::move(work));
   return within_time_limit(plan, std::move(work));
 }

@@ -9,6 +9,7 @@
 #include <map>
 #include <optional>
 
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/archive/qcow2_file.hpp"

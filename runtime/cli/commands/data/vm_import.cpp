@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"

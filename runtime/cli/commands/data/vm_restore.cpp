@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
@@ -86,9 +87,8 @@ class restore_from_file final : public vm_from_files {
   /// Checks that the VM's name is free. This check works at every feature level.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (std::exchange(checks_level_, false) && got.ok())
-      return got.answer->status().level() < backup_options_level
-                 ? finish_with(feature_level_error())
-                 : look_for_vm();
+      return got.answer->status().level() < disk_backups_level ? finish_with(feature_level_error())
+                                                               : look_for_vm();
     if (got.ok())
       return finish_with(make_error(errc::already_exists,
                                     "VM '" + create_.spec().name() + "' already exists",

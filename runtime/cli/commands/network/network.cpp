@@ -1,6 +1,7 @@
 // The `network` commands, which manage the networks of VMs.
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"

@@ -1,4 +1,5 @@
 // The `rule` commands, which manage the firewall rules for VMs.
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/names.hpp"

@@ -1,4 +1,5 @@
 // The `service` commands, which manage ports and addresses that several VMs share.
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/network/selectors.hpp"

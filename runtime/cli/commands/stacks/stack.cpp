@@ -5,6 +5,7 @@
 #include <array>
 #include <map>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"

@@ -13,6 +13,7 @@
 #include <unordered_set>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -64,9 +65,7 @@ class vm_batch final : public procedure {
     if (std::exchange(awaits_vm_, false)) return classify_disks(result_of(r), now);
     if (std::exchange(awaits_level_, false)) {
       const auto status = result_of(r);
-      // From this feature level on, attached disks outlive their VM.
-      constexpr std::uint32_t keeps_attached_level = 2;
-      const bool kept = status.ok() && status.answer->status().level() >= keeps_attached_level;
+      const bool kept = status.ok() && status.answer->status().level() >= keep_attached_disks_level;
       if (!kept) kept_disks_.clear();
       would_lose_disk_ = would_lose_disk_ || !kept;
       return confirm(now);

@@ -7,6 +7,7 @@
 #include <charconv>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/limits.hpp"

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "runtime/base/text/ipv4.hpp"

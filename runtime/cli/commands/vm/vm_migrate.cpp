@@ -11,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_stops.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -19,9 +20,6 @@
 
 namespace blixard::cli {
 namespace {
-
-constexpr std::uint32_t live_migration_level = 2;
-constexpr std::uint32_t downtime_limit_level = 3;
 
 /// Returns true if the flags require a live migration. Nodes of earlier releases would ignore them
 /// and migrate cold.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/domain/identity.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/hex.hpp"

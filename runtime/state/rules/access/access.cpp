@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/core/level.hpp"

@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/base/text/units.hpp"

@@ -14,6 +14,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"

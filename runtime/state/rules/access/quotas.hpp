@@ -9,9 +9,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, a disk quota also counts images, snapshots and the trash.
-inline constexpr std::uint32_t storage_quota_level = 3;
-
 /// Returns false and sets the error in `answer` if the new image exceeds its tenant's disk quota.
 [[nodiscard]] bool check_image_quota(const command_context& w, const pb::Image& image,
                                      pb::Answer& answer);

@@ -1,5 +1,6 @@
 // See required_permissions.hpp.
 #include "runtime/state/tables/required_permissions.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <algorithm>
 #include <string>

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"

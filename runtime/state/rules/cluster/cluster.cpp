@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/failover.hpp"
 #include "runtime/state/core/condition.hpp"
 #include "runtime/state/core/level.hpp"

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"

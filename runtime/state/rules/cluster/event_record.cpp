@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/describe/events.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/describe/events.hpp"

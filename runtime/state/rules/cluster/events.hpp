@@ -25,9 +25,6 @@
 
 namespace blixard::state {
 
-/// The first feature level at which the state stores events.
-inline constexpr std::uint32_t events_level = 2;
-
 /// The subject of an event. Viewers of the tenant can see the event; if there is no tenant, only
 /// viewers of all tenants can.
 struct event_subject {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/describe/maintenance.hpp"
 #include "runtime/state/core/node_names.hpp"

@@ -7,6 +7,7 @@
 #include <charconv>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/node_name.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -40,9 +41,6 @@ namespace {
 
 constexpr std::size_t text_max_bytes = 1024;
 constexpr std::uint64_t amount_max = 1ULL << 50;  // sums over nodes_max nodes cannot overflow
-/// The first feature level at which a witness, which does not register, keeps the name it joined
-/// with.
-constexpr std::uint32_t witness_name_level = 2;
 
 void no_such_node(node_id id, pb::Answer& answer) {
   refuse(answer, errc::not_found, "there is no node " + to_string(id), "see `node list`");

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/vm/spec.hpp"

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"

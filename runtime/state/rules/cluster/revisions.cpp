@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"

@@ -4,6 +4,7 @@
 // restarts keeps it. The check and the change happen in one log entry.
 #pragma once
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "runtime/state/tables/tables.hpp"
 

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/failover.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"

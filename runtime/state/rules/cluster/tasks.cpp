@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/describe/tasks.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"

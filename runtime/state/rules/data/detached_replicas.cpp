@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/domain/vm_replicas.hpp"

@@ -19,9 +19,6 @@ namespace blixard::state {
 
 struct command_context;
 
-/// A disk records that its running guest still has an earlier, smaller size (Disk.guest_bytes).
-inline constexpr std::uint32_t pending_growth_level = 3;
-
 /// Returns the index of the named disk in Vm.disks, or -1. A --disk-image file has no name and is
 /// never found.
 [[nodiscard]] int index_of_disk(const pb::Vm& vm, std::string_view name);

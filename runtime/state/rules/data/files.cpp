@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/domain/vm_replicas.hpp"

@@ -13,6 +13,7 @@
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
@@ -399,7 +400,7 @@ std::string image_label(const pb::Image& image) {
 }
 
 void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer) {
-  if (level >= describe::codes_level && name.find('@') != std::string_view::npos)
+  if (level >= codes_level && name.find('@') != std::string_view::npos)
     refuse(answer, errc::not_found, "there is no snapshot " + quote(name), "see `snapshot list`");
   else
     refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");

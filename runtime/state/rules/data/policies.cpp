@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "messages/domain/freeze_limit.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"

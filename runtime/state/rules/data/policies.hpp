@@ -33,20 +33,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, a cluster can have policies.
-inline constexpr std::uint32_t policies_level = 2;
-
-/// From this feature level on, a disk that has yet to be created from its image counts as data.
-inline constexpr std::uint32_t unstarted_backups_level = 3;
-/// From this feature level on, a snapshot records its policy, so it expires even if its coverage
-/// row was removed in between. Runs also record the backups that they delete.
-inline constexpr std::uint32_t retention_records_level = 3;
-/// From this feature level on, the commands for policies report settings that have no effect, and
-/// accept a target that has lost its backups.
-inline constexpr std::uint32_t policy_checks_level = 3;
-/// From this feature level on, a policy can run at an interval, and has a freeze timeout.
-inline constexpr std::uint32_t policy_intervals_level = 3;
-
 inline constexpr std::size_t policies_max = 100;
 /// Limits for callers who are not admins of all tenants: the policies per tenant, and the number of
 /// policies that stay reserved. Only such admins can create backup policies, so the others must not

@@ -10,6 +10,7 @@
 
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/retention.hpp"
 #include "messages/domain/run_limit.hpp"

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"

@@ -5,6 +5,7 @@
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/removals.hpp"
 #include "runtime/state/core/level.hpp"

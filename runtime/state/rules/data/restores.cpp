@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "messages/domain/health_defaults.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/describe/restores.hpp"

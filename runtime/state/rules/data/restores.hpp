@@ -21,11 +21,6 @@
 
 namespace blixard::state {
 
-inline constexpr std::uint32_t restores_level = 2;
-/// From this feature level on, backups consist of layers, can be attached, and can replace a VM's
-/// disks.
-inline constexpr std::uint32_t layers_level = 3;
-
 void authorize_backup_restore(const machine::tables& t, const pb::Command& c, permission_check& j);
 void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& request,
                           pb::Answer& answer);

@@ -7,6 +7,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"

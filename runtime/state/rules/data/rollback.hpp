@@ -16,9 +16,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, disks are rolled back in place.
-inline constexpr std::uint32_t rollback_level = 3;
-
 void restore_snapshot(const command_context& w, const pb::SnapshotRestore& request,
                       pb::Answer& answer);
 /// Returns false and sets the error in `answer` if the VM cannot get the image's content.

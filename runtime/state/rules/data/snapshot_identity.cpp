@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"

@@ -16,9 +16,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, nothing is taken from an image that only has the expected name.
-inline constexpr std::uint32_t snapshot_identity_level = 3;
-
 /// The highest number that is appended to the name of a clone's disk, as in "data-web-100".
 inline constexpr int disk_number_max = 100;
 

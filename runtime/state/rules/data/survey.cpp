@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"

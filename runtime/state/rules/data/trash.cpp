@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/trash.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"

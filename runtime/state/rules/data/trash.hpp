@@ -28,12 +28,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, a deleted VM goes to the trash.
-inline constexpr std::uint32_t trash_level = 2;
-/// From this feature level on, the cluster does not delete an image that a VM in the trash needs.
-inline constexpr std::uint32_t trash_keeps_images_level = 3;
-/// From this feature level on, a time that a wrong clock has put into the future delays nothing.
-inline constexpr std::uint32_t clock_steps_level = 3;
 inline constexpr std::uint32_t default_keep_deleted_seconds = 24 * 3600;
 /// Beyond this limit, or a node's (node_trash_max), the oldest VM is discarded. For this limit, VMs
 /// without a disk are discarded first.

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/level.hpp"

@@ -15,8 +15,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, replicas can be verified.
-inline constexpr std::uint32_t verify_level = 2;
 inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
 
 /// Returns true if a scheduled verification is due: the VM is running or stopped, all of its

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/base/text/ipv6.hpp"
 #include "runtime/base/text/names.hpp"

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/generation.hpp"
 #include "runtime/base/text/endpoint.hpp"

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "messages/domain/identity.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/base/text/ipv6.hpp"
 #include "runtime/state/core/level.hpp"

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/base/text/names.hpp"

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/verification.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -71,7 +72,7 @@ bool check_allowed(operation what, const pb::Vm& vm, std::uint32_t level, pb::An
   const auto obstacle =
       level < operations_level ? released_obstacle(what, vm) : obstacle_at(level, what, vm);
   if (!obstacle) return true;
-  if (level < describe::codes_level) {
+  if (level < codes_level) {
     auto [why, hint] = released_refusal(what, vm);
     refuse(answer, errc::invalid_state, vm_label(vm) + " " + why, std::move(hint));
   } else {

@@ -11,9 +11,6 @@ namespace blixard::state {
 
 using model::operation;
 
-/// From this feature level on, the table applies without exceptions.
-inline constexpr std::uint32_t operations_level = 3;
-
 /// Returns false and sets the error in `answer` if the VM's state does not allow the operation.
 [[nodiscard]] bool check_allowed(operation what, const pb::Vm& vm, std::uint32_t level,
                                  pb::Answer& answer);

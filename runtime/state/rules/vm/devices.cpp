@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "messages/domain/identity.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/network/networks.hpp"

@@ -11,9 +11,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, a spec can set MAC addresses and a UUID.
-inline constexpr std::uint32_t identity_level = 2;
-
 /// Gives the VM's NICs the MAC addresses from its spec. Runs after assign_addresses() has created
 /// the NICs. Returns false and sets the error in `answer` if a MAC address or the UUID is invalid
 /// or in use.

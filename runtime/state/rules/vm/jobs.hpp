@@ -24,9 +24,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, a VM can be a job.
-inline constexpr std::uint32_t jobs_level = 2;
-
 [[nodiscard]] tl::expected<void, error> check_job(const pb::VmSpec& spec);
 
 /// Starts a new job's TTL timer, or clears the job settings if the VM is restored from a backup.

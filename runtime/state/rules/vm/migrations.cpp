@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_stops.hpp"

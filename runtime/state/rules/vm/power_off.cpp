@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_stops.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/base/text/names.hpp"

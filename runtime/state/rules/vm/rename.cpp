@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/history.hpp"

@@ -9,8 +9,6 @@
 
 namespace blixard::state {
 
-inline constexpr std::uint32_t screens_level = 2;
-
 /// Decides whether a new VM gets a screen. Call it once the boot source is decided. Returns false
 /// and sets the error in `answer` if the spec asks for a screen that the VM cannot have.
 [[nodiscard]] bool decide_screen(pb::VmSpec& spec, pb::Answer& answer);

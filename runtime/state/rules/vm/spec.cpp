@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "messages/domain/health_defaults.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
@@ -238,7 +239,7 @@ checked check_rules_above_level_0(const pb::VmSpec& s, std::uint32_t level) {
 }  // namespace
 
 std::string spec_wording(std::uint32_t level, const char* today, const char* released) {
-  return level < describe::codes_level ? released : today;
+  return level < codes_level ? released : today;
 }
 
 std::uint32_t default_replica_count(const pb::VmSpec& spec) noexcept {

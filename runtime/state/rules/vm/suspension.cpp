@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/reasons.hpp"

@@ -21,8 +21,6 @@
 
 namespace blixard::state {
 
-inline constexpr std::uint32_t suspension_level = 2;
-
 /// Executes `vm suspend`, and the other allowed actions for a VM with saved memory. Returns null if
 /// the action is fully handled and `answer` is set. Otherwise returns the VM on which the caller
 /// continues the action; if its memory was discarded, that change is not stored yet.

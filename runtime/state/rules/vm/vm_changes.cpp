@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "messages/domain/vm_replicas.hpp"

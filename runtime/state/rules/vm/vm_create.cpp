@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/describe/reasons.hpp"

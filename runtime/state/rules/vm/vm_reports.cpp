@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"
@@ -31,9 +32,6 @@
 
 namespace blixard::state {
 namespace {
-
-/// A node reports when the asynchronous replicas of a killed VM have all its acknowledged writes.
-constexpr std::uint32_t drained_replicas_level = 3;
 
 bool is_observable(pb::Phase p) noexcept {
   switch (p) {

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_replicas.hpp"

@@ -6,6 +6,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_suspension.hpp"

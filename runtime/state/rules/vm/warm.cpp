@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_screen.hpp"

@@ -21,9 +21,6 @@
 
 namespace blixard::state {
 
-/// From this feature level on, a snapshot can include the guest's memory.
-inline constexpr std::uint32_t warm_level = 2;
-
 /// If a new snapshot includes memory, records the configuration of its source VM in Image.memory.
 /// Returns false and sets the error in `answer` if the memory files are invalid or the VM is
 /// deleted.

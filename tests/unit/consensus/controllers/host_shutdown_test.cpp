@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "tests/unit/state/named_disks.hpp"

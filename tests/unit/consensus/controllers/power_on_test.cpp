@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/proto.hpp"
 #include "runtime/consensus/controllers/housekeeping_controller.hpp"

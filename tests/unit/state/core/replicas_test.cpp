@@ -1,6 +1,7 @@
 // Tests the replicas of a VM's disks: which state changes are allowed, where replicas are placed,
 // and where the VM can start.
 #include "runtime/state/core/replicas.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/proto.hpp"
 #include "runtime/consensus/controllers/replica_controller.hpp"

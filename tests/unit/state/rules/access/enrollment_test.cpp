@@ -1,6 +1,7 @@
 // Tests the cluster's built-in certificate authority (CA) and the enrollment of new nodes with join
 // tokens.
 #include "runtime/state/rules/access/enrollment.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <gtest/gtest.h>
 

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/state/rules/access/quotas.hpp"
 #include "tests/unit/state/helpers.hpp"
 

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/state/rules/cluster/recovery.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "tests/unit/state/named_disks.hpp"

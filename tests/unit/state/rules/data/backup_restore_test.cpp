@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/tables/required_permissions.hpp"

@@ -1,6 +1,7 @@
 // Tests hot-plugging disks into and out of a running VM, and the replicas of disks that are not
 // attached to any VM.
 #include "runtime/state/rules/data/disk_attachment.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <gmock/gmock.h>
 
@@ -214,7 +215,7 @@ TEST_F(disk_hotplug,
   EXPECT_TRUE(f.vm("db").disks(1).leaving());
   EXPECT_GT(f.vm("db").copies_generation(), before)
       << "requests that the node sent before the detach become stale";
-  if (testing::tested_level() >= describe::codes_level) {
+  if (testing::tested_level() >= codes_level) {
     EXPECT_THAT(attach("data", "other").hint(), ::testing::HasSubstr("it is being detached"));
   }
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"

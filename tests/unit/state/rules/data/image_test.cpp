@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"

@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/state/core/level.hpp"
 #include "tests/unit/state/helpers.hpp"

@@ -1,5 +1,6 @@
 // Tests rolling disks back in place, replacing them from a backup, and snapshots during a drain.
 #include "runtime/state/rules/data/rollback.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/state/core/level.hpp"
 
 #include <gmock/gmock.h>

@@ -1,5 +1,6 @@
 // Tests that a rollback distinguishes VMs, disks and images that have had the same name.
 #include "runtime/state/rules/data/snapshot_identity.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <gmock/gmock.h>
 

@@ -1,6 +1,7 @@
 // Tests the trash: what `vm delete` keeps, what `vm undelete` restores, and when an undelete is
 // rejected.
 #include "runtime/state/rules/data/trash.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <gmock/gmock.h>
 

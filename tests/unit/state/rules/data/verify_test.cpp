@@ -1,6 +1,7 @@
 // Tests `disk verify`, which compares a disk's replicas: which disks can be verified, the schedule,
 // repairs, and the stored result.
 #include "runtime/state/rules/data/verify.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <gmock/gmock.h>
 

@@ -1,5 +1,6 @@
 // Tests networks and address allocation. Each VM keeps the same unique address from its creation to
 // its deletion.
+#include "messages/domain/levels.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 
 #include <gmock/gmock.h>

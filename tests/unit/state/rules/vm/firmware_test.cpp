@@ -1,6 +1,7 @@
 // Tests VM firmware: which firmware a VM gets, on which nodes the VM can run, and the hidden disk
 // that stores its UEFI variables.
 #include "runtime/state/rules/vm/firmware.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 
 #include <gmock/gmock.h>

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/state/core/level.hpp"

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_screen.hpp"
 #include "runtime/state/rules/vm/screens.hpp"
 #include "runtime/state/tables/required_permissions.hpp"

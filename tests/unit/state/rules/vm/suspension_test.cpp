@@ -1,6 +1,7 @@
 // Tests suspended VMs: how commands and node reports change their state, and the rules that keep a
 // VM and its disks consistent with its saved memory.
 #include "runtime/state/rules/vm/suspension.hpp"
+#include "messages/domain/levels.hpp"
 
 #include <gmock/gmock.h>
 

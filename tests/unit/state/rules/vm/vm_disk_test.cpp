@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -428,7 +429,7 @@ TEST_F(disks, a_removal_is_queued_if_the_node_goes_down_during_a_deletion) {
   create(with_disk("db"), 1);
   f.delete_now("db");
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_DELETING);
-  EXPECT_EQ(f.create("db").hint(), testing::tested_level() < describe::codes_level
+  EXPECT_EQ(f.create("db").hint(), testing::tested_level() < codes_level
                                        ? "wait until it is gone"
                                        : "`wait vm db --for deleted` waits until it is deleted");
   f.node_down(1);

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "tests/unit/state/helpers.hpp"

@@ -1,0 +1,193 @@
+// The feature levels: each constant is the first level at which the described behaviour applies.
+// runtime/state/core/level.hpp explains how a cluster reaches a level. The constants of a released
+// level never change, because old logs must replay as before.
+#pragma once
+
+#include <cstdint>
+
+namespace blixard {
+
+// ---------------------------------------------------------------- level 2
+
+/// A VM created from an image boots that image, or what its spec names, and never falls back to the
+/// default guest.
+inline constexpr std::uint32_t boot_own_image_level = 2;
+/// The state stores codes instead of sentences.
+inline constexpr std::uint32_t codes_level = 2;
+/// VMs can have CD drives, watchdogs, host devices and disk I/O limits.
+inline constexpr std::uint32_t devices_level = 2;
+/// A drain tracks its VMs: it waits until they are running elsewhere, and can bring them back.
+inline constexpr std::uint32_t drains_level = 2;
+/// The state stores events.
+inline constexpr std::uint32_t events_level = 2;
+/// The cluster can configure how soon the VMs of a failed node start elsewhere.
+inline constexpr std::uint32_t failover_level = 2;
+/// A VM can have UEFI firmware.
+inline constexpr std::uint32_t firmware_level = 2;
+/// A VM can have a health check.
+inline constexpr std::uint32_t health_level = 2;
+/// A spec can set MAC addresses and a UUID.
+inline constexpr std::uint32_t identity_level = 2;
+/// An image can be deleted once all disks based on it are created, because each is a full copy.
+inline constexpr std::uint32_t independent_disks_level = 2;
+/// A VM can be a job.
+inline constexpr std::uint32_t jobs_level = 2;
+/// `vm delete` keeps the disks that were attached to the VM.
+inline constexpr std::uint32_t keep_attached_disks_level = 2;
+/// The directory that a VM left behind on a node can be deleted, even if that node has a replica of
+/// the VM's disk.
+inline constexpr std::uint32_t left_directories_level = 2;
+/// A VM is migrated live when possible.
+inline constexpr std::uint32_t live_migration_level = 2;
+/// A VM gets a CPU model and a machine type that all nodes support.
+inline constexpr std::uint32_t machines_level = 2;
+/// A snapshot's name can include the name of its VM.
+inline constexpr std::uint32_t named_with_vm_level = 2;
+/// A command records its caller, and users have roles.
+inline constexpr std::uint32_t permissions_level = 2;
+/// A cluster can have policies.
+inline constexpr std::uint32_t policies_level = 2;
+/// A node reports whether its data directory is full or read-only.
+inline constexpr std::uint32_t read_only_level = 2;
+/// A VM restored from a backup keeps its machine identity, unless another VM has that identity.
+inline constexpr std::uint32_t restored_identity_level = 2;
+/// If all replicas of a VM's disk were restored from file backups, the nodes determine which is the
+/// newest.
+inline constexpr std::uint32_t restored_replicas_level = 2;
+/// VMs can be restored from backup targets.
+inline constexpr std::uint32_t restores_level = 2;
+/// A node that returns after being declared down gets back those of its VMs that no other node has
+/// taken over.
+inline constexpr std::uint32_t return_vms_level = 2;
+/// A VM can have a screen.
+inline constexpr std::uint32_t screens_level = 2;
+/// A VM created from an image always gets a cloud-init seed for its first boot. Without one, cloud-
+/// init disables itself, and the guest has neither a network nor SSH keys.
+inline constexpr std::uint32_t seed_level = 2;
+/// `vm set` can change every setting of `vm create`. Changes that need a restart wait for the next
+/// start (messages/domain/vm_pending.hpp).
+inline constexpr std::uint32_t set_all_level = 2;
+/// A VM can start after other VMs, and a group can be spread over zones.
+inline constexpr std::uint32_t start_order_level = 2;
+/// A VM can be suspended.
+inline constexpr std::uint32_t suspension_level = 2;
+/// Drains and migrations record how they were started, and node jobs are listed as tasks.
+inline constexpr std::uint32_t tasks_level = 2;
+/// A VM can have a TPM, and can be configured for Windows.
+inline constexpr std::uint32_t tpm_level = 2;
+/// A deleted VM goes to the trash.
+inline constexpr std::uint32_t trash_level = 2;
+/// A node can snapshot the disks of a VM that is not assigned to it.
+inline constexpr std::uint32_t unassigned_snapshots_level = 2;
+/// Replicas can be verified.
+inline constexpr std::uint32_t verify_level = 2;
+/// A network can be one VLAN of a LAN. Older versions would put its VMs on the untagged LAN.
+inline constexpr std::uint32_t vlan_level = 2;
+/// A snapshot can include the guest's memory.
+inline constexpr std::uint32_t warm_level = 2;
+/// A witness, which does not register, keeps the name that it joined with.
+inline constexpr std::uint32_t witness_name_level = 2;
+
+// ---------------------------------------------------------------- level 3
+
+/// There are single sign-on and auditors, events record old and new values, and tokens record their
+/// last use.
+inline constexpr std::uint32_t audit_level = 3;
+/// A time that a wrong clock has put into the future delays nothing.
+inline constexpr std::uint32_t clock_steps_level = 3;
+/// A named CPU model gets the flags for mitigations, and a VM reports if it gets no named model.
+inline constexpr std::uint32_t cpu_flags_level = 3;
+/// The state machine shortens the names that it derives, and numbers those that are taken.
+inline constexpr std::uint32_t derived_names_level = 3;
+/// The live migration of a guest under KVM has a downtime limit.
+inline constexpr std::uint32_t downtime_limit_level = 3;
+/// A node reports when the asynchronous replicas of a killed VM have all its acknowledged writes.
+inline constexpr std::uint32_t drained_replicas_level = 3;
+/// The snapshots of a draining node get holders on other nodes.
+inline constexpr std::uint32_t drained_snapshots_level = 3;
+/// A file can have an id instead of a digest (messages/domain/file_ids.hpp), and that of a snapshot
+/// records its disk.
+inline constexpr std::uint32_t file_ids_level = 3;
+/// Idle disks are copied.
+inline constexpr std::uint32_t idle_replicas_level = 3;
+/// LANs can have addresses and a firewall, rules can be outbound, and VMs can form services. A VM
+/// reports its guest's addresses, and its host name and SSH keys can change after its first boot.
+inline constexpr std::uint32_t lans_level = 3;
+/// Backups consist of layers, can be attached, and can replace a VM's disks.
+inline constexpr std::uint32_t layers_level = 3;
+/// A drain can keep the replicas, and the cluster can maintain its hosts and rebalance them.
+inline constexpr std::uint32_t maintenance_level = 3;
+/// A VM records which of its addresses the guest does not have.
+inline constexpr std::uint32_t missing_addresses_level = 3;
+/// Ports, firewall rules and network settings that conflict or can have no effect are refused.
+inline constexpr std::uint32_t network_checks_level = 3;
+/// A running node updates its record, including the length of its lease, without a new incarnation.
+inline constexpr std::uint32_t node_update_level = 3;
+/// The cluster can have notification targets.
+inline constexpr std::uint32_t notifications_level = 3;
+/// The table of operations (runtime/state/rules/vm/allowed.hpp) applies without exceptions.
+inline constexpr std::uint32_t operations_level = 3;
+/// A disk records that its running guest still has an earlier, smaller size (Disk.guest_bytes).
+inline constexpr std::uint32_t pending_growth_level = 3;
+/// The commands for policies report settings that have no effect, and accept a target that has lost
+/// its backups.
+inline constexpr std::uint32_t policy_checks_level = 3;
+/// A policy can run at an interval, and has a freeze timeout.
+inline constexpr std::uint32_t policy_intervals_level = 3;
+/// Nodes can have storage pools, and disks name their pool.
+inline constexpr std::uint32_t pools_level = 3;
+/// Replicas are placed where their VM can start, and are repaired while no guest uses the disks.
+inline constexpr std::uint32_t replica_repair_level = 3;
+/// A snapshot records its policy, so it expires even if its coverage row was removed in between.
+/// Runs also record the backups that they delete.
+inline constexpr std::uint32_t retention_records_level = 3;
+/// Disks are rolled back in place.
+inline constexpr std::uint32_t rollback_level = 3;
+/// Nothing is taken from an image that only has the expected name.
+inline constexpr std::uint32_t snapshot_identity_level = 3;
+/// All nodes can verify a sparse digest.
+inline constexpr std::uint32_t sparse_digest_level = 3;
+/// Objects have revisions and stacks, and VMs can be renamed.
+inline constexpr std::uint32_t stacks_level = 3;
+/// A disk quota also counts images, snapshots and the trash.
+inline constexpr std::uint32_t storage_quota_level = 3;
+/// Resynchronisation and migration can be limited in bandwidth. A resynchronisation reports its
+/// remaining time, and why it cannot use the change maps.
+inline constexpr std::uint32_t transfers_level = 3;
+/// The cluster does not delete an image that a VM in the trash needs.
+inline constexpr std::uint32_t trash_keeps_images_level = 3;
+/// A disk that has yet to be created from its image counts as data.
+inline constexpr std::uint32_t unstarted_backups_level = 3;
+
+// ---------------------------------------------------------------- level 4
+
+/// Policies cover unattached disks and renamed VMs, and manual runs have options.
+inline constexpr std::uint32_t backup_coverage_level = 4;
+/// New VMs tell their guests that their disks have blocks of 4 KiB.
+inline constexpr std::uint32_t block_size_level = 4;
+/// The cluster records damaged files, and checksums of reflinked ones.
+inline constexpr std::uint32_t checksums_level = 4;
+/// Damage that a verification or a checksum has found is recorded, and is not passed on to copies.
+/// Replicas on failed drives are not relied on.
+inline constexpr std::uint32_t damage_level = 4;
+/// Backups can hold unattached disks, a manual run has options, and VMs have the settings --track-
+/// changes and --services.
+inline constexpr std::uint32_t disk_backups_level = 4;
+/// A host's shutdown is recorded, so that the other nodes can wait for its guests. A power-off can
+/// be planned, and a migration kills a stalled guest only on request.
+inline constexpr std::uint32_t host_shutdown_level = 4;
+/// The ports of the nodes' APIs, metrics and tunnels cannot be published.
+inline constexpr std::uint32_t own_ports_level = 4;
+/// Silences, outages, the repetition of dropped alerts, and placement by KVM and bridges.
+inline constexpr std::uint32_t problems_level = 4;
+/// VMs and disks can be protected, only its owner can add objects to a stack, and one tenant cannot
+/// take all floating addresses of a shared network.
+inline constexpr std::uint32_t protection_level = 4;
+/// A copy that is restored beside its original is kept out of services.
+inline constexpr std::uint32_t quiet_restores_level = 4;
+/// Idle disks are verified, and checksums are stored.
+inline constexpr std::uint32_t stored_checksums_level = 4;
+/// After a recovery the nodes list their disks, and VMs can be recreated from their disks.
+inline constexpr std::uint32_t survey_level = 4;
+
+}  // namespace blixard
