@@ -1,18 +1,14 @@
 #include "runtime/api/call.hpp"
 
-#include <algorithm>
 #include <map>
 #include <utility>
-#include <vector>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/api/idempotency.hpp"
 #include "runtime/api/responses.hpp"
-#include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
-#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::api {
 namespace {
@@ -75,24 +71,16 @@ class call final : public exchange {
   }
 
   void begin() {
-    const auto command_timeout_ms = parse_duration_ms(command().value("--timeout").value_or(""));
-    wait_until_ms_ = client_.now().mono_ms + command_timeout_ms.value_or(default_wait_ms);
-    if (waits() && command().spec->group == "disk" && !command().has("--timeout"))
+    if (command().has("--wait") && command().spec->group == "disk" && !command().has("--timeout"))
       command().flags["--timeout"] = {std::to_string(default_wait_ms) + "ms"};
     resolve_nodes(
         command(),
         [this](const client::request& r, client::reply_fn done) { ask(r, std::move(done)); },
         [this](const tl::expected<void, error>& ok) {
           if (!ok) return end(result_of(ok.error()));
-          // Run as an interactive caller, for whom commands such as `node drain` and `disk verify`
-          // wait until they complete.
-          const bool waits_for_completion = command().spec->group != "vm" && waits();
-          run(task(command(), plan_.op, default_timeout_ms,
-                   waits_for_completion ? cli::caller::person : cli::caller::program));
+          run(task(command(), plan_.op, default_timeout_ms, cli::caller::program));
         });
   }
-
-  [[nodiscard]] bool waits() const { return !plan_.parsed.wait.empty() && !plan_.parsed.dry_run; }
 
   void run(task work) {
     if (work.endless())
@@ -100,7 +88,6 @@ class call final : public exchange {
           result_of(make_error(errc::unsupported, "this command returns more than one answer",
                                "request one answer at a time")));
     task_.emplace(std::move(work));
-    requests_sent_ = 0;
     perform_step(task_->start(client_.now()));
   }
 
@@ -111,7 +98,7 @@ class call final : public exchange {
     }
     for (const auto& r : s.send) send(r);
     if (s.what == task::step::kind::ask) perform_step(task_->on_confirmation(true, client_.now()));
-    if (s.what == task::step::kind::finish && s.result) task_ended(std::move(*s.result));
+    if (s.what == task::step::kind::finish && s.result) end(*s.result);
   }
 
   void send(client::request r) {
@@ -141,49 +128,6 @@ class call final : public exchange {
   void cancel_all() {
     for (const auto& [number, id] : std::exchange(pending_calls_, {})) node_.cancel(id);
     timer_ms_.reset();
-  }
-
-  // ---------------------------------------------------------------- wait
-
-  void task_ended(command_result r) {
-    cancel_all();
-    if (command_result_) {
-      record_wait_result(std::move(r));
-    } else if (r.ok() && waits() && command().spec->group == "vm") {
-      vms_ = r.each ? *r.each : std::vector{r};
-      if (!r.each)  // `vm undelete --as` renames the VM
-        vms_.front().about = command().value("--as").value_or(std::string(command().arg(0)));
-      command_result_ = std::move(r);
-    } else {
-      return end(r);
-    }
-    if (next_vm_ < vms_.size()) return wait_for(vms_[next_vm_].about);
-    if (!command_result_->each) return end(vms_.front());
-    const auto failed = std::ranges::find_if_not(vms_, &command_result::ok);
-    if (failed != vms_.end()) command_result_->failure = failed->failure;
-    command_result_->each = std::make_shared<const std::vector<command_result>>(std::move(vms_));
-    end(*command_result_);
-  }
-
-  /// Waits for one VM. Waiting in sequence costs no time, because the VMs progress in parallel.
-  void wait_for(const std::string& vm) {
-    const auto now_ms = client_.now().mono_ms;
-    constexpr std::uint64_t min_wait_ms = 100;
-    const auto left_ms = std::max(wait_until_ms_, now_ms + min_wait_ms) - now_ms;
-    const std::string tenant{cli::tenant_in(vm)};
-    const auto wait = cli::parse_command(
-        std::vector<std::string>{"wait", "vm", "--for", plan_.parsed.wait, "--tenant",
-                                 tenant.empty() ? cli::build::tenant_of(command()) : tenant,
-                                 "--timeout", std::to_string(left_ms) + "ms", "--", vm});
-    if (!wait) return end(result_of(wait.error()));
-    run(task(*wait, {}, default_timeout_ms, cli::caller::program));
-  }
-
-  void record_wait_result(command_result r) {
-    auto& vm = vms_[next_vm_++];
-    vm.failure = std::move(r.failure);
-    if (!vm.ok()) vm.failure.message = "the command was applied, but " + vm.failure.message;
-    if (r.answer && r.answer->has_vm()) vm.answer = std::move(r.answer);
   }
 
   // ---------------------------------------------------------------- the response
@@ -216,14 +160,10 @@ class call final : public exchange {
   bool has_ended_ = false;
   std::optional<http_file> file_;
   std::optional<task> task_;
-  std::size_t requests_sent_ = 0;  // requests sent by work_
+  std::size_t requests_sent_ = 0;  // requests sent by task_
   std::optional<std::uint64_t> timer_ms_;
   std::uint64_t last_call_number_ = 0;
   std::map<std::uint64_t, client::call_id> pending_calls_;
-  std::optional<command_result> command_result_;  // the command's result, while waiting for its VMs
-  std::vector<command_result> vms_;
-  std::size_t next_vm_ = 0;
-  std::uint64_t wait_until_ms_ = 0;
 };
 
 }  // namespace

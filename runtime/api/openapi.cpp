@@ -6,6 +6,7 @@
 #include "messages/errc.hpp"
 #include "runtime/api/result_schemas.hpp"
 #include "runtime/api/routes.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/stacks/stack_file.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
 
@@ -53,17 +54,43 @@ json schema_of(const parameter& m) {
                                                          : "string"}};
   if (m.flag == cli::document_flag) return {{"oneOf", json::array({one, any_object()})}};
   if (m.type == parameter::value::number) one["format"] = "int64";
-  if (!m.choices.empty()) one["enum"] = cli::split_choices(m.choices);
+  const auto choices = cli::split_choices(m.choices);
+  if (!choices.empty()) one["enum"] = choices;
+  // Other defaults are descriptions, or depend on the cluster.
+  if (!m.repeated && std::ranges::count(choices, m.declared.by_default) != 0)
+    one["default"] = m.declared.by_default;
+  if (const auto number = parse_unsigned(m.declared.by_default);
+      number && m.type == parameter::value::number)
+    one["default"] = *number;
   return m.repeated
              ? json{{"type", "array"}, {"items", std::move(one)}, {"maxItems", request_items_max}}
              : one;
+}
+
+/// Adds the description, and what a form needs to show the parameter.
+void describe(const parameter& m, json& to) {
+  const auto add = [&to](const char* key, std::string_view value) {
+    if (!value.empty()) to[key] = value;
+  };
+  add("description", m.help);
+  add("x-flag", m.flag);
+  add("x-alias-of", m.alias_of);
+  add("x-value", m.declared.value);
+  add("x-help", m.declared.help);
+  add("x-default", m.declared.by_default);
+  add("x-effect", m.declared.effect);
+  add("x-group", m.declared.group);
+  if (m.declared.level != 0) to["x-feature-level"] = m.declared.level;
+  if (m.type == parameter::value::text_of_file) to["x-text-of-file"] = true;
+  if (m.to != parameter::target::flag && m.to != parameter::target::argument)
+    to["x-api-only"] = true;
 }
 
 json parameters_of(const route& r) {
   auto out = json::array();
   for (const auto& m : r.parameters) {
     json one{{"name", m.name}, {"in", "query"}, {"required", m.required}, {"schema", schema_of(m)}};
-    if (!m.help.empty()) one["description"] = m.help;
+    describe(m, one);
     out.push_back(std::move(one));
   }
   if (r.type == route::kind::events) out.push_back(reference_to("parameters/LastEventId"));
@@ -74,7 +101,7 @@ json body_of(const std::vector<parameter>& parameters) {
   json schema{{"type", "object"}, {"additionalProperties", false}, {"properties", json::object()}};
   for (const auto& m : parameters) {
     auto one = schema_of(m);
-    if (!m.help.empty()) one["description"] = m.help;
+    describe(m, one);
     schema["properties"][m.name] = std::move(one);
     if (m.required) schema["required"].push_back(m.name);
   }
@@ -125,6 +152,8 @@ json operation_of(const route& r, const result_schemas& results) {
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
            {"summary", follows ? "stream events as they occur" : r.spec->summary}};
   if (!follows) out["x-usage"] = cli::usage_of(*r.spec);
+  if (auto name = r.spec->name(); !follows) out["x-command"] = std::move(name);
+  if (const auto level = r.spec->declares.level; level != 0) out["x-feature-level"] = level;
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
                                          : json::array({reference_to("parameters/IdempotencyKey")});

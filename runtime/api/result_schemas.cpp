@@ -16,71 +16,68 @@ using json = nlohmann::ordered_json;
 using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 
-/// Maps commands to their result type, which the command table does not record.
+/// A value of cli::contract::result, and the field of pb::Answer that it is rendered from.
 struct kind_of_result {
   std::string_view name;
-  std::string_view field;     // the field of pb::Answer
-  std::string_view commands;  // the first one renders the samples
+  std::string_view field;
 };
 
 // An item type must come before the list that contains it.
 constexpr auto kinds_of_results = std::to_array<kind_of_result>({
-    {"Vm", "vm",
-     "vm show|vm create|vm set|vm rename|vm migrate|wait vm|disk attach|snapshot restore|"
-     "vm undelete|backup restore|disk recover"},
-    {"VmList", "vms", "vm list"},
-    {"VmSearch", "vms", "vm search"},
-    {"Explanation", "decision", "vm explain"},
-    {"Output", "guest_output", "vm exec|wait job"},
-    {"Copied", "guest_piece", "vm copy"},
-    {"Lines", "lines", "vm logs|metrics"},
-    {"Disk", "disks", "disk show|disk create|disk set|disk move|disk detach|disk verify"},
-    {"PoolList", "pools", "pool list|pool add"},
-    {"Image", "images", "image show|image add|snapshot create"},
-    {"SnapshotList", "images", "snapshot list"},
-    {"BackupList", "store_report", "backup list|backup delete|backup protect|backup unprotect"},
-    {"BackupRuns", "vm", "backup run"},
-    {"BackupTest", "job", "backup test"},
-    {"AttachedBackup", "job", "backup attach"},
-    {"Policy", "policies", "policy show|policy create|policy set|policy run"},
-    {"PolicyList", "policies", "policy list"},
-    {"TrashList", "trash", "trash list"},
-    {"Network", "networks", "network show|network create|network set"},
-    {"NetworkList", "networks", "network list"},
-    {"Rule", "rules", "rule create"},
-    {"RuleList", "rules", "rule list"},
-    {"Service", "services", "service show|service create|service set"},
-    {"ServiceList", "services", "service list"},
-    {"Node", "nodes", "node show"},
-    {"NodeList", "nodes", "node list|node cordon|node uncordon|node drain|node undrain"},
-    {"ClusterStatus", "status", "cluster status"},
-    {"ProblemList", "status", "problem list"},
-    {"Forecast", "forecast", "cluster plan"},
-    {"Maintenance", "maintenance", "cluster maintain"},
-    {"RebalancePlan", "rebalance", "cluster rebalance"},
-    {"Members", "joined", "cluster join|cluster remove"},
-    {"Digest", "digest", "cluster digest"},
-    {"Key", "kv", "kv get|kv put|kv cas"},
-    {"KeyList", "kv_items", "kv list"},
-    {"Quota", "quotas", "quota show"},
-    {"QuotaList", "quotas", "quota list"},
-    {"Access", "access", "access grant|access revoke"},
-    {"AccessList", "access", "access list"},
-    {"Caller", "caller", "whoami"},
-    {"Sso", "sso", "sso set|sso show"},
-    {"NewToken", "tokens", "token create"},
-    {"Invitations", "tokens", "node invite"},
-    {"TokenList", "tokens", "token list"},
-    {"EventList", "events", "event list"},
-    {"NotificationTarget", "notifiers", "notify create|notify test"},
-    {"NotificationTargetList", "notifiers", "notify list"},
-    {"Task", "tasks", "task show"},
-    {"TaskList", "tasks", "task list"},
-    {"VmTop", "top", "vm top"},
-    {"VmFigures", "figures", "vm stats"},
-    {"NodeTop", "top", "node top"},
-    {"Caches", "caches", "cache stats"},
-    {"Plan", "plan", "diff|apply"},
+    {"Vm", "vm"},
+    {"VmList", "vms"},
+    {"VmSearch", "vms"},
+    {"Explanation", "decision"},
+    {"Output", "guest_output"},
+    {"Copied", "guest_piece"},
+    {"Lines", "lines"},
+    {"Disk", "disks"},
+    {"PoolList", "pools"},
+    {"Image", "images"},
+    {"SnapshotList", "images"},
+    {"BackupList", "store_report"},
+    {"BackupRuns", "vm"},
+    {"BackupTest", "job"},
+    {"AttachedBackup", "job"},
+    {"Policy", "policies"},
+    {"PolicyList", "policies"},
+    {"TrashList", "trash"},
+    {"Network", "networks"},
+    {"NetworkList", "networks"},
+    {"Rule", "rules"},
+    {"RuleList", "rules"},
+    {"Service", "services"},
+    {"ServiceList", "services"},
+    {"Node", "nodes"},
+    {"NodeList", "nodes"},
+    {"ClusterStatus", "status"},
+    {"ProblemList", "status"},
+    {"Forecast", "forecast"},
+    {"Maintenance", "maintenance"},
+    {"RebalancePlan", "rebalance"},
+    {"Members", "joined"},
+    {"Digest", "digest"},
+    {"Key", "kv"},
+    {"KeyList", "kv_items"},
+    {"Quota", "quotas"},
+    {"QuotaList", "quotas"},
+    {"Access", "access"},
+    {"AccessList", "access"},
+    {"Caller", "caller"},
+    {"Sso", "sso"},
+    {"NewToken", "tokens"},
+    {"Invitations", "tokens"},
+    {"TokenList", "tokens"},
+    {"EventList", "events"},
+    {"NotificationTarget", "notifiers"},
+    {"NotificationTargetList", "notifiers"},
+    {"Task", "tasks"},
+    {"TaskList", "tasks"},
+    {"VmTop", "top"},
+    {"VmFigures", "figures"},
+    {"NodeTop", "top"},
+    {"Caches", "caches"},
+    {"Plan", "plan"},
 });
 
 constexpr std::string_view any_text = "any";  // an object with this key is a map
@@ -186,11 +183,13 @@ void allow_any_keys(json& schema) {
     }
 }
 
-cli::invocation example_of(std::string_view command) {
-  const auto table = cli::command_table();
-  const auto row = std::ranges::find(table, command, &cli::command_spec::name);
-  CHECK(row != table.end());
-  return cli::parse_command(cli::split_words(row->example).value()).value();
+/// Returns a command with this result, preferably one that only shows it.
+cli::invocation command_for(const kind_of_result& kind) {
+  const cli::command_spec* found = nullptr;
+  for (const auto& c : cli::command_table())
+    if (c.declares.result == kind.name && (found == nullptr || c.verb == "show")) found = &c;
+  CHECK(found != nullptr);
+  return {.spec = found, .args = std::vector(found->args.size(), std::string{any_text})};
 }
 
 json object_with(json properties) {
@@ -207,15 +206,13 @@ json any_object() { return {{"type", "object"}, {"additionalProperties", true}};
 
 result_schemas::result_schemas() {
   for (const auto& kind : kinds_of_results) {
-    const auto commands = cli::split_choices(kind.commands);
-    const auto sample_command = example_of(commands.front());
+    const auto sample_command = command_for(kind);
     const auto full = sample_of(kind, sample_command, true);
     const auto empty = sample_of(kind, sample_command, false);
     auto schema = schema_from(&full, &empty);
     allow_any_keys(schema);
     for (auto& part : schema["properties"]) refer_to_named(part);
     named_[std::string(kind.name)] = std::move(schema);
-    for (const auto& command : commands) name_by_command_[command] = kind.name;
   }
   add_unsampled_keys();
 }
@@ -229,7 +226,6 @@ void result_schemas::add_unsampled_keys() {
   for (const auto* name : {"ClusterStatus", "ProblemList"})
     named_[name]["properties"]["problems"]["items"]["properties"]["silence"]["nullable"] = true;
   named_["Export"] = object_with({{"text", text}});
-  name_by_command_["export"] = "Export";
   json exit_code = number;
   exit_code["nullable"] = true;
   named_["Vm"]["properties"]["job"]["properties"]["exit_code"] = exit_code;
@@ -242,15 +238,14 @@ void result_schemas::add_unsampled_keys() {
   for (const auto* key : {"key_base64", "value_base64"}) named_["Key"]["properties"][key] = text;
   named_["KeyList"]["properties"]["next_base64"] = text;
   // These lists are assembled from several answers, or filter one.
-  const auto add_list = [&](const char* command, const char* key, std::string_view name) {
+  const auto add_list = [&](const char* key, std::string_view name) {
     const auto item = "schemas/" + std::string(name.substr(0, name.rfind("List")));
     named_[std::string(name)] = object_with({{key, array_of(reference_to(item))},
                                              {"truncated", {{"type", "boolean"}}},
                                              {"next", text}});
-    name_by_command_[command] = name;
   };
-  add_list("disk list", "disks", "DiskList");
-  add_list("image list", "images", "ImageList");
+  add_list("disks", "DiskList");
+  add_list("images", "ImageList");
   named_["EachVm"] =
       object_with({{"vms", array_of(object_with({{"name", text},
                                                  {"op", text},
@@ -269,9 +264,10 @@ void result_schemas::refer_to_named(json& schema) const {
 json result_schemas::of(const cli::command_spec& command) const {
   if (cli::takes_several_vms(command))
     return {{"anyOf", json::array({reference_to("schemas/Vm"), reference_to("schemas/EachVm")})}};
-  const auto found = name_by_command_.find(command.name());
-  if (found == name_by_command_.end()) return any_object();
-  return reference_to("schemas/" + std::string(found->second));
+  const std::string name{command.declares.result};
+  if (name.empty()) return any_object();
+  CHECK(named_.contains(name));
+  return reference_to("schemas/" + name);
 }
 
 }  // namespace blixard::api

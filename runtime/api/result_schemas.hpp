@@ -8,7 +8,6 @@
 // `required`, because `fields` can omit any of them.
 #pragma once
 
-#include <map>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
@@ -35,7 +34,6 @@ class result_schemas {
   void refer_to_named(nlohmann::ordered_json& schema) const;
 
   nlohmann::ordered_json named_ = nlohmann::ordered_json::object();
-  std::map<std::string, std::string_view> name_by_command_;
 };
 
 }  // namespace blixard::api

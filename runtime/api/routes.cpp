@@ -1,7 +1,6 @@
 #include "runtime/api/routes.hpp"
 
 #include <algorithm>
-#include <array>
 #include <nlohmann/json.hpp>
 #include <set>
 
@@ -11,10 +10,8 @@
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/commands/stacks/stack_file.hpp"
-#include "runtime/cli/commands/vm/screen.hpp"
 #include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
-#include "runtime/cli/core/task.hpp"
 #include "runtime/model/vm_settings.hpp"
 
 namespace blixard::api {
@@ -23,42 +20,11 @@ namespace {
 using cli::action;
 using cli::command_spec;
 using cli::completes;
+using cli::impact;
+using cli::offered_in;
 using cli::build::refuse;
 
 // ---------------------------------------------------------------- building routes
-
-constexpr auto read_only_verbs = std::to_array<std::string_view>(
-    {"list", "show", "status", "get", "logs", "explain", "top", "plan", "digest", "stats", "whoami",
-     "metrics", "hotpaths", "export", "search", "report"});
-constexpr auto terminal_flags = std::to_array<std::string_view>(
-    {"-o", "--yes", "--wide", "--follow", "--once", "--open", "--stdin", "--exit-code"});
-/// Flags of `event list` that are not filters.
-constexpr auto paging_flags =
-    std::to_array<std::string_view>({"-n", "--since", "--until", "--wait", "--stale", "--timeout"});
-
-/// Flags that name a source other than the request body.
-constexpr auto file_source_flags =
-    std::to_array<std::string_view>({"--on-node", "--from", "--taken", "--all", "--label",
-                                     "--others-are-off", "--replace", "--accept-loss"});
-
-struct file_command {
-  std::string_view command;
-  route::kind type;
-  std::size_t argument;
-};
-constexpr auto commands_with_files = std::to_array<file_command>({
-    {"cluster backup", route::kind::download, 0},
-    {"backup create", route::kind::download, 1},
-    {"vm copy", route::kind::download, 1},
-    {"vm screen", route::kind::download, 1},
-    {"image add", route::kind::upload, 1},
-    {"backup restore", route::kind::upload, 0},
-    {"vm copy", route::kind::upload, 0},
-});
-
-bool is_among(std::span<const std::string_view> all, std::string_view one) {
-  return std::ranges::find(all, one) != all.end();
-}
 
 bool takes_url(const cli::arg_spec& a) { return a.name.ends_with("|URL"); }
 
@@ -74,18 +40,18 @@ parameter parameter_of(const cli::arg_spec& a) {
 }
 
 parameter parameter_of(const cli::flag_spec& f) {
-  parameter out{.name = cli::key_of_flag(f.name),
-                .flag = f.name,
-                .help = std::string(f.help),
-                .choices = f.kind == completes::choice ? f.choices : "",
-                .repeated = f.repeated};
-  if (f.value.empty()) out.type = parameter::value::toggle;
-  if (f.value == "N" || f.value == "INDEX") out.type = parameter::value::number;
-  if (f.kind == completes::file) {
-    out.type = parameter::value::text_of_file;
-    out.help = "the text of a " + out.help;  // the web UI recognises this prefix
-  }
-  return out;
+  using value = parameter::value;
+  const bool is_file = f.kind == completes::file;
+  return {.name = cli::key_of_flag(f.name),
+          .type = f.value.empty()               ? value::toggle
+                  : f.kind == completes::number ? value::number
+                  : is_file                     ? value::text_of_file
+                                                : value::text,
+          .flag = f.name,
+          .help = (is_file ? "the text of a " : "") + cli::description_of(f),
+          .choices = f.kind == completes::choice ? f.choices : "",
+          .repeated = f.repeated,
+          .declared = f};
 }
 
 const command_spec& find_command_spec(std::string_view name) {
@@ -93,18 +59,6 @@ const command_spec& find_command_spec(std::string_view name) {
   const auto found = std::ranges::find(table, name, &command_spec::name);
   CHECK(found != table.end());
   return *found;
-}
-
-/// Returns true if the command's example builds a single log entry and accepts an operation ID.
-bool is_single_log_entry(const command_spec& c) {
-  auto example = cli::split_words(c.example).and_then(
-      [](const auto& words) { return cli::parse_command(words); });
-  if (!example || c.build == nullptr) return false;
-  if (c.act == action::several) example->args.resize(1);
-  const auto made = c.build(*example, {});
-  if (!made || (made->kind != frame_kind::command && made->kind != frame_kind::planned))
-    return false;
-  return !cli::task(*example, {"example", 1}, 1000, cli::caller::program).start({}).result;
 }
 
 void add(route& r, parameter m) {
@@ -121,38 +75,34 @@ std::string_view undo_flag_of(const command_spec& c, const cli::flag_spec& flag)
   return std::ranges::count(c.flags, undo, &cli::flag_spec::name) != 0 ? undo : "";
 }
 
-void add_flag(route& r, cli::flag_spec flag) {
+void add_flag(route& r, const cli::flag_spec& flag) {
+  if (flag.offered == offered_in::terminals ||
+      (flag.offered == offered_in::calls && r.type != route::kind::call))
+    return;
   auto own = parameter_of(flag);
   own.undo_flag = undo_flag_of(*r.spec, flag);
   add(r, std::move(own));
-  const auto help = "alias of " + cli::key_of_flag(flag.name);
-  flag.name = cli::alias_of(flag.name);
-  flag.help = help;
-  if (!flag.name.empty()) add(r, parameter_of(flag));
+  const auto alias = cli::alias_of(flag.name);
+  if (alias.empty()) return;
+  auto other = parameter_of(
+      {.name = alias, .value = flag.value, .help = {}, .kind = flag.kind, .choices = flag.choices});
+  other.alias_of = cli::key_of_flag(flag.name);
+  other.help = "alias of " + other.alias_of;
+  add(r, std::move(other));
 }
 
 void add_api_parameters(route& r) {
-  const auto& c = *r.spec;
-  const auto wait = [&](std::string help, std::string_view choices) {
-    add(r, {.name = "wait",
-            .to = parameter::target::wait,
-            .help = std::move(help),
-            .choices = choices});
-  };
+  const auto& declared = r.spec->declares;
   add(r, {.name = "fields",
           .to = parameter::target::fields,
           .help = "comma-separated keys to return, of the result or of each list item"});
   if (!r.is_single_log_entry) return;
-  if (c.group == "vm")
-    wait("respond when the VM reaches this phase",
-         std::ranges::find(find_command_spec("wait vm").flags, "--for", &cli::flag_spec::name)
-             ->choices);
-  if (c.name() == "disk verify") wait("respond when the replicas have been compared", "compared");
-  if (c.name() == "node drain") wait("respond when the node is empty", "empty");
-  if (c.name() == "cluster maintain") wait("respond when all nodes are maintained", "done");
-  if (c.name() == "node undrain")
-    wait("with back=true: respond when the VMs have returned to the node", "back");
-  if (c.group != "kv")
+  if (!declared.wait.states.empty())
+    add(r, {.name = "wait",
+            .to = parameter::target::wait,
+            .help = std::string{declared.wait.help},
+            .choices = declared.wait.states});
+  if (declared.has_dry_run)
     add(r, {.name = "dry_run",
             .to = parameter::target::dry_run,
             .type = parameter::value::toggle,
@@ -177,9 +127,8 @@ route route_of(const command_spec& c) {
                          : c.name() == "event follow" ? route::kind::events
                                                       : route::kind::call);
   const bool streams = r.type != route::kind::call;
-  r.reads = streams || c.group == "wait" || is_among(read_only_verbs, c.verb);
-  r.is_single_log_entry =
-      !r.reads && std::ranges::none_of(c.args, is_local_file) && is_single_log_entry(c);
+  r.reads = c.declares.kind == impact::read;
+  r.is_single_log_entry = c.declares.kind == impact::log_entry;
   if (r.type == route::kind::events)
     r.spec = &find_command_spec("event list");  // polled repeatedly
   for (const auto& a : r.spec->args) {
@@ -187,9 +136,7 @@ route route_of(const command_spec& c) {
     add(r, parameter_of(a));
   }
   for (const auto flags : {r.spec->flags, cli::common_flags()})
-    for (const auto& f : flags)
-      if (!is_among(terminal_flags, f.name) && !(streams && is_among(paging_flags, f.name)))
-        add_flag(r, f);
+    for (const auto& f : flags) add_flag(r, f);
   if (!streams) add_api_parameters(r);
   if (r.type == route::kind::events)
     add(r, {.name = "coalesce",
@@ -199,27 +146,23 @@ route route_of(const command_spec& c) {
   return r;
 }
 
-/// Builds an upload or download route. It omits flags that name other files, and --timeout, because
-/// the caller determines how long a transfer takes.
-route route_of(const file_command& how) {
-  auto r = bare_route(find_command_spec(how.command), how.type);
-  r.reads = how.type == route::kind::download;
-  r.file_at = how.argument;
-  for (const auto& a : r.spec->args)
-    if (&a != &r.spec->args[r.file_at]) add(r, parameter_of(a));
-  for (const auto& f : r.spec->flags)
-    if (f.kind != completes::file && f.name != "--timeout" &&
-        !is_among(file_source_flags, f.name) && !is_among(terminal_flags, f.name))
-      add_flag(r, f);
+/// Builds an upload or download route. It omits flags that name other files.
+route route_of(const command_spec& c, route::kind type, std::size_t file_at) {
+  auto r = bare_route(c, type);
+  r.reads = type == route::kind::download;
+  r.file_at = file_at;
+  for (const auto& a : c.args)
+    if (&a != &c.args[file_at]) add(r, parameter_of(a));
+  for (const auto& f : c.flags)
+    if (f.kind != completes::file) add_flag(r, f);
   if (!r.reads) add_api_parameters(r);
   return r;
 }
 
 bool has_route_without_file(const command_spec& c) {
   const auto needs_file = [](const cli::arg_spec& a) { return is_local_file(a) && !a.optional; };
-  return c.act != action::help && c.act != action::watch && c.act != action::timing &&
-         c.act != action::source && c.act != action::quit && c.act != action::selftest &&
-         !cli::is_vm_screen(c) && std::ranges::none_of(c.args, needs_file);
+  return c.declares.kind != impact::local && !c.declares.download &&
+         std::ranges::none_of(c.args, needs_file);
 }
 
 // ---------------------------------------------------------------- parsing requests
@@ -318,6 +261,7 @@ class request_builder {
     if (!command) return tl::unexpected(std::move(command.error()));
     command->texts = std::move(out_.command.texts);
     command->fields = std::move(fields_);
+    if (!wait_.empty() && !out_.dry_run) command->flags["--wait"] = {std::move(wait_)};
     out_.command = std::move(*command);
     return std::move(out_);
   }
@@ -351,7 +295,7 @@ class request_builder {
         if (const auto all = cli::split_choices(m.choices); std::ranges::count(all, value) == 0)
           return refuse("wait: " + cli::build::quoted(value) + " is not valid",
                         "use one of " + std::string(m.choices));
-        out_.wait = std::move(value);
+        wait_ = std::move(value);
         break;
       case parameter::target::dry_run:
         out_.dry_run = true;
@@ -376,6 +320,7 @@ class request_builder {
   std::set<std::string_view> switches_;  // `tpm: false` and `no_tpm: true` are the same one
   std::vector<std::string> args_;
   std::vector<std::string> fields_;
+  std::string wait_;
   const parameter* omitted_ = nullptr;  // an earlier argument that was omitted
   parsed_request out_;
 };
@@ -409,7 +354,11 @@ std::span<const route> routes() {
     std::vector<route> out;
     for (const auto& c : cli::command_table())
       if (has_route_without_file(c)) out.push_back(route_of(c));
-    for (const auto& one : commands_with_files) out.push_back(route_of(one));
+    for (const auto& c : cli::command_table()) {
+      if (const auto at = c.declares.download)
+        out.push_back(route_of(c, route::kind::download, *at));
+      if (const auto at = c.declares.upload) out.push_back(route_of(c, route::kind::upload, *at));
+    }
     for (const auto& c : cli::command_table())
       if (const auto alias = cli::alias_of(c.name()); !alias.empty())
         out.emplace_back(route_of(c)).path = path_of(alias);

@@ -2,10 +2,10 @@
 //
 //   POST /v1/vm/stop {"name":["a","b"],"force":true} ─► vm stop --force -- a b ─► cli::invocation
 //
-// Routes are derived from the table, with safe defaults. A verb that is not known to be read-only
-// requires POST. A file argument becomes the request or response body if routes.cpp lists it, and
-// is otherwise not offered. The caller can never name a file on the node: a flag that takes a file
-// receives the file's content under a placeholder name.
+// Routes are derived from what the table declares (cli::contract). A file argument becomes the
+// request or response body if the command declares it as one, and is otherwise not offered. The
+// caller can never name a file on the node: a flag that takes a file receives the file's content
+// under a placeholder name.
 #pragma once
 
 #include <cstdint>
@@ -38,6 +38,8 @@ struct parameter {
   std::string_view choices;  // "a|b"; empty allows any value
   bool required = false;
   bool repeated = false;
+  cli::flag_spec declared = {};     // for target::flag
+  std::string alias_of = {};        // the parameter that this is another name for
   std::string_view undo_flag = {};  // for a switch: the flag that `false` stands for, if any
 };
 
@@ -70,7 +72,6 @@ struct route {
 /// A parsed API request: the command and the API's own parameters.
 struct parsed_request {
   cli::invocation command;
-  std::string wait;  // the state to wait for; empty for no waiting
   bool dry_run = false;
   bool coalesce = false;  // for the event stream
 };

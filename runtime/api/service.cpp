@@ -99,7 +99,7 @@ std::string hash_of_command(const cli::invocation& command) {
   for (const auto& arg : command.args) out = hash_of_parts({out, arg});
   for (const auto& [flag, values] : command.flags)
     for (const auto& value : values)
-      if (flag != "--timeout") out = hash_of_parts({out, flag, value});
+      if (flag != "--timeout" && flag != "--wait") out = hash_of_parts({out, flag, value});
   for (const auto& [name, text] : command.texts) out = hash_of_parts({out, name, text});
   return out;
 }

@@ -1,7 +1,9 @@
 // The list of all resources of the command line.
 #include <algorithm>
+#include <deque>
 
 #include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/core/waiting.hpp"
 
 namespace blixard::cli {
 
@@ -49,6 +51,9 @@ std::span<const command_spec> command_table() {
   static const std::vector<command_spec> table = [] {
     std::vector<command_spec> out;
     for (const auto* n : resources()) out.insert(out.end(), n->commands.begin(), n->commands.end());
+    static std::deque<std::vector<flag_spec>> lists;
+    for (auto& c : out)
+      if (c.declares.wait.work != long_work::none) c.flags = lists.emplace_back(with_wait_flags(c));
     return out;
   }();
   return table;

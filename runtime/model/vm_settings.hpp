@@ -84,10 +84,24 @@ struct undo_flag {
   std::string_view value = {};  // names the list item to remove
   bool is_exclusive = false;    // it cannot be combined with the setting's own flag
   bool in_create = false;       // `vm create` has it too
+  std::uint32_t level = 0;      // if it is higher than that of the setting
 };
+
+/// The headings of settings in help and in forms.
+namespace groups {
+inline constexpr std::string_view disks = "Disks";
+inline constexpr std::string_view host = "Programs and files of the host";
+inline constexpr std::string_view hardware = "Hardware";
+inline constexpr std::string_view placement = "Placement";
+inline constexpr std::string_view start = "Start and stop";
+inline constexpr std::string_view health = "Health check";
+inline constexpr std::string_view networking = "Networking";
+inline constexpr std::string_view login = "Login";
+}  // namespace groups
 
 struct vm_setting {
   std::string_view flag;
+  std::string_view group = {};
   std::string_view field;  // a path, see spec_fields.hpp
   syntax parser;
   std::string_view value = {};  // the placeholder in the help

@@ -29,10 +29,22 @@ using client::reply;
 using client::reply_fn;
 using client::request;
 
-/// How a word is completed. Existing names are fetched from a node. `listed` offers the items of
-/// `GROUP list`, where `choices` names the group. `name` is a new name, so nothing is offered. The
-/// kinds for which is_label() is true are converted to lower case by the parser.
-enum class completes : std::uint8_t { nothing, vm, node, key, command, file, choice, listed, name };
+/// The type of a word, which also decides how it is completed. Existing names are fetched from a
+/// node. `listed` offers the items of `GROUP list`, where `choices` names the group. `name` is a
+/// new name, so nothing is offered. The kinds for which is_label() is true are converted to lower
+/// case by the parser.
+enum class completes : std::uint8_t {
+  nothing,
+  vm,
+  node,
+  key,
+  command,
+  file,
+  choice,
+  listed,
+  name,
+  number
+};
 [[nodiscard]] constexpr bool is_label(completes kind) noexcept {
   return kind == completes::vm || kind == completes::listed || kind == completes::name;
 }
@@ -46,14 +58,29 @@ struct arg_spec {
   std::string_view choices = {};  // "on|off" for completes::choice, "image" for listed
 };
 
+/// Which routes of the HTTP API have a flag. The command line has all flags.
+enum class offered_in : std::uint8_t {
+  all,
+  calls,  // not in routes that stream or transfer a file
+  terminals,
+};
+
+/// The group of flags that affect how a command runs, and not what it does.
+inline constexpr std::string_view advanced_group = "Advanced";
+
 struct flag_spec {
   std::string_view name;   // "--memory" or "-n"
   std::string_view value;  // "SIZE"; empty for a switch
   std::string_view help;
   completes kind = completes::nothing;
   bool repeated = false;
-  std::string_view choices = {};  // as in arg_spec
-  bool bytes = false;             // the value is a key, which may be any bytes
+  std::string_view choices = {};     // as in arg_spec
+  bool bytes = false;                // the value is a key, which may be any bytes
+  std::string_view by_default = {};  // a value, or a description such as "the newest"
+  std::string_view effect = {};      // when a change takes effect; empty means at once
+  std::string_view group = {};       // its heading in help and in forms
+  std::uint32_t level = 0;           // see contract::level
+  offered_in offered = offered_in::all;
 };
 
 /// How a command is run. Most commands are a single request; a few need several requests or none.
@@ -98,6 +125,8 @@ struct invocation {
   command_conditions conditions = {};
   /// If not empty, the JSON of a long list need only have these keys.
   std::vector<std::string> fields = {};
+  /// Set for the parts of a command whose feature level has been checked as a whole.
+  bool is_level_checked = false;
 
   [[nodiscard]] bool has(std::string_view flag) const;
   /// Returns the last value of a flag, or nullopt if the flag is not given.
@@ -118,8 +147,47 @@ struct request_context {
 
 class procedure;
 struct procedure_plan;
+struct command_result;
 
 using build_fn = tl::expected<request, error> (*)(const invocation&, const request_context&);
+
+enum class impact : std::uint8_t {
+  local,      // it runs in the client, and has no route
+  read,       // GET
+  change,     // POST
+  log_entry,  // POST of one log entry for each object: it takes an operation ID and If-Match
+};
+
+/// What a command does by default about work that it starts and that continues in the cluster.
+/// Unless this is `none`, the command has the flags --wait and --no-wait.
+enum class long_work : std::uint8_t { none, returns, waits, waits_on_terminals };
+
+struct wait_spec {
+  long_work work = long_work::none;
+  std::string_view states = {};  // the values of the API's parameter `wait`, as "a|b"
+  std::string_view help = {};    // of that parameter
+  std::string_view phase = {};   // the phase of a VM that --wait waits for
+  /// Creates the procedure that waits after the command has succeeded (waiting.hpp). If this is
+  /// null or returns null, the command has done its own waiting.
+  std::unique_ptr<procedure> (*follow)(const procedure_plan&, const command_result&) = nullptr;
+};
+
+/// What a command declares for programs. The HTTP routes and the OpenAPI document depend on this
+/// and on the command's arguments and flags, and never on how its help is worded.
+struct contract {
+  impact kind;
+  std::string_view result = {};  // the name of its schema (runtime/api/result_schemas.cpp)
+  bool has_dry_run = true;       // only for impact::log_entry
+  /// The feature level that `task` checks first. A node of an earlier release would apply the
+  /// command and ignore what it does not know. The level never decreases, so the check is safe.
+  std::uint32_t level = 0;
+  /// Returns a higher level for certain values, or combinations of flags.
+  std::uint32_t (*level_of)(const invocation&) = nullptr;
+  wait_spec wait = {};
+  /// The index of the file argument that is the body of a request, or of a response.
+  std::optional<std::size_t> upload = {};
+  std::optional<std::size_t> download = {};
+};
 
 struct command_spec {
   std::string_view group;  // "vm"; empty for single-word commands
@@ -128,6 +196,7 @@ struct command_spec {
   std::span<const flag_spec> flags;
   std::string_view summary;  // one line
   std::string_view example;  // must be a valid command line
+  contract declares;
   action act = action::request;
   build_fn build = nullptr;
   /// Creates the procedure for a command that needs more than one request (procedure.hpp). If this
@@ -170,11 +239,16 @@ struct command_spec {
 /// Splits `choices` ("on|off") into its words.
 [[nodiscard]] std::vector<std::string> split_choices(std::string_view choices);
 
-/// Returns the description of a flag, with its alias and whether it may be repeated.
+/// Returns a flag's help with its default, and with the time at which it takes effect.
+[[nodiscard]] std::string description_of(const flag_spec& f);
+/// Like description_of(), with the flag's alias and whether it may be repeated.
 [[nodiscard]] std::string help_of(const flag_spec& f);
 
 /// Returns the usage line, such as "vm stop NAME [--force] [--tenant T]".
 [[nodiscard]] std::string usage_of(const command_spec& c);
+
+/// Returns the feature level that the command and its given flags declare.
+[[nodiscard]] std::uint32_t required_level(const invocation& inv);
 
 /// Returns true if --label selects the command's VMs, instead of labelling them.
 [[nodiscard]] bool selects_by_label(const invocation& inv);

@@ -13,27 +13,39 @@ inline constexpr std::span<const arg_spec> no_args;
 inline constexpr std::span<const flag_spec> no_flags;
 
 inline constexpr std::array node_arg{arg_spec{.name = "NODE", .kind = completes::node}};
-inline constexpr flag_spec tenant{
-    .name = "--tenant", .value = "T", .help = "tenant name [default]", .kind = completes::name};
-inline constexpr flag_spec stale{
-    .name = "--stale", .help = "use the connected node's state, which may be out of date"};
+inline constexpr flag_spec tenant{.name = "--tenant",
+                                  .value = "T",
+                                  .help = "tenant name",
+                                  .kind = completes::name,
+                                  .by_default = "default"};
+inline constexpr flag_spec stale{.name = "--stale",
+                                 .help = "use the connected node's state, which may be out of date",
+                                 .group = advanced_group,
+                                 .offered = offered_in::calls};
 inline constexpr std::array stale_flag{stale};
 inline constexpr flag_spec with_label{.name = "--label",
                                       .value = "K=V",
                                       .help = "filter by label: K=V, K (any value), !K or K!=V",
                                       .repeated = true};
-inline constexpr flag_spec limit{
-    .name = "--limit", .value = "N", .help = "maximum number of items [10000]"};
+inline constexpr flag_spec limit{.name = "--limit",
+                                 .value = "N",
+                                 .help = "maximum number of items",
+                                 .kind = completes::number,
+                                 .by_default = "10000",
+                                 .group = advanced_group};
 inline constexpr flag_spec after{.name = "--after",
                                  .value = "NEXT",
-                                 .help = "continue a list from the previous page's `next` value"};
-inline constexpr flag_spec wide{.name = "--wide", .help = "show additional technical columns"};
-inline constexpr flag_spec yes{.name = "--yes", .help = "do not ask for confirmation"};
+                                 .help = "continue a list from the previous page's `next` value",
+                                 .group = advanced_group};
+inline constexpr flag_spec wide{.name = "--wide",
+                                .help = "show additional technical columns",
+                                .offered = offered_in::terminals};
+inline constexpr flag_spec yes{
+    .name = "--yes", .help = "do not ask for confirmation", .offered = offered_in::terminals};
 
-/// Removes the default in brackets from a flag's help. A `set` command keeps the current value of
-/// an omitted flag, so the default does not apply there.
+/// A `set` command keeps the current value of an omitted flag, so the default does not apply there.
 constexpr flag_spec without_default(flag_spec flag) {
-  if (flag.help.ends_with(']')) flag.help = flag.help.substr(0, flag.help.rfind(" ["));
+  flag.by_default = {};
   return flag;
 }
 

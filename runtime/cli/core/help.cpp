@@ -1,7 +1,6 @@
 // Generates the help pages from the command table.
 #include <algorithm>
 #include <array>
-#include <map>
 
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/cli/core/aliases.hpp"
@@ -12,6 +11,7 @@ namespace {
 
 constexpr std::size_t columns = 80;
 constexpr std::size_t choice_width = 12;
+constexpr std::size_t usage_flags_max = 20;
 
 /// Formats a two-column row. The second column wraps onto further lines.
 std::string help_row(const std::string& left, std::string_view right, std::size_t width) {
@@ -37,11 +37,21 @@ std::string flag_usage(const flag_spec& f) {
   return std::string(f.name) + (f.value.empty() ? "" : " ") + std::string(f.value);
 }
 
+/// Lists the flags under the headings of their groups, in the order in which those first occur.
 std::string flag_rows(std::span<const flag_spec> flags) {
   std::size_t width = 0;
-  for (const auto& f : flags) width = std::max(width, flag_usage(f).size() + 2);
+  std::vector<std::string_view> groups{""};
+  const auto group_of = [](const flag_spec& f) { return f.group == advanced_group ? "" : f.group; };
+  for (const auto& f : flags) {
+    width = std::max(width, flag_usage(f).size() + 2);
+    if (std::ranges::count(groups, group_of(f)) == 0) groups.push_back(group_of(f));
+  }
   std::string out;
-  for (const auto& f : flags) out += help_row(flag_usage(f), help_of(f), width);
+  for (const auto group : groups) {
+    out += "\n" + std::string{group.empty() ? "Flags" : group} + "\n";
+    for (const auto& f : flags)
+      if (group_of(f) == group) out += help_row(flag_usage(f), help_of(f), width);
+  }
   return out;
 }
 
@@ -70,10 +80,12 @@ std::string comma_separated(const std::vector<std::string>& words) {
 }
 
 std::string command_help(const command_spec& c) {
-  std::string out = wrap_usage(usage_of(c)) + "\n\n  " + std::string(c.summary) + "\n";
+  auto usage = usage_of(c);
+  if (c.flags.size() > usage_flags_max) usage = usage.substr(0, usage.find(" [-")) + " [FLAG...]";
+  std::string out = wrap_usage(usage) + "\n\n  " + std::string(c.summary) + "\n";
   if (const auto alias = alias_of(c.name()); !alias.empty())
     out += "  alias: " + std::string(alias) + "\n";
-  if (!c.flags.empty()) out += "\nFlags\n" + flag_rows(c.flags);
+  if (!c.flags.empty()) out += flag_rows(c.flags);
   std::string choices;
   for (const auto& f : c.flags)
     if (f.kind == completes::choice)
@@ -138,27 +150,18 @@ std::string group_help(std::string_view group) {
   return words.empty() ? out : out + "\nTerms used in tables\n" + words;
 }
 
-/// Returns the overview, which must fit on a 24-line screen: one row of verbs per resource.
+/// Returns the overview: one row of verbs per resource.
 std::string overview() {
   std::vector<std::pair<std::string, std::string>> rows;
   std::string tools;
-  std::string_view last_group;
   for (const auto& c : command_table()) {
     if (is_tool(c)) {
       tools += (tools.empty() ? "" : ", ") + c.name();
       continue;
     }
-    // Some groups share a row, because the screen has no line to spare.
-    static const std::map<std::string_view, std::string_view> shared_rows{
-        {"token", "access"}, {"sso", "access"},      {"quota", "access"}, {"snapshot", "image"},
-        {"rule", "network"}, {"service", "network"}, {"task", "event"},   {"notify", "problem"},
-        {"pool", "disk"},    {"policy", "backup"},   {"trash", "backup"}};
-    const auto row_of = shared_rows.contains(c.group) ? shared_rows.at(c.group) : c.group;
-    if (rows.empty() || rows.back().first != row_of) rows.emplace_back(row_of, "");
+    if (rows.empty() || rows.back().first != c.group) rows.emplace_back(c.group, "");
     auto& verbs = rows.back().second;
-    verbs += verbs.empty() ? "" : c.group == last_group ? ", " : "; " + std::string(c.group) + " ";
-    verbs += c.verb;
-    last_group = c.group;
+    verbs += (verbs.empty() ? "" : ", ") + std::string{c.verb};
   }
   rows.emplace_back("tools", tools);
   std::string out =
@@ -169,8 +172,15 @@ std::string overview() {
 
 }  // namespace
 
-std::string help_of(const flag_spec& f) {
+std::string description_of(const flag_spec& f) {
   std::string out(f.help);
+  if (!f.by_default.empty()) out += " [" + std::string{f.by_default} + "]";
+  if (!f.effect.empty()) out += " (" + std::string{f.effect} + ")";
+  return out;
+}
+
+std::string help_of(const flag_spec& f) {
+  auto out = description_of(f);
   if (f.repeated) out += " (may be repeated)";
   if (const auto alias = alias_of(f.name); !alias.empty())
     out += " (alias: " + std::string(alias) + ")";

@@ -9,21 +9,28 @@
 #include <string_view>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
 
 /// The --timeout flag of commands that run such a job.
-inline constexpr flag_spec time_limit{
-    .name = "--timeout", .value = "S", .help = "cancel after S seconds [no limit]"};
+inline constexpr flag_spec time_limit{.name = "--timeout",
+                                      .value = "S",
+                                      .help = "cancel after S seconds",
+                                      .by_default = "no limit",
+                                      .group = advanced_group,
+                                      .offered = offered_in::calls};
 
 inline constexpr flag_spec freeze_flag{
     .name = "--freeze-timeout",
     .value = "TIME",
     .help =
         "how long the guest may take to freeze its file systems; after that, the result is only "
-        "crash-consistent [60s]"};
+        "crash-consistent",
+    .by_default = "60s",
+    .level = layers_level};
 /// Parses that flag into seconds. Returns 0 if it is not given.
 [[nodiscard]] tl::expected<std::uint32_t, error> freeze_seconds_of(const invocation& i);
 

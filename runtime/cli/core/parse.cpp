@@ -21,8 +21,14 @@ constexpr std::array common{
               .value = "FORM",
               .help = "output format: table or json",
               .kind = completes::choice,
-              .choices = "table|json"},
-    flag_spec{.name = "--timeout", .value = "S", .help = "seconds to wait for the answer [10]"},
+              .choices = "table|json",
+              .offered = offered_in::terminals},
+    flag_spec{.name = "--timeout",
+              .value = "S",
+              .help = "seconds to wait for the answer",
+              .by_default = "10",
+              .group = advanced_group,
+              .offered = offered_in::calls},
 };
 
 constexpr std::size_t flag_values_max = 100'000;
@@ -177,6 +183,8 @@ class invocation_parser {
       }
     }
     if (auto ok = check_arguments(); !ok) return tl::unexpected(ok.error());
+    if (out_.has("--wait") && out_.has("--no-wait"))
+      return parse_error("--wait and --no-wait cannot be combined", "use only one of them");
     normalise_names();
     if (auto ok = resolve_tenant_names(out_); !ok) return tl::unexpected(ok.error());
     if (out_.has(time_limit.name) &&
@@ -374,6 +382,14 @@ tl::expected<invocation, error> parse_command(std::span<const std::string> words
   if (out) return out;
   if (auto hint = typographic_hint(words); !hint.empty()) out.error().hint = std::move(hint);
   return out;
+}
+
+std::uint32_t required_level(const invocation& inv) {
+  const auto& declared = inv.spec->declares;
+  auto level = std::max(declared.level, declared.level_of == nullptr ? 0 : declared.level_of(inv));
+  for (const auto& flag : inv.spec->flags)
+    if (flag.level > level && inv.has(flag.name)) level = flag.level;
+  return level;
 }
 
 bool selects_by_label(const invocation& inv) {

@@ -13,8 +13,6 @@ namespace {
 
 using kind = task::step::kind;
 
-// ---------------------------------------------------------------- watch
-
 class watch_procedure final : public procedure {
  public:
   watch_procedure(const procedure_plan& plan, std::uint32_t pause_ms)
@@ -59,70 +57,6 @@ class watch_procedure final : public procedure {
   std::size_t sent_before_run_ = 0;  // requests sent by earlier runs
 };
 
-// ---------------------------------------------------------------- feature level check
-
-/// Holds back the first step of another procedure until the feature level is known.
-class level_checking_procedure final : public procedure {
- public:
-  level_checking_procedure(const procedure_plan& plan, std::uint32_t level,
-                           std::unique_ptr<procedure> work)
-      : timeout_ms_(plan.timeout_ms), level_(level), work_(std::move(work)) {}
-
-  task::step start(task_clock now) override {
-    first_ = work_->start(now);
-    return first_.what == task::step::kind::finish ? first_
-                                                   : send_one(build::local_status(timeout_ms_));
-  }
-  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    if (which != 0) return work_->on_reply(r, now, which - 1);
-    auto got = result_of(r);
-    if (!got.ok()) return finish_with(std::move(got));
-    return got.answer->status().level() < level_ ? finish_with(feature_level_error()) : first_;
-  }
-  task::step on_timer(task_clock now) override { return work_->on_timer(now); }
-  task::step on_confirmation(bool yes, task_clock now) override {
-    return work_->on_confirmation(yes, now);
-  }
-  std::vector<request> cleanup_requests() override { return work_->cleanup_requests(); }
-  [[nodiscard]] std::string background_hint() const override { return work_->background_hint(); }
-
- private:
-  const std::uint32_t timeout_ms_;
-  const std::uint32_t level_;
-  const std::unique_ptr<procedure> work_;
-  task::step first_;
-};
-
-class level_gated_procedure final : public procedure {
- public:
-  level_gated_procedure(const procedure_plan& plan, std::uint32_t level)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op), level_(level) {}
-
-  task::step start(task_clock now) override {
-    deadline_ = deadline{now, timeout_ms_};
-    // Build the request only once, because a file that it reads may be a pipe.
-    auto built = inv_.spec->build(inv_, {now.wall_ms, op_.client, op_.seq, timeout_ms_});
-    if (!built) return finish_with(built.error());
-    command_ = std::move(*built);
-    return send_one(build::local_status(timeout_ms_));
-  }
-  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    auto got = result_of(r);
-    if (which != 0 || !got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < level_) return finish_with(feature_level_error());
-    command_.timeout_ms = deadline_.left_ms(now);
-    return send_one(command_);
-  }
-
- private:
-  const invocation inv_;
-  const std::uint32_t timeout_ms_;
-  const operation_id op_;
-  const std::uint32_t level_;
-  deadline deadline_;
-  request command_;
-};
-
 }  // namespace
 
 task::step finish_with(command_result r) { return {.what = kind::finish, .result = std::move(r)}; }
@@ -153,16 +87,6 @@ std::unique_ptr<procedure> make_procedure(const procedure_plan& plan) {
 
 std::unique_ptr<procedure> make_watch(const procedure_plan& plan, std::uint32_t pause_ms) {
   return std::make_unique<watch_procedure>(plan, pause_ms);
-}
-
-std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan, std::uint32_t level) {
-  return std::make_unique<level_gated_procedure>(plan, level);
-}
-
-std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan, std::uint32_t level,
-                                            std::unique_ptr<procedure> work) {
-  if (!work) return make_level_gated(plan, level);
-  return std::make_unique<level_checking_procedure>(plan, level, std::move(work));
 }
 
 error feature_level_error() {

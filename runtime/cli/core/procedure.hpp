@@ -144,15 +144,6 @@ class detached_disks {
 /// Saves the cluster state to a file (cluster_backup.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup(const procedure_plan& plan);
 
-/// Sends the command only if the cluster has reached feature level `level`. Otherwise, a node with
-/// an older release would apply the command and ignore the fields that it does not know. The level
-/// never decreases, so checking it first is safe.
-[[nodiscard]] std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan,
-                                                          std::uint32_t level);
-/// Like make_level_gated(), for a command that has its own procedure. Null means one that has none.
-[[nodiscard]] std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan,
-                                                          std::uint32_t level,
-                                                          std::unique_ptr<procedure> work);
 /// Returns the error for a command that needs a higher feature level.
 [[nodiscard]] error feature_level_error();
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -43,10 +44,8 @@ tl::expected<void, error> check_size(const request& r) {
 /// Returns the phase that a user waits for after this command, or an empty string if the command
 /// does not wait.
 std::string_view settled_phase(const invocation& inv) {
-  if (inv.spec->verb == "pause") return "paused";
-  if (inv.spec->verb == "suspend") return suspended_phase;
-  if (inv.spec->verb == "resume") return "running";
-  return {};
+  const auto& wait = inv.spec->declares.wait;
+  return wait.work == long_work::waits ? wait.phase : "";
 }
 
 /// Returns true if the VM has exited and will not restart without a command.
@@ -85,6 +84,10 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who
       act_(typed_command_.spec->act),
       op_(std::move(op)),
       caller_(who) {
+  // These commands wait for a person, and --wait asks for the same.
+  if (const auto& wait = typed_command_.spec->declares.wait;
+      typed_command_.has("--wait") && !wait.states.empty() && wait.follow == nullptr)
+    caller_ = caller::person;
   const auto store_flag = [this](auto&& value, std::uint32_t& to) {
     if (value)
       to = *value;
@@ -156,7 +159,47 @@ task::step task::start(task_clock now) {
   if (first.what == step::kind::finish) return first;
   for (const auto& warning : unit_warnings(shown_command_))
     first.note += (first.note.empty() ? "" : "; ") + warning;
-  return first;
+  if (typed_command_.is_level_checked || required_level(typed_command_) == 0)
+    return with_waiting(std::move(first), now);
+  auto check = send_one(build::local_status(timeout_ms_));
+  check.note = std::exchange(first.note, {});
+  held_ = std::move(first);
+  sent_ = sent_before_procedure_ = 1;
+  return check;
+}
+
+task::step task::on_level(command_result status, task_clock now) {
+  if (!status.ok()) return finish(std::move(status));
+  if (status.answer->status().level() < required_level(typed_command_))
+    return finish(result_of(feature_level_error()));
+  auto first = *std::exchange(held_, std::nullopt);
+  for (auto& r : first.send)
+    if (build::appends_to_log(r)) r.timeout_ms = std::min(r.timeout_ms, left_ms(now));
+  return with_waiting(std::move(first), now);
+}
+
+task::step task::with_waiting(step next, task_clock now) {
+  const auto& wait = typed_command_.spec->declares.wait;
+  const bool has_ended = next.what == step::kind::finish;
+  if (!has_ended && sent_ == answered_ && typed_command_.has("--no-wait"))
+    if (auto hint = background_hint(); !hint.empty()) {
+      auto end = finish(result_of_text(hint + "\n"));
+      end.note = std::move(next.note);
+      end.result->notes = std::move(notes_);
+      return end;
+    }
+  if (has_ended && next.result->ok() && typed_command_.has("--wait") && wait.follow != nullptr &&
+      !std::exchange(is_following_, true))
+    if (auto follower = wait.follow({typed_command_, timeout_ms_, caller_}, *next.result)) {
+      procedure_ = std::move(follower);
+      sent_before_procedure_ = sent_;
+      notes_ = std::move(next.result->notes);
+      auto note = std::move(next.note);
+      next = with_notes(procedure_->start(now));
+      next.note = std::move(note);
+    }
+  sent_ += next.send.size();
+  return next;
 }
 
 task::step task::with_notes(step next) {
@@ -193,8 +236,14 @@ task::step task::ask(task_clock now) {
 }
 
 task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
-  if (procedure_) return with_notes(procedure_->on_reply(r, now, which));
-  auto result = result_of(r);
+  ++answered_;
+  if (held_) return on_level(result_of(r), now);
+  if (!procedure_) return with_waiting(on_own_reply(result_of(r), now), now);
+  which -= std::min(which, sent_before_procedure_);
+  return with_waiting(with_notes(procedure_->on_reply(r, now, which)), now);
+}
+
+task::step task::on_own_reply(command_result result, task_clock now) {
   switch (act_) {
     case action::wait_vm:
       return on_wait_reply(std::move(result), now);
@@ -218,12 +267,12 @@ task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
 }
 
 task::step task::on_timer(task_clock now) {
-  if (procedure_) return with_notes(procedure_->on_timer(now));
-  return ask(now);
+  return with_waiting(procedure_ ? with_notes(procedure_->on_timer(now)) : ask(now), now);
 }
 
 task::step task::on_confirmation(bool yes, task_clock now) {
-  return procedure_ ? with_notes(procedure_->on_confirmation(yes, now)) : ask(now);
+  return with_waiting(procedure_ ? with_notes(procedure_->on_confirmation(yes, now)) : ask(now),
+                      now);
 }
 
 std::string task::background_hint() const {
@@ -275,8 +324,8 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
   const auto phase = phase_of(r);
   if (!applied_ && wanted == suspended_phase && r.failure.code == errc::internal)
     r.failure.hint = "some nodes may run an earlier release; `cluster status` shows the versions";
-  if (!applied_ && (!r.ok() || wanted.empty() || caller_ == caller::program))
-    return finish(std::move(r));
+  const bool waits = caller_ == caller::person && !typed_command_.has("--no-wait");
+  if (!applied_ && (!r.ok() || wanted.empty() || !waits)) return finish(std::move(r));
   if (!applied_) index_ = r.index;
   const auto& vm = r.answer ? r.answer->vm() : pb::Vm::default_instance();
   if (const auto failure = suspension_failure(vm, index_)) return finish(result_of(*failure));

@@ -86,6 +86,10 @@ class task {
 
  private:
   void select_procedure(const invocation& inv);
+  [[nodiscard]] step on_level(command_result status, task_clock now);
+  [[nodiscard]] step on_own_reply(command_result result, task_clock now);
+  /// Applies --wait and --no-wait to a step, and counts its requests.
+  [[nodiscard]] step with_waiting(step next, task_clock now);
   /// Collects the notes of a procedure, and adds them to its result.
   [[nodiscard]] step with_notes(step next);
   [[nodiscard]] step ask(task_clock now);
@@ -106,6 +110,11 @@ class task {
   std::uint32_t timeout_ms_;
   caller caller_;
   std::unique_ptr<procedure> procedure_;  // if set, handles all steps
+  std::optional<step> held_;              // the first step, until the feature level is known
+  std::size_t sent_ = 0;                  // requests so far
+  std::size_t answered_ = 0;
+  std::size_t sent_before_procedure_ = 0;
+  bool is_following_ = false;  // the command has succeeded, and --wait follows its work
   std::uint64_t deadline_ms_ = 0;
   bool endless_ = false;
   std::optional<error> flag_error_;          // invalid flags; reported by start()

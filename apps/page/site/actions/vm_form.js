@@ -12,20 +12,6 @@ import { navigate, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { runVmAction } from './vms.js';
 
-/** A flag that is in no group appears under "More". */
-const GROUPS = {
-  Login: ['ssh_key', 'user', 'password_hash', 'ssh_password', 'hostname', 'user_data', 'network_config'],
-  Disks: ['image', 'disk', 'pool', 'replicas', 'replica_lag', 'track_changes', 'cdrom', 'boot', 'iops', 'bandwidth'],
-  Networking: ['network', 'ip', 'mac', 'publish', 'port', 'services', 'allow_dhcp_server', 'allow_router'],
-  Hardware: ['cpu', 'firmware', 'os', 'hardware', 'screen', 'device', 'uuid', 'tpm', 'no_tpm', 'new_tpm', 'watchdog',
-    'return_memory', 'renew_keys', 'reset_variables'],
-  Placement: ['node', 'strategy', 'require', 'priority', 'anti_affinity', 'max_per_node', 'spread', 'soft'],
-  'Start and stop': ['stopped', 'cold', 'after', 'restart', 'restarts', 'backoff', 'stop_timeout', 'on_host_stop',
-    'ttl', 'on_exit', 'protection'],
-  'Health check': ['health', 'health_interval', 'health_timeout', 'health_threshold', 'health_boot'],
-  'Programs and files of the host': ['command', 'env', 'backend', 'kernel', 'initrd', 'append', 'disk_image',
-    'backing_image'],
-};
 /** `no_preempt` has no effect, and the CD drive's field replaces `eject`. */
 const OMITTED = ['no_preempt', 'eject'];
 
@@ -39,7 +25,6 @@ export function openCreate(values = {}) {
     button: 'Create',
     values: filled,
     first: [...new Set(['name', ...main, 'label', 'tenant', ...Object.keys(filled)])],
-    groups: GROUPS,
     without: OMITTED,
     dryRun: placement,
     done: (result, line) => {
@@ -71,7 +56,6 @@ export function edit(vm) {
     without: ['tenant', ...OMITTED],
     first: ['vcpus', 'memory', 'label', ...vm.command.length ? ['command'] : ['disk'],
       ...vm.phase === 'pending' ? ['require', 'node'] : []],
-    groups: GROUPS,
     dryRun: (_, values) => isUp ? restartNote(values) : badge('good', 'check', 'The VM can be changed.'),
     done: (_, line, values) => notifyDone(`${fullName(vm)}: updated`, line,
       isUp && changesAtNextStart(values).length ? { title: 'Restart', run: () => runVmAction('restart', [vm]) } : null),

@@ -30,7 +30,7 @@ const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain', 'cluster
  * @property {object[]} [targets]  fixed parameters that get no field; the command is sent once for each entry
  * @property {object} [values]     the initial values of the fields
  * @property {string[]} [first]    the fields to show first; the others are in groups, or under "More"
- * @property {Object<string, string[]>} [groups]  the title of each group, and its fields
+ * @property {Object<string, string[]>} [groups]  replaces the groups that the flags declare
  * @property {string[]} [without]  the fields to omit
  * @property {boolean} [danger]    styles the submit button as destructive
  * @property {string} [confirm]    text that the user must type before submitting
@@ -49,7 +49,11 @@ export function openForm(name, options = {}) {
   const named = names => names.flatMap(wanted => fields.filter(field => field.name === wanted));
   const first = options.first ? named(options.first)
     : fields.filter((field, i) => !field.isAdvanced && i < FIRST_MAX || field.name in values);
-  const groups = Object.entries(options.groups ?? {})
+  const declared = {};
+  for (const field of fields.filter(one => one.group && !one.isAdvanced)) {
+    (declared[field.group] ??= []).push(field.name);
+  }
+  const groups = Object.entries(options.groups ?? declared)
     .map(([title, names]) => ({ title, fields: named(names).filter(field => !first.includes(field)) }));
   const grouped = [...first, ...groups.flatMap(group => group.fields)];
   groups.push({ title: 'More', fields: fields.filter(field => !grouped.includes(field)) });

@@ -2,14 +2,8 @@
 // converts between request parameters and command lines.
 import { quoted, split } from '../lib/shell.js';
 
-/** Parameters that exist only in the API. */
-const API_ONLY_PARAMS = ['fields', 'wait', 'dry_run'];
-/** Flags that affect how a command runs, not what it does. Forms show them under "More". */
-const ADVANCED_FLAGS = ['timeout', 'stale', 'limit', 'after'];
-/** The end of a flag's description that says when a change takes effect. */
-const EFFECT = / \(([^()]*(?:at the next start|while stopped|before the first boot))\)/;
 /** Routes that are streams or are not commands. */
-const WITHOUT_FORM = ['login', 'logout', 'vm console', 'event follow'];
+const WITHOUT_FORM = ['login', 'logout', 'sign-in', 'vm console', 'event follow'];
 
 /** The commands by name, such as 'vm stop'. A file transfer has its direction in the name: 'vm copy (upload)'. */
 export const commands = new Map();
@@ -24,31 +18,26 @@ export async function loadCommands() {
     const words = path.split('/').slice(2).join(' ');
     if (WITHOUT_FORM.includes(words)) continue;
     for (const [method, operation] of Object.entries(operations)) {
-      const usage = operation['x-usage'];
-      if (usage.startsWith(words)) {
+      if (operation['x-command'] === words) {
         const command = commandOf(words, method, operation);
         commands.set(command.name, command);
       } else {
-        aliases.set(words, usage.split(' ', 2).join(' '));
+        aliases.set(words, operation['x-command']);
       }
     }
   }
 }
 
-const isAlias = ({ description = '' }) => description.startsWith('alias of ');
-
-const flagOf = name => name.length === 1 ? `-${name}` : `--${name.replaceAll('_', '-')}`;
-
 function commandOf(words, method, operation) {
-  const { summary, 'x-usage': usage = '', 'x-file-argument': fileAt } = operation;
+  const { summary, 'x-file-argument': fileAt } = operation;
   const members = method === 'post' ? membersOfBody(operation)
     : operation.parameters.map(one => ({ ...one.schema, ...one }));
-  const aliasOf = ({ name }) => members.find(other => other.description === `alias of ${name}`)?.name;
-  const fields = members.filter(one => !API_ONLY_PARAMS.includes(one.name) && !isAlias(one))
-    .map(one => fieldOf({ ...one, alias: aliasOf(one) }, usage));
+  const aliasOf = ({ name }) => members.find(other => other['x-alias-of'] === name)?.['x-flag'];
+  const fields = members.filter(one => !one['x-api-only'] && !one['x-alias-of'])
+    .map(one => ({ ...fieldOf(one), aliasFlag: aliasOf(one) }));
   if (fileAt === undefined) return { name: words, words, summary, reads: method === 'get', fields };
   const file = method === 'put' ? 'upload' : 'download';
-  if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }, usage), isUpload: true });
+  if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }), isUpload: true });
   return { name: `${words} (${file})`, words, summary, reads: false, fields, file, fileAt };
 }
 
@@ -57,25 +46,27 @@ function membersOfBody({ requestBody }) {
   return Object.entries(properties).map(([name, schema]) => ({ ...schema, name, required: required.includes(name) }));
 }
 
-/** Builds a form field. A flag's description is its help text, with the default in brackets; an argument has none. */
-function fieldOf(member, usage) {
-  const { name, alias, type, items, enum: choices, required, description = '' } = member;
-  const flag = description && flagOf(name);
+/** Builds a form field. An argument has no flag. */
+function fieldOf(member) {
+  const { name, type, items, enum: choices, required } = member;
+  const { 'x-flag': flag = '', 'x-help': help = '', 'x-effect': effect = '', 'x-group': group = '' } = member;
+  const isFile = member['x-text-of-file'] === true;
+  // A file is pasted or chosen here, so what its help says about paths and standard input does not apply.
+  const text = isFile ? `the text of a ${help.replace(/^local |; `-` reads.*/g, '')}` : help;
   return {
     name,
     flag,
-    aliasFlag: alias && flagOf(alias),
-    valueName: flag && (usage.match(`\\[${flag} ([^\\]]+)`)?.[1] ?? ''),  // for example, HOST:GUEST
-    help: description.replace(/ \[[^\]]*\]/, '').replace(/^the text of a local /, 'the text of a ')
-      .replace(/; (`-` reads standard input.*|see `[^`]*`)/, ''),
-    effect: description.match(EFFECT)?.[1] ?? '',
-    defaultValue: description.match(/ \[([^\]]*)\]/)?.[1] ?? '',
+    valueName: member['x-value'] ?? '',  // for example, HOST:GUEST
+    help: text.replace(/; see `[^`]*`/, '') + (effect && ` (${effect})`),
+    effect,
+    group,
+    defaultValue: member['x-default'] ?? '',
     choices: choices ?? items?.enum,
     required,
     repeated: type === 'array',
     isSwitch: type === 'boolean',
-    isFile: description.startsWith('the text of a '),
-    isAdvanced: ADVANCED_FLAGS.includes(name),
+    isFile,
+    isAdvanced: group === 'Advanced',
   };
 }
 

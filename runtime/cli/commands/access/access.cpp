@@ -34,11 +34,11 @@ constexpr std::array grant_flags{flag_spec{
     .value = "T",
     .help = "tenant in which the role applies; '*' means all tenants and cluster-wide resources",
     .kind = completes::name}};
-constexpr std::array revoke_flags{
-    flag_spec{.name = "--tenant",
-              .value = "T",
-              .help = "revoke only the role in this tenant [all roles]",
-              .kind = completes::name}};
+constexpr std::array revoke_flags{flag_spec{.name = "--tenant",
+                                            .value = "T",
+                                            .help = "revoke only the role in this tenant",
+                                            .kind = completes::name,
+                                            .by_default = "all roles"}};
 constexpr std::array access_list_flags{limit, after, stale};
 
 result set_access(const invocation& i, const request_context& c) {
@@ -86,9 +86,11 @@ result whoami(const invocation& i, const request_context& c) {
   return read_request(query, i, c);
 }
 
+std::uint32_t level_of_access(const invocation& i) {
+  return is_group(i.arg(0)) || i.arg(1) == "auditor" ? audit_level : 0;
+}
+
 std::unique_ptr<procedure> make_access_change(const procedure_plan& plan) {
-  if (is_group(plan.inv.arg(0)) || plan.inv.arg(1) == "auditor")
-    return make_level_gated(plan, audit_level);
   return std::make_unique<permissions_procedure>(plan);
 }
 
@@ -244,21 +246,55 @@ task::step permissions_procedure::send_whoami(task_clock now) const {
 
 const resource& access_resource() {
   static const resource all{
-      .commands = {{"access", "grant", grant_args, grant_flags,
+      .commands = {{"access",
+                    "grant",
+                    grant_args,
+                    grant_flags,
                     "grant a user, or group:NAME, a role in a tenant",
-                    "access grant alice operator --tenant shop", action::request, set_access,
+                    "access grant alice operator --tenant shop",
+                    {.kind = impact::log_entry, .result = "Access", .level_of = level_of_access},
+                    action::request,
+                    set_access,
                     make_access_change},
-                   {"access", "revoke", user_arg, revoke_flags,
+                   {"access",
+                    "revoke",
+                    user_arg,
+                    revoke_flags,
                     "revoke a user's roles; '*' means all unlisted users",
-                    "access revoke alice --tenant shop", action::request, set_access,
+                    "access revoke alice --tenant shop",
+                    {.kind = impact::log_entry, .result = "Access", .level_of = level_of_access},
+                    action::request,
+                    set_access,
                     make_access_change},
-                   {"access", "list", no_args, access_list_flags, "list users and their roles",
-                    "access list", action::request, list_access, make_access_list},
-                   {"access", "delete", user_arg, no_flags,
-                    "remove a user's own roles, so the default roles apply", "access delete alice",
-                    action::request, set_access, make_access_change},
-                   {"", "whoami", no_args, stale_flag, "show your identity and roles", "whoami",
-                    action::request, whoami}},
+                   {"access",
+                    "list",
+                    no_args,
+                    access_list_flags,
+                    "list users and their roles",
+                    "access list",
+                    {.kind = impact::read, .result = "AccessList"},
+                    action::request,
+                    list_access,
+                    make_access_list},
+                   {"access",
+                    "delete",
+                    user_arg,
+                    no_flags,
+                    "remove a user's own roles, so the default roles apply",
+                    "access delete alice",
+                    {.kind = impact::log_entry, .level_of = level_of_access},
+                    action::request,
+                    set_access,
+                    make_access_change},
+                   {"",
+                    "whoami",
+                    no_args,
+                    stale_flag,
+                    "show your identity and roles",
+                    "whoami",
+                    {.kind = impact::read, .result = "Caller"},
+                    action::request,
+                    whoami}},
       .views = {{pb::Answer::kAccessFieldNumber, access_text,
                  [](const command_result& r, const invocation* inv) {
                    const auto& rows = r.answer->access();

@@ -21,10 +21,14 @@ using namespace build;
 constexpr std::array tenant_arg{
     arg_spec{.name = "TENANT", .kind = completes::listed, .choices = "quota"}};
 constexpr std::array quota_set_flags{
-    flag_spec{
-        .name = "--vms", .value = "N", .help = "maximum number of VMs; 'none' removes the limit"},
-    flag_spec{
-        .name = "--vcpus", .value = "N", .help = "maximum total vCPUs; 'none' removes the limit"},
+    flag_spec{.name = "--vms",
+              .value = "N",
+              .help = "maximum number of VMs; 'none' removes the limit",
+              .kind = completes::number},
+    flag_spec{.name = "--vcpus",
+              .value = "N",
+              .help = "maximum total vCPUs; 'none' removes the limit",
+              .kind = completes::number},
     flag_spec{.name = "--memory",
               .value = "SIZE",
               .help = "maximum total memory; 'none' removes the limit"},
@@ -35,7 +39,8 @@ constexpr std::array quota_set_flags{
     flag_spec{.name = "--pool",
               .value = "POOL=SIZE",
               .help = "maximum total size of the disks in a pool; 'none' removes the limit",
-              .repeated = true}};
+              .repeated = true,
+              .level = pools_level}};
 constexpr std::array quota_list_flags{limit, after, stale};
 
 checked check_tenant(const invocation& i) {
@@ -60,10 +65,6 @@ checked add_pool_limits(const invocation& i, pb::QuotaSet& to) {
     pool_limit.set_bytes(*bytes);
   }
   return {};
-}
-
-std::unique_ptr<procedure> make_quota_set(const procedure_plan& plan) {
-  return plan.inv.has("--pool") ? make_level_gated(plan, pools_level) : nullptr;
 }
 
 /// Limits that are not given stay unchanged; "none" removes a limit.
@@ -185,15 +186,42 @@ json quota_json(const pb::Quota& q) {
 
 const resource& quota_resource() {
   static const resource all{
-      .commands = {{"quota", "set", tenant_arg, quota_set_flags, "set a tenant's resource limits",
-                    "quota set acme --vms 50 --memory 200G", action::request, set_quota,
-                    make_quota_set},
-                   {"quota", "show", tenant_arg, stale_flag, "show a tenant's limits and usage",
-                    "quota show acme", action::request, show_quota},
-                   {"quota", "list", no_args, quota_list_flags, "list the tenants that have limits",
-                    "quota list", action::request, list_quotas},
-                   {"quota", "delete", tenant_arg, no_flags, "remove all limits of a tenant",
-                    "quota delete acme", action::request, delete_quota}},
+      .commands = {{"quota",
+                    "set",
+                    tenant_arg,
+                    quota_set_flags,
+                    "set a tenant's resource limits",
+                    "quota set acme --vms 50 --memory 200G",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    set_quota},
+                   {"quota",
+                    "show",
+                    tenant_arg,
+                    stale_flag,
+                    "show a tenant's limits and usage",
+                    "quota show acme",
+                    {.kind = impact::read, .result = "Quota"},
+                    action::request,
+                    show_quota},
+                   {"quota",
+                    "list",
+                    no_args,
+                    quota_list_flags,
+                    "list the tenants that have limits",
+                    "quota list",
+                    {.kind = impact::read, .result = "QuotaList"},
+                    action::request,
+                    list_quotas},
+                   {"quota",
+                    "delete",
+                    tenant_arg,
+                    no_flags,
+                    "remove all limits of a tenant",
+                    "quota delete acme",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    delete_quota}},
       .views = {{pb::Answer::kQuotasFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return quotas_text(r.answer->quotas());

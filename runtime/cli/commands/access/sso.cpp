@@ -35,17 +35,22 @@ constexpr std::array sso_flags{
     ca_file_flag,
     flag_spec{.name = "--groups-claim",
               .value = "CLAIM",
-              .help = "the claim that lists a user's groups [groups]"},
+              .help = "the claim that lists a user's groups",
+              .by_default = "groups"},
     flag_spec{.name = "--scope",
               .value = "SCOPES",
-              .help = "the scopes to request, separated by spaces [openid profile email]"},
-    flag_spec{
-        .name = "--session", .value = "TIME", .help = "how long a sign-in lasts; at most 7d [8h]"},
+              .help = "the scopes to request, separated by spaces",
+              .by_default = "openid profile email"},
+    flag_spec{.name = "--session",
+              .value = "TIME",
+              .help = "how long a sign-in lasts; at most 7d",
+              .by_default = "8h"},
     flag_spec{.name = "--allow-tokens",
               .value = "ON|OFF",
-              .help = "let signed-in users create tokens, which outlast their sessions [off]",
+              .help = "let signed-in users create tokens, which outlast their sessions",
               .kind = completes::choice,
-              .choices = "on|off"},
+              .choices = "on|off",
+              .by_default = "off"},
     flag_spec{.name = "--no-check", .help = "accept a new issuer without asking the provider"}};
 
 checked check_issuer(const invocation& i) {
@@ -194,12 +199,9 @@ class with_provider_check final : public procedure {
 };
 
 std::unique_ptr<procedure> make_sso_command(const procedure_plan& plan) {
-  std::unique_ptr<procedure> work;
   if (plan.inv.has("--issuer") && !plan.inv.has("--no-check"))
-    work = std::make_unique<with_provider_check>(plan);
-  else if (plan.inv.spec->verb != "delete")
-    work = std::make_unique<with_login_code>(plan);
-  return make_level_gated(plan, audit_level, std::move(work));
+    return std::make_unique<with_provider_check>(plan);
+  return std::make_unique<with_login_code>(plan);
 }
 
 std::string sso_text(const command_result& r, const invocation& /*inv*/, std::size_t /*columns*/) {
@@ -235,16 +237,35 @@ json sso_json(const command_result& r, const invocation* /*inv*/) {
 
 const resource& sso_resource() {
   static const resource all{
-      .commands = {{"sso", "set", no_args, sso_flags,
+      .commands = {{"sso",
+                    "set",
+                    no_args,
+                    sso_flags,
                     "let users sign in through an OpenID Connect provider",
-                    "sso set --issuer https://id.example.org --client-id blixard", action::request,
-                    set_sso, make_sso_command},
-                   {"sso", "show", no_args, stale_flag,
-                    "show the provider, and the command to log in", "sso show", action::request,
-                    show_sso, make_sso_command},
-                   {"sso", "delete", no_args, no_flags,
-                    "turn single sign-on off, and end all sessions", "sso delete", action::request,
-                    delete_sso, make_sso_command}},
+                    "sso set --issuer https://id.example.org --client-id blixard",
+                    {.kind = impact::log_entry, .result = "Sso", .level = audit_level},
+                    action::request,
+                    set_sso,
+                    make_sso_command},
+                   {"sso",
+                    "show",
+                    no_args,
+                    stale_flag,
+                    "show the provider, and the command to log in",
+                    "sso show",
+                    {.kind = impact::read, .result = "Sso", .level = audit_level},
+                    action::request,
+                    show_sso,
+                    make_sso_command},
+                   {"sso",
+                    "delete",
+                    no_args,
+                    no_flags,
+                    "turn single sign-on off, and end all sessions",
+                    "sso delete",
+                    {.kind = impact::log_entry, .level = audit_level},
+                    action::request,
+                    delete_sso}},
       .views = {{pb::Answer::kSsoFieldNumber, sso_text, sso_json}}};
   return all;
 }

@@ -33,17 +33,28 @@ constexpr std::array owner_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "access"}};
 constexpr std::array token_arg{
     arg_spec{.name = "ID", .kind = completes::listed, .choices = "token"}};
-constexpr std::array token_flags{flag_spec{
-    .name = "--days", .value = "N", .help = "days until the token expires, such as 7 or 0.5 [90]"}};
+constexpr std::array token_flags{flag_spec{.name = "--days",
+                                           .value = "N",
+                                           .help = "days until the token expires, such as 7 or 0.5",
+                                           .kind = completes::number,
+                                           .by_default = "90"}};
 constexpr std::array token_list_flags{limit, after, stale};
 constexpr std::array invite_flags{
     flag_spec{.name = "--count",
               .value = "N",
-              .help = "number of join tokens to create, one per host [1]"},
-    flag_spec{.name = "--hours", .value = "N", .help = "hours until the join tokens expire [1]"},
+              .help = "number of join tokens to create, one per host",
+              .kind = completes::number,
+              .by_default = "1"},
+    flag_spec{.name = "--hours",
+              .value = "N",
+              .help = "hours until the join tokens expire",
+              .kind = completes::number,
+              .by_default = "1"},
     flag_spec{.name = "--id",
               .value = "N",
-              .help = "reuse the ID of a node that lost its disk or was removed [a new ID]"}};
+              .help = "reuse the ID of a node that lost its disk or was removed",
+              .kind = completes::number,
+              .by_default = "a new ID"}};
 
 bool is_node_invite(const invocation& i) { return i.spec->verb == "invite"; }
 
@@ -290,6 +301,7 @@ command_spec node_invite_command() {
           invite_flags,
           "create a join token for adding a host to the cluster",
           "node invite --count 2",
+          {.kind = impact::change, .result = "Invitations"},
           action::request,
           create_token,
           make_steps<token_creation>};
@@ -302,23 +314,42 @@ command_spec cluster_rekey_command() {
           no_flags,
           "replace the cluster's CA, for example after a disk theft",
           "cluster rekey",
+          {.kind = impact::change},
           action::request,
           rekey,
           make_steps<rekeying>};
 }
 
 const resource& token_resource() {
-  static const resource all{
-      .commands = {{"token", "create", owner_arg, token_flags, "create an access token for a user",
-                    "token create alice --days 30", action::request, create_token,
-                    make_steps<token_creation>},
-                   {"token", "list", no_args, token_list_flags,
-                    "list access tokens, sessions and join tokens", "token list", action::request,
-                    list_tokens},
-                   {"token", "revoke", token_arg, no_flags,
-                    "revoke an access token, a session or a join token", "token revoke 7f3a9c",
-                    action::request, revoke_token}},
-      .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
+  static const resource all{.commands = {{"token",
+                                          "create",
+                                          owner_arg,
+                                          token_flags,
+                                          "create an access token for a user",
+                                          "token create alice --days 30",
+                                          {.kind = impact::change, .result = "NewToken"},
+                                          action::request,
+                                          create_token,
+                                          make_steps<token_creation>},
+                                         {"token",
+                                          "list",
+                                          no_args,
+                                          token_list_flags,
+                                          "list access tokens, sessions and join tokens",
+                                          "token list",
+                                          {.kind = impact::read, .result = "TokenList"},
+                                          action::request,
+                                          list_tokens},
+                                         {"token",
+                                          "revoke",
+                                          token_arg,
+                                          no_flags,
+                                          "revoke an access token, a session or a join token",
+                                          "token revoke 7f3a9c",
+                                          {.kind = impact::log_entry},
+                                          action::request,
+                                          revoke_token}},
+                            .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;
 }
 

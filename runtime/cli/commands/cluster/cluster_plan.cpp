@@ -37,7 +37,8 @@ constexpr std::array what_if_flags{
               .kind = completes::node,
               .repeated = true},
     flag_spec{.name = "--keep-replicas",
-              .help = "with --drain: simulate a drain that keeps the replicas"},
+              .help = "with --drain: simulate a drain that keeps the replicas",
+              .level = maintenance_level},
     flag_spec{.name = "--add",
               .value = "SIZES",
               .help = "simulate adding a node first: vcpus=N,memory=SIZE, and optionally "
@@ -136,10 +137,6 @@ result cluster_plan(const invocation& i, const request_context& c) {
 }
 
 /// Nodes with an earlier release do not support this query.
-std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
-  return make_level_gated(plan, plan.inv.has("--keep-replicas") ? maintenance_level : drains_level);
-}
-
 // ---------------------------------------------------------------- answers
 
 /// The labels of one outcome. The table below is indexed by pb::Fate::What.
@@ -299,9 +296,9 @@ command_spec cluster_plan_command() {
           what_if_flags,
           "simulate failing, draining or adding nodes",
           "cluster plan --fail 2",
+          {.kind = impact::read, .result = "Forecast", .level = drains_level},
           action::request,
-          cluster_plan,
-          make_cluster_plan};
+          cluster_plan};
 }
 
 view forecast_view() {

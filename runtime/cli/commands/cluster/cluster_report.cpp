@@ -18,11 +18,11 @@ namespace {
 
 using namespace build;
 
-constexpr std::array report_flags{
-    flag_spec{.name = "--node",
-              .value = "NODE",
-              .help = "the node whose host and log are included [the connected one]",
-              .kind = completes::node}};
+constexpr std::array report_flags{flag_spec{.name = "--node",
+                                            .value = "NODE",
+                                            .help = "the node whose host and log are included",
+                                            .kind = completes::node,
+                                            .by_default = "the connected one"}};
 
 result node_report(const invocation& i, const request_context& c) {
   pb::Query query;
@@ -104,6 +104,7 @@ command_spec cluster_report_command() {
           report_flags,
           "print versions, settings, problems, events and log lines for a bug report",
           "cluster report --node 2",
+          {.kind = impact::read},
           action::request,
           node_report,
           [](const procedure_plan& plan) -> std::unique_ptr<procedure> {

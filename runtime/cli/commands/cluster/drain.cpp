@@ -624,10 +624,8 @@ std::string staying_vms_text(const pb::Forecast& forecast) {
 }
 
 std::unique_ptr<procedure> make_drain(const procedure_plan& plan) {
-  std::unique_ptr<procedure> work;
-  if (plan.who == caller::person) work = std::make_unique<drain>(plan, !plan.inv.has("--leave"));
-  if (!plan.inv.has("--keep-replicas")) return work;
-  return make_level_gated(plan, maintenance_level, std::move(work));
+  if (plan.who != caller::person) return nullptr;
+  return std::make_unique<drain>(plan, !plan.inv.has("--leave"));
 }
 
 std::unique_ptr<procedure> make_drain_before_removal(const procedure_plan& plan) {

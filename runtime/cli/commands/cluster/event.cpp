@@ -50,10 +50,12 @@ constexpr std::array filter_flags{
     flag_spec{.name = "--failed", .help = "show only commands that were refused or failed"},
     flag_spec{.name = "--since",
               .value = "TIME",
-              .help = "show only events newer than TIME, such as 30m or 12h"},
+              .help = "show only events newer than TIME, such as 30m or 12h",
+              .offered = offered_in::calls},
     flag_spec{.name = "--from",
               .value = "INDEX",
-              .help = "start at this index; 0 means the oldest event"},
+              .help = "start at this index; 0 means the oldest event",
+              .kind = completes::number},
     after};
 
 template <std::size_t N>
@@ -63,17 +65,31 @@ constexpr auto with_filters(const std::array<flag_spec, N>& more) {
   return all;
 }
 
-constexpr auto event_list_flags = with_filters(std::array{
-    flag_spec{.name = "-n",
-              .value = "N",
-              .help = "show the newest N events, or the first N with --from [50]"},
-    flag_spec{.name = "--until",
-              .value = "TIME",
-              .help = "show only events older than TIME, such as 30m or 12h"},
-    flag_spec{.name = "--wait", .value = "TIME", .help = "wait up to TIME for new events"}, wide,
-    stale});
-constexpr auto follow_flags = with_filters(std::array{
-    flag_spec{.name = "-n", .value = "N", .help = "start with the newest N events [10]"}, wide});
+constexpr auto event_list_flags = with_filters(
+    std::array{flag_spec{.name = "-n",
+                         .value = "N",
+                         .help = "show the newest N events, or the first N with --from",
+                         .kind = completes::number,
+                         .by_default = "50",
+                         .offered = offered_in::calls},
+               flag_spec{.name = "--until",
+                         .value = "TIME",
+                         .help = "show only events older than TIME, such as 30m or 12h",
+                         .level = audit_level,
+                         .offered = offered_in::calls},
+               flag_spec{.name = "--wait",
+                         .value = "TIME",
+                         .help = "wait up to TIME for new events",
+                         .offered = offered_in::calls},
+               wide, stale});
+constexpr auto follow_flags =
+    with_filters(std::array{flag_spec{.name = "-n",
+                                      .value = "N",
+                                      .help = "start with the newest N events",
+                                      .kind = completes::number,
+                                      .by_default = "10",
+                                      .offered = offered_in::calls},
+                            wide});
 
 // ---------------------------------------------------------------- requests
 
@@ -234,7 +250,7 @@ class event_follower final : public procedure {
 };
 
 std::unique_ptr<procedure> make_follower(const procedure_plan& plan) {
-  if (plan.inv.has("--until")) return make_level_gated(plan, audit_level);
+  if (plan.inv.has("--until")) return nullptr;
   if (!follows_events(plan.inv) && !plan.inv.has("--wait")) return nullptr;
   return std::make_unique<event_follower>(plan);
 }
@@ -374,12 +390,26 @@ std::string event_lines(const command_result& r) {
 
 const resource& event_resource() {
   static const resource all{
-      .commands = {{"event", "list", no_args, event_list_flags,
-                    "list recent commands and state changes", "event list --vm web -n 20",
-                    action::request, list_events, make_follower},
-                   {"event", "follow", no_args, follow_flags,
-                    "print events as they occur, until Ctrl-C", "event follow --kind node",
-                    action::follow, list_events, make_follower}},
+      .commands = {{"event",
+                    "list",
+                    no_args,
+                    event_list_flags,
+                    "list recent commands and state changes",
+                    "event list --vm web -n 20",
+                    {.kind = impact::read, .result = "EventList"},
+                    action::request,
+                    list_events,
+                    make_follower},
+                   {"event",
+                    "follow",
+                    no_args,
+                    follow_flags,
+                    "print events as they occur, until Ctrl-C",
+                    "event follow --kind node",
+                    {.kind = impact::read},
+                    action::follow,
+                    list_events,
+                    make_follower}},
       .views = {{pb::Answer::kEventsFieldNumber, events_text, list_of_events}}};
   return all;
 }

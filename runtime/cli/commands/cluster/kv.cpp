@@ -21,12 +21,17 @@ constexpr std::array cas_args{arg_spec{.name = "KEY", .kind = completes::key},
                               arg_spec{.name = "OLD"}, arg_spec{.name = "NEW"}};
 constexpr std::array prefix_arg{
     arg_spec{.name = "PREFIX", .kind = completes::key, .optional = true}};
-constexpr std::array put_flags{flag_spec{
-    .name = "--if-version",
-    .value = "N",
-    .help = "write only if the key has this version; 0 means that the key must not exist"}};
+constexpr std::array put_flags{
+    flag_spec{.name = "--if-version",
+              .value = "N",
+              .help = "write only if the key has this version; 0 means that the key must not exist",
+              .kind = completes::number}};
 constexpr std::array kv_list_flags{
-    flag_spec{.name = "--limit", .value = "N", .help = "maximum number of items [10000]"},
+    flag_spec{.name = "--limit",
+              .value = "N",
+              .help = "maximum number of items",
+              .kind = completes::number,
+              .by_default = "10000"},
     flag_spec{.name = after.name, .value = after.value, .help = after.help, .bytes = true}, stale};
 
 checked check_key(std::string_view key) {
@@ -151,17 +156,51 @@ bool is_write(const invocation* inv) {
 
 const resource& kv_resource() {
   static const resource all{
-      .commands = {command_spec{"kv", "get", key_arg, stale_flag, "print the value of a key",
-                                "kv get color", action::request, kv_get},
-                   command_spec{"kv", "put", key_value_args, put_flags, "set the value of a key",
-                                "kv put color 'dark red'", action::request, kv_put},
-                   command_spec{"kv", "cas", cas_args, no_flags,
+      .commands = {command_spec{"kv",
+                                "get",
+                                key_arg,
+                                stale_flag,
+                                "print the value of a key",
+                                "kv get color",
+                                {.kind = impact::read, .result = "Key"},
+                                action::request,
+                                kv_get},
+                   command_spec{"kv",
+                                "put",
+                                key_value_args,
+                                put_flags,
+                                "set the value of a key",
+                                "kv put color 'dark red'",
+                                {.kind = impact::log_entry, .result = "Key", .has_dry_run = false},
+                                action::request,
+                                kv_put},
+                   command_spec{"kv",
+                                "cas",
+                                cas_args,
+                                no_flags,
                                 "set a key to NEW if its current value is OLD",
-                                "kv cas color red blue", action::request, kv_cas},
-                   command_spec{"kv", "delete", key_arg, no_flags, "delete a key",
-                                "kv delete color", action::request, kv_delete},
-                   command_spec{"kv", "list", prefix_arg, kv_list_flags, "list keys and values",
-                                "kv list app/", action::request, kv_list}},
+                                "kv cas color red blue",
+                                {.kind = impact::log_entry, .result = "Key", .has_dry_run = false},
+                                action::request,
+                                kv_cas},
+                   command_spec{"kv",
+                                "delete",
+                                key_arg,
+                                no_flags,
+                                "delete a key",
+                                "kv delete color",
+                                {.kind = impact::log_entry, .has_dry_run = false},
+                                action::request,
+                                kv_delete},
+                   command_spec{"kv",
+                                "list",
+                                prefix_arg,
+                                kv_list_flags,
+                                "list keys and values",
+                                "kv list app/",
+                                {.kind = impact::read, .result = "KeyList"},
+                                action::request,
+                                kv_list}},
       .views = {{pb::Answer::kKvFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return kv_text(r, inv);

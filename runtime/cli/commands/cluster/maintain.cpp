@@ -34,7 +34,8 @@ constexpr std::array maintain_flags{
               .help = "continue a maintenance that has failed or was cancelled"},
     flag_spec{.name = "--step-timeout",
               .value = "TIME",
-              .help = "stop if one step, such as a drain, a hook or a reboot, takes longer [1h]"},
+              .help = "stop if one step, such as a drain, a hook or a reboot, takes longer",
+              .by_default = "1h"},
     flag_spec{.name = "--no-wait", .help = "return once the maintenance has started"}};
 
 /// Indexed by pb::Maintenance::Step and Status. These names are JSON values.
@@ -120,7 +121,6 @@ class maintain_procedure final : public procedure {
 
   /// Takes the leader last, which saves elections.
   task::step choose_nodes(const pb::ClusterStatus& status, task_clock now) {
-    if (status.level() < maintenance_level) return finish_with(feature_level_error());
     const bool is_running =
         status.has_maintenance() && status.maintenance().status() == pb::Maintenance::RUNNING;
     if (request_.resume() || is_running) return send_start(now);
@@ -255,6 +255,10 @@ command_spec cluster_maintain_command() {
           maintain_flags,
           "patch and reboot all hosts, or those named, one at a time",
           "cluster maintain 2 3",
+          {.kind = impact::log_entry,
+           .result = "Maintenance",
+           .level = maintenance_level,
+           .wait = {long_work::waits, "done", "respond when all nodes are maintained"}},
           action::request,
           cluster_maintain,
           [](const procedure_plan& plan) -> std::unique_ptr<procedure> {

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -28,21 +29,25 @@ constexpr std::array node_list_flags{with_label, wide, limit, after, stale};
 
 constexpr std::array drain_flags{
     flag_spec{.name = "--keep-replicas",
-              .help = "for a reboot: migrate running VMs to their other replica, and copy no disk"},
+              .help = "for a reboot: migrate running VMs to their other replica, and copy no disk",
+              .level = maintenance_level},
     flag_spec{.name = "--for",
               .value = "TIME",
               .help = "with --keep-replicas: how long the node may be off before its replicas are "
-                      "rebuilt elsewhere; at most 7d [2h]"},
+                      "rebuilt elsewhere; at most 7d",
+              .by_default = "2h"},
     flag_spec{.name = "--leave",
               .help = "skip VMs and disks that cannot leave, and do not wait for replicas"},
     flag_spec{.name = "--force", .help = "drain even if the remaining nodes have no majority"},
     flag_spec{.name = "--settle",
               .value = "DURATION",
-              .help = "how long migrated VMs must run before the drain succeeds [10s after a cold "
-                      "migration of a VM with its own OS, else 0]"}};
+              .help = "how long migrated VMs must run before the drain succeeds",
+              .by_default = "10s after a cold migration of a VM with its own OS, else 0"}};
 
 constexpr std::array undrain_flags{
-    flag_spec{.name = "--back", .help = "bring back the VMs that left in the node's last drain"}};
+    flag_spec{.name = "--back",
+              .help = "bring back the VMs that left in the node's last drain",
+              .level = drains_level}};
 
 template <bool On>
 result cordon(const invocation& i, const request_context& c) {
@@ -298,24 +303,70 @@ bool is_single_node(const command_result& r, const invocation* inv) {
 
 const resource& node_resource() {
   static const resource all{
-      .commands = {command_spec{"node", "list", no_args, node_list_flags,
-                                "list nodes with their state and resource usage", "node list",
-                                action::request, node_list},
-                   command_spec{"node", "show", node_arg, stale_flag, "show the details of a node",
-                                "node show 2", action::request, node_show},
+      .commands = {command_spec{"node",
+                                "list",
+                                no_args,
+                                node_list_flags,
+                                "list nodes with their state and resource usage",
+                                "node list",
+                                {.kind = impact::read, .result = "NodeList"},
+                                action::request,
+                                node_list},
+                   command_spec{"node",
+                                "show",
+                                node_arg,
+                                stale_flag,
+                                "show the details of a node",
+                                "node show 2",
+                                {.kind = impact::read, .result = "Node"},
+                                action::request,
+                                node_show},
                    node_top_command(),
-                   command_spec{"node", "cordon", node_arg, no_flags,
-                                "stop placing new VMs on a node", "node cordon 2", action::request,
+                   command_spec{"node",
+                                "cordon",
+                                node_arg,
+                                no_flags,
+                                "stop placing new VMs on a node",
+                                "node cordon 2",
+                                {.kind = impact::log_entry, .result = "NodeList"},
+                                action::request,
                                 cordon<true>},
-                   command_spec{"node", "uncordon", node_arg, no_flags,
-                                "allow new VMs on a cordoned node again", "node uncordon 2",
-                                action::request, cordon<false>},
-                   command_spec{"node", "drain", node_arg, drain_flags,
-                                "migrate all VMs and disk replicas off a node", "node drain 2",
-                                action::request, node_drain<true>, make_drain},
-                   command_spec{"node", "undrain", node_arg, undrain_flags,
-                                "end a drain and allow new VMs on the node again", "node undrain 2",
-                                action::request, node_drain<false>, make_undrain},
+                   command_spec{"node",
+                                "uncordon",
+                                node_arg,
+                                no_flags,
+                                "allow new VMs on a cordoned node again",
+                                "node uncordon 2",
+                                {.kind = impact::log_entry, .result = "NodeList"},
+                                action::request,
+                                cordon<false>},
+                   command_spec{
+                       "node",
+                       "drain",
+                       node_arg,
+                       drain_flags,
+                       "migrate all VMs and disk replicas off a node",
+                       "node drain 2",
+                       {.kind = impact::log_entry,
+                        .result = "NodeList",
+                        .wait = {long_work::waits, "empty", "respond when the node is empty"}},
+                       action::request,
+                       node_drain<true>,
+                       make_drain},
+                   command_spec{
+                       "node",
+                       "undrain",
+                       node_arg,
+                       undrain_flags,
+                       "end a drain and allow new VMs on the node again",
+                       "node undrain 2",
+                       {.kind = impact::log_entry,
+                        .result = "NodeList",
+                        .wait = {long_work::waits, "back",
+                                 "with back=true: respond when the VMs have returned to the node"}},
+                       action::request,
+                       node_drain<false>,
+                       make_undrain},
                    node_invite_command()},
       .views = {
           {pb::Answer::kNodesFieldNumber,

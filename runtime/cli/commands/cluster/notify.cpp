@@ -26,28 +26,35 @@ constexpr std::array notifier_flags{
     flag_spec{.name = "--webhook", .value = "URL", .help = "POST each message to this URL"},
     flag_spec{.name = "--format",
               .value = "FORM",
-              .help = "the webhook's body; slack also suits Mattermost and Discord [json]",
+              .help = "the webhook's body; slack also suits Mattermost and Discord",
               .kind = completes::choice,
-              .choices = "json|slack|ntfy"},
+              .choices = "json|slack|ntfy",
+              .by_default = "json"},
     flag_spec{.name = "--smtp",
               .value = "URL",
               .help = "send mail through smtp://HOST:PORT (STARTTLS) or smtps://HOST"},
     flag_spec{
         .name = "--to", .value = "ADDRESS", .help = "recipient of the mail", .repeated = true},
-    flag_spec{
-        .name = "--from", .value = "ADDRESS", .help = "sender of the mail [the first recipient]"},
+    flag_spec{.name = "--from",
+              .value = "ADDRESS",
+              .help = "sender of the mail",
+              .by_default = "the first recipient"},
     flag_spec{
         .name = "--user", .value = "USER", .help = "user name at the mail server; requires TLS"},
-    flag_spec{
-        .name = "--tls",
-        .value = "MODE",
-        .help = "STARTTLS for smtp://; unverified accepts any certificate [verified, if offered]",
-        .kind = completes::choice,
-        .choices = "required|unverified|off"},
+    flag_spec{.name = "--tls",
+              .value = "MODE",
+              .help = "STARTTLS for smtp://; unverified accepts any certificate",
+              .kind = completes::choice,
+              .choices = "required|unverified|off",
+              .by_default = "verified, if offered",
+              .level = problems_level},
     flag_spec{.name = "--heartbeat",
               .value = "URL",
               .help = "instead of messages, GET this URL while the cluster has a leader"},
-    flag_spec{.name = "--every", .value = "TIME", .help = "interval of the heartbeat [1m]"},
+    flag_spec{.name = "--every",
+              .value = "TIME",
+              .help = "interval of the heartbeat",
+              .by_default = "1m"},
     flag_spec{
         .name = "--secret-file",
         .value = "FILE",
@@ -57,9 +64,10 @@ constexpr std::array notifier_flags{
     ca_file_flag,
     flag_spec{.name = "--severity",
               .value = "LEVEL",
-              .help = "the lowest severity to send; info adds all events [warning]",
+              .help = "the lowest severity to send; info adds all events",
               .kind = completes::choice,
-              .choices = "info|warning|critical"},
+              .choices = "info|warning|critical",
+              .by_default = "warning"},
     flag_spec{.name = "--kind",
               .value = "KIND",
               .help = "send only this kind, such as node.down, or a prefix such as backup",
@@ -268,11 +276,8 @@ class notifier_test final : public procedure {
   std::uint64_t id_ = 0;
 };
 
-std::unique_ptr<procedure> make_notify_command(const procedure_plan& plan) {
-  std::unique_ptr<procedure> work;
-  if (plan.inv.spec->verb == "test") work = std::make_unique<notifier_test>(plan);
-  return make_level_gated(plan, plan.inv.has("--tls") ? problems_level : notifications_level,
-                          std::move(work));
+std::unique_ptr<procedure> make_notifier_test(const procedure_plan& plan) {
+  return std::make_unique<notifier_test>(plan);
 }
 
 // ---------------------------------------------------------------- answers
@@ -356,18 +361,47 @@ json notifiers_json(const command_result& r, const invocation* inv) {
 
 const resource& notify_resource() {
   static const resource all{
-      .commands = {{"notify", "create", new_notifier_arg, notifier_flags,
+      .commands = {{"notify",
+                    "create",
+                    new_notifier_arg,
+                    notifier_flags,
                     "send what needs a person to a webhook or by mail",
                     "notify create ops --webhook https://chat.example.org/hooks/x --format slack",
-                    action::request, create_notifier, make_notify_command},
-                   {"notify", "test", notifier_arg, no_flags,
-                    "send a test message, and report whether it was accepted", "notify test ops",
-                    action::request, act_on_notifier, make_notify_command},
-                   {"notify", "list", no_args, stale_flag,
-                    "list notification targets and their status", "notify list", action::request,
+                    {.kind = impact::log_entry,
+                     .result = "NotificationTarget",
+                     .level = notifications_level},
+                    action::request,
+                    create_notifier},
+                   {"notify",
+                    "test",
+                    notifier_arg,
+                    no_flags,
+                    "send a test message, and report whether it was accepted",
+                    "notify test ops",
+                    {.kind = impact::log_entry,
+                     .result = "NotificationTarget",
+                     .level = notifications_level},
+                    action::request,
+                    act_on_notifier,
+                    make_notifier_test},
+                   {"notify",
+                    "list",
+                    no_args,
+                    stale_flag,
+                    "list notification targets and their status",
+                    "notify list",
+                    {.kind = impact::read, .result = "NotificationTargetList"},
+                    action::request,
                     list_notifiers},
-                   {"notify", "delete", notifier_arg, no_flags, "delete a notification target",
-                    "notify delete ops", action::request, act_on_notifier, make_notify_command}},
+                   {"notify",
+                    "delete",
+                    notifier_arg,
+                    no_flags,
+                    "delete a notification target",
+                    "notify delete ops",
+                    {.kind = impact::log_entry, .level = notifications_level},
+                    action::request,
+                    act_on_notifier}},
       .views = {{pb::Answer::kNotifiersFieldNumber, notifiers_text, notifiers_json}}};
   return all;
 }

@@ -15,8 +15,9 @@ namespace blixard::cli {
 inline constexpr flag_spec ca_file_flag{
     .name = "--ca-file",
     .value = "FILE",
-    .help = "local file with the CA certificate to trust for this server [the hosts' CAs]",
-    .kind = completes::file};
+    .help = "local file with the CA certificate to trust for this server",
+    .kind = completes::file,
+    .by_default = "the hosts' CAs"};
 
 /// Parses the URL in `flag`. An error never quotes it, because it may contain a secret. The result
 /// points into the invocation.

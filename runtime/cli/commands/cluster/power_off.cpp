@@ -97,7 +97,7 @@ class power_off_procedure final : public procedure {
 };
 
 std::unique_ptr<procedure> make_power_off(const procedure_plan& plan) {
-  return make_level_gated(plan, host_shutdown_level, std::make_unique<power_off_procedure>(plan));
+  return std::make_unique<power_off_procedure>(plan);
 }
 
 std::string power_off_text(const command_result& r, const invocation& inv,
@@ -129,6 +129,7 @@ command_spec cluster_power_off_command() {
           power_off_flags,
           "stop all VMs in reverse start order, until the hosts have been off",
           "cluster power-off --yes",
+          {.kind = impact::log_entry, .level = host_shutdown_level},
           action::request,
           power_off_request,
           make_power_off};

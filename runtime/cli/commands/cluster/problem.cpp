@@ -21,8 +21,10 @@ using namespace build;
 
 constexpr std::array problem_arg{arg_spec{.name = "PROBLEM"}};
 constexpr std::array problem_list_flags{stale, problem_exit_flag};
-constexpr std::array silence_flags{
-    flag_spec{.name = "--for", .value = "TIME", .help = "how long the silence lasts [for good]"}};
+constexpr std::array silence_flags{flag_spec{.name = "--for",
+                                             .value = "TIME",
+                                             .help = "how long the silence lasts",
+                                             .by_default = "for good"}};
 
 result list_problems(const invocation& i, const request_context& c) {
   pb::Query query;
@@ -101,7 +103,6 @@ class silencer final : public procedure {
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
     auto got = result_of(r);
     if (which != 0 || !got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < problems_level) return finish_with(feature_level_error());
     const auto& known = got.answer->status().problems();
     const auto name = inv_.arg(0);
     if (std::ranges::count(alert_kinds::all, name, &alert_kind::name) == 0 &&
@@ -188,20 +189,37 @@ std::unique_ptr<procedure> make_status(const procedure_plan& plan) {
 
 const resource& problem_resource() {
   static const resource all{
-      .commands = {{"problem", "list", no_args, problem_list_flags,
-                    "list what is degraded, with a fix for each problem", "problem list",
-                    action::request, list_problems, make_status},
-                   {"problem", "silence", problem_arg, silence_flags,
+      .commands = {{"problem",
+                    "list",
+                    no_args,
+                    problem_list_flags,
+                    "list what is degraded, with a fix for each problem",
+                    "problem list",
+                    {.kind = impact::read, .result = "ProblemList"},
+                    action::request,
+                    list_problems,
+                    make_status},
+                   {"problem",
+                    "silence",
+                    problem_arg,
+                    silence_flags,
                     "keep a problem, or all of a kind, out of notifications and exit codes",
-                    "problem silence node.no_kvm --for 7d", action::request, silence_problem,
+                    "problem silence node.no_kvm --for 7d",
+                    {.kind = impact::log_entry, .level = problems_level},
+                    action::request,
+                    silence_problem,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return std::make_unique<silencer>(plan);
                     }},
-                   {"problem", "unsilence", problem_arg, no_flags, "end a silence",
-                    "problem unsilence node.no_kvm", action::request, unsilence_problem,
-                    [](const procedure_plan& plan) {
-                      return make_level_gated(plan, problems_level);
-                    }}},
+                   {"problem",
+                    "unsilence",
+                    problem_arg,
+                    no_flags,
+                    "end a silence",
+                    "problem unsilence node.no_kvm",
+                    {.kind = impact::log_entry, .level = problems_level},
+                    action::request,
+                    unsilence_problem}},
       .views = {{pb::Answer::kStatusFieldNumber, problem_list_text,
                  [](const command_result& r, const invocation*) {
                    return problems_json(r.answer->status());

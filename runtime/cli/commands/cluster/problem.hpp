@@ -12,7 +12,8 @@ namespace blixard::cli {
 
 inline constexpr flag_spec problem_exit_flag{
     .name = "--exit-code",
-    .help = "exit with 10 if there is a warning, and with 11 if a problem is critical"};
+    .help = "exit with 10 if there is a warning, and with 11 if a problem is critical",
+    .offered = offered_in::terminals};
 
 /// Shows at most `most` problems. Returns an empty string if the node did not send the list.
 [[nodiscard]] std::string problems_text(const pb::ClusterStatus& status, int most);

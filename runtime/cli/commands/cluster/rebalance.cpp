@@ -23,10 +23,16 @@ using namespace build;
 
 constexpr std::array rebalance_flags{
     flag_spec{.name = "--apply", .help = "carry out the moves, one at a time"},
-    flag_spec{.name = "--limit", .value = "N", .help = "plan at most N moves, up to 100 [20]"},
+    flag_spec{.name = "--limit",
+              .value = "N",
+              .help = "plan at most N moves, up to 100",
+              .kind = completes::number,
+              .by_default = "20"},
     flag_spec{.name = "--timeout",
               .value = "S",
-              .help = "with --apply: give up on a move after S seconds [1d]"}};
+              .help = "with --apply: give up on a move after S seconds",
+              .by_default = "1d",
+              .offered = offered_in::calls}};
 
 result cluster_rebalance(const invocation& i, const request_context& c) {
   const auto most = number_flag(i, "--limit", {1, 100}, 20);
@@ -142,9 +148,7 @@ class rebalance_procedure final : public procedure {
 };
 
 std::unique_ptr<procedure> make_rebalance(const procedure_plan& plan) {
-  std::unique_ptr<procedure> work;
-  if (plan.inv.has("--apply")) work = std::make_unique<rebalance_procedure>(plan);
-  return make_level_gated(plan, maintenance_level, std::move(work));
+  return plan.inv.has("--apply") ? std::make_unique<rebalance_procedure>(plan) : nullptr;
 }
 
 std::string before_and_after(std::uint64_t before, std::uint64_t after, const std::string& unit) {
@@ -207,6 +211,7 @@ command_spec cluster_rebalance_command() {
           rebalance_flags,
           "plan or make the moves that even out the nodes",
           "cluster rebalance --apply",
+          {.kind = impact::change, .result = "RebalancePlan", .level = maintenance_level},
           action::request,
           cluster_rebalance,
           make_rebalance};

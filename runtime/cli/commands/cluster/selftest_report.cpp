@@ -15,22 +15,29 @@ namespace {
 constexpr std::array selftest_flags{
     flag_spec{.name = "--node",
               .value = "NODE",
-              .help = "test only this node [all]",
+              .help = "test only this node",
               .kind = completes::node,
-              .repeated = true},
+              .repeated = true,
+              .by_default = "all"},
     flag_spec{.name = "--network",
               .value = "NET",
-              .help = "network for the test VMs [default]",
+              .help = "network for the test VMs",
               .kind = completes::listed,
-              .choices = "network"},
+              .choices = "network",
+              .by_default = "default"},
     flag_spec{.name = "--resolve",
               .value = "NAME",
               .help = "also look up this outside name, which tests the upstream DNS servers"},
     flag_spec{.name = "--tenant",
               .value = "T",
-              .help = "tenant for the test VMs [selftest]",
-              .kind = completes::name},
-    flag_spec{.name = "--timeout", .value = "S", .help = "time limit for each step [120]"}};
+              .help = "tenant for the test VMs",
+              .kind = completes::name,
+              .by_default = "selftest"},
+    flag_spec{.name = "--timeout",
+              .value = "S",
+              .help = "time limit for each step",
+              .by_default = "120",
+              .offered = offered_in::calls}};
 
 std::string measurement_text(const pb::SelftestReport::Check& check) {
   if (check.name() == "speed") return format_size(std::llround(check.value())) + "/s";
@@ -98,6 +105,7 @@ command_spec selftest_command() {
           .flags = selftest_flags,
           .summary = "test every node with small temporary VMs",
           .example = "cluster selftest --resolve debian.org",
+          .declares = {.kind = impact::local},
           .act = action::selftest};
 }
 

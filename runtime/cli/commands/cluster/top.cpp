@@ -30,19 +30,22 @@ constexpr flag_spec sort_by{.name = "--sort",
                             .value = "BY",
                             .help =
                                 "sort key, highest first; disk is stored bytes, full is the "
-                                "fullest guest file system, io is disk traffic [cpu]",
+                                "fullest guest file system, io is disk traffic",
                             .kind = completes::choice,
                             // ordered as pb::Top::Order
-                            .choices = "cpu|memory|disk|full|io|network|name"};
+                            .choices = "cpu|memory|disk|full|io|network|name",
+                            .by_default = "cpu"};
 constexpr flag_spec once{.name = "--once",
-                         .help = "print once instead of refreshing on a terminal"};
+                         .help = "print once instead of refreshing on a terminal",
+                         .offered = offered_in::terminals};
 constexpr std::array vm_top_flags{
     sort_by,
     flag_spec{.name = "--node", .value = "NODE", .help = "filter by node", .kind = completes::node},
     flag_spec{.name = "--tenant",
               .value = "T",
-              .help = "filter by tenant [all]",
-              .kind = completes::name},
+              .help = "filter by tenant",
+              .kind = completes::name,
+              .by_default = "all"},
     limit,
     once,
     stale};
@@ -316,6 +319,7 @@ command_spec vm_top_command() {
           vm_top_flags,
           "show the resource usage of running VMs, busiest first",
           "vm top --sort memory",
+          {.kind = impact::read, .result = "VmTop"},
           action::request,
           top_request,
           make_top};
@@ -328,6 +332,7 @@ command_spec vm_stats_command() {
           stats_flags,
           "show a VM's resource usage over the last hour and day",
           "vm stats web",
+          {.kind = impact::read, .result = "VmFigures"},
           action::request,
           stats_request,
           make_vm_stats};
@@ -340,6 +345,7 @@ command_spec node_top_command() {
           node_top_flags,
           "show the resource usage of the nodes, busiest first",
           "node top",
+          {.kind = impact::read, .result = "NodeTop"},
           action::request,
           top_request,
           make_top};

@@ -23,9 +23,7 @@ namespace {
 class undrain_procedure final : public procedure {
  public:
   explicit undrain_procedure(const procedure_plan& plan)
-      : node_(plan.inv.args[0]),
-        timeout_ms_(plan.timeout_ms),
-        command_(make_level_gated(plan, drains_level)) {}
+      : node_(plan.inv.args[0]), timeout_ms_(plan.timeout_ms), inv_(plan.inv), op_(plan.op) {}
 
   task::step start(task_clock now) override {
     until_ = deadline(now, std::max(timeout_ms_, timeout_ms));
@@ -34,12 +32,12 @@ class undrain_procedure final : public procedure {
     return send_poll(q);
   }
 
-  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     switch (stage_) {
       case stage::forecast:
         return send_undrain(cold_migrations_text(result_of(r)), now);
       case stage::started:
-        return on_started(command_->on_reply(r, now, which - 1));
+        return on_started(finish_with(result_of(r)));
       case stage::task:
         return on_task(result_of(r), now);
       case stage::node:
@@ -69,13 +67,13 @@ class undrain_procedure final : public procedure {
 
   task::step send_undrain(std::string cold, task_clock now) {
     stage_ = stage::started;
-    auto out = command_->start(now);
+    auto out = send_one(inv_.spec->build(inv_, {now.wall_ms, op_.client, op_.seq, timeout_ms_}));
     out.note = std::move(cold);
     return out;
   }
 
   task::step on_started(task::step step) {
-    if (step.what != task::step::kind::finish || !step.result->ok()) return step;
+    if (!step.result->ok()) return step;
     undrain_result_ = *step.result;
     if (undrain_result_.answer->nodes().nodes().empty()) return step;
     task_id_ = undrain_result_.answer->nodes().nodes(0).drain().index();
@@ -149,7 +147,8 @@ class undrain_procedure final : public procedure {
 
   const std::string node_;
   const std::uint32_t timeout_ms_;
-  const std::unique_ptr<procedure> command_;
+  const invocation inv_;
+  const operation_id op_;
   stage stage_ = stage::forecast;
   deadline until_;
   std::uint64_t task_id_ = 0;
@@ -189,8 +188,7 @@ std::string waits_text(const pb::Task& task) {
 }
 
 std::unique_ptr<procedure> make_undrain(const procedure_plan& plan) {
-  if (!plan.inv.has("--back")) return nullptr;
-  if (plan.who != caller::person) return make_level_gated(plan, drains_level);
+  if (!plan.inv.has("--back") || plan.who != caller::person) return nullptr;
   return std::make_unique<undrain_procedure>(plan);
 }
 

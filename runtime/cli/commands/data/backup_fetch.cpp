@@ -77,20 +77,18 @@ class backup_fetch final : public procedure {
     auto wanted = fetch_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     fetch_ = std::move(*wanted);
-    auto first = send_one(build::local_status(timeout_ms_));
+    pb::JobStart what;
+    *what.mutable_restore() = fetch_;
+    what.set_lasts(true);
+    auto first = job_.start(std::move(what), {});
     first.note = secrets_warning(fetch_.from());
     return first;
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
-    switch (stage_) {
-      case stage::level:
-        return on_level(result_of(r));
-      case stage::job:
-        if (auto next = job_.on_reply(r)) return std::move(*next);
-        return on_job_end();
-      case stage::vm:
-        break;
+    if (!has_job_ended_) {
+      if (auto next = job_.on_reply(r)) return std::move(*next);
+      return on_job_end();
     }
     auto shown = result_of(r);
     if (const auto& note = job_.end().answer->job().fetched().note(); !note.empty())
@@ -103,25 +101,9 @@ class backup_fetch final : public procedure {
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  enum class stage : std::uint8_t { level, job, vm };
-
-  /// Checks the feature level. A node of an earlier release would mistake the job for an image
-  /// import without a file.
-  task::step on_level(command_result got) {
-    if (!got.ok()) return finish_with(std::move(got));
-    const bool is_new = fetch_.has_attach() || fetch_.restore().replace();
-    if (got.answer->status().level() < (is_new ? layers_level : restores_level))
-      return finish_with(feature_level_error());
-    stage_ = stage::job;
-    pb::JobStart what;
-    *what.mutable_restore() = fetch_;
-    what.set_lasts(true);
-    return job_.start(std::move(what), {});
-  }
-
   task::step on_job_end() {
     if (!job_.end().ok() || !fetch_.has_restore()) return finish_with(job_.end());
-    stage_ = stage::vm;
+    has_job_ended_ = true;
     const auto& fetched = job_.end().answer->job().fetched();
     request_context c;
     c.timeout_ms = timeout_ms_;
@@ -138,7 +120,7 @@ class backup_fetch final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   pb::BackupFetch fetch_;
-  stage stage_ = stage::level;
+  bool has_job_ended_ = false;
   node_job job_;
 };
 

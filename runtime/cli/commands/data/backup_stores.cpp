@@ -37,15 +37,16 @@ constexpr std::array backup_list_flags{
     from_flag, secrets_flag,
     flag_spec{.name = "--tenant",
               .value = "T",
-              .help = "tenant whose backups to list [`default` if VM is given, otherwise all]",
-              .kind = completes::name}};
-constexpr std::array run_flags{
-    flag_spec{.name = "--policy",
-              .value = "NAME",
-              .help = "run only this policy [every backup policy of the VM]",
-              .kind = completes::listed,
-              .choices = "policy"},
-    full_flag, full_check_flag, tenant, time_limit};
+              .help = "tenant whose backups to list",
+              .kind = completes::name,
+              .by_default = "`default` if VM is given, otherwise all"}};
+constexpr std::array run_flags{flag_spec{.name = "--policy",
+                                         .value = "NAME",
+                                         .help = "run only this policy",
+                                         .kind = completes::listed,
+                                         .choices = "policy",
+                                         .by_default = "every backup policy of the VM"},
+                               full_flag, full_check_flag, tenant, time_limit};
 constexpr std::array protect_flags{taken_flag, from_flag, secrets_flag, tenant};
 constexpr std::array backup_delete_flags{
     flag_spec{.name = "--taken",
@@ -150,10 +151,6 @@ class store_command final : public procedure {
 
 std::unique_ptr<procedure> make_store_command(const procedure_plan& plan) {
   return std::make_unique<store_command>(plan);
-}
-
-std::unique_ptr<procedure> make_protection(const procedure_plan& plan) {
-  return make_level_gated(plan, layers_level, make_store_command(plan));
 }
 
 // ---------------------------------------------------------------- run
@@ -431,27 +428,58 @@ json runs_json(const command_result& r, const invocation* inv) {
 
 const resource& backup_store_resource() {
   static const resource all{
-      .commands =
-          {{"backup", "list", any_vm_arg, backup_list_flags,
-            "list the VMs that have backups, or the backups of one VM", "backup list web",
-            action::request, build_store_request, make_store_command},
-           {"backup", "run", one_vm_arg, run_flags,
-            "run the backup policies of a VM or an unattached disk now", "backup run web",
-            action::request, run_request,
-            [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
-              return with_options_gated(
-                  plan, within_time_limit(plan, std::make_unique<backup_run_procedure>(plan)));
-            }},
-           {"backup", "protect", one_vm_arg, protect_flags,
-            "keep a backup, whatever its policy's --keep rules say",
-            "backup protect web --taken 2026-12-26", action::request, build_store_request,
-            make_protection},
-           {"backup", "unprotect", one_vm_arg, protect_flags, "let a protected backup expire again",
-            "backup unprotect web --taken 2026-12-26", action::request, build_store_request,
-            make_protection},
-           {"backup", "delete", one_vm_arg, backup_delete_flags,
-            "delete a VM's backups from the backup target", "backup delete web --taken 2026-12-26",
-            action::request, build_store_request, make_store_command}},
+      .commands = {{"backup",
+                    "list",
+                    any_vm_arg,
+                    backup_list_flags,
+                    "list the VMs that have backups, or the backups of one VM",
+                    "backup list web",
+                    {.kind = impact::read, .result = "BackupList"},
+                    action::request,
+                    build_store_request,
+                    make_store_command},
+                   {"backup",
+                    "run",
+                    one_vm_arg,
+                    run_flags,
+                    "run the backup policies of a VM or an unattached disk now",
+                    "backup run web",
+                    {.kind = impact::log_entry, .result = "BackupRuns", .wait = {long_work::waits}},
+                    action::request,
+                    run_request,
+                    [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
+                      return within_time_limit(plan, std::make_unique<backup_run_procedure>(plan));
+                    }},
+                   {"backup",
+                    "protect",
+                    one_vm_arg,
+                    protect_flags,
+                    "keep a backup, whatever its policy's --keep rules say",
+                    "backup protect web --taken 2026-12-26",
+                    {.kind = impact::change, .result = "BackupList", .level = layers_level},
+                    action::request,
+                    build_store_request,
+                    make_store_command},
+                   {"backup",
+                    "unprotect",
+                    one_vm_arg,
+                    protect_flags,
+                    "let a protected backup expire again",
+                    "backup unprotect web --taken 2026-12-26",
+                    {.kind = impact::change, .result = "BackupList", .level = layers_level},
+                    action::request,
+                    build_store_request,
+                    make_store_command},
+                   {"backup",
+                    "delete",
+                    one_vm_arg,
+                    backup_delete_flags,
+                    "delete a VM's backups from the backup target",
+                    "backup delete web --taken 2026-12-26",
+                    {.kind = impact::change, .result = "BackupList"},
+                    action::request,
+                    build_store_request,
+                    make_store_command}},
       .views = {{pb::Answer::kStoreReportFieldNumber, store_report_text, store_report_json},
                 {pb::Answer::kVmFieldNumber, runs_text, runs_json}}};
   return all;

@@ -20,13 +20,14 @@ inline constexpr std::array deleted_vm_arg{
 inline constexpr flag_spec deleted_id{
     .name = "--id",
     .value = "ID",
-    .help =
-        "id from `trash list`, if several deleted VMs have this name [the most recently deleted]"};
+    .help = "id from `trash list`, if several deleted VMs have this name",
+    .by_default = "the most recently deleted"};
 inline constexpr std::array undelete_flags{
     flag_spec{.name = "--as",
               .value = "NAME",
-              .help = "restore the VM under this name [its previous name]",
-              .kind = completes::name},
+              .help = "restore the VM under this name",
+              .kind = completes::name,
+              .by_default = "its previous name"},
     deleted_id,
     flag_spec{
         .name = "--force",

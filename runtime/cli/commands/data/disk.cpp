@@ -18,6 +18,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/waiting.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -34,7 +35,8 @@ constexpr flag_spec disk_protection{
     .help =
         "refuse every command that would destroy the disk's data; only an admin can turn it off",
     .kind = completes::choice,
-    .choices = "on|off"};
+    .choices = "on|off",
+    .level = protection_level};
 constexpr std::array set_disk_flags{size, disk_protection, without_default(device_flag::iops),
                                     without_default(device_flag::bandwidth), tenant};
 constexpr flag_spec pool_flag(std::string_view help) {
@@ -42,14 +44,17 @@ constexpr flag_spec pool_flag(std::string_view help) {
           .value = "POOL",
           .help = help,
           .kind = completes::listed,
-          .choices = "pool"};
+          .choices = "pool",
+          .level = pools_level};
 }
 constexpr std::array move_disk_flags{pool_flag("the pool to move the disk to"), tenant};
 constexpr std::array create_disk_flags{
     size, pool_flag("storage pool for the disk [default]"),
     flag_spec{.name = "--replicas",
               .value = "N",
-              .help = "number of replicas, 1 to 3 [same as the VM that the disk is attached to]"},
+              .help = "number of replicas, 1 to 3",
+              .kind = completes::number,
+              .by_default = "same as the VM that the disk is attached to"},
     disk_protection, tenant};
 constexpr std::array tenant_flags{tenant};
 constexpr std::array show_flags{tenant, stale, wide};
@@ -59,14 +64,18 @@ constexpr std::array disk_list_flags{
               .help = "list only disks on this node",
               .kind = completes::node},
     flag_spec{.name = "--detached", .help = "list only disks that belong to no VM"},
-    flag_spec{.name = "--limit", .value = "N", .help = "list at most N disks [100000]"}, after,
-    wide};
-constexpr std::array disk_delete_flags{
-    flag_spec{.name = "--node",
-              .value = "NODE",
-              .help = "delete leftover files only on this node [all nodes]",
-              .kind = completes::node},
-    tenant};
+    flag_spec{.name = "--limit",
+              .value = "N",
+              .help = "list at most N disks",
+              .kind = completes::number,
+              .by_default = "100000"},
+    after, wide};
+constexpr std::array disk_delete_flags{flag_spec{.name = "--node",
+                                                 .value = "NODE",
+                                                 .help = "delete leftover files only on this node",
+                                                 .kind = completes::node,
+                                                 .by_default = "all nodes"},
+                                       tenant};
 
 template <class Message>
 checked fill_disk_name(const invocation& i, Message& message) {
@@ -87,11 +96,6 @@ checked fill_pool(const invocation& i, Message& message) {
     return refuse("--pool: " + build::quoted(*pool) + " is not a name", label_hint(*pool));
   message.set_pool(pool.value_or(""));
   return {};
-}
-
-std::unique_ptr<procedure> make_disk_level_gate(const procedure_plan& plan) {
-  if (plan.inv.has(disk_protection.name)) return make_level_gated(plan, protection_level);
-  return plan.inv.has("--pool") ? make_level_gated(plan, pools_level) : nullptr;
 }
 
 /// Builds the request for `disk create` or `disk set --size`.
@@ -132,11 +136,28 @@ result disk_set(const invocation& i, const request_context& c) {
 }
 
 /// Earlier releases would ignore the limits if the size is given too.
-std::unique_ptr<procedure> make_disk_change(const procedure_plan& plan) {
-  const auto& i = plan.inv;
-  if (i.has(disk_protection.name)) return make_level_gated(plan, protection_level);
-  const bool sets_both = i.has("--size") && (i.has("--iops") || i.has("--bandwidth"));
-  return sets_both ? make_level_gated(plan, stacks_level) : nullptr;
+/// Earlier releases would ignore the limits if the size is given too.
+std::uint32_t level_of_disk_set(const invocation& i) {
+  return i.has("--size") && (i.has("--iops") || i.has("--bandwidth")) ? stacks_level : 0;
+}
+
+tl::expected<std::string, error> progress_of_disk_move(const pb::Answer& shown,
+                                                       log_index /*begun*/) {
+  for (const auto& named : shown.disks().items())
+    for (const auto& replica : named.disk().copies()) {
+      if (!replica.has_move()) continue;
+      const auto subject = "the replica on node " + std::to_string(replica.node());
+      if (!replica.move().problem().empty())
+        return refuse(subject + " was not moved: " + replica.move().problem(),
+                      "the node tries again; see `disk show`", errc::invalid_state);
+      return subject + " has moved " + std::to_string(replica.move().percent()) + " %";
+    }
+  return {};
+}
+
+std::unique_ptr<procedure> follow_disk_move(const procedure_plan& plan,
+                                            const command_result& applied) {
+  return follow_object(plan, applied, progress_of_disk_move);
 }
 
 result disk_move(const invocation& i, const request_context& c) {
@@ -332,36 +353,96 @@ result build::list_detached_disks(const invocation& list, std::string_view from,
 
 const resource& disk_resource() {
   static const resource all{
-      .commands =
-          {command_spec{"disk", "create", disk_arg, create_disk_flags,
-                        "create an empty, detached disk", "disk create data --size 50G",
-                        action::request, sized_disk_request<&pb::Command::mutable_disk_create>,
-                        make_disk_level_gate},
-           command_spec{"disk", "attach", attach_args, tenant_flags,
-                        "attach a disk to a VM, even while the VM runs", "disk attach data db",
-                        action::request, disk_attach},
-           command_spec{"disk", "detach", disk_arg, tenant_flags,
-                        "detach a disk; the VM must be stopped only for its system disk",
-                        "disk detach data", action::request, disk_detach},
-           command_spec{"disk", "set", disk_arg, set_disk_flags,
-                        "enlarge a disk, or set its I/O limits or its protection",
-                        "disk set data --size 100G", action::request, disk_set, make_disk_change},
-           command_spec{"disk", "move", disk_arg, move_disk_flags,
-                        "move a disk to another pool, when no guest uses it",
-                        "disk move data --pool ssd", action::request, disk_move,
-                        make_disk_level_gate},
-           command_spec{"disk", "show", disk_arg, show_flags, "show a disk and its replicas",
-                        "disk show data", action::request, disk_show},
-           command_spec{"disk", "verify", disk_arg, verify_flags,
-                        "compare the replicas of a VM's disks, or of a detached disk",
-                        "disk verify db", action::request, disk_verify, make_verify},
-           command_spec{"disk", "list", no_args, disk_list_flags,
-                        "list disks, and leftover files on nodes", "disk list", action::request,
-                        vm_list, make_disk_list},
-           disk_recover_command(),
-           command_spec{"disk", "delete", disk_arg, disk_delete_flags,
-                        "delete a detached disk by name, or leftover files by id",
-                        "disk delete data", action::request, disk_delete}},
+      .commands = {command_spec{"disk",
+                                "create",
+                                disk_arg,
+                                create_disk_flags,
+                                "create an empty, detached disk",
+                                "disk create data --size 50G",
+                                {.kind = impact::log_entry, .result = "Disk"},
+                                action::request,
+                                sized_disk_request<&pb::Command::mutable_disk_create>},
+                   command_spec{"disk",
+                                "attach",
+                                attach_args,
+                                tenant_flags,
+                                "attach a disk to a VM, even while the VM runs",
+                                "disk attach data db",
+                                {.kind = impact::log_entry, .result = "Vm"},
+                                action::request,
+                                disk_attach},
+                   command_spec{"disk",
+                                "detach",
+                                disk_arg,
+                                tenant_flags,
+                                "detach a disk; the VM must be stopped only for its system disk",
+                                "disk detach data",
+                                {.kind = impact::log_entry, .result = "Disk"},
+                                action::request,
+                                disk_detach},
+                   command_spec{
+                       "disk",
+                       "set",
+                       disk_arg,
+                       set_disk_flags,
+                       "enlarge a disk, or set its I/O limits or its protection",
+                       "disk set data --size 100G",
+                       {.kind = impact::log_entry, .result = "Disk", .level_of = level_of_disk_set},
+                       action::request,
+                       disk_set},
+                   command_spec{"disk",
+                                "move",
+                                disk_arg,
+                                move_disk_flags,
+                                "move a disk to another pool, when no guest uses it",
+                                "disk move data --pool ssd",
+                                {.kind = impact::log_entry,
+                                 .result = "Disk",
+                                 .wait = {.work = long_work::returns, .follow = follow_disk_move}},
+                                action::request,
+                                disk_move},
+                   command_spec{"disk",
+                                "show",
+                                disk_arg,
+                                show_flags,
+                                "show a disk and its replicas",
+                                "disk show data",
+                                {.kind = impact::read, .result = "Disk"},
+                                action::request,
+                                disk_show},
+                   command_spec{"disk",
+                                "verify",
+                                disk_arg,
+                                verify_flags,
+                                "compare the replicas of a VM's disks, or of a detached disk",
+                                "disk verify db",
+                                {.kind = impact::log_entry,
+                                 .result = "Disk",
+                                 .wait = {long_work::waits, "compared",
+                                          "respond when the replicas have been compared"}},
+                                action::request,
+                                disk_verify,
+                                make_verify},
+                   command_spec{"disk",
+                                "list",
+                                no_args,
+                                disk_list_flags,
+                                "list disks, and leftover files on nodes",
+                                "disk list",
+                                {.kind = impact::read, .result = "DiskList"},
+                                action::request,
+                                vm_list,
+                                make_disk_list},
+                   disk_recover_command(),
+                   command_spec{"disk",
+                                "delete",
+                                disk_arg,
+                                disk_delete_flags,
+                                "delete a detached disk by name, or leftover files by id",
+                                "disk delete data",
+                                {.kind = impact::log_entry},
+                                action::request,
+                                disk_delete}},
       .views = {{pb::Answer::kDisksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& disks = r.answer->disks();

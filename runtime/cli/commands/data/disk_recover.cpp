@@ -24,15 +24,19 @@ constexpr std::array recover_flags{
     flag_spec{.name = "--all", .help = "recover every VM that is listed"},
     flag_spec{.name = "--as",
               .value = "NAME",
-              .help = "give the VM or the disk this name [the listed one]",
-              .kind = completes::name},
-    flag_spec{
-        .name = "--tenant", .value = "TENANT", .help = "give it to this tenant [the listed one]"},
+              .help = "give the VM or the disk this name",
+              .kind = completes::name,
+              .by_default = "the listed one"},
+    flag_spec{.name = "--tenant",
+              .value = "TENANT",
+              .help = "give it to this tenant",
+              .by_default = "the listed one"},
     flag_spec{.name = "--network",
               .value = "NETWORK",
-              .help = "connect the VM to this network [the listed ones]",
+              .help = "connect the VM to this network",
               .kind = completes::listed,
-              .choices = "network"},
+              .choices = "network",
+              .by_default = "the listed ones"},
     yes};
 
 result recovery_of(const std::string& id, const invocation& i, const request_context& c) {
@@ -151,7 +155,7 @@ class disk_recovery final : public procedure {
 };
 
 std::unique_ptr<procedure> make_disk_recovery(const procedure_plan& plan) {
-  return make_level_gated(plan, survey_level, std::make_unique<disk_recovery>(plan));
+  return std::make_unique<disk_recovery>(plan);
 }
 
 }  // namespace
@@ -261,6 +265,7 @@ command_spec disk_recover_command() {
           recover_flags,
           "list disks that the cluster does not know, or recreate a VM from them",
           "disk recover --all",
+          {.kind = impact::log_entry, .result = "Vm", .level = survey_level},
           action::request,
           disk_recover,
           make_disk_recovery};

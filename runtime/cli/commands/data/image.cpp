@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -37,7 +38,8 @@ constexpr std::array add_args{
 constexpr std::array add_flags{
     flag_spec{.name = "--on-node",
               .value = "FILE",
-              .help = "import this file from the node's host instead of uploading one"},
+              .help = "import this file from the node's host instead of uploading one",
+              .offered = offered_in::calls},
     flag_spec{.name = "--sha256",
               .value = "HEX",
               .help = "expected SHA-256 checksum; a URL requires --sha256, --sha512 or --sums"},
@@ -48,13 +50,16 @@ constexpr std::array add_flags{
               .kind = completes::file},
     flag_spec{.name = "--tenant",
               .value = "T",
-              .help = "make the image visible only to users of this tenant [all tenants]",
-              .kind = completes::name},
+              .help = "make the image visible only to users of this tenant",
+              .kind = completes::name,
+              .by_default = "all tenants",
+              .level = permissions_level},
     flag_spec{.name = "--pool",
               .value = "POOL",
-              .help = "store the image in this pool, on the nodes that have it [default]",
+              .help = "store the image in this pool, on the nodes that have it",
               .kind = completes::listed,
-              .choices = "pool"},
+              .choices = "pool",
+              .by_default = "default"},
     time_limit};
 constexpr std::array image_list_flags{limit, after, stale};
 
@@ -270,17 +275,44 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
 
 const resource& image_resource() {
   static const resource all{
-      .commands = {{"image", "add", add_args, add_flags,
-                    "add an image from a qcow2, raw or ISO file, or from a URL",
-                    "image add debian12 ./debian.qcow2", action::request, add_image,
-                    make_image_add},
-                   {"image", "show", image_arg, stale_flag,
-                    "show an image, its nodes and the VMs that use it", "image show debian12",
-                    action::request, show_image},
-                   {"image", "list", no_args, image_list_flags, "list all images", "image list",
-                    action::request, list_images},
-                   {"image", "delete", image_arg, no_flags, "delete an image that no VM uses",
-                    "image delete debian12", action::request, delete_image}},
+      .commands =
+          {{"image",
+            "add",
+            add_args,
+            add_flags,
+            "add an image from a qcow2, raw or ISO file, or from a URL",
+            "image add debian12 ./debian.qcow2",
+            {.kind = impact::change, .result = "Image", .wait = {long_work::waits}, .upload = 1},
+            action::request,
+            add_image,
+            make_image_add},
+           {"image",
+            "show",
+            image_arg,
+            stale_flag,
+            "show an image, its nodes and the VMs that use it",
+            "image show debian12",
+            {.kind = impact::read, .result = "Image"},
+            action::request,
+            show_image},
+           {"image",
+            "list",
+            no_args,
+            image_list_flags,
+            "list all images",
+            "image list",
+            {.kind = impact::read, .result = "ImageList"},
+            action::request,
+            list_images},
+           {"image",
+            "delete",
+            image_arg,
+            no_flags,
+            "delete an image that no VM uses",
+            "image delete debian12",
+            {.kind = impact::log_entry},
+            action::request,
+            delete_image}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& images = r.answer->images();

@@ -2,9 +2,7 @@
 // For a URL or --on-node there is no upload, because the node fetches the file itself.
 #include <algorithm>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/data/upload.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -35,15 +33,11 @@ class image_add final : public procedure {
       if (auto opened = file_->open(); !opened) return finish_with(opened.error());
       import_.set_upload(file_->id());
     }
-    if (import_.tenant().empty()) return check_name();
-    stage_ = stage::level;
-    return send_one(build::local_status(timeout_ms_));
+    return check_name();
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
     switch (stage_) {
-      case stage::level:
-        return on_level(result_of(r));
       case stage::name:
         return on_name(result_of(r));
       case stage::permissions:
@@ -71,15 +65,7 @@ class image_add final : public procedure {
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  enum class stage : std::uint8_t { level, name, permissions, quota, upload, job };
-
-  /// Checks the feature level. A node of an earlier release would ignore --tenant and make the
-  /// image visible to all tenants.
-  task::step on_level(command_result got) {
-    if (!got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < permissions_level) return finish_with(feature_level_error());
-    return check_name();
-  }
+  enum class stage : std::uint8_t { name, permissions, quota, upload, job };
 
   task::step check_name() {
     stage_ = stage::name;

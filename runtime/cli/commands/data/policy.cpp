@@ -20,6 +20,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
+#include "runtime/cli/core/waiting.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -32,12 +33,14 @@ constexpr std::array policy_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "policy"}};
 constexpr std::array target_arg{arg_spec{.name = "TARGET"}};
 
-constexpr flag_spec on_or_off(std::string_view name, std::string_view help) {
+constexpr flag_spec on_or_off(std::string_view name, std::string_view help,
+                              std::string_view by_default) {
   return {.name = name,
           .value = "on|off",
           .help = help,
           .kind = completes::choice,
-          .choices = "on|off"};
+          .choices = "on|off",
+          .by_default = by_default};
 }
 
 constexpr std::array shared_flags{
@@ -51,25 +54,30 @@ constexpr std::array shared_flags{
               .kind = completes::vm,
               .repeated = true},
     flag_spec{.name = "--all", .help = "select all VMs of the tenant"},
-    flag_spec{
-        .name = "--at", .value = "HH:MM", .help = "time of day at which the policy runs [02:00]"},
+    flag_spec{.name = "--at",
+              .value = "HH:MM",
+              .help = "time of day at which the policy runs",
+              .by_default = "02:00"},
     flag_spec{
         .name = "--every",
         .value = "TIME",
-        .help =
-            "also run at this interval from --at, such as 15m or 6h; `day` means once a day [day]"},
+        .help = "also run at this interval from --at, such as 15m or 6h; `day` means once a day",
+        .by_default = "day",
+        .level = policy_intervals_level},
     flag_spec{.name = "--on",
               .value = "DAYS",
-              .help = "days on which the policy runs, such as mon-fri or sat,sun [daily]"},
+              .help = "days on which the policy runs, such as mon-fri or sat,sun",
+              .by_default = "daily"},
     flag_spec{.name = "--zone",
               .value = "ZONE",
-              .help = "time zone for --at, such as Europe/Berlin [your local time zone]"},
-    flag_spec{.name = "--keep",
-              .value = "RULES",
-              .help =
-                  "retention rules: 7d,4w,6m,2y keeps one backup or snapshot for each of the "
-                  "last 7 days, 4 weeks, 6 months and 2 years; a plain number N keeps the newest N "
-                  "[7d,4w,6m; for snapshots 7d; with --every also 24]"},
+              .help = "time zone for --at, such as Europe/Berlin",
+              .by_default = "your local time zone"},
+    flag_spec{
+        .name = "--keep",
+        .value = "RULES",
+        .help = "retention rules: 7d,4w,6m,2y keeps one backup or snapshot for each of the last 7 "
+                "days, 4 weeks, 6 months and 2 years; a plain number N keeps the newest N",
+        .by_default = "7d,4w,6m; for snapshots 7d; with --every also 24"},
     flag_spec{.name = "--to",
               .value = "URL",
               .help = "backup target: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIRECTORY "
@@ -81,19 +89,21 @@ constexpr std::array shared_flags{
     flag_spec{
         .name = "--limit-upload",
         .value = "SIZE",
-        .help =
-            "maximum upload per second for each backup, such as 10M; `none` means no limit [none]"},
+        .help = "maximum upload per second for each backup, such as 10M; `none` means no limit",
+        .by_default = "none"},
     flag_spec{.name = "--time-limit",
               .value = "TIME",
-              .help = "stop a backup or snapshot that takes longer than this, such as 90m [12h]"},
+              .help = "stop a backup or snapshot that takes longer than this, such as 90m",
+              .by_default = "12h"},
     freeze_flag,
-    on_or_off("--test", "once a day, restore the backup of one VM and check that it boots [on]"),
+    on_or_off("--test", "once a day, restore the backup of one VM and check that it boots", "on"),
     flag_spec{.name = "--expect",
               .value = "TEXT",
-              .help = "console text that shows that the tested VM has booted [login:]"},
-    on_or_off("--unattached-disks", "also back up all unattached disks of the tenant [off]"),
-    on_or_off("--cluster-state",
-              "also back up the cluster state [on if --tenant is default or '*']")};
+              .help = "console text that shows that the tested VM has booted",
+              .by_default = "login:"},
+    on_or_off("--unattached-disks", "also back up all unattached disks of the tenant", "off"),
+    on_or_off("--cluster-state", "also back up the cluster state",
+              "on if --tenant is default or '*'")};
 
 constexpr auto with_shared(flag_spec first, flag_spec last) {
   std::array<flag_spec, shared_flags.size() + 2> out{};
@@ -105,13 +115,15 @@ constexpr auto with_shared(flag_spec first, flag_spec last) {
 constexpr auto policy_create_flags =
     with_shared({.name = "--do",
                  .value = "WHAT",
-                 .help = "action to perform on the selected VMs [backup]",
+                 .help = "action to perform on the selected VMs",
                  .kind = completes::choice,
-                 .choices = "backup|snapshot|start|stop"},
+                 .choices = "backup|snapshot|start|stop",
+                 .by_default = "backup"},
                 {.name = "--tenant",
                  .value = "T",
-                 .help = "tenant whose VMs are selected, or '*' for all tenants [default]",
-                 .kind = completes::name});
+                 .help = "tenant whose VMs are selected, or '*' for all tenants",
+                 .kind = completes::name,
+                 .by_default = "default"});
 constexpr auto policy_set_flags = [] {
   auto flags = with_shared(
       {.name = "--pause", .help = "pause the policy and its alerts until --resume"},
@@ -124,8 +136,12 @@ constexpr std::array policy_list_flags{flag_spec{.name = "--tenant",
                                                  .help = "list only the policies of this tenant",
                                                  .kind = completes::name},
                                        stale};
-constexpr std::array policy_show_flags{
-    flag_spec{.name = "--limit", .value = "N", .help = "show at most N VMs [1000]"}, after, stale};
+constexpr std::array policy_show_flags{flag_spec{.name = "--limit",
+                                                 .value = "N",
+                                                 .help = "show at most N VMs",
+                                                 .kind = completes::number,
+                                                 .by_default = "1000"},
+                                       after, stale};
 constexpr std::array policy_run_flags{full_flag, full_check_flag};
 constexpr std::array forget_flags{yes};
 
@@ -550,11 +566,34 @@ class forget_confirmation final : public preparing_procedure {
 };
 
 std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
-  auto work = names_target(plan.inv) ? std::make_unique<target_check>(plan) : nullptr;
-  if (plan.inv.value("--unattached-disks") == "on")
-    return make_level_gated(plan, disk_backups_level, std::move(work));
-  if (!plan.inv.has("--every") && !plan.inv.has(freeze_flag.name)) return work;
-  return make_level_gated(plan, layers_level, std::move(work));
+  return names_target(plan.inv) ? std::make_unique<target_check>(plan) : nullptr;
+}
+
+std::uint32_t level_of_policy(const invocation& i) {
+  return i.value("--unattached-disks") == "on" ? disk_backups_level : 0;
+}
+
+tl::expected<std::string, error> progress_of_policy_run(const pb::Answer& shown, log_index begun) {
+  int left = 0;
+  name_list failed;
+  for (const auto& policy : shown.policies().items())
+    for (const auto& one : policy.covers())
+      if (one.asked() != 0 || one.has_running())
+        ++left;
+      else if (one.ended_id() > begun.value() && one.has_failure())
+        failed.add(one.vm().empty() ? "the cluster's state" : shown_name(one.tenant(), one.vm()));
+  if (left != 0) return "runs left: " + std::to_string(left);
+  if (!failed.empty())
+    return refuse("the run failed for " + failed.text(), "see `policy show`", errc::invalid_state);
+  if (shown.policies().truncated())
+    return refuse("the policy selects more VMs than --wait can follow",
+                  "the run continues; see `task list`", errc::too_large);
+  return {};
+}
+
+std::unique_ptr<procedure> follow_policy_run(const procedure_plan& plan,
+                                             const command_result& applied) {
+  return follow_object(plan, applied, progress_of_policy_run);
 }
 
 std::unique_ptr<procedure> make_forget_confirmation(const procedure_plan& plan) {
@@ -571,37 +610,76 @@ pb::PolicyRun run_with_options(const invocation& i) {
   return out;
 }
 
-std::unique_ptr<procedure> with_options_gated(const procedure_plan& plan,
-                                              std::unique_ptr<procedure> work) {
-  if (!run_with_options(plan.inv).has_options()) return work;
-  return make_level_gated(plan, disk_backups_level, std::move(work));
-}
-
 const resource& policy_resource() {
   static const resource all{
-      .commands =
-          {{"policy", "create", new_policy_arg, policy_create_flags,
-            "schedule backups, snapshots, starts or stops of VMs",
-            "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
-            action::request, change_policy, make_target_check},
-           {"policy", "set", policy_arg, policy_set_flags,
-            "change, pause or resume a policy, or set its secrets",
-            "policy set nightly --keep 14d,6m", action::request, change_policy, make_target_check},
-           {"policy", "show", policy_arg, policy_show_flags,
-            "show a policy and the status of each of its VMs", "policy show nightly",
-            action::request, show_policy},
-           {"policy", "list", no_args, policy_list_flags, "list all policies and their problems",
-            "policy list", action::request, list_policies},
-           {"policy", "run", policy_arg, policy_run_flags,
-            "run a policy now, in addition to its schedule", "policy run nightly", action::request,
-            run_or_delete_policy,
-            [](const procedure_plan& plan) { return with_options_gated(plan, nullptr); }},
-           {"policy", "delete", policy_arg, no_flags,
-            "delete a policy; its backups and snapshots are kept", "policy delete nightly",
-            action::request, run_or_delete_policy},
-           {"policy", "forget", target_arg, forget_flags,
-            "remove the stored secrets of an unused backup target", "policy forget /mnt/backups",
-            action::request, forget_target, make_forget_confirmation}},
+      .commands = {{"policy",
+                    "create",
+                    new_policy_arg,
+                    policy_create_flags,
+                    "schedule backups, snapshots, starts or stops of VMs",
+                    "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
+                    {.kind = impact::log_entry, .result = "Policy", .level_of = level_of_policy},
+                    action::request,
+                    change_policy,
+                    make_target_check},
+                   {"policy",
+                    "set",
+                    policy_arg,
+                    policy_set_flags,
+                    "change, pause or resume a policy, or set its secrets",
+                    "policy set nightly --keep 14d,6m",
+                    {.kind = impact::log_entry, .result = "Policy", .level_of = level_of_policy},
+                    action::request,
+                    change_policy,
+                    make_target_check},
+                   {"policy",
+                    "show",
+                    policy_arg,
+                    policy_show_flags,
+                    "show a policy and the status of each of its VMs",
+                    "policy show nightly",
+                    {.kind = impact::read, .result = "Policy"},
+                    action::request,
+                    show_policy},
+                   {"policy",
+                    "list",
+                    no_args,
+                    policy_list_flags,
+                    "list all policies and their problems",
+                    "policy list",
+                    {.kind = impact::read, .result = "PolicyList"},
+                    action::request,
+                    list_policies},
+                   {"policy",
+                    "run",
+                    policy_arg,
+                    policy_run_flags,
+                    "run a policy now, in addition to its schedule",
+                    "policy run nightly",
+                    {.kind = impact::log_entry,
+                     .result = "Policy",
+                     .wait = {.work = long_work::returns, .follow = follow_policy_run}},
+                    action::request,
+                    run_or_delete_policy},
+                   {"policy",
+                    "delete",
+                    policy_arg,
+                    no_flags,
+                    "delete a policy; its backups and snapshots are kept",
+                    "policy delete nightly",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    run_or_delete_policy},
+                   {"policy",
+                    "forget",
+                    target_arg,
+                    forget_flags,
+                    "remove the stored secrets of an unused backup target",
+                    "policy forget /mnt/backups",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    forget_target,
+                    make_forget_confirmation}},
       .views = {policies_view()}};
   return all;
 }

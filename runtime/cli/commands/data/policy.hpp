@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/procedure.hpp"
@@ -18,13 +19,14 @@ void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f);
 [[nodiscard]] json policies_json(const pb::Vm& vm);
 
 inline constexpr flag_spec full_flag{
-    .name = "--full", .help = "read the whole disks, instead of building on the previous backup"};
+    .name = "--full",
+    .help = "read the whole disks, instead of building on the previous backup",
+    .level = disk_backups_level};
 inline constexpr flag_spec full_check_flag{
-    .name = "--full-check", .help = "afterwards, read and check all data in the repository"};
+    .name = "--full-check",
+    .help = "afterwards, read and check all data in the repository",
+    .level = disk_backups_level};
 /// Returns a request that has only the options of these two flags.
 [[nodiscard]] pb::PolicyRun run_with_options(const invocation& i);
-/// Refuses these flags if some node would ignore them. `work` is as in make_level_gated().
-[[nodiscard]] std::unique_ptr<procedure> with_options_gated(const procedure_plan& plan,
-                                                            std::unique_ptr<procedure> work);
 
 }  // namespace blixard::cli

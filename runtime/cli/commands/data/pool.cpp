@@ -26,9 +26,10 @@ constexpr std::array pool_arg{
     arg_spec{.name = "POOL", .kind = completes::listed, .choices = "pool"}};
 constexpr flag_spec pool_nodes{.name = "--node",
                                .value = "NODE",
-                               .help = "only on this node [all current nodes]",
+                               .help = "only on this node",
                                .kind = completes::node,
-                               .repeated = true};
+                               .repeated = true,
+                               .by_default = "all current nodes"};
 constexpr std::array pool_add_flags{
     pool_nodes,
     flag_spec{
@@ -97,16 +98,16 @@ result pool_list(const invocation& i, const request_context& c) {
 class pool_addition final : public procedure {
  public:
   explicit pool_addition(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), add_(make_level_gated(plan, pools_level)) {}
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
     deadline_ = deadline(now, timeout_ms_);
-    return add_->start(now);
+    return send_one(pool_add(inv_, {now.wall_ms, op_.client, op_.seq, timeout_ms_}));
   }
 
-  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    if (!got.ok() || !got.answer->has_pools()) return add_->on_reply(r, now, which);
+    if (!got.ok() || !got.answer->has_pools()) return finish_with(std::move(got));
     const bool is_first = nodes_.empty();
     auto answer = std::make_shared<pb::Answer>(*got.answer);
     answer->mutable_pools()->clear_items();
@@ -147,18 +148,14 @@ class pool_addition final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const std::unique_ptr<procedure> add_;
+  const operation_id op_;
   deadline deadline_;
   std::set<std::uint64_t> nodes_;
 };
 
 std::unique_ptr<procedure> make_pool_add(const procedure_plan& plan) {
-  if (plan.who == caller::program) return make_level_gated(plan, pools_level);
+  if (plan.who == caller::program) return nullptr;
   return std::make_unique<pool_addition>(plan);
-}
-
-std::unique_ptr<procedure> make_pool_remove(const procedure_plan& plan) {
-  return make_level_gated(plan, pools_level);
 }
 
 // ---------------------------------------------------------------- answers
@@ -234,14 +231,34 @@ json pool_json(const pb::PoolItems::Item& item) {
 
 const resource& pool_resource() {
   static const resource all{
-      .commands = {{"pool", "add", pool_add_args, pool_add_flags,
-                    "add a directory on the nodes in which to store disks", "pool add ssd /mnt/ssd",
-                    action::request, pool_add, make_pool_add},
-                   {"pool", "list", no_args, pool_list_flags, "list the pools and their usage",
-                    "pool list", action::request, pool_list},
-                   {"pool", "remove", pool_arg, pool_remove_flags,
-                    "stop using a pool that has no disks", "pool remove ssd", action::request,
-                    pool_remove, make_pool_remove}},
+      .commands = {{"pool",
+                    "add",
+                    pool_add_args,
+                    pool_add_flags,
+                    "add a directory on the nodes in which to store disks",
+                    "pool add ssd /mnt/ssd",
+                    {.kind = impact::log_entry, .result = "PoolList", .level = pools_level},
+                    action::request,
+                    pool_add,
+                    make_pool_add},
+                   {"pool",
+                    "list",
+                    no_args,
+                    pool_list_flags,
+                    "list the pools and their usage",
+                    "pool list",
+                    {.kind = impact::read, .result = "PoolList"},
+                    action::request,
+                    pool_list},
+                   {"pool",
+                    "remove",
+                    pool_arg,
+                    pool_remove_flags,
+                    "stop using a pool that has no disks",
+                    "pool remove ssd",
+                    {.kind = impact::log_entry, .level = pools_level},
+                    action::request,
+                    pool_remove}},
       .views = {{pb::Answer::kPoolsFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return pools_text(r.answer->pools(), inv);

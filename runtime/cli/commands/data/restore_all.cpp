@@ -211,7 +211,6 @@ class site_restore final : public procedure {
 
   task::step on_status(command_result got, task_clock now) {
     if (!got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < layers_level) return finish_with(feature_level_error());
     for (const auto& m : got.answer->status().members()) {
       if (m.role() != "witness" && m.state() == "ready") ready_nodes_.push_back(m.id());
       if (is_healthy_state(m.state())) nodes_up_.insert(m.id());
@@ -582,6 +581,8 @@ bool restores_all(const invocation& i) {
 
 build::result build::restore_all(const invocation& i, const request_context& c) {
   if (!i.args.empty()) return refuse("FILE cannot be combined with --all or --label");
+  if (i.has("--no-wait"))
+    return refuse("--no-wait works only with --vm", "the client starts one restore after another");
   for (const std::string_view flag : {"--vm", "--as", "--ip", "--port", "--taken"})
     if (i.has(flag))
       return refuse(std::string{flag} +

@@ -31,7 +31,8 @@ constexpr std::array snapshot_flags{tenant};
 constexpr std::array snapshot_create_flags{
     flag_spec{.name = "--memory",
               .help = "also save the running guest's memory, for warm starts; clones get any "
-                      "secrets in that memory"},
+                      "secrets in that memory",
+              .level = warm_level},
     freeze_flag, tenant, time_limit};
 constexpr std::array snapshot_restore_flags{
     flag_spec{.name = "--cold", .help = "boot normally, even if the snapshot has saved memory"},
@@ -160,11 +161,7 @@ class snapshot_create final : public procedure {
 
 /// A node of an earlier release would silently ignore the newer flags.
 std::unique_ptr<procedure> make_create(const procedure_plan& plan) {
-  std::unique_ptr<procedure> work = std::make_unique<snapshot_create>(plan);
-  if (plan.inv.has(freeze_flag.name) || plan.inv.has("--memory"))
-    work = make_level_gated(plan, plan.inv.has(freeze_flag.name) ? layers_level : warm_level,
-                            std::move(work));
-  return within_time_limit(plan, std::move(work));
+  return within_time_limit(plan, std::make_unique<snapshot_create>(plan));
 }
 
 result restore(const invocation& i, const request_context& c) {
@@ -260,18 +257,43 @@ std::string rolled_back_text(const command_result& r, const invocation& inv,
 
 const resource& snapshot_resource() {
   static const resource all{
-      .commands = {{"snapshot", "create", vm_and_name, snapshot_create_flags,
+      .commands = {{"snapshot",
+                    "create",
+                    vm_and_name,
+                    snapshot_create_flags,
                     "snapshot a VM's disks, for a rollback or as an image",
-                    "snapshot create web@before-update", action::request, create_snapshot,
+                    "snapshot create web@before-update",
+                    {.kind = impact::change, .result = "Image", .wait = {long_work::waits}},
+                    action::request,
+                    create_snapshot,
                     make_create},
-                   {"snapshot", "list", no_args, snapshot_list_flags, "list all snapshots",
-                    "snapshot list", action::request, list_snapshots},
-                   {"snapshot", "restore", vm_and_name, snapshot_restore_flags,
+                   {"snapshot",
+                    "list",
+                    no_args,
+                    snapshot_list_flags,
+                    "list all snapshots",
+                    "snapshot list",
+                    {.kind = impact::read, .result = "SnapshotList"},
+                    action::request,
+                    list_snapshots},
+                   {"snapshot",
+                    "restore",
+                    vm_and_name,
+                    snapshot_restore_flags,
                     "roll back a stopped VM's disks to a snapshot",
-                    "snapshot restore web@before-update", action::request, restore},
-                   {"snapshot", "delete", name_arg, snapshot_flags,
-                    "delete a snapshot that no VM uses", "snapshot delete web@before-update",
-                    action::request, delete_snapshot}},
+                    "snapshot restore web@before-update",
+                    {.kind = impact::log_entry, .result = "Vm"},
+                    action::request,
+                    restore},
+                   {"snapshot",
+                    "delete",
+                    name_arg,
+                    snapshot_flags,
+                    "delete a snapshot that no VM uses",
+                    "snapshot delete web@before-update",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    delete_snapshot}},
       .views = {
           {pb::Answer::kImagesFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {

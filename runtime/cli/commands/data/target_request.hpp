@@ -11,10 +11,11 @@
 
 namespace blixard::cli {
 
-inline constexpr flag_spec from_flag{
-    .name = "--from",
-    .value = "URL",
-    .help = "backup target to use [the targets of the cluster's policies]"};
+inline constexpr flag_spec from_flag{.name = "--from",
+                                     .value = "URL",
+                                     .help = "backup target to use",
+                                     .by_default = "the targets of the cluster's policies",
+                                     .offered = offered_in::calls};
 inline constexpr flag_spec secrets_flag{
     .name = "--secrets",
     .value = "FILE",

@@ -39,11 +39,11 @@ constexpr std::array restore_args{
     arg_spec{.name = "FILE", .kind = completes::file, .optional = true},
     arg_spec{.name = "VM", .kind = completes::name, .optional = true}};
 constexpr std::array test_args{arg_spec{.name = "VM", .kind = completes::vm}};
-constexpr std::array backup_flags{
-    flag_spec{.name = "--limit-download",
-              .value = "SIZE",
-              .help = "maximum download per second, such as 10M [none]"},
-    freeze_flag, tenant, time_limit};
+constexpr std::array backup_flags{flag_spec{.name = "--limit-download",
+                                            .value = "SIZE",
+                                            .help = "maximum download per second, such as 10M",
+                                            .by_default = "none"},
+                                  freeze_flag, tenant, time_limit};
 constexpr std::array detach_flags{tenant};
 
 result create_backup(const invocation& i, const request_context& c) {
@@ -283,10 +283,15 @@ class backup_create final : public backup_download {
   sha256 hash_;
 };
 
+/// A node of an earlier release would mistake a restore from a target for an import without a file.
+std::uint32_t level_of_restore(const invocation& i) {
+  if (restores_all(i) || i.has("--replace")) return layers_level;
+  return i.has("--vm") ? restores_level : 0;
+}
+
 std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
   auto work =
       plan.inv.stream != nullptr ? make_backup_stream(plan) : std::make_unique<backup_create>(plan);
-  if (plan.inv.has(freeze_flag.name)) work = make_level_gated(plan, layers_level, std::move(work));
   return within_time_limit(plan, std::move(work));
 }
 
@@ -294,21 +299,66 @@ std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
 
 const resource& backup_resource() {
   static const resource all{
-      .commands =
-          {{"backup", "create", create_args, backup_flags,
-            "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
-            "backup create web web.qcow2", action::request, create_backup, make_backup_create},
-           {"backup", "restore", restore_args, restore_flags,
-            "restore a VM from a local file, or VMs from a backup target",
-            "backup restore web.qcow2 web2", action::request, backup_restore, make_backup_restore},
-           {"backup", "test", test_args, test_flags,
-            "test a VM's backup by booting it without a network", "backup test web",
-            action::request, fetch_backup, make_backup_fetch},
-           {"backup", "attach", test_args, attach_flags,
-            "give a running VM a backup as a read-only disk, to get single files back",
-            "backup attach web", action::request, fetch_backup, make_backup_fetch},
-           {"backup", "detach", test_args, detach_flags, "remove the attached backup from a VM",
-            "backup detach web", action::request, find_attached_backup, make_backup_detach}},
+      .commands = {{"backup",
+                    "create",
+                    create_args,
+                    backup_flags,
+                    "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
+                    "backup create web web.qcow2",
+                    {.kind = impact::change, .download = 1},
+                    action::request,
+                    create_backup,
+                    make_backup_create},
+                   {"backup",
+                    "restore",
+                    restore_args,
+                    restore_flags,
+                    "restore a VM from a local file, or VMs from a backup target",
+                    "backup restore web.qcow2 web2",
+                    {.kind = impact::change,
+                     .result = "Vm",
+                     .level_of = level_of_restore,
+                     .wait = {long_work::waits},
+                     .upload = 0},
+                    action::request,
+                    backup_restore,
+                    make_backup_restore},
+                   {"backup",
+                    "test",
+                    test_args,
+                    test_flags,
+                    "test a VM's backup by booting it without a network",
+                    "backup test web",
+                    {.kind = impact::change,
+                     .result = "BackupTest",
+                     .level = restores_level,
+                     .wait = {long_work::waits}},
+                    action::request,
+                    fetch_backup,
+                    make_backup_fetch},
+                   {"backup",
+                    "attach",
+                    test_args,
+                    attach_flags,
+                    "give a running VM a backup as a read-only disk, to get single files back",
+                    "backup attach web",
+                    {.kind = impact::change,
+                     .result = "AttachedBackup",
+                     .level = layers_level,
+                     .wait = {long_work::waits}},
+                    action::request,
+                    fetch_backup,
+                    make_backup_fetch},
+                   {"backup",
+                    "detach",
+                    test_args,
+                    detach_flags,
+                    "remove the attached backup from a VM",
+                    "backup detach web",
+                    {.kind = impact::change},
+                    action::request,
+                    find_attached_backup,
+                    make_backup_detach}},
       .views = {fetch_view(),
                 {pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) { return r.text; },

@@ -17,7 +17,9 @@ namespace blixard::cli {
 inline constexpr flag_spec taken_flag{
     .name = "--taken",
     .value = "DATE",
-    .help = "date or time of the backup, as shown by `backup list` [the newest]"};
+    .help = "date or time of the backup, as shown by `backup list`",
+    .by_default = "the newest",
+    .offered = offered_in::calls};
 
 inline constexpr std::array restore_flags{
     flag_spec{.name = "--vm",
@@ -26,67 +28,78 @@ inline constexpr std::array restore_flags{
               .kind = completes::vm},
     flag_spec{.name = "--all",
               .help = "restore every VM that has a backup on the target and does not exist, with "
-                      "its networks and rules"},
+                      "its networks and rules",
+              .offered = offered_in::calls},
     flag_spec{.name = "--label",
               .value = "K=V",
               .help = "like --all, for the VMs with this label; also K, !K and K!=V",
-              .repeated = true},
+              .repeated = true,
+              .offered = offered_in::calls},
     flag_spec{
         .name = "--others-are-off",
-        .help =
-            "with --all: also start the VMs of another cluster, whose hosts you know to be off"},
+        .help = "with --all: also start the VMs of another cluster, whose hosts you know to be off",
+        .offered = offered_in::calls},
     taken_flag,
     from_flag,
     secrets_flag,
     flag_spec{.name = "--replace",
               .help = "give the existing, stopped VM the backup's disks, and keep its current ones "
-                      "as a snapshot"},
+                      "as a snapshot",
+              .offered = offered_in::calls},
     flag_spec{.name = "--accept-loss",
               .help = "with --replace: take no snapshot, because all nodes with the VM's disks are "
-                      "down; with --all, replace the disks of all such VMs"},
+                      "down; with --all, replace the disks of all such VMs",
+              .offered = offered_in::calls},
     flag_spec{.name = "--as",
               .value = "NAME",
-              .help = "name of the restored VM [the original name]",
-              .kind = completes::name},
+              .help = "name of the restored VM",
+              .kind = completes::name,
+              .by_default = "the original name"},
     flag_spec{.name = "--stopped", .help = "restore the VM without starting it"},
     flag_spec{.name = "--no-publish", .help = "do not restore the VM's published ports"},
     flag_spec{.name = "--ip",
               .value = "ADDRESS",
-              .help = "IPv4 address on one of the VM's networks [the original address]",
-              .repeated = true},
+              .help = "IPv4 address on one of the VM's networks",
+              .repeated = true,
+              .by_default = "the original address"},
     flag_spec{
         .name = "--port",
         .value = "HOST:GUEST",
         .help = "forward this host port to a guest port, instead of the original forwarded ports",
         .repeated = true},
-    flag_spec{
-        .name = "--tenant",
-        .value = "T",
-        .help = "tenant of the VM [default]; without FILE and --vm, like --all for this tenant",
-        .kind = completes::name},
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "tenant of the VM; without FILE and --vm, like --all for this tenant",
+              .kind = completes::name,
+              .by_default = "default"},
     time_limit};
 
-inline constexpr std::array attach_flags{
-    flag_spec{.name = "--of",
-              .value = "VM",
-              .help = "the VM whose backup to attach [the same VM]",
-              .kind = completes::vm},
-    taken_flag,
-    flag_spec{
-        .name = "--disk", .value = "NAME", .help = "the disk in the backup [the VM's own disk]"},
-    from_flag,
-    secrets_flag,
-    tenant,
-    time_limit};
+inline constexpr std::array attach_flags{flag_spec{.name = "--of",
+                                                   .value = "VM",
+                                                   .help = "the VM whose backup to attach",
+                                                   .kind = completes::vm,
+                                                   .by_default = "the same VM"},
+                                         taken_flag,
+                                         flag_spec{.name = "--disk",
+                                                   .value = "NAME",
+                                                   .help = "the disk in the backup",
+                                                   .by_default = "the VM's own disk"},
+                                         from_flag,
+                                         secrets_flag,
+                                         tenant,
+                                         time_limit};
 
 inline constexpr std::array test_flags{
     taken_flag,
-    flag_spec{.name = "--expect",
-              .value = "TEXT",
-              .help = "the test passes when the console shows this text or the guest agent "
-                      "responds [login:]"},
     flag_spec{
-        .name = "--within", .value = "S", .help = "seconds to wait for the guest to boot [600]"},
+        .name = "--expect",
+        .value = "TEXT",
+        .help = "the test passes when the console shows this text or the guest agent responds",
+        .by_default = "login:"},
+    flag_spec{.name = "--within",
+              .value = "S",
+              .help = "seconds to wait for the guest to boot",
+              .by_default = "600"},
     from_flag,
     secrets_flag,
     tenant,

@@ -26,6 +26,7 @@
 #include "runtime/cli/commands/data/vm_from_files.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
@@ -67,13 +68,14 @@ std::span<const flag_spec> import_flags() {
     for (auto flag : create_flags()) {
       if (imports::is_one_of(flag.name,
                              "--vcpus --memory --firmware --mac --uuid --iops --bandwidth"))
-        flag.help = flag.help.substr(0, flag.help.rfind(" ["));
+        flag = without_default(flag);
       else if (!imports::is_one_of(
                    flag.name,
                    "--cpu --replicas --os --hardware --tpm --no-tpm --ip "
                    "--node --require --label --tenant --pool --protection --hostname "
                    "--user --ssh-key --password-hash --ssh-password --user-data --network-config"))
         continue;
+      flag.level = 0;  // the import checks the level of the whole VM
       out.push_back(flag);
     }
     out.push_back(time_limit);
@@ -293,6 +295,7 @@ command_spec vm_import_command() {
           import_flags(),
           "import a VM or disk from another hypervisor",
           "vm import server.ova --network bridge:br0",
+          {.kind = impact::change},
           action::request,
           validate_import,
           make_vm_import};

@@ -23,13 +23,15 @@ constexpr flag_spec subnet{
     .name = "--subnet", .value = "RANGE", .help = "address range, such as 10.88.0.0/24"};
 constexpr flag_spec dns{.name = "--dns",
                         .value = "ADDRESS",
-                        .help = "DNS server, or none to reset [the host's servers]",
-                        .repeated = true};
+                        .help = "DNS server, or none to reset",
+                        .repeated = true,
+                        .by_default = "the host's servers"};
 constexpr flag_spec nat{.name = "--nat",
                         .value = "on|off",
-                        .help = "let VMs reach outside networks through NAT [on]",
+                        .help = "let VMs reach outside networks through NAT",
                         .kind = completes::choice,
-                        .choices = "on|off"};
+                        .choices = "on|off",
+                        .by_default = "on"};
 constexpr flag_spec reserved{
     .name = "--reserve",
     .value = "RANGE",
@@ -40,41 +42,55 @@ constexpr flag_spec network_tenant_flag{
     .value = "T",
     .help = "tenant that may use the network, '*' for all, or none; replaces the current list",
     .kind = completes::name,
-    .repeated = true};
-constexpr flag_spec subnet6{
-    .name = "--subnet6", .value = "RANGE", .help = "IPv6 subnet of a LAN, such as 2001:db8:1::/64"};
-constexpr flag_spec gateway{
-    .name = "--gateway", .value = "ADDRESS", .help = "default gateway of a LAN, or none"};
-constexpr flag_spec gateway6{
-    .name = "--gateway6", .value = "ADDRESS", .help = "IPv6 default gateway of a LAN, or none"};
+    .repeated = true,
+    .level = permissions_level};
+constexpr flag_spec subnet6{.name = "--subnet6",
+                            .value = "RANGE",
+                            .help = "IPv6 subnet of a LAN, such as 2001:db8:1::/64",
+                            .level = lans_level};
+constexpr flag_spec gateway{.name = "--gateway",
+                            .value = "ADDRESS",
+                            .help = "default gateway of a LAN, or none",
+                            .level = lans_level};
+constexpr flag_spec gateway6{.name = "--gateway6",
+                             .value = "ADDRESS",
+                             .help = "IPv6 default gateway of a LAN, or none",
+                             .level = lans_level};
 constexpr flag_spec vm_range{
     .name = "--range",
     .value = "RANGE",
     .help = "addresses (A-B or A/BITS) of a LAN that the cluster assigns to VMs, or none",
-    .repeated = true};
+    .repeated = true,
+    .level = lans_level};
 constexpr flag_spec floating_range{
     .name = "--floating",
     .value = "RANGE",
     .help = "addresses (A-B or A/BITS) of a LAN that the cluster assigns to services, or none",
-    .repeated = true};
+    .repeated = true,
+    .level = lans_level};
 constexpr flag_spec firewall{.name = "--firewall",
                              .value = "on|off",
-                             .help = "apply rules and policies to the VMs on a LAN [off]",
+                             .help = "apply rules and policies to the VMs on a LAN",
                              .kind = completes::choice,
-                             .choices = "on|off"};
-constexpr flag_spec inbound_policy{
-    .name = "--inbound",
-    .value = "POLICY",
-    .help =
-        "connections to VMs that no rule matches; tenant allows those from the tenant's VMs on "
-        "this network [tenant]",
-    .kind = completes::choice,
-    .choices = "allow|tenant|deny"};
+                             .choices = "on|off",
+                             .by_default = "off",
+                             .level = lans_level};
+constexpr flag_spec inbound_policy{.name = "--inbound",
+                                   .value = "POLICY",
+                                   .help =
+                                       "connections to VMs that no rule matches; tenant allows "
+                                       "those from the tenant's VMs on this network",
+                                   .kind = completes::choice,
+                                   .choices = "allow|tenant|deny",
+                                   .by_default = "tenant",
+                                   .level = lans_level};
 constexpr flag_spec outbound_policy{.name = "--outbound",
                                     .value = "POLICY",
-                                    .help = "connections from VMs that no rule matches [allow]",
+                                    .help = "connections from VMs that no rule matches",
                                     .kind = completes::choice,
-                                    .choices = "allow|tenant|deny"};
+                                    .choices = "allow|tenant|deny",
+                                    .by_default = "allow",
+                                    .level = lans_level};
 constexpr std::array new_network_flags{
     subnet,
     dns,
@@ -84,7 +100,10 @@ constexpr std::array new_network_flags{
     flag_spec{.name = "--bridge",
               .value = "LINK",
               .help = "connect VMs to your LAN through this bridge on every host"},
-    flag_spec{.name = "--vlan", .value = "N", .help = "VLAN ID on the bridge: 1 to 4094"},
+    flag_spec{.name = "--vlan",
+              .value = "N",
+              .help = "VLAN ID on the bridge: 1 to 4094",
+              .kind = completes::number},
     subnet6,
     gateway,
     gateway6,
@@ -110,22 +129,21 @@ constexpr std::array network_set_flags{subnet,
 struct network_field {
   const char* flag;
   int number;
-  std::uint32_t level = 0;
 };
 constexpr auto network_fields = std::to_array<network_field>({
     {"--subnet", pb::Network::kSubnetFieldNumber},
     {"--dns", pb::Network::kDnsFieldNumber},
     {"--nat", pb::Network::kNatFieldNumber},
     {"--reserve", pb::Network::kReservedFieldNumber},
-    {"--tenant", pb::Network::kTenantsFieldNumber, permissions_level},
-    {"--subnet6", pb::Network::kSubnet6FieldNumber, lans_level},
-    {"--gateway", pb::Network::kGatewayFieldNumber, lans_level},
-    {"--gateway6", pb::Network::kGateway6FieldNumber, lans_level},
-    {"--range", pb::Network::kRangesFieldNumber, lans_level},
-    {"--floating", pb::Network::kFloatingFieldNumber, lans_level},
-    {"--firewall", pb::Network::kFirewallFieldNumber, lans_level},
-    {"--inbound", pb::Network::kInboundFieldNumber, lans_level},
-    {"--outbound", pb::Network::kOutboundFieldNumber, lans_level},
+    {"--tenant", pb::Network::kTenantsFieldNumber},
+    {"--subnet6", pb::Network::kSubnet6FieldNumber},
+    {"--gateway", pb::Network::kGatewayFieldNumber},
+    {"--gateway6", pb::Network::kGateway6FieldNumber},
+    {"--range", pb::Network::kRangesFieldNumber},
+    {"--floating", pb::Network::kFloatingFieldNumber},
+    {"--firewall", pb::Network::kFirewallFieldNumber},
+    {"--inbound", pb::Network::kInboundFieldNumber},
+    {"--outbound", pb::Network::kOutboundFieldNumber},
 });
 constexpr std::array network_list_flags{limit, after, stale};
 
@@ -199,11 +217,8 @@ result set_network(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::unique_ptr<procedure> make_network_change(const procedure_plan& plan) {
-  std::uint32_t level = plan.inv.has("--bridge") && plan.inv.has("--subnet") ? lans_level : 0;
-  for (const auto& field : network_fields)
-    if (plan.inv.has(field.flag)) level = std::max(level, field.level);
-  return level != 0 ? make_level_gated(plan, level) : nullptr;
+std::uint32_t level_of_network(const invocation& i) {
+  return i.has("--bridge") && i.has("--subnet") ? lans_level : 0;
 }
 
 result delete_network(const invocation& i, const request_context& c) {
@@ -320,20 +335,51 @@ json network_json(const pb::Network& n) {
 
 const resource& network_resource() {
   static const resource all{
-      .commands = {{"network", "create", new_network_arg, new_network_flags,
-                    "create a network for VMs", "network create shop --subnet 10.88.0.0/24",
-                    action::request, create_network, make_network_change},
-                   {"network", "set", network_arg, network_set_flags, "change a network's settings",
-                    "network set default --dns 9.9.9.9", action::request, set_network,
-                    make_network_change},
-                   {"network", "show", network_arg, stale_flag,
-                    "show a network and its number of free addresses", "network show default",
-                    action::request, show_network},
-                   {"network", "list", no_args, network_list_flags, "list networks", "network list",
-                    action::request, list_networks},
-                   {"network", "delete", network_arg, no_flags,
-                    "delete a network that no VM or rule uses", "network delete shop",
-                    action::request, delete_network}},
+      .commands = {{"network",
+                    "create",
+                    new_network_arg,
+                    new_network_flags,
+                    "create a network for VMs",
+                    "network create shop --subnet 10.88.0.0/24",
+                    {.kind = impact::log_entry, .result = "Network", .level_of = level_of_network},
+                    action::request,
+                    create_network},
+                   {"network",
+                    "set",
+                    network_arg,
+                    network_set_flags,
+                    "change a network's settings",
+                    "network set default --dns 9.9.9.9",
+                    {.kind = impact::log_entry, .result = "Network"},
+                    action::request,
+                    set_network},
+                   {"network",
+                    "show",
+                    network_arg,
+                    stale_flag,
+                    "show a network and its number of free addresses",
+                    "network show default",
+                    {.kind = impact::read, .result = "Network"},
+                    action::request,
+                    show_network},
+                   {"network",
+                    "list",
+                    no_args,
+                    network_list_flags,
+                    "list networks",
+                    "network list",
+                    {.kind = impact::read, .result = "NetworkList"},
+                    action::request,
+                    list_networks},
+                   {"network",
+                    "delete",
+                    network_arg,
+                    no_flags,
+                    "delete a network that no VM or rule uses",
+                    "network delete shop",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    delete_network}},
       .views = {{pb::Answer::kNetworksFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return networks_text(r.answer->networks());

@@ -23,15 +23,18 @@ constexpr std::array rule_arg{
 constexpr std::array rule_flags{
     flag_spec{.name = "--to",
               .value = "K=V",
-              .help = "destination: VMs with this label [all VMs of the tenant]",
-              .repeated = true},
+              .help = "destination: VMs with this label",
+              .repeated = true,
+              .by_default = "all VMs of the tenant"},
     flag_spec{.name = "--from",
               .value = "K=V",
-              .help = "source: VMs with this label [all VMs of the source tenant]",
-              .repeated = true},
+              .help = "source: VMs with this label",
+              .repeated = true,
+              .by_default = "all VMs of the source tenant"},
     flag_spec{.name = "--from-tenant",
               .value = "T",
-              .help = "tenant of the source VMs [same as --tenant]"},
+              .help = "tenant of the source VMs",
+              .by_default = "same as --tenant"},
     flag_spec{
         .name = "--from-address",
         .value = "RANGE",
@@ -39,27 +42,33 @@ constexpr std::array rule_flags{
             "source: an address or range instead of VMs, such as 192.168.0.0/16, fd00::/8 or any"},
     flag_spec{.name = "--outbound",
               .help = "filter what the tenant's VMs send, by default to any address; without this "
-                      "flag, the rule filters what they receive"},
+                      "flag, the rule filters what they receive",
+              .level = lans_level},
     flag_spec{.name = "--to-tenant",
               .value = "T",
-              .help = "with --outbound: tenant of the destination VMs [same as --tenant]"},
+              .help = "with --outbound: tenant of the destination VMs",
+              .by_default = "same as --tenant"},
     flag_spec{.name = "--to-address",
               .value = "RANGE",
               .help = "with --outbound: destination address or range instead of VMs"},
     flag_spec{.name = "--port",
               .value = "N",
-              .help = "destination ports, such as 443, 8000-8100, 80,443 or 53/udp [all]",
-              .repeated = true},
+              .help = "destination ports, such as 443, 8000-8100, 80,443 or 53/udp",
+              .kind = completes::number,
+              .repeated = true,
+              .by_default = "all"},
     flag_spec{.name = "--protocol",
               .value = "P",
-              .help = "protocol to match [any; tcp with --port]",
+              .help = "protocol to match",
               .kind = completes::choice,
-              .choices = "tcp|udp|icmp|any"},
+              .choices = "tcp|udp|icmp|any",
+              .by_default = "any; tcp with --port"},
     flag_spec{.name = "--network",
               .value = "NET",
-              .help = "apply the rule only on this network [all]",
+              .help = "apply the rule only on this network",
               .kind = completes::listed,
-              .choices = "network"},
+              .choices = "network",
+              .by_default = "all"},
     flag_spec{
         .name = "--deny",
         .help = "deny the traffic, even if other rules allow it; existing connections stay open"},
@@ -165,11 +174,9 @@ result create_rule(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::unique_ptr<procedure> make_rule_creation(const procedure_plan& plan) {
-  const auto source = plan.inv.value("--from-address").value_or("");
-  const bool is_new =
-      plan.inv.has("--outbound") || source == any_address || source.find(':') != std::string::npos;
-  return is_new ? make_level_gated(plan, lans_level) : nullptr;
+std::uint32_t level_of_rule(const invocation& i) {
+  const auto source = i.value("--from-address").value_or("");
+  return source == any_address || source.find(':') != std::string::npos ? lans_level : 0;
 }
 
 result delete_rule(const invocation& i, const request_context& c) {
@@ -244,14 +251,33 @@ json rule_json(const pb::Rule& r) {
 
 const resource& rule_resource() {
   static const resource all{
-      .commands = {{"rule", "create", new_rule_arg, rule_flags,
+      .commands = {{"rule",
+                    "create",
+                    new_rule_arg,
+                    rule_flags,
                     "create a firewall rule that allows or denies traffic",
-                    "rule create web-in --to team=shop --port 443", action::request, create_rule,
-                    make_rule_creation},
-                   {"rule", "list", no_args, rule_list_flags, "list firewall rules", "rule list",
-                    action::request, list_rules},
-                   {"rule", "delete", rule_arg, no_flags, "delete a firewall rule",
-                    "rule delete web-in", action::request, delete_rule}},
+                    "rule create web-in --to team=shop --port 443",
+                    {.kind = impact::log_entry, .result = "Rule", .level_of = level_of_rule},
+                    action::request,
+                    create_rule},
+                   {"rule",
+                    "list",
+                    no_args,
+                    rule_list_flags,
+                    "list firewall rules",
+                    "rule list",
+                    {.kind = impact::read, .result = "RuleList"},
+                    action::request,
+                    list_rules},
+                   {"rule",
+                    "delete",
+                    rule_arg,
+                    no_flags,
+                    "delete a firewall rule",
+                    "rule delete web-in",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    delete_rule}},
       .views = {{pb::Answer::kRulesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return rules_text(r.answer->rules());

@@ -37,7 +37,8 @@ constexpr std::array new_service_flags{
               .choices = "network"},
     flag_spec{.name = "--ip",
               .value = "ADDRESS",
-              .help = "the floating address, IPv4 or IPv6 [the first free one]"},
+              .help = "the floating address, IPv4 or IPv6",
+              .by_default = "the first free one"},
     tenant};
 constexpr std::array service_set_flags{select_flag, service_port_flag, tenant};
 constexpr std::array service_show_flags{tenant, stale};
@@ -102,10 +103,6 @@ result list_services(const invocation& i, const request_context& c) {
   return read_request(query, i, c);
 }
 
-std::unique_ptr<procedure> make_service_command(const procedure_plan& plan) {
-  return make_level_gated(plan, lans_level);
-}
-
 // ---------------------------------------------------------------- answers
 
 std::string service_vms_text(const pb::Service& service) {
@@ -163,21 +160,51 @@ json service_json(const pb::Service& s) {
 
 const resource& service_resource() {
   static const resource all{
-      .commands = {{"service", "create", new_service_arg, new_service_flags,
+      .commands = {{"service",
+                    "create",
+                    new_service_arg,
+                    new_service_flags,
                     "share ports, and optionally an address, among several VMs",
-                    "service create web --select app=web --publish 8080:80", action::request,
-                    create_service, make_service_command},
-                   {"service", "set", service_arg, service_set_flags,
-                    "replace a service's labels or ports", "service set web --select app=web-v2",
-                    action::request, set_service, make_service_command},
-                   {"service", "show", service_arg, service_show_flags,
-                    "show a service and the state of its VMs", "service show web", action::request,
+                    "service create web --select app=web --publish 8080:80",
+                    {.kind = impact::log_entry, .result = "Service", .level = lans_level},
+                    action::request,
+                    create_service},
+                   {"service",
+                    "set",
+                    service_arg,
+                    service_set_flags,
+                    "replace a service's labels or ports",
+                    "service set web --select app=web-v2",
+                    {.kind = impact::log_entry, .result = "Service", .level = lans_level},
+                    action::request,
+                    set_service},
+                   {"service",
+                    "show",
+                    service_arg,
+                    service_show_flags,
+                    "show a service and the state of its VMs",
+                    "service show web",
+                    {.kind = impact::read, .result = "Service"},
+                    action::request,
                     show_service},
-                   {"service", "list", no_args, service_list_flags, "list services", "service list",
-                    action::request, list_services},
-                   {"service", "delete", service_arg, service_delete_flags,
-                    "delete a service; its VMs stay", "service delete web", action::request,
-                    delete_service, make_service_command}},
+                   {"service",
+                    "list",
+                    no_args,
+                    service_list_flags,
+                    "list services",
+                    "service list",
+                    {.kind = impact::read, .result = "ServiceList"},
+                    action::request,
+                    list_services},
+                   {"service",
+                    "delete",
+                    service_arg,
+                    service_delete_flags,
+                    "delete a service; its VMs stay",
+                    "service delete web",
+                    {.kind = impact::log_entry, .level = lans_level},
+                    action::request,
+                    delete_service}},
       .views = {{pb::Answer::kServicesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return services_text(r.answer->services(), inv);

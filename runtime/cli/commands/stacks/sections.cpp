@@ -79,8 +79,8 @@ void add_keys_without_flags(section& to) {
 section make_section(const section_row& row) {
   section out{row.kind, row.name, row.create, row.is_per_tenant};
   for (const auto& flag : command_named(row.create).flags) {
-    const bool is_skipped = std::ranges::count(action_flags, flag.name) != 0 ||
-                            (row.kind == object_ref::IMAGE && flag.name == "--time-limit");
+    const bool is_skipped =
+        std::ranges::count(action_flags, flag.name) != 0 || flag.offered == offered_in::terminals;
     if (!is_skipped) out.keys.push_back({key_of_flag(flag.name), flag});
   }
   add_keys_without_flags(out);
@@ -119,7 +119,7 @@ json schema_of_key(const key_spec& key) {
     forms.push_back({{"type", "array"}, {"items", one}});
   if (key.has_pairs()) forms.push_back({{"type", "object"}, {"additionalProperties", scalar}});
   json out = forms.size() == 1 ? one : json{{"anyOf", forms}};
-  out["description"] = key.flag.help;
+  out["description"] = description_of(key.flag);
   return out;
 }
 

@@ -48,8 +48,9 @@ constexpr std::array<flag_spec, 8> stack_flags_with(flag_spec last) {
         .kind = completes::file},
        last}};
 }
-constexpr auto stack_diff_flags =
-    stack_flags_with({.name = "--exit-code", .help = "exit with code 9 if there are changes"});
+constexpr auto stack_diff_flags = stack_flags_with({.name = "--exit-code",
+                                                    .help = "exit with code 9 if there are changes",
+                                                    .offered = offered_in::terminals});
 constexpr auto stack_apply_flags = stack_flags_with(yes);
 constexpr std::array stack_export_flags{
     flag_spec{.name = "--tenant",
@@ -140,7 +141,6 @@ class stack_procedure final : public procedure {
     if (runner_) return ended(runner_->on_reply(r, now, which - runner_offset_), now);
     if (plan_) return on_dry_run(result_of(r), now);
     if (auto next = cluster_.on_reply(r, which)) return counted(std::move(*next));
-    if (cluster_.level() < stacks_level) return finish_with(feature_level_error());
     const auto& roles = cluster_.caller().grants();
     if (!stack_.names_tenant && roles.size() == 1 && is_dns_label(roles[0].tenant()) &&
         roles[0].tenant() != default_tenant)
@@ -453,16 +453,36 @@ build::result stack_request(const invocation& /*i*/, const request_context& c) {
 
 const resource& stack_resource() {
   static const resource all{
-      .commands =
-          {{"", "diff", stack_path_arg, stack_diff_flags,
-            "show what applying the stack's files would change", "diff shop.yaml", action::request,
-            stack_request<frame_kind::query>, make_stack_procedure<stack_procedure>},
-           {"", "apply", stack_path_arg, stack_apply_flags,
-            "make the cluster match the stack's files", "apply shop.yaml --prune", action::request,
-            stack_request<frame_kind::command>, make_stack_procedure<stack_procedure>},
-           {"", "export", no_args, stack_export_flags,
-            "print the cluster's objects as a stack file", "export --tenant shop", action::request,
-            stack_request<frame_kind::query>, make_stack_procedure<export_procedure>}},
+      .commands = {{"",
+                    "diff",
+                    stack_path_arg,
+                    stack_diff_flags,
+                    "show what applying the stack's files would change",
+                    "diff shop.yaml",
+                    {.kind = impact::change, .result = "Plan", .level = stacks_level},
+                    action::request,
+                    stack_request<frame_kind::query>,
+                    make_stack_procedure<stack_procedure>},
+                   {"",
+                    "apply",
+                    stack_path_arg,
+                    stack_apply_flags,
+                    "make the cluster match the stack's files",
+                    "apply shop.yaml --prune",
+                    {.kind = impact::change, .result = "Plan", .level = stacks_level},
+                    action::request,
+                    stack_request<frame_kind::command>,
+                    make_stack_procedure<stack_procedure>},
+                   {"",
+                    "export",
+                    no_args,
+                    stack_export_flags,
+                    "print the cluster's objects as a stack file",
+                    "export --tenant shop",
+                    {.kind = impact::read, .result = "Export"},
+                    action::request,
+                    stack_request<frame_kind::query>,
+                    make_stack_procedure<export_procedure>}},
       .views = {
           plain_view<&pb::Answer::plan, stack_plan_text, plan_json>(pb::Answer::kPlanFieldNumber)}};
   return all;

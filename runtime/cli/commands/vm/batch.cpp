@@ -51,6 +51,8 @@ class vm_batch final : public procedure {
     per_vm_.texts = inv_.texts;
     if (label_pages_) per_vm_.flags.erase("--label");
     per_vm_.flags.erase("--timeout");
+    per_vm_.flags.erase("--wait");
+    per_vm_.is_level_checked = true;
     // The batch is confirmed once, as a whole.
     if (inv_.spec->verb == "delete") per_vm_.flags["--yes"] = {""};
   }

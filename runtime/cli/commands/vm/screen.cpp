@@ -32,7 +32,9 @@ constexpr std::array screen_args{
     arg_spec{.name = "NAME", .kind = completes::vm},
     arg_spec{.name = "FILE", .kind = completes::file, .optional = true}};
 constexpr std::array screen_flags{
-    flag_spec{.name = "--open", .help = "open the screen in a VNC viewer, with keyboard and mouse"},
+    flag_spec{.name = "--open",
+              .help = "open the screen in a VNC viewer, with keyboard and mouse",
+              .offered = offered_in::terminals},
     tenant};
 
 request screen_query(const pb::ScreenCall& call, std::uint32_t timeout_ms) {
@@ -179,9 +181,16 @@ error screen_failure_of(const command_result& r) {
 
 const resource& screen_resource() {
   static const resource all{
-      .commands = {command_spec{"vm", "screen", screen_args, screen_flags,
-                                "save a screenshot of a VM to FILE [NAME.png]", "vm screen web",
-                                action::request, vm_screen, make_screenshot}},
+      .commands = {command_spec{"vm",
+                                "screen",
+                                screen_args,
+                                screen_flags,
+                                "save a screenshot of a VM to FILE [NAME.png]",
+                                "vm screen web",
+                                {.kind = impact::read, .download = 1},
+                                action::request,
+                                vm_screen,
+                                make_screenshot}},
       .views = {plain_view<&pb::Answer::screen, screenshot_text, screenshot_json>(
           pb::Answer::kScreenFieldNumber)}};
   return all;

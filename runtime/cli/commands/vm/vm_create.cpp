@@ -94,19 +94,15 @@ class vm_creation final : public procedure {
     const auto from_flags = spec_from_flags(inv_, {});  // validate before sending any request
     if (!from_flags) return finish_with(from_flags.error());
     spec_ = *from_flags;
-    if (level_to_check(inv_, spec_kind::new_vm) == 0) return begin(now);
-    stage_ = stage::check_level;
-    return send_one(local_status(timeout_ms_));
+    const auto like = inv_.value("--like");
+    if (!like) return send_create(pb::VmSpec{spec_}, now);
+    stage_ = stage::fetch_template;
+    return send_one(vm_show_request(*like));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
     switch (stage_) {
-      case stage::check_level:
-        if (!got.ok()) return finish_with(std::move(got));
-        return got.answer->status().level() < level_to_check(inv_, spec_kind::new_vm)
-                   ? finish_with(feature_level_error())
-                   : begin(now);
       case stage::fetch_template:
         return got.ok() ? on_template(got.answer->vm(), now) : finish_with(std::move(got));
       case stage::fetch_image:
@@ -131,20 +127,7 @@ class vm_creation final : public procedure {
   }
 
  private:
-  enum class stage : std::uint8_t {
-    create,
-    check_level,
-    fetch_template,
-    fetch_image,
-    fetch_existing
-  };
-
-  task::step begin(task_clock now) {
-    const auto like = inv_.value("--like");
-    if (!like) return send_create(pb::VmSpec{spec_}, now);
-    stage_ = stage::fetch_template;
-    return send_one(vm_show_request(*like));
-  }
+  enum class stage : std::uint8_t { create, fetch_template, fetch_image, fetch_existing };
 
   [[nodiscard]] request vm_show_request(const std::string& name) const {
     pb::Query query;
@@ -272,9 +255,7 @@ result build::vm_create(const invocation& i, const request_context& c) {
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
   if (is_vm_batch(plan.inv))
     return validate_batch(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
-  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") &&
-      level_to_check(plan.inv, spec_kind::new_vm) == 0)
-    return nullptr;
+  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing")) return nullptr;
   return std::make_unique<vm_creation>(plan);
 }
 

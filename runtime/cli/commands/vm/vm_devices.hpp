@@ -18,11 +18,14 @@ namespace device_flag {
 
 inline constexpr flag_spec iops{.name = "--iops",
                                 .value = "N",
-                                .help = "maximum disk operations per second; 0 means no limit [0]"};
+                                .help = "maximum disk operations per second; 0 means no limit",
+                                .kind = completes::number,
+                                .by_default = "0"};
 inline constexpr flag_spec bandwidth{
     .name = "--bandwidth",
     .value = "SIZE",
-    .help = "maximum disk throughput per second, such as 100M; 0 means no limit [0]"};
+    .help = "maximum disk throughput per second, such as 100M; 0 means no limit",
+    .by_default = "0"};
 
 }  // namespace device_flag
 

@@ -28,6 +28,7 @@ completes completion_of(syntax parser) {
   if (parser == syntax::choice) return completes::choice;
   if (parser == syntax::name || parser == syntax::device || parser == syntax::network)
     return completes::name;
+  if (parser == syntax::number) return completes::number;
   if (parser == syntax::vm) return completes::vm;
   if (parser == syntax::image) return completes::listed;
   if (parser == syntax::node) return completes::node;
@@ -36,29 +37,45 @@ completes completion_of(syntax parser) {
   return is_local_file ? completes::file : completes::nothing;
 }
 
+/// The releases up to level 1 need no check: those at level 0 refuse `vm set` altogether.
+constexpr std::uint32_t first_checked_level = set_all_level;
+
+std::uint32_t level_to_check(const vm_setting& setting, spec_kind what) {
+  const auto level = std::max(setting.level, what == spec_kind::change ? setting.set_level : 0);
+  return level < first_checked_level ? 0 : level;
+}
+
 /// A list of flags that owns the texts which they refer to.
 class flag_list {
  public:
   void add(const flag_spec& flag) { flags_.push_back(flag); }
 
-  void add(const vm_setting& setting, std::string help) {
+  void add(const vm_setting& setting, spec_kind what) {
+    const bool is_change = what == spec_kind::change;
     std::string words;
     for (const auto& choice : split_choices(setting.choices))
       words += (words.empty() ? "" : "|") + choice.substr(0, choice.find('='));
+    const bool is_delayed = is_change && setting.change != effect::immediately;
     add({.name = setting.flag,
          .value = setting.value,
-         .help = texts_.emplace_back(std::move(help)),
+         .help = is_change && !setting.set_help.empty() ? setting.set_help : setting.help,
          .kind = completion_of(setting.parser),
          .repeated = setting.is_repeated,
-         .choices = texts_.emplace_back(setting.parser == syntax::image ? "image" : words)});
+         .choices = texts_.emplace_back(setting.parser == syntax::image ? "image" : words),
+         .by_default = texts_.emplace_back(is_change ? "" : setting.shown_default()),
+         .effect = is_delayed ? model::effect_text(setting.change) : "",
+         .group = setting.group,
+         .level = level_to_check(setting, what)});
   }
 
-  void add(const model::undo_flag& undo) {
+  void add(const model::undo_flag& undo, std::string_view group, std::uint32_t level) {
     if (undo.flag.empty()) return;
     add({.name = undo.flag,
          .value = undo.value,
          .help = undo.help,
-         .repeated = !undo.value.empty()});
+         .repeated = !undo.value.empty(),
+         .group = group,
+         .level = std::max(level, undo.level)});
   }
 
   [[nodiscard]] std::span<const flag_spec> flags() const { return flags_; }
@@ -78,14 +95,15 @@ flag_list make_create_flags() {
   out.add(flag_spec{.name = "--if-missing",
                     .help = "succeed if the VM already exists with matching settings"});
   for (const auto& setting : model::vm_settings()) {
-    const auto by_default = setting.shown_default();
-    out.add(setting,
-            std::string{setting.help} + (by_default.empty() ? "" : " [" + by_default + "]"));
-    if (setting.clear.in_create) out.add(setting.clear);
+    out.add(setting, spec_kind::new_vm);
+    if (setting.clear.in_create) out.add(setting.clear, setting.group, 0);
   }
   out.add(flag_spec{.name = "--cold",
-                    .help = "boot normally, even if --image is a snapshot with saved memory"});
-  out.add(flag_spec{.name = "--stopped", .help = "create the VM without starting it"});
+                    .help = "boot normally, even if --image is a snapshot with saved memory",
+                    .group = model::groups::start});
+  out.add(flag_spec{.name = "--stopped",
+                    .help = "create the VM without starting it",
+                    .group = model::groups::start});
   out.add(tenant);
   return out;
 }
@@ -94,18 +112,19 @@ flag_list make_set_flags() {
   flag_list out;
   for (const auto& setting : model::vm_settings()) {
     if (setting.change == effect::never) continue;
-    std::string help{setting.set_help.empty() ? setting.help : setting.set_help};
-    if (setting.change != effect::immediately)
-      help += " (" + std::string{model::effect_text(setting.change)} + ")";
-    out.add(setting, std::move(help));
-    out.add(setting.remove);
-    out.add(setting.clear);
+    out.add(setting, spec_kind::change);
+    out.add(setting.remove, setting.group, std::max(setting.level, first_checked_level));
+    out.add(setting.clear, setting.group, level_to_check(setting, spec_kind::change));
   }
   out.add(flag_spec{
       .name = "--renew-keys",
-      .help = "add Microsoft's 2023 secure boot keys; BitLocker then asks for its recovery key"});
+      .help = "add Microsoft's 2023 secure boot keys; BitLocker then asks for its recovery key",
+      .group = model::groups::hardware,
+      .level = firmware_level});
   out.add(flag_spec{.name = "--reset-variables",
-                    .help = "reset the UEFI variables: boot entries, settings and added keys"});
+                    .help = "reset the UEFI variables: boot entries, settings and added keys",
+                    .group = model::groups::hardware,
+                    .level = firmware_level});
   out.add(tenant);
   return out;
 }
@@ -207,20 +226,10 @@ std::span<const flag_spec> set_flags() {
   return list.flags();
 }
 
-std::uint32_t level_to_check(const invocation& i, spec_kind what) {
-  // The releases up to level 1 need no check: those at level 0 refuse `vm set` altogether.
-  constexpr std::uint32_t first_checked = 2;
-  std::uint32_t level = i.has("--renew-keys") || i.has("--reset-variables") ? first_checked : 0;
-  for (const auto& setting : model::vm_settings()) {
-    const bool is_change = what == spec_kind::change;
-    if (i.has(setting.flag) || (is_change && i.has(setting.clear.flag)))
-      level = std::max({level, setting.level, is_change ? setting.set_level : 0});
-    if (i.has(setting.remove.flag)) level = std::max({level, setting.level, first_checked});
-  }
-  if (i.has("--no-environment")) level = stacks_level;
+std::uint32_t level_of_addresses(const invocation& i) {
   for (const auto& address : i.values("--ip"))
-    if (!parse_ipv4(address) && !address.ends_with("/32")) level = std::max(level, lans_level);
-  return level < first_checked ? 0 : level;
+    if (!parse_ipv4(address) && !address.ends_with("/32")) return lans_level;
+  return 0;
 }
 
 checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_kind what) {

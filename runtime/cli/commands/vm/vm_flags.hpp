@@ -22,9 +22,8 @@ namespace blixard::cli {
 /// change may rely on settings that the VM already has.
 enum class spec_kind : bool { change, new_vm };
 
-/// Nodes of earlier releases would silently ignore settings that they do not support. Returns the
-/// feature level that the client must therefore check first, or 0 if no check is needed.
-[[nodiscard]] std::uint32_t level_to_check(const invocation& i, spec_kind what);
+/// Returns the feature level that the values of --ip need.
+[[nodiscard]] std::uint32_t level_of_addresses(const invocation& i);
 
 namespace build {
 

@@ -21,12 +21,6 @@
 namespace blixard::cli {
 namespace {
 
-/// Returns true if the flags require a live migration. Nodes of earlier releases would ignore them
-/// and migrate cold.
-bool requires_live(const invocation& i) {
-  return i.has("--live") || i.has("--verify") || i.has("--max-downtime");
-}
-
 tl::expected<pb::VmMove, error> migration_request_of(const invocation& i) {
   if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
   for (const auto& [a, b] : {std::pair{"--to", "--abort"},
@@ -175,13 +169,6 @@ class migration_watch final : public procedure {
   /// itself, or runs on a cluster of an earlier release.
   task::step send_migration(command_result planned, task_clock now) {
     const bool has_plan = planned.ok() && planned.answer->has_move_plan();
-    if (!has_plan && requires_live(inv_))
-      return planned.ok() || planned.failure.code == errc::unsupported
-                 ? finish_with(feature_level_error())
-                 : finish_with(std::move(planned));
-    if (inv_.has("--max-downtime") && planned.answer->move_plan().max_downtime_ms() == 0 &&
-        planned.answer->move_plan().to() != planned.answer->move_plan().from())
-      return finish_with(feature_level_error());
     std::string note;
     if (has_plan && planned.answer->move_plan().to() != planned.answer->move_plan().from()) {
       const auto& plan = planned.answer->move_plan();
@@ -285,10 +272,9 @@ build::result build::vm_migrate(const invocation& i, const request_context& c) {
 std::unique_ptr<procedure> make_migration(const procedure_plan& plan) {
   const auto& inv = plan.inv;
   const bool is_human_output = plan.who == caller::person && inv.value("-o") != "json";
-  if (!inv.has("--abort") && (inv.has("--until-done") || (is_human_output && inv.has("--no-wait"))))
-    return std::make_unique<migration_watch>(plan);
-  if (inv.has("--max-downtime")) return make_level_gated(plan, downtime_limit_level);
-  return requires_live(inv) ? make_level_gated(plan, live_migration_level) : nullptr;
+  const bool waits = inv.has("--until-done") || inv.value("--wait") == "";
+  if (inv.has("--abort") || !(waits || (is_human_output && inv.has("--no-wait")))) return nullptr;
+  return std::make_unique<migration_watch>(plan);
 }
 
 std::string migration_text(const pb::Vm& vm, const node_names& names) {

@@ -68,11 +68,11 @@ build::checked build::fill_reach(const invocation& i, pb::VmReach& query) {
   return {};
 }
 
-std::unique_ptr<procedure> make_vm_explanation(const procedure_plan& plan) {
+std::uint32_t level_of_reach(const invocation& i) {
   pb::VmReach q;
-  const bool is_new = plan.inv.has("--reach") && build::fill_reach(plan.inv, q) &&
+  const bool is_new = i.has("--reach") && build::fill_reach(i, q) &&
                       (q.ipv6() || !q.to_address().empty() || !q.from_address().empty());
-  return is_new ? make_level_gated(plan, lans_level) : nullptr;
+  return is_new ? lans_level : 0;
 }
 
 bool guest_has_nics(const pb::Vm& vm) {

@@ -26,8 +26,8 @@ inline constexpr flag_spec reach_ipv6{.name = "--ipv6", .help = "with --reach: c
 
 using published_ports = google::protobuf::RepeatedPtrField<pb::PublishedPort>;
 
-/// Checks the feature level if `vm explain` has arguments that earlier releases would ignore.
-[[nodiscard]] std::unique_ptr<procedure> make_vm_explanation(const procedure_plan& plan);
+/// Returns the feature level that `vm explain --reach` needs for IPv6 and for addresses.
+[[nodiscard]] std::uint32_t level_of_reach(const invocation& i);
 
 namespace build {
 /// Parses --reach into a reachability query.

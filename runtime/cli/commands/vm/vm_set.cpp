@@ -1,10 +1,7 @@
 // `vm set`: changes the given settings. The client then waits briefly for the node to apply the
 // changes to the running VM, so that the output can list those that remain for the next start.
 //
-//   [vm show] ─► [cluster status] ─► vm set ─► [poll until the node has applied it] ─► [disk set]
-//
-// Nodes of earlier releases would silently ignore settings that they do not support, so the client
-// first checks the cluster's feature level if any such flag is given.
+//   [vm show] ─► vm set ─► [poll until the node has applied it] ─► [disk set]
 #include <algorithm>
 
 #include "messages/domain/vm_pending.hpp"
@@ -90,7 +87,7 @@ class vm_update final : public procedure {
   task::step start(task_clock now) override {
     const auto validated = inv_.spec->build(inv_, context(now));
     if (!validated) return finish_with(validated.error());
-    if (!inv_.has("--disk") && !changes_guest_settings(inv_)) return begin(now);
+    if (!inv_.has("--disk") && !changes_guest_settings(inv_)) return set(now);
     stage_ = stage::find_vm;
     return show();
   }
@@ -103,11 +100,6 @@ class vm_update final : public procedure {
         before_ = got.answer->vm();
         if (inv_.has("--disk") && before_.spec().disk_bytes() == 0)
           return finish_with(no_disk_error());
-        return begin(now);
-      case stage::check_level:
-        if (!got.ok()) return finish_with(std::move(got));
-        if (got.answer->status().level() < level_to_check(inv_, spec_kind::change))
-          return finish_with(feature_level_error());
         return set(now);
       case stage::set:
         if (!got.ok()) return finish_with(std::move(got));
@@ -128,7 +120,7 @@ class vm_update final : public procedure {
   task::step on_timer(task_clock /*now*/) override { return show(); }
 
  private:
-  enum class stage : std::uint8_t { find_vm, check_level, set, poll, grow, show };
+  enum class stage : std::uint8_t { find_vm, set, poll, grow, show };
 
   [[nodiscard]] request_context context(task_clock now) const {
     request_context c;
@@ -143,12 +135,6 @@ class vm_update final : public procedure {
     return make_error(errc::invalid_state,
                       "VM '" + inv_.args[0] + "' has no system disk to enlarge",
                       "you can attach a disk instead: see `help disk attach`");
-  }
-
-  task::step begin(task_clock now) {
-    if (level_to_check(inv_, spec_kind::change) == 0) return set(now);
-    stage_ = stage::check_level;
-    return send_one(local_status(timeout_ms_));
   }
 
   task::step set(task_clock now) {
