@@ -12,7 +12,6 @@
 #include "runtime/api/responses.hpp"
 #include "runtime/api/screen_socket.hpp"
 #include "runtime/api/sign_in.hpp"
-#include "runtime/api/transfers.hpp"
 #include "runtime/api/transport/websocket.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -231,11 +230,8 @@ service::exchange_or_response service::begin_command(const http_request& request
     if (!vm) return refused(vm.error());
     return make_screen_socket(std::move(*vm), std::move(*accepted), node, client);
   }
-  // Image uploads and cluster backups have their own exchanges (transfers.hpp).
-  const bool is_call =
-      !a.streams() || (matched_route.has_file() && matched_route.spec->group != "image" &&
-                       matched_route.spec->group != "cluster");
-  if (!is_call) return begin_stream(request, matched_route, std::move(*parsed), node, client);
+  if (a.streams() && !matched_route.has_file())
+    return begin_stream(request, matched_route, std::move(*parsed), node, client);
   call_plan plan{.matched_route = &matched_route,
                  .parsed = std::move(*parsed),
                  .body = {request.body_bytes, request.lists("expect", "100-continue")}};
@@ -264,11 +260,6 @@ service::exchange_or_response service::begin_stream(const http_request& request,
                                                     const route& matched_route,
                                                     parsed_request parsed, client::port& node,
                                                     client_end& client) const {
-  if (matched_route.type == route::kind::download) return make_backup_download(node, client);
-  if (matched_route.type == route::kind::upload)
-    return make_image_upload({&matched_route, std::move(parsed), request.body_bytes,
-                              request.lists("expect", "100-continue")},
-                             node, client);
   if (matched_route.type == route::kind::console) {
     auto accepted = websocket::accept(request);
     if (!accepted)

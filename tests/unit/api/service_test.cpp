@@ -8,7 +8,6 @@
 #include "runtime/api/call.hpp"
 #include "runtime/api/caller.hpp"
 #include "runtime/api/responses.hpp"
-#include "runtime/api/transfers.hpp"
 #include "tests/unit/cli/shell/scripted_port.hpp"
 
 namespace blixard::api {

@@ -6,6 +6,7 @@
 #include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/data/upload.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/file_stream.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
 namespace blixard::cli {
@@ -30,7 +31,14 @@ class image_add final : public procedure {
     import_ = *wanted;
     if (inv_.args.size() > 1 && import_.url().empty()) {
       file_.emplace("image " + inv_.args[0], inv_.args[1], timeout_ms_);
-      if (auto opened = file_->open(); !opened) return finish_with(opened.error());
+      if (auto* body = inv_.stream)
+        file_->open(
+            [body](std::size_t bytes) {
+              return body->take(std::min<std::uint64_t>(bytes, body->unread()));
+            },
+            body->unread());
+      else if (auto opened = file_->open(); !opened)
+        return finish_with(opened.error());
       import_.set_upload(file_->id());
     }
     return check_name();
@@ -51,7 +59,10 @@ class image_add final : public procedure {
         break;
     }
     if (auto next = job_.on_reply(r)) return std::move(*next);
-    return finish_with(file_ ? with_local_path(job_.end(), inv_.args[1]) : job_.end());
+    auto end = file_ ? with_local_path(job_.end(), inv_.args[1]) : job_.end();
+    if (inv_.stream != nullptr)
+      end.failure.hint = job_.end().failure.hint;  // its commands need a FILE
+    return finish_with(std::move(end));
   }
 
   task::step on_timer(task_clock /*now*/) override {
@@ -59,8 +70,11 @@ class image_add final : public procedure {
   }
 
   std::vector<request> cleanup_requests() override {
-    if (stage_ == stage::upload) return {job_.cancel_upload_request(file_->node())};
-    return job_.cleanup_requests();
+    if (stage_ != stage::upload) return job_.cleanup_requests();
+    std::vector<request> out{job_.cancel_upload_request(file_->node())};
+    // Only the upload of a local file can be resumed.
+    if (inv_.stream != nullptr) out.push_back(job_end_request(file_->id(), file_->node()));
+    return out;
   }
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 

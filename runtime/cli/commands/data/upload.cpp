@@ -14,6 +14,7 @@
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
+#include "runtime/cli/core/file_stream.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
 namespace blixard::cli {
@@ -68,8 +69,8 @@ tl::expected<void, error> upload::open() {
   return {};
 }
 
-void upload::open(archive_reader& from, std::uint64_t bytes) {
-  archive_ = &from;
+void upload::open(read_fn from, std::uint64_t bytes) {
+  stream_ = std::move(from);
   size_ = allocated_ = bytes;
   id_ = random_bits();
 }
@@ -118,12 +119,12 @@ std::optional<task::step> upload::on_reply(const reply& r) {
     failed_ = got;
   }
   if (!failed_ && is_in_order_ && *sent_bytes_ < size_)
-    return archive_ != nullptr ? send_from_archive() : send_from_file();
+    return stream_ ? send_from_stream() : send_from_file();
   if (in_flight_ > 0) return task::step{.what = task::step::kind::send};
   if (failed_ && is_transient_failure(*failed_) && ++tries_ <= tries_max)
     return task::step{.what = task::step::kind::wait, .wait_ms = try_again_ms};
   if (failed_) return finish(std::move(*failed_));
-  if (confirmed_bytes_ == size_ && archive_ == nullptr && has_file_changed())
+  if (confirmed_bytes_ == size_ && !stream_ && has_file_changed())
     return finish(
         result_of(make_error(errc::conflict, path_ + " changed during the upload", "try again")));
   if (confirmed_bytes_ < size_) return query_offset();
@@ -153,16 +154,16 @@ request upload::chunk_request(std::string data, std::uint64_t zeroes) {
   return node_query(q, node_, timeout_ms_);
 }
 
-task::step upload::send_from_archive() {
-  if (*sent_bytes_ == archive_bytes_read_) {
-    auto chunk = archive_->next(chunk_bytes);
+task::step upload::send_from_stream() {
+  if (*sent_bytes_ == stream_bytes_read_) {
+    auto chunk = stream_(chunk_bytes);
     if (!chunk) return finish_with(chunk.error());
-    awaits_archive_ = !*chunk;
-    if (awaits_archive_) return wait_for_stream();
+    awaits_stream_ = !*chunk;
+    if (awaits_stream_) return wait_for_stream();
     latest_chunk_ = std::move(**chunk);
-    archive_bytes_read_ += latest_chunk_.size();
+    stream_bytes_read_ += latest_chunk_.size();
   }
-  if (*sent_bytes_ + latest_chunk_.size() != archive_bytes_read_)
+  if (*sent_bytes_ + latest_chunk_.size() != stream_bytes_read_)
     return finish_with(
         make_error(errc::unavailable, "the node lost part of the upload", "try again"));
   return send_one(chunk_request(latest_chunk_));

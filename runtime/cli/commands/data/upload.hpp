@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <tl/expected.hpp>
@@ -11,7 +12,6 @@
 
 #include "messages/schema/images.pb.h"
 #include "messages/unique_fd.hpp"
-#include "runtime/cli/commands/data/backup_archive.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
@@ -27,9 +27,12 @@ class upload {
   [[nodiscard]] tl::expected<void, error> open();
   /// Opens `bytes` bytes of the file or block device, starting at `offset`. Errors: as above.
   [[nodiscard]] tl::expected<void, error> open(std::uint64_t offset, std::uint64_t bytes);
-  /// Reads from the next disk in the archive instead of a file; that disk has `bytes` bytes. The
-  /// data is sent as it arrives, so only the latest chunk can be resent.
-  void open(archive_reader& from, std::uint64_t bytes);
+  /// Returns the next bytes of a stream, up to the given number, or nullopt until they have
+  /// arrived.
+  using read_fn = std::function<tl::expected<std::optional<std::string>, error>(std::size_t)>;
+  /// Reads `bytes` bytes from a stream instead of a file. The data is sent as it arrives, so only
+  /// the latest chunk can be resent.
+  void open(read_fn from, std::uint64_t bytes);
   /// Starts the upload to node `on`, or to the node that the client is connected to if `on` is 0.
   /// @pre open() has succeeded.
   [[nodiscard]] task::step start(node_id on, pb::Upload::Purpose purpose);
@@ -37,7 +40,7 @@ class upload {
   /// end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
   [[nodiscard]] task::step on_timer() {
-    return awaits_archive_ ? send_from_archive() : query_offset();
+    return awaits_stream_ ? send_from_stream() : query_offset();
   }
   /// Returns the result, which is a success if node() has the whole file.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
@@ -49,7 +52,7 @@ class upload {
  private:
   [[nodiscard]] task::step query_offset();
   [[nodiscard]] task::step send_from_file();
-  [[nodiscard]] task::step send_from_archive();
+  [[nodiscard]] task::step send_from_stream();
   [[nodiscard]] request chunk_request(std::string data, std::uint64_t zeroes = 0);
   [[nodiscard]] bool has_file_changed() const;
   [[nodiscard]] std::optional<task::step> finish(command_result r);
@@ -58,10 +61,10 @@ class upload {
   const std::string path_;
   const std::uint32_t timeout_ms_;
   unique_fd file_;
-  archive_reader* archive_ = nullptr;     // if not null, replaces file_
-  std::string latest_chunk_;              // the latest chunk from the archive
-  std::uint64_t archive_bytes_read_ = 0;  // bytes read from the archive so far
-  bool awaits_archive_ = false;
+  read_fn stream_;                       // if set, replaces file_
+  std::string latest_chunk_;             // the latest chunk from the stream
+  std::uint64_t stream_bytes_read_ = 0;  // bytes read from the stream so far
+  bool awaits_stream_ = false;
   std::uint64_t id_ = 0;
   std::uint64_t offset_ = 0;  // file offset at which the uploaded range starts
   bool is_range_ = false;

@@ -69,7 +69,7 @@ class restore_from_file final : public vm_from_files {
       const auto what = f.disk.empty() ? create_.spec().name() : f.disk;
       auto& file = add_file({"disk " + what, f.path, context().timeout_ms}, f.path);
       if (archive_)
-        file.open(*archive_, f.bytes);
+        file.open([this](std::size_t bytes) { return archive_->next(bytes); }, f.bytes);
       else if (auto ok = file.open(); !ok)
         return ok;
       all += std::to_string(file.id()) + "/";
