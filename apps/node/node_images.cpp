@@ -18,6 +18,7 @@ std::unique_ptr<images::image_store> make_image_store(const node_config& config,
   s.data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string();
   s.self = config.id;
   s.version = version;
+  s.mirror = config.image_mirror;
   s.propose = [&to](pb::Command c, std::function<void(const pb::Answer&)> done) {
     caf::anon_send(
         to.images,

@@ -138,7 +138,8 @@ image_store::image_store(settings s)
              .cluster = [this] { return cluster_.value(); },
              .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_),
              .attach = settings_.attach,
-             .version = settings_.version},
+             .version = settings_.version,
+             .mirror = settings_.mirror},
             settings_.timeout) {}
 
 image_store::~image_store() { stop(); }

@@ -12,9 +12,11 @@
 #include <optional>
 
 #include "messages/domain/levels.hpp"
+#include "messages/limits.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/text/checksum_list.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/url.hpp"
 #include "runtime/describe/text.hpp"
@@ -346,16 +348,16 @@ std::vector<jobs::incoming_file> jobs::sources_of(const job& j) const {
 /// Adds all files of the image, or none of them.
 tl::expected<pb::Image, error> jobs::import(job& j) const {
   const auto& what = j.wanted.image();
-  const auto all = sources_of(j);
+  auto all = sources_of(j);
   pb::Image image;
   image.set_name(what.name());
   image.set_passing(what.passing());
   image.set_tenant(what.tenant());
-  image.set_checksum(what.hash());
   if (!what.stack().empty()) image.mutable_meta()->set_stack(what.stack());
   if (const auto url = split_url(what.url());
       url && !url->has_user && what.url().find('?') == std::string::npos)
     image.set_url(what.url());
+  image.set_checksum(what.hash());
   if (what.has_foreign()) {
     const auto made = convert_foreign(j, all, image);
     for (const auto& one : all) ::unlink(one.path.c_str());
@@ -368,7 +370,8 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
     }
     return placed ? add(j, image) : tl::unexpected(placed.error());
   }
-  auto done = what.upload() != 0 ? checked{} : fetch_file(j, all.front().path);
+  auto done = what.upload() != 0 ? checked{} : fetch_file(j, all.front());
+  image.set_checksum(all.front().hash);
   for (const auto& one : all)
     if (done) done = verify_and_describe(j, one, *image.add_files());
   if (done)
@@ -390,9 +393,10 @@ checked jobs::identify(const std::string& path, const progress_fn& progress,
       .map([&](const std::string& hash) { as.set_hash(hash); });
 }
 
-/// Copies the source to `path`, from a local file or from a web server.
-checked jobs::fetch_file(job& j, const std::string& path) const {
+/// Copies the source to the file's path, from a local file or from a web server.
+checked jobs::fetch_file(job& j, incoming_file& file) const {
   const auto& what = j.wanted.image();
+  const auto& path = file.path;
   const auto directory = path.substr(0, path.rfind('/'));
   if (!what.path().empty()) {
     if (what.path().front() != '/')
@@ -407,30 +411,77 @@ checked jobs::fetch_file(job& j, const std::string& path) const {
           return copy_sparse_file(what.path(), path, progress_of(j, pb::Task::COPYING, size));
         });
   }
-  if (!is_url(what.url()) || what.hash().empty())
+  if (!is_url(what.url()) || (what.hash().empty() && what.checksum_file().empty()))
     return tl::unexpected(
         make_error(errc::invalid_argument,
                    "an image needs a file, or an http(s) URL with a sha256 or sha512 checksum"));
+  if (!what.checksum_file().empty() && !services_.mirror.empty())
+    file.shown = services_.mirror + "/" + what.url().substr(what.url().find("://") + 3);
+  if (file.hash.empty())
+    if (auto found = fetch_checksum(j, what.checksum_file(), file); !found) return found;
+  return download(j, file.shown, path, 0);
+}
+
+checked jobs::fetch_checksum(job& j, const std::string& name, incoming_file& file) const {
+  constexpr std::uint64_t list_max_bytes = limits::MiB;
+  const auto name_at = file.shown.rfind('/') + 1;
+  const auto url = file.shown.substr(0, name_at) + name;
+  const auto list = download(j, url, file.path, list_max_bytes).and_then([&] {
+    return read_file(file.path, list_max_bytes);
+  });
+  ::unlink(file.path.c_str());
+  if (!list) return tl::unexpected(list.error());
+  const auto sum = find_checksum(*list, file.shown.substr(name_at));
+  if (!sum) return tl::unexpected(make_error(errc::not_found, url + " " + sum.error().message));
+  file.hash = *sum;
+  return {};
+}
+
+/// A `max_bytes` of 0 means no limit.
+checked jobs::download(job& j, const std::string& url, const std::string& path,
+                       std::uint64_t max_bytes) const {
+  const auto directory = path.substr(0, path.rfind('/'));
   const auto headers = path + "-headers";
   std::optional<std::uint64_t> total;  // known once the response body arrives
   const auto keep_going = [&] {
     const auto received_bytes = size_of(path);
+    if (max_bytes != 0 && received_bytes > max_bytes) return false;
     if (received_bytes != 0 && !total) total = announced_bytes(headers);
     return progress_of(j, pb::Task::DOWNLOADING, total.value_or(0))(received_bytes);
   };
-  auto done = run_program({"curl",        "--disable",     "--silent",    "--show-error",
-                           "--fail",      "--location",    "--globoff",   "--proto",
-                           "=http,https", "--proto-redir", "=http,https", "--connect-timeout",
-                           "20",          "--speed-limit", "1",           "--speed-time",
-                           "60",          "--output",      path,          "--dump-header",
-                           headers,       "--url",         what.url()},
+  auto done = run_program({"curl",
+                           "--disable",
+                           "--silent",
+                           "--show-error",
+                           "--fail",
+                           "--location",
+                           "--globoff",
+                           "--proto",
+                           "=http,https",
+                           "--proto-redir",
+                           "=http,https",
+                           "--connect-timeout",
+                           "20",
+                           "--speed-limit",
+                           "1",
+                           "--speed-time",
+                           "60",
+                           "--output",
+                           path,
+                           "--dump-header",
+                           headers,
+                           "--url",
+                           url},
                           keep_going);
   ::unlink(headers.c_str());
+  if (max_bytes != 0 && size_of(path) > max_bytes)
+    return tl::unexpected(
+        make_error(errc::too_large, url + " is too large for a list of checksums"));
   if (done) return done;
   if (auto space = check_free_space(directory, 0); !space) return space;
   return tl::unexpected(
       make_error(done.error().code == errc::internal ? errc::unavailable : done.error().code,
-                 what.url() + ": " + done.error().message, done.error().hint));
+                 url + ": " + done.error().message, done.error().hint));
 }
 
 /// Detects the firmware that the image needs. If the first sectors are compressed, qemu-img unpacks

@@ -71,6 +71,7 @@ class jobs {
     std::function<void(const std::string& hash)> mark_verified = {};  // marks a file as just hashed
     attach_fn attach = {};
     std::string version = {};  // of this program
+    std::string mirror = {};   // of the vendors' images
   };
   /// A client that has not polled for `timeout` is considered disconnected.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)
@@ -211,7 +212,11 @@ class jobs {
   /// Sets the hash of `as` from the file, as a sparse digest if that is allowed and worthwhile.
   [[nodiscard]] checked identify(const std::string& path, const progress_fn& progress,
                                  pb::ImageFile& as) const;
-  [[nodiscard]] checked fetch_file(job& j, const std::string& path) const;
+  [[nodiscard]] checked fetch_file(job& j, incoming_file& file) const;
+  [[nodiscard]] checked download(job& j, const std::string& url, const std::string& path,
+                                 std::uint64_t max_bytes) const;
+  /// Sets the file's expected checksum from the list `name` in the same directory as its URL.
+  [[nodiscard]] checked fetch_checksum(job& j, const std::string& name, incoming_file& file) const;
   [[nodiscard]] checked verify_and_describe(job& j, const incoming_file& from,
                                             pb::ImageFile& as) const;
   [[nodiscard]] pb::Firmware detect_firmware(const std::string& path, const std::string& format,

@@ -82,6 +82,7 @@ struct node_config {
   /// How long a node may be down before its disk replicas are recreated on other nodes.
   std::uint64_t replicas_after_ms = 600'000;
   std::uint64_t keep_unused_images_ms = 600'000;
+  std::string image_mirror;  // without a final slash
   std::map<std::string, std::string> labels;
   std::map<std::string, std::string> devices;  // host devices, by name (device_address.hpp)
   std::vector<std::string> backends;           // "qemu", "process"; empty for all available

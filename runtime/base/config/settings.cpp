@@ -121,6 +121,13 @@ applied set_name(node_config& c, const std::string& v) {
   return {};
 }
 
+applied store_image_mirror(node_config& c, const std::string& v) {
+  if (!v.starts_with("http://") && !v.starts_with("https://"))
+    return invalid_setting("\"" + v + "\" does not begin with http:// or https://");
+  c.image_mirror = v.substr(0, v.find_last_not_of('/') + 1);
+  return {};
+}
+
 /// The minimum gives a task the time to register a file that it has written.
 applied store_keep_unused_images(node_config& c, const std::string& v) {
   const auto ms = parse_duration_ms(v);
@@ -237,6 +244,10 @@ constexpr std::array settings{
     setting{"keep-unused-images", "DURATION", single,
             "keep the files of deleted images and snapshots this long, at least 10s [10m]",
             store_keep_unused_images},
+    setting{"image-mirror", "URL", single,
+            "download vendors' images, such as debian13, from URL/HOST/PATH instead of "
+            "https://HOST/PATH",
+            store_image_mirror},
     setting{"label", "K=V", table, "label for this node, which VMs can require", add_label},
     setting{"device", "NAME=ADDRESS", table,
             "host device for VMs, such as dongle=usb:0529:0001 or gpu=pci:03:00.0",

@@ -2,6 +2,7 @@
 """Tests images: adding them from a file, a node or a URL, starting VMs from them on any node, and rejecting files that
 are not images.
 """
+import base64
 import functools
 import hashlib
 import http.server
@@ -16,7 +17,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
-from harness import BIN, Case, environment, eventually, main  # noqa: E402
+from harness import BIN, Case, environment, eventually, main, run  # noqa: E402
 from partition import Link  # noqa: E402
 
 SMALL = ("--memory", "32M", "--vcpus", "1")
@@ -141,6 +142,48 @@ class Images(Case):
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
         return f"http://127.0.0.1:{server.server_port}"
+
+    def test_a_vendors_image_comes_from_the_mirror_and_is_checked_against_its_list(self):
+        def publish(directory, file, list_name, line, data, listed=None):
+            where = self.directory / directory
+            where.mkdir(parents=True)
+            (where / file).write_bytes(data)
+            digest = (hashlib.sha512 if "512" in list_name else hashlib.sha256)
+            (where / list_name).write_text("".join(line.format(digest(content).hexdigest(), name) for name, content in (
+                (file.replace("amd64", "arm64").replace("latest", "9.4"), b"other"), (file, listed or data))))
+
+        images = {name: counting_disk.image(n) for n, name in enumerate(("debian13", "ubuntu2404", "almalinux9"))}
+        debian = "cloud.debian.org/images/cloud"
+        publish(f"{debian}/trixie/latest", "debian-13-generic-amd64.qcow2", "SHA512SUMS", "{}  {}\n",
+                images["debian13"])
+        publish(f"{debian}/bookworm/latest", "debian-12-generic-amd64.qcow2", "SHA512SUMS", "{}  {}\n",
+                images["debian13"], listed=b"a newer file")
+        publish("cloud-images.ubuntu.com/releases/noble/release", "ubuntu-24.04-server-cloudimg-amd64.img",
+                "SHA256SUMS", "{} *{}\n", images["ubuntu2404"])
+        publish("repo.almalinux.org/almalinux/9/cloud/x86_64/images", "AlmaLinux-9-GenericCloud-latest.x86_64.qcow2",
+                "CHECKSUM", "{}  {}\n", images["almalinux9"])
+        publish("cloud-images.ubuntu.com/releases/resolute/release", "x", "SHA256SUMS", "{} *{}\n" + " " * (1 << 20), b"")
+        url = self.serve_directory()
+        cluster = self.cluster(1, "--backend", "qemu", "--image-mirror", url + "/", env={"no_proxy": "127.0.0.1"})
+        eventually("the feature level is 4", lambda: cluster.ok("cluster", "status")["level"] >= 4)
+        for name, data in images.items():
+            self.assertEqual(cluster.ok("image", "add", name)["files"][0]["sha256"], hashlib.sha256(data).hexdigest())
+        self.assertIn("debian-12-generic-amd64.qcow2 has the sha512",
+                      self.refused(cluster, "image", "add", "debian12")["message"])
+        self.assertRegex(self.refused(cluster, "image", "add", "ubuntu2204")["message"], f"^{url}/.*SHA256SUMS: .*404")
+        self.assertEqual(self.refused(cluster, "image", "add", "ubuntu2604")["code"], "too_large")
+        self.assertIn("debian13", self.refused(cluster, "image", "add", "debian99")["hint"])
+        self.assertEqual(len(cluster.ok("image", "list")["images"]), len(images))
+
+        self.assertIn("nobody can log in", cluster.ctl(
+            "vm", "create", "closed", "--image", "debian13", "--stopped")[1]["warnings"][0])
+        self.file("key.pub", b"ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + bytes(32)))
+        with socket.create_server(("127.0.0.1", 0)) as unused:
+            port = unused.getsockname()[1]
+        _, out, _ = run("ctl", "--connect", cluster[0].address, "vm", "create", "open", "--image", "debian13", *SMALL,
+                        "--user", "me", "--ssh-key", f"{self.directory}/key.pub", "--port", f"{port}:22")
+        self.assertRegex(out, r"to log in: `ssh -p \d+ me@localhost`")
+        self.assertNotIn("nobody", out)
 
     def test_the_hint_for_a_refused_file_or_url_produces_an_image(self):
         cluster = self.cluster(1, env={"no_proxy": "127.0.0.1"})

@@ -10,12 +10,12 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
+#include "runtime/base/text/checksum_list.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/access/access.hpp"
-#include "runtime/cli/commands/data/checksums.hpp"
 #include "runtime/cli/commands/vm/firmware.hpp"
 #include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/vm_devices.hpp"
@@ -52,8 +52,7 @@ constexpr std::array add_flags{
               .value = "T",
               .help = "make the image visible only to users of this tenant",
               .kind = completes::name,
-              .by_default = "all tenants",
-              .level = permissions_level},
+              .by_default = "all tenants"},
     flag_spec{.name = "--pool",
               .value = "POOL",
               .help = "store the image in this pool, on the nodes that have it",
@@ -62,6 +61,47 @@ constexpr std::array add_flags{
               .by_default = "default"},
     time_limit};
 constexpr std::array image_list_flags{limit, after, stale};
+
+struct vendor_image {
+  std::string_view name;
+  std::string_view directory;
+  std::string_view file;
+  std::string_view checksum_file;
+};
+constexpr auto vendor_images = std::to_array<vendor_image>({
+    {"debian12", "cloud.debian.org/images/cloud/bookworm/latest", "debian-12-generic-amd64.qcow2",
+     "SHA512SUMS"},
+    {"debian13", "cloud.debian.org/images/cloud/trixie/latest", "debian-13-generic-amd64.qcow2",
+     "SHA512SUMS"},
+    {"ubuntu2204", "cloud-images.ubuntu.com/releases/jammy/release",
+     "ubuntu-22.04-server-cloudimg-amd64.img", "SHA256SUMS"},
+    {"ubuntu2404", "cloud-images.ubuntu.com/releases/noble/release",
+     "ubuntu-24.04-server-cloudimg-amd64.img", "SHA256SUMS"},
+    {"ubuntu2604", "cloud-images.ubuntu.com/releases/resolute/release",
+     "ubuntu-26.04-server-cloudimg-amd64.img", "SHA256SUMS"},
+    {"almalinux9", "repo.almalinux.org/almalinux/9/cloud/x86_64/images",
+     "AlmaLinux-9-GenericCloud-latest.x86_64.qcow2", "CHECKSUM"},
+    {"almalinux10", "repo.almalinux.org/almalinux/10/cloud/x86_64/images",
+     "AlmaLinux-10-GenericCloud-latest.x86_64.qcow2", "CHECKSUM"},
+});
+
+/// Returns null unless the command has no source, and the name of a vendor's image.
+const vendor_image* vendor_image_of(const invocation& i) {
+  const auto* found = std::ranges::find(vendor_images, i.arg(0), &vendor_image::name);
+  return found == vendor_images.end() || i.args.size() > 1 || i.has("--on-node") ? nullptr : found;
+}
+
+std::string source_hint() {
+  std::string names;
+  for (const auto& one : vendor_images)
+    names += (names.empty() ? "" : ", ") + std::string{one.name};
+  return "such as image add mine ./mine.qcow2; these names need no source: " + names;
+}
+
+std::uint32_t level_of_image(const invocation& i) {
+  if (vendor_image_of(i) != nullptr) return vendor_images_level;
+  return i.value("--tenant").value_or(std::string{star}) == star ? 0 : permissions_level;
+}
 
 checked check_image_name(const invocation& i) {
   const bool is_snapshot = i.spec->verb != "add" && snapshot_name::parse(i.arg(0));
@@ -251,68 +291,75 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   if (!is_dns_label(pool))
     return refuse("--pool: " + build::quoted(pool) + " is not a name", label_hint(pool));
   out.set_pool(stored_pool(pool));
-  const auto from = i.arg(1);
+  const auto* vendor = vendor_image_of(i);
+  const auto from = vendor == nullptr ? std::string{i.arg(1)}
+                                      : "https://" + std::string{vendor->directory} + "/" +
+                                            std::string{vendor->file};
+  if (vendor != nullptr) out.set_checksum_file(std::string{vendor->checksum_file});
   const bool is_url = from.starts_with("http://") || from.starts_with("https://");
   const auto on_node = i.value("--on-node");
   if (from.empty() == !on_node)
     return refuse("specify exactly one source: a local file, a URL, or --on-node FILE",
-                  "such as image add debian12 ./debian.qcow2");
+                  source_hint());
   if (on_node && !on_node->starts_with('/'))
     return refuse("--on-node: " + build::quoted(*on_node) + " is not an absolute path",
                   "the file is on the node's host, so its path must start with /");
-  const auto sum = checksum_of(i, on_node ? std::string_view{*on_node} : from);
+  const auto sum = checksum_of(i, on_node.value_or(from));
   if (!sum) return tl::unexpected(sum.error());
   out.set_hash(*sum);
-  if (is_url && out.hash().empty())
+  if (is_url && out.hash().empty() && vendor == nullptr)
     return refuse(
         "a URL needs --sha256 or --sha512",
         "the image's publisher lists the checksum; --sums reads it from a file such as SHA512SUMS");
   out.set_stack(i.conditions.stack);
-  if (is_url) out.set_url(std::string{from});
+  if (is_url) out.set_url(from);
   if (on_node) out.set_path(*on_node);
   return out;
 }
 
 const resource& image_resource() {
   static const resource all{
-      .commands =
-          {{"image",
-            "add",
-            add_args,
-            add_flags,
-            "add an image from a qcow2, raw or ISO file, or from a URL",
-            "image add debian12 ./debian.qcow2",
-            {.kind = impact::change, .result = "Image", .wait = {long_work::waits}, .upload = 1},
-            action::request,
-            add_image,
-            make_image_add},
-           {"image",
-            "show",
-            image_arg,
-            stale_flag,
-            "show an image, its nodes and the VMs that use it",
-            "image show debian12",
-            {.kind = impact::read, .result = "Image"},
-            action::request,
-            show_image},
-           {"image",
-            "list",
-            no_args,
-            image_list_flags,
-            "list all images",
-            "image list",
-            {.kind = impact::read, .result = "ImageList"},
-            action::request,
-            list_images},
-           {"image",
-            "delete",
-            image_arg,
-            no_flags,
-            "delete an image that no VM uses",
-            "image delete debian12",
-            {.kind = impact::log_entry},
-            action::request,
-            delete_image}},
+      .commands = {{"image",
+                    "add",
+                    add_args,
+                    add_flags,
+                    "add an image from a qcow2, raw or ISO file, or from a URL",
+                    "image add debian12 ./debian.qcow2",
+                    {.kind = impact::change,
+                     .result = "Image",
+                     .level_of = level_of_image,
+                     .wait = {long_work::waits},
+                     .upload = 1},
+                    action::request,
+                    add_image,
+                    make_image_add},
+                   {"image",
+                    "show",
+                    image_arg,
+                    stale_flag,
+                    "show an image, its nodes and the VMs that use it",
+                    "image show debian12",
+                    {.kind = impact::read, .result = "Image"},
+                    action::request,
+                    show_image},
+                   {"image",
+                    "list",
+                    no_args,
+                    image_list_flags,
+                    "list all images",
+                    "image list",
+                    {.kind = impact::read, .result = "ImageList"},
+                    action::request,
+                    list_images},
+                   {"image",
+                    "delete",
+                    image_arg,
+                    no_flags,
+                    "delete an image that no VM uses",
+                    "image delete debian12",
+                    {.kind = impact::log_entry},
+                    action::request,
+                    delete_image}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& images = r.answer->images();

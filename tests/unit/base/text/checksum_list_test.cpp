@@ -1,12 +1,12 @@
 // Tests parsing of image checksums in the forms that users supply: typed, pasted, or written by
 // other programs.
-#include "runtime/cli/commands/data/checksums.hpp"
+#include "runtime/base/text/checksum_list.hpp"
 
 #include <gmock/gmock.h>
 
 #include "runtime/base/text/hex.hpp"
 
-namespace blixard::cli {
+namespace blixard {
 namespace {
 
 using ::testing::HasSubstr;
@@ -52,4 +52,4 @@ TEST(checksums, unusable_input_is_rejected_with_a_reason) {
 }
 
 }  // namespace
-}  // namespace blixard::cli
+}  // namespace blixard

@@ -1,16 +1,19 @@
-#include "runtime/cli/commands/data/checksums.hpp"
+#include "runtime/base/text/checksum_list.hpp"
 
 #include <algorithm>
 #include <vector>
 
 #include "runtime/base/text/hex.hpp"
-#include "runtime/cli/core/build_helpers.hpp"
 
-namespace blixard::cli {
+namespace blixard {
 namespace {
 
 constexpr std::size_t sha256_digits = 64;
 constexpr std::size_t sha512_digits = 128;
+
+tl::unexpected<error> bad_checksum(std::string message, std::string hint = {}) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
+}
 
 bool is_hex(char c) {
   return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
@@ -60,10 +63,10 @@ tl::unexpected<error> no_checksum_error(std::size_t digits) {
   constexpr std::size_t sha1_digits = 40;
   const char* const hint = "compute a checksum with `sha256sum FILE` or `sha512sum FILE`";
   if (digits == md5_digits || digits == sha1_digits)
-    return build::refuse(std::string{"is an "} + (digits == md5_digits ? "MD5" : "SHA-1") +
-                             " checksum, which is not secure: use SHA-256 or SHA-512",
-                         hint);
-  return build::refuse(
+    return bad_checksum(std::string{"is an "} + (digits == md5_digits ? "MD5" : "SHA-1") +
+                            " checksum, which is not secure: use SHA-256 or SHA-512",
+                        hint);
+  return bad_checksum(
       "contains no SHA-256 (64 hexadecimal digits) or SHA-512 (128 digits) checksum", hint);
 }
 
@@ -89,9 +92,9 @@ tl::expected<std::string, error> find_checksum(std::string_view text, std::strin
       best = &sum;
   if (best == nullptr && sums.size() == 1) best = &sums.front();
   if (best != nullptr) return hex_decode(best->digits);
-  return build::refuse("has " + std::to_string(sums.size()) + " checksums, but none for " +
-                           (name.empty() ? "this image" : std::string{name}),
-                       "pass the checksum itself with --sha256 or --sha512");
+  return bad_checksum("has " + std::to_string(sums.size()) + " checksums, but none for " +
+                          (name.empty() ? "this image" : std::string{name}),
+                      "pass the checksum itself with --sha256 or --sha512");
 }
 
-}  // namespace blixard::cli
+}  // namespace blixard

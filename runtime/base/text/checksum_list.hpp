@@ -1,4 +1,4 @@
-// Extracts a file's SHA-256 or SHA-512 checksum from text (internal to `image add`). The text may
+// Extracts a file's SHA-256 or SHA-512 checksum from text. The text may
 // be the bare digits, one line of a checksum tool's output, or a whole file such as SHA512SUMS.
 // These formats are recognised:
 //
@@ -14,7 +14,7 @@
 
 #include "messages/errc.hpp"
 
-namespace blixard::cli {
+namespace blixard {
 
 /// Returns the checksum as 32 or 64 bytes. `name` selects the file if the text has several
 /// checksums, and may be empty otherwise. Fails with errc::invalid_argument if the text has no
@@ -22,4 +22,4 @@ namespace blixard::cli {
 [[nodiscard]] tl::expected<std::string, error> find_checksum(std::string_view text,
                                                              std::string_view name);
 
-}  // namespace blixard::cli
+}  // namespace blixard
