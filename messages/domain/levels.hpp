@@ -189,6 +189,8 @@ inline constexpr std::uint32_t quiet_restores_level = 4;
 inline constexpr std::uint32_t stored_checksums_level = 4;
 /// After a recovery the nodes list their disks, and VMs can be recreated from their disks.
 inline constexpr std::uint32_t survey_level = 4;
+/// `cluster set` can depend on the revision of the settings.
+inline constexpr std::uint32_t settings_revision_level = 4;
 /// A node reads the checksum of a vendor's image from the vendor's list.
 inline constexpr std::uint32_t vendor_images_level = 4;
 

@@ -22,6 +22,14 @@ class Updates(SharedCluster):
         headers = {"Content-Type": "application/json", "If-Match": tag}
         return self.api.raw("POST", f"/v1/{path}", json.dumps(members), headers)
 
+    def test_the_clusters_settings_change_only_with_the_present_etag(self):
+        eventually("the feature level is 4", lambda: self.api.ok("cluster/status")["level"] >= 4)
+        tag = self.api.get("cluster/status").headers["ETag"]
+        self.assertEqual([self.post_if(tag, "cluster/set", max_migrations=n).status for n in (5, 6)], [200, 412])
+        read = self.api.get("cluster/status")
+        self.assertEqual(read.body["result"]["settings"]["max_migrations"], 5)
+        self.assertEqual(self.post_if(read.headers["ETag"], "cluster/set", max_migrations=2).status, 200)
+
     def test_the_settings_of_show_are_sent_back_only_with_the_present_etag(self):
         self.api.ok("quota/set", tenant="limited", vms=3, memory="1G")
         cases = (

@@ -5,6 +5,7 @@
 #include "messages/domain/alerts.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
+#include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/failover.hpp"
 #include "runtime/base/text/endpoint.hpp"
@@ -429,6 +430,7 @@ json status_json(const command_result& r) {
            {"nodes", std::move(nodes)}};
   if (s.has_summary()) out["summary"] = summary_json(s.summary());
   if (s.has_settings()) out["settings"] = settings_json(s.settings());
+  if (s.has_settings()) out["revision"] = revision_of(s.settings());
   out["one_host"] = failover_status_json(s);
   out.update(list_json("failing_notifications", s.failing_notifiers(), [](const pb::Notifier& n) {
     return json{{"name", n.name()},

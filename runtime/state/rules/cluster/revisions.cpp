@@ -9,6 +9,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -191,6 +192,15 @@ bool check_conditions(const machine::tables& t, const pb::Command& c, pb::Answer
     return false;
   }
   if (!c.has_if_revision()) return true;
+  const auto has_changed = [&answer](const std::string& subject) {
+    refuse(answer, errc::conflict, subject + " has changed since it was read",
+           "read it again, and repeat the change");
+    answer.set_has_other_revision(true);
+    return false;
+  };
+  if (c.has_cluster_set() && t.level() >= settings_revision_level)
+    return revision_of(settings_in_effect(t)) == c.if_revision() ||
+           has_changed("a setting of the cluster");
   const auto ref = object_changed_by(c);
   if (!ref) {
     refuse(answer, errc::invalid_argument, "this command does not change an object with a revision",
@@ -202,11 +212,8 @@ bool check_conditions(const machine::tables& t, const pb::Command& c, pb::Answer
   // Another stack may have adopted the object, which keeps its revision.
   const bool has_other_owner = !c.stack().empty() && !meta.stack().empty() &&
                                meta.stack() != c.stack() && !c.has_stack_adopt();
-  if (meta.revision() == c.if_revision() && !has_other_owner) return true;
-  refuse(answer, errc::conflict, object_label(*ref) + " has changed since it was read",
-         "read it again, and repeat the change");
-  answer.set_has_other_revision(true);
-  return false;
+  return (meta.revision() == c.if_revision() && !has_other_owner) ||
+         has_changed(object_label(*ref));
 }
 
 const rule_set& stack_rules() {
