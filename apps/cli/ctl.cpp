@@ -164,8 +164,8 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   };
   if (::isatty(STDERR_FILENO) == 1) hooks.progress = shell::show_progress;
   if (::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) hooks.confirm = confirm;
-  const auto end = shell::run_task(client, std::move(task), hooks);
-  if (!json) shell::fetch_node_names_for(client, end, shown);
+  auto end = shell::run_task(client, std::move(task), hooks);
+  if (!json) shell::complete_for_people(client, end, shown);
   interrupted.reraise();
   if (const auto note = shell::unread_input_note(inv, STDIN_FILENO); end.ok() && !note.empty())
     hooks.note(note);

@@ -43,10 +43,10 @@ parameter parameter_of(const cli::flag_spec& f) {
   using value = parameter::value;
   const bool is_file = f.kind == completes::file;
   return {.name = cli::key_of_flag(f.name),
-          .type = f.value.empty()               ? value::toggle
-                  : f.kind == completes::number ? value::number
-                  : is_file                     ? value::text_of_file
-                                                : value::text,
+          .type = f.value.empty()                               ? value::toggle
+                  : f.kind == completes::number || f.was_number ? value::number
+                  : is_file                                     ? value::text_of_file
+                                                                : value::text,
           .flag = f.name,
           .help = (is_file ? "the text of a " : "") + cli::description_of(f),
           .choices = f.kind == completes::choice ? f.choices : "",
@@ -209,7 +209,7 @@ bool would_widen(const route& r, const parameter& m, const nlohmann::json& value
   const bool has_settings = c.group.empty() || c.group == "network" || c.group == "quota" ||
                             (c.group == "vm" && c.act != cli::action::several);
   if (m.to == parameter::target::argument) return !m.required;
-  return m.to == parameter::target::flag && !(m.repeated && has_settings);
+  return m.to == parameter::target::flag && !(m.repeated && has_settings && m.flag != "--select");
 }
 
 tl::expected<void, error> add_json_value(const parameter& m, const nlohmann::json& value,

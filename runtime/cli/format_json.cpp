@@ -84,6 +84,9 @@ json json_of(const command_result& r, const invocation* inv) {
   if (r.ok() && r.answer && r.answer->has_vm())
     for (auto& warning : model::idle_setting_warnings(r.answer->vm()))
       out["warnings"].push_back(std::move(warning));
+  if (r.ok() && r.answer && r.answer->has_vm() && inv != nullptr)
+    for (auto& warning : vm_change_warnings(r.answer->vm(), *inv))
+      out["warnings"].push_back(std::move(warning));
   if (r.ok() && r.answer && inv != nullptr && inv->spec->verb == "show")
     if (auto shown = changeable_settings_json(*r.answer); !shown.is_null())
       out["result"]["settings"] = std::move(shown);

@@ -1,6 +1,7 @@
 // Renders a command's result as text: short, aligned, with units, and with problems easy to spot.
 // Each resource defines the format of its own answers (resource.hpp).
 #include "runtime/base/text/text_table.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
@@ -18,21 +19,30 @@ std::string node_warnings_text(const command_result& r) {
 }
 
 /// Lists the VMs for which a command on several VMs succeeded.
-std::string each_text(const std::vector<command_result>& each, const node_names& names) {
+std::string each_text(const std::vector<command_result>& each, const invocation& inv) {
   std::string out;
   for (const auto& r : each)
     if (r.ok())
-      out +=
-          (r.answer && r.answer->has_vm() ? vm_line(r.answer->vm(), names) : r.about + ": ok\n") +
-          node_warnings_text(r);
+      out += (r.answer && r.answer->has_vm() ? vm_change_text(r.answer->vm(), inv)
+                                             : r.about + ": ok\n") +
+             node_warnings_text(r);
   return out.empty() && each.empty() ? "no VM has these labels\n" : out;
 }
 
+/// Describes a change whose answer has no result, such as "network shop: deleted".
 std::string done_text(const command_result& r, const invocation& inv) {
-  if (!r.text.empty()) return r.text + "\n";  // the node's message, as for `cluster snapshot`
-  const auto durations = durations_text(inv);
-  return (r.index ? "ok (index " + to_string(r.index) + ")" : "ok") +
-         (durations.empty() ? "" : ": " + durations) + "\n";
+  if (!r.text.empty()) return inv.names().in(r.text) + "\n";  // the node's message
+  const auto& c = *inv.spec;
+  std::string out{c.group == "kv" ? "key" : c.group};
+  if (c.verb == "transfer")
+    return "node " + inv.names().of(parse_unsigned(inv.arg(0)).value_or(0)) + " is the leader\n";
+  if (!inv.args.empty()) out += " " + printable(inv.args[0]);
+  const std::string verb{c.verb};
+  out += ": " + (verb == "set"      ? verb
+                 : verb == "cancel" ? "cancelled"
+                 : verb == "forget" ? "forgotten"
+                                    : verb + (verb.ends_with('e') ? "d" : "ed"));
+  return out + given_flags_text(inv) + "\n";
 }
 
 }  // namespace
@@ -67,14 +77,14 @@ std::string render_failure(const command_result& r, const invocation* inv) {
 }
 
 std::string render_text(const command_result& r, const invocation& inv, std::size_t columns) {
-  if (r.each) return each_text(*r.each, inv.names());
+  if (r.each) return each_text(*r.each, inv);
   const bool has_report = r.answer && (r.answer->has_import_report() || r.answer->has_selftest() ||
                                        r.answer->has_status() || r.answer->has_plan());
   if (!r.ok() && !has_report) return {};
   if (r.disks) return disks_text(*r.disks, inv, columns);
   if (!r.answer) return r.text;
   const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);
-  return (shown == nullptr ? done_text(r, inv) : shown->text(r, inv, columns)) +
+  return (shown == nullptr ? done_text(r, inv) : shown->text(r, inv, columns)) + r.footer +
          node_warnings_text(r);
 }
 

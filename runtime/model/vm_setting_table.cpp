@@ -231,7 +231,7 @@ constexpr vm_setting setting_rows[] = {
    .hint = "such as --spread zone", .level = 2,
    .clear = {"--no-spread", "remove the --spread setting"}},
   {.flag = "--label", .field = "labels", .parser = syntax::pair, .value = "K=V",
-   .help = "add a label to the VM", .set_help = "add or change a label; without a NAME, select the VMs by label instead",
+   .help = "add a label to the VM", .set_help = "add or change a label",
    .is_repeated = true, .set_level = 1, .clear = {"--no-labels", "remove all labels"},
    .remove = {"--no-label", "remove this label", "K"}},
   {.flag = "--priority", .group = groups::placement,

@@ -81,6 +81,7 @@ struct flag_spec {
   std::string_view group = {};       // its heading in help and in forms
   std::uint32_t level = 0;           // see contract::level
   offered_in offered = offered_in::all;
+  bool was_number = false;  // the API keeps the released type, although names work too
 };
 
 /// How a command is run. Most commands are a single request; a few need several requests or none.
@@ -250,8 +251,11 @@ struct command_spec {
 /// Returns the feature level that the command and its given flags declare.
 [[nodiscard]] std::uint32_t required_level(const invocation& inv);
 
-/// Returns true if --label selects the command's VMs, instead of labelling them.
-[[nodiscard]] bool selects_by_label(const invocation& inv);
+/// Returns the given flag that selects the command's VMs by their labels, or an empty string.
+[[nodiscard]] std::string_view selector_flag(const invocation& inv);
+[[nodiscard]] inline bool selects_by_label(const invocation& inv) {
+  return !selector_flag(inv).empty();
+}
 
 /// Returns the name that the API and stack files use for a flag or an argument: "stop_timeout" for
 /// "--stop-timeout", and "host_port" for "HOST:PORT".

@@ -34,6 +34,7 @@ struct command_result {
   // results is the VM's name.
   std::shared_ptr<const std::vector<command_result>> each;
   std::string about;
+  std::string footer = {};  // only for text output (related.hpp)
   // What the command left undone. Only for JSON: people have already seen these as notes.
   std::vector<std::string> warnings;
   std::vector<std::string> notes = {};  // the other notes of its steps; only for JSON

@@ -123,6 +123,7 @@ bool has_node_names(const invocation& inv) {
 bool prints_nodes_while_running(const invocation& inv) {
   return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain" ||
          inv.spec->verb == "maintain" || inv.spec->verb == "rebalance" || inv.has("--back") ||
+         inv.has("--wait") || inv.has("--until-done") || follows_events(inv) ||
          inv.spec->act == action::selftest;
 }
 
@@ -139,15 +140,6 @@ tl::expected<void, error> resolve_node_names(const node_names& names, invocation
     return id.has_value();
   });
   return out;
-}
-
-bool mentions_nodes(const command_result& r) {
-  if (r.disks || r.each) return true;
-  if (r.failure.message.find(node_id_prefix) != std::string::npos) return true;
-  if (!r.answer) return false;
-  const auto& a = *r.answer;
-  return a.has_vm() || a.has_vms() || a.has_decision() || a.has_images() || a.has_disks() ||
-         a.has_tasks() || a.has_forecast();
 }
 
 const node_names& invocation::names() const {

@@ -56,7 +56,5 @@ enum class names_from : std::uint8_t {
 
 /// Returns true if the command may print node IDs while it is still running.
 [[nodiscard]] bool prints_nodes_while_running(const invocation& inv);
-/// Returns true if the text output of the result may contain node IDs.
-[[nodiscard]] bool mentions_nodes(const command_result& r);
 
 }  // namespace blixard::cli

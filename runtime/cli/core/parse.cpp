@@ -6,6 +6,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/text_table.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/braces.hpp"
@@ -67,22 +68,31 @@ std::string lower_case(std::string word) {
 /// Shortens a word so that it fits in an error message.
 std::string shortened(const std::string& word) { return abridged(word, word_max); }
 
-/// `destroy` means "power off" in virsh but "delete" in other tools, so the hint offers both
-/// commands.
-bool is_ambiguous(std::span<const std::string> words) {
-  return words[0] == "destroy" || (words[0] == "vm" && words.size() > 1 && words[1] == "destroy");
-}
+/// Commands that users know from other tools, with what to use instead.
+constexpr auto guessed_commands = std::to_array<std::pair<std::string_view, std::string_view>>({
+    {"vm destroy",
+     "`vm stop NAME --force` powers a VM off; `vm delete NAME` deletes a VM and its disk"},
+    {"vm clone",
+     "`snapshot create VM base` and `vm create NAME --image VM@base` clone a VM with its disks; "
+     "`vm create NAME --like VM` copies only its settings"},
+    {"vm snapshot", "`snapshot create VM NAME` takes a snapshot"},
+    {"vm edit", "`vm set NAME` changes settings; see `help vm set`"},
+    {"vm ssh",
+     "`vm show NAME` shows the address for ssh; `vm exec` and `vm console` need no network"},
+    {"disk resize", "`disk set NAME --size SIZE` enlarges a disk to that size"},
+    {"node remove", "`cluster remove NODE` drains a node and removes it"},
+    {"node delete", "`cluster remove NODE` drains a node and removes it"},
+    {"version",
+     "`node list --wide` shows the nodes' versions, and `blixard --version` this program's"},
+});
 
 tl::unexpected<error> unknown_command(std::span<const std::string> words) {
-  if (is_ambiguous(words))
-    return parse_error(
-        "unknown command " + words[0] + (words[0] == "vm" ? " destroy" : ""),
-        "`vm stop NAME --force` powers a VM off; `vm delete NAME` deletes a VM and its disk");
-  if (words[0] == "clone" || (words[0] == "vm" && words.size() > 1 && words[1] == "clone"))
-    return parse_error(
-        "unknown command " + words[0] + (words[0] == "vm" ? " clone" : ""),
-        "`snapshot create VM base` and `vm create NAME --image VM@base` clone a VM with its disks; "
-        "`vm create NAME --like VM` copies only its settings");
+  const auto both = words.size() > 1 ? words[0] + " " + words[1] : words[0];
+  for (const auto& [name, hint] : guessed_commands) {
+    if (name == both) return parse_error("unknown command " + both, std::string{hint});
+    if (name == words[0] || (name == "vm " + words[0] && words_after(words[0]).empty()))
+      return parse_error("unknown command " + words[0], std::string{hint});
+  }
   const auto first = words_after({});
   if (std::ranges::find(first, words[0]) == first.end()) {
     // If the user typed only the verb ("create web"), suggest the full command.
@@ -220,6 +230,9 @@ class invocation_parser {
       value = words_[position_];
     else
       return parse_error(name + " needs a value", name + " " + std::string(flag->value));
+    if (flag->value == "DATE" && position_ + 1 < words_.size() &&
+        parse_utc(value + " " + words_[position_ + 1]))
+      value += " " + words_[++position_];  // a printed time was pasted without quotes
     if (auto ok = check_text(*flag, value); !ok) return ok;
     if (auto ok = check_choice(*flag, value); !ok) return ok;
     if (value.find_first_not_of(" \t,") == std::string::npos && !may_be_empty(*flag))
@@ -237,7 +250,8 @@ class invocation_parser {
         (spec().verb == "create" || spec().verb == "set" || spec().verb == "import");
     return flag.bytes || flag.name == "--after" || flag.name == "--expect" ||
            flag.name == "--input" ||
-           (has_settings && flag.name != "--tenant" && flag.name != "--like");
+           (has_settings && flag.name != "--tenant" && flag.name != "--like" &&
+            flag.name != "--select");
   }
 
   /// Adds a word to a list of names. New names must be adjacent, so `vm create web --stopped yes`
@@ -314,6 +328,8 @@ class invocation_parser {
     std::size_t required = 0;
     for (const auto& a : args) required += a.optional ? 0 : 1;
     const bool several = !args.empty() && args.back().several;
+    if (selector_flag(out_) == "--select" && !out_.args.empty())
+      return parse_error("specify either VM names or --select, not both", short_usage());
     if (selects_by_label(out_)) return {};
     if (out_.args.size() < required)
       return parse_error(spec().name() + " needs " + std::string(args[out_.args.size()].name),
@@ -392,10 +408,12 @@ std::uint32_t required_level(const invocation& inv) {
   return level;
 }
 
-bool selects_by_label(const invocation& inv) {
-  const bool is_set_without_names =
-      inv.args.empty() && inv.spec->group == "vm" && inv.spec->verb == "set";
-  return inv.has("--label") && (inv.spec->act == action::several || is_set_without_names);
+std::string_view selector_flag(const invocation& inv) {
+  const bool is_vm_set = inv.spec->group == "vm" && inv.spec->verb == "set";
+  if (is_vm_set && inv.has("--select")) return "--select";
+  // Without names, `vm set --label` selects too, as it did before there was --select.
+  const bool selects = inv.spec->act == action::several || (is_vm_set && inv.args.empty());
+  return selects && inv.has("--label") ? "--label" : "";
 }
 
 std::string key_of_flag(std::string_view word) {

@@ -1,11 +1,13 @@
 #include "runtime/cli/core/procedure.hpp"
 
 #include <algorithm>
+#include <functional>
 
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
 namespace blixard::cli {
@@ -57,6 +59,30 @@ class watch_procedure final : public procedure {
   std::size_t sent_before_run_ = 0;  // requests sent by earlier runs
 };
 
+/// Filters the lists whose queries have no tenant. An image without a tenant belongs to all.
+pb::Answer only_of_tenant(pb::Answer all, std::string_view name) {
+  const auto keep = [name](auto& items, auto tenant_of_item) {
+    const auto is_foreign = [&](const auto& item) {
+      return tenant_or_default(tenant_of_item(item)) != name;
+    };
+    items.erase(std::remove_if(items.begin(), items.end(), is_foreign), items.end());
+  };
+  if (all.has_images())
+    keep(*all.mutable_images()->mutable_items(),
+         [name](const pb::Image& image) -> std::string_view {
+           if (image.has_source()) return image.source().tenant();
+           return image.tenant().empty() ? name : image.tenant();
+         });
+  if (all.has_trash())
+    keep(*all.mutable_trash()->mutable_items(),
+         [](const pb::DeletedVm& one) -> std::string_view { return one.vm().spec().tenant(); });
+  if (all.has_rules())
+    keep(*all.mutable_rules()->mutable_items(), std::mem_fn(&pb::Rule::to_tenant));
+  if (all.has_services())
+    keep(*all.mutable_services()->mutable_items(), std::mem_fn(&pb::Service::tenant));
+  return all;
+}
+
 }  // namespace
 
 task::step finish_with(command_result r) { return {.what = kind::finish, .result = std::move(r)}; }
@@ -96,6 +122,9 @@ error feature_level_error() {
 }
 
 command_result apply_list_filters(command_result r, const invocation& list) {
+  if (list.spec->verb == "list" && list.has("--tenant") && r.ok() && r.answer)
+    r.answer =
+        std::make_shared<const pb::Answer>(only_of_tenant(*r.answer, build::tenant_of(list)));
   const bool filters = list.has("--label") || list.has("--node") || list.has("--phase");
   if (!filters || !r.ok() || !r.answer->has_vms()) return r;
   auto checked = std::make_shared<pb::Answer>(*r.answer);

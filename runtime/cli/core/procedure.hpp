@@ -125,7 +125,7 @@ class detached_disks {
   std::string after_;
 };
 
-/// Applies the filter flags of `list` (a `vm list` command) to its answer.
+/// Applies the filter flags of a `list` command to its answer.
 [[nodiscard]] command_result apply_list_filters(command_result r, const invocation& list);
 
 // Factories for command_spec::steps (commands.hpp).

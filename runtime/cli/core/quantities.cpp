@@ -2,7 +2,9 @@
 
 #include <utility>
 
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/node_names.hpp"
 
 namespace blixard::cli {
 
@@ -16,12 +18,24 @@ std::vector<std::string> unit_warnings(const invocation& inv) {
   return out;
 }
 
-std::string durations_text(const invocation& inv) {
+std::string given_flags_text(const invocation& inv) {
+  constexpr std::size_t value_max_columns = 40;
   std::string out;
   for (const auto& flag : inv.spec->flags) {
-    if (flag.value != "TIME" || !inv.has(flag.name)) continue;
-    if (const auto ms = parse_duration_ms(inv.values(flag.name).back()))
-      out += (out.empty() ? "" : " ") + std::string{flag.name} + " " + format_duration_ms(*ms);
+    const bool selects = flag.name == selector_flag(inv);
+    if (!inv.has(flag.name) || flag.offered != offered_in::all || selects) continue;
+    if (flag.name == "--tenant" && inv.spec->group == "vm") continue;  // part of the VM's name
+    const bool may_be_secret = flag.name == "--env" || flag.name == "--password-hash";
+    for (const auto& value : inv.values(flag.name)) {
+      out += " " + std::string{flag.name};
+      if (flag.value.empty() || may_be_secret) continue;
+      const auto ms = parse_duration_ms(value);
+      const auto node = parse_unsigned(value);
+      out += " " + (flag.value == "TIME" && ms ? format_duration_ms(*ms)
+                    : flag.kind == completes::node && node
+                        ? inv.names().of(*node)
+                        : printable(abridged(quote_word(value), value_max_columns)));
+    }
   }
   return out;
 }

@@ -12,7 +12,8 @@ namespace blixard::cli {
 /// Returns a warning for each number that has no unit and may have been meant in another unit.
 [[nodiscard]] std::vector<std::string> unit_warnings(const invocation& inv);
 
-/// Returns the command's durations with their units, as in "--keep-deleted 7s". May be empty.
-[[nodiscard]] std::string durations_text(const invocation& inv);
+/// Repeats the flags of a change, each after a space. Times get their unit, and secrets are
+/// omitted.
+[[nodiscard]] std::string given_flags_text(const invocation& inv);
 
 }  // namespace blixard::cli

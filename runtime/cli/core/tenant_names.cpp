@@ -74,8 +74,10 @@ bool is_tenant_scoped(const command_spec& c) {
 bool names_no_tenant(const invocation& inv) {
   if (inv.spec->act == action::watch) {
     const auto watched = parse_command(inv.args);
-    return watched && watched->spec->act != action::watch && names_no_tenant(*watched);
+    return watched && watched->spec->act != action::watch && watched->spec->group != "quota" &&
+           names_no_tenant(*watched);
   }
+  if (inv.spec->name() == "quota show") return inv.args.empty();
   // Without a name, --tenant would turn `backup restore` into restoring a whole tenant.
   const bool names_objects = !inv.args.empty() || inv.has("--vm") ||
                              inv.spec->act == action::several || selects_by_label(inv);
@@ -88,6 +90,10 @@ tl::expected<void, error> imply_tenant(const pb::Caller& caller, invocation& inv
   if (!is_dns_label(only) || only == default_tenant) return {};
   if (inv.spec->act == action::watch) {
     inv.args.insert(inv.args.begin() + 2, {"--tenant", only});  // after the group and the verb
+    return {};
+  }
+  if (inv.spec->group == "quota") {
+    inv.args = {only};
     return {};
   }
   inv.flags["--tenant"] = {only};

@@ -18,6 +18,7 @@
 #include "runtime/cli/commands/cluster/selftest.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/related.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::shell {
@@ -294,8 +295,16 @@ tl::expected<void, error> resolve_nodes(port& p, cli::invocation& inv) {
   return cli::resolve_node_names(*names, inv);
 }
 
-void fetch_node_names_for(port& p, const command_result& r, cli::invocation& inv) {
-  if (!inv.nodes && cli::mentions_nodes(r)) load_node_names(p, inv);
+void complete_for_people(port& p, command_result& r, cli::invocation& inv) {
+  constexpr std::uint32_t timeout_ms = 2000;
+  if (!r.node && !r.answer && !r.each) return;  // no node has answered
+  if (!inv.nodes && inv.spec->group != "kv") load_node_names(p, inv);
+  for (const auto& lookup : cli::related_lookups(inv, r)) {
+    const auto list = cli::parse_command(lookup.words);
+    if (!list) continue;
+    const auto found = run_task(p, task(*list, {}, timeout_ms, cli::caller::program), {});
+    if (found.ok() && lookup.use(found, *list, inv, r)) return;
+  }
 }
 
 std::vector<std::string> fetch_completions(port& p, const completion& wanted,

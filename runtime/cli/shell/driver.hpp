@@ -55,9 +55,9 @@ void show_progress(const std::string& text);
 /// Replaces the node names in a command with IDs. Errors: those of cli::node_names::id_of, or the
 /// failure to fetch the names.
 [[nodiscard]] tl::expected<void, error> resolve_nodes(client::port& p, cli::invocation& inv);
-/// Fetches the node names into `inv` if the result mentions nodes, so that the output can show
-/// names.
-void fetch_node_names_for(client::port& p, const cli::command_result& r, cli::invocation& inv);
+/// Fetches what only the text output of a result needs: the names of the nodes, and the lookups of
+/// cli::related_lookups().
+void complete_for_people(client::port& p, cli::command_result& r, cli::invocation& inv);
 
 /// Fetches completion candidates from a node: names of VMs, nodes, keys or other listed items.
 [[nodiscard]] std::vector<std::string> fetch_completions(client::port& p,

@@ -351,8 +351,8 @@ class shell {
       hooks.interrupt_fd = terminal_->input_fd();
       hooks.interrupted = [this] { return terminal_->interrupted(); };
     }
-    const auto end = run_task(port_, std::move(t), hooks);
-    if (!json) fetch_node_names_for(port_, end, shown);
+    auto end = run_task(port_, std::move(t), hooks);
+    if (!json) complete_for_people(port_, end, shown);
     line_result out;
     if (!endless || end.failure.code != errc::cancelled) out = show(end, shown, json);
     if (timing_) {

@@ -12,8 +12,8 @@ import { navigate, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { runVmAction } from './vms.js';
 
-/** `no_preempt` has no effect, and the CD drive's field replaces `eject`. */
-const OMITTED = ['no_preempt', 'eject'];
+/** `no_preempt` has no effect, the CD drive's field replaces `eject`, and a form edits one VM. */
+const OMITTED = ['no_preempt', 'eject', 'select'];
 
 export function openCreate(values = {}) {
   const hasQemu = nodes()?.some(node => node.backends.includes('qemu')) ?? true;

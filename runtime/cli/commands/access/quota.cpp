@@ -20,6 +20,8 @@ using namespace build;
 
 constexpr std::array tenant_arg{
     arg_spec{.name = "TENANT", .kind = completes::listed, .choices = "quota"}};
+constexpr std::array own_tenant_arg{
+    arg_spec{.name = "TENANT", .kind = completes::listed, .optional = true, .choices = "quota"}};
 constexpr std::array quota_set_flags{
     flag_spec{.name = "--vms",
               .value = "N",
@@ -106,9 +108,10 @@ result delete_quota(const invocation& i, const request_context& c) {
 }
 
 result show_quota(const invocation& i, const request_context& c) {
-  if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
+  if (auto ok = i.args.empty() ? checked{} : check_tenant(i); !ok)
+    return tl::unexpected(ok.error());
   pb::Query query;
-  query.set_quota_show(i.args[0]);
+  query.set_quota_show(std::string{tenant_or_default(i.arg(0))});
   return read_request(query, i, c);
 }
 
@@ -197,7 +200,7 @@ const resource& quota_resource() {
                     set_quota},
                    {"quota",
                     "show",
-                    tenant_arg,
+                    own_tenant_arg,
                     stale_flag,
                     "show a tenant's limits and usage",
                     "quota show acme",

@@ -51,10 +51,11 @@ constexpr std::array invite_flags{
               .kind = completes::number,
               .by_default = "1"},
     flag_spec{.name = "--id",
-              .value = "N",
+              .value = "NODE",
               .help = "reuse the ID of a node that lost its disk or was removed",
-              .kind = completes::number,
-              .by_default = "a new ID"}};
+              .kind = completes::node,
+              .by_default = "a new ID",
+              .was_number = true}};
 
 bool is_node_invite(const invocation& i) { return i.spec->verb == "invite"; }
 

@@ -18,6 +18,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
@@ -257,8 +258,8 @@ std::unique_ptr<procedure> make_follower(const procedure_plan& plan) {
 
 // ---------------------------------------------------------------- answers
 
-std::string who_text(const pb::Who& who) {
-  return who.node() != 0 ? "node " + std::to_string(who.node()) : who.name();
+std::string who_text(const pb::Who& who, const node_names& names = {}) {
+  return who.node() != 0 ? "node " + names.of(who.node()) : who.name();
 }
 
 /// Returns, for example, "192.0.2.7:51234, token 7f3a9c".
@@ -300,12 +301,12 @@ json change_json(const pb::Event::Change& c) {
 
 /// Formats an event for `event follow`. The columns have fixed widths, because events are printed
 /// as they arrive.
-std::string event_line(const pb::Event& e, bool is_wide) {
+std::string event_line(const pb::Event& e, const node_names& names, bool is_wide) {
   const auto padded = [](const std::string& text, std::size_t width) {
     return text + std::string(width - std::min(width, display_width(text)) + 2, ' ');
   };
   auto out = padded(std::to_string(e.index()), 6) + padded(format_utc(e.time_ms()), 20) +
-             padded(printable(who_text(e.who())), 8);
+             padded(printable(who_text(e.who(), names)), 8);
   if (is_wide) out += padded(printable(from_text(e.who())), 21) + padded(printable(e.kind()), 16);
   const std::string indent(display_width(out), ' ');
   out += printable(e.text()) + "\n";
@@ -319,7 +320,7 @@ std::string events_text(const command_result& r, const invocation& inv, std::siz
   std::string out =
       events.kept_from() == 0 ? "" : "(" + discarded_events_text(events.kept_from()) + ")\n";
   if (follows_events(inv)) {
-    for (const auto& e : events.items()) out += event_line(e, is_wide);
+    for (const auto& e : events.items()) out += event_line(e, inv.names(), is_wide);
     return out;
   }
   if (events.items().empty()) return out + "no events\n";
@@ -328,7 +329,7 @@ std::string events_text(const command_result& r, const invocation& inv, std::siz
                        : std::vector<std::string>{">INDEX", "TIME", "WHO", "WHAT"});
   for (const auto& e : events.items()) {
     std::vector row{std::to_string(e.index()), format_utc(e.time_ms()),
-                    printable(who_text(e.who()))};
+                    printable(who_text(e.who(), inv.names()))};
     if (is_wide) row.insert(row.end(), {printable(from_text(e.who())), printable(e.kind())});
     row.push_back(printable(e.text()));
     table.add(row);

@@ -59,6 +59,7 @@ constexpr std::array create_disk_flags{
 constexpr std::array tenant_flags{tenant};
 constexpr std::array show_flags{tenant, stale, wide};
 constexpr std::array disk_list_flags{
+    of_tenant,
     flag_spec{.name = "--node",
               .value = "NODE",
               .help = "list only disks on this node",
@@ -69,7 +70,8 @@ constexpr std::array disk_list_flags{
               .help = "list at most N disks",
               .kind = completes::number,
               .by_default = "100000"},
-    after, wide};
+    after,
+    wide};
 constexpr std::array disk_delete_flags{flag_spec{.name = "--node",
                                                  .value = "NODE",
                                                  .help = "delete leftover files only on this node",

@@ -60,7 +60,7 @@ constexpr std::array add_flags{
               .choices = "pool",
               .by_default = "default"},
     time_limit};
-constexpr std::array image_list_flags{limit, after, stale};
+constexpr std::array image_list_flags{of_tenant, limit, after, stale};
 
 struct vendor_image {
   std::string_view name;

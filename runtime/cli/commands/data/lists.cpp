@@ -300,13 +300,14 @@ class disk_list final : public procedure {
   void offer(const disk_row& row) {
     const auto is_on_node = [&](const auto& c) { return c.node == node_; };
     if (node_ != 0 && std::ranges::none_of(row.replicas, is_on_node)) return;
+    if (inv_.has("--tenant") && tenant_or_default(row.tenant) != inv_.value("--tenant")) return;
     if (!cursor_ || disk_less{}(*cursor_, row)) selected_.offer(row);
   }
 
   command_result final_result() {
     auto items = std::make_shared<disk_items>();
     items->rows = selected_.take();
-    if (!cursor_) items->found = found_.rows();
+    if (!cursor_ && !inv_.has("--tenant")) items->found = found_.rows();
     items->truncated =
         selected_.more() || vms_.truncated() || nodes_.truncated() || leftovers_truncated_;
     if (selected_.more()) items->next = list_cursor_text(items->rows.back());

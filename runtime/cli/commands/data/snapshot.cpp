@@ -40,7 +40,7 @@ constexpr std::array snapshot_restore_flags{
         .name = "--force",
         .help = "restore even if the snapshot is of an earlier VM or disk with the same name"},
     tenant};
-constexpr std::array snapshot_list_flags{limit, after, stale};
+constexpr std::array snapshot_list_flags{of_tenant, limit, after, stale};
 
 /// Returns the full name under which the cluster stores the snapshot.
 tl::expected<std::string, error> full_snapshot_name(const invocation& i, std::string_view name) {

@@ -22,7 +22,7 @@ namespace {
 
 using namespace build;
 
-constexpr std::array trash_list_flags{limit, after, stale};
+constexpr std::array trash_list_flags{of_tenant, limit, after, stale};
 constexpr std::array trash_delete_flags{deleted_id, yes, tenant};
 
 checked fill_trash_ref(const invocation& i, pb::TrashRef& which) {

@@ -73,7 +73,7 @@ constexpr std::array rule_flags{
         .name = "--deny",
         .help = "deny the traffic, even if other rules allow it; existing connections stay open"},
     tenant};
-constexpr std::array rule_list_flags{limit, after, stale};
+constexpr std::array rule_list_flags{of_tenant, limit, after, stale};
 
 checked check_rule_name(const invocation& i) {
   if (is_dns_label(i.arg(0))) return {};

@@ -43,7 +43,7 @@ constexpr std::array new_service_flags{
 constexpr std::array service_set_flags{select_flag, service_port_flag, tenant};
 constexpr std::array service_show_flags{tenant, stale};
 constexpr std::array service_delete_flags{tenant};
-constexpr std::array service_list_flags{limit, after, stale};
+constexpr std::array service_list_flags{of_tenant, limit, after, stale};
 
 template <class Named>
 checked name_service(const invocation& i, Named& to) {

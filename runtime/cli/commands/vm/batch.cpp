@@ -32,7 +32,7 @@ using kind = task::step::kind;
 /// Builds the `vm list` command that resolves --label to names, within one tenant.
 std::vector<std::string> label_query(const invocation& inv) {
   std::vector<std::string> out{"vm", "list", "--tenant=" + build::tenant_of(inv)};
-  for (const auto& l : inv.values("--label")) out.push_back("--label=" + l);
+  for (const auto& l : inv.values(selector_flag(inv))) out.push_back("--label=" + l);
   return out;
 }
 
@@ -49,7 +49,7 @@ class vm_batch final : public procedure {
     per_vm_.flags = inv_.flags;
     per_vm_.nodes = inv_.nodes;
     per_vm_.texts = inv_.texts;
-    if (label_pages_) per_vm_.flags.erase("--label");
+    if (label_pages_) per_vm_.flags.erase(std::string{selector_flag(inv_)});
     per_vm_.flags.erase("--timeout");
     per_vm_.flags.erase("--wait");
     per_vm_.is_level_checked = true;

@@ -357,7 +357,7 @@ std::vector<view> vm_views() {
              if (inv.spec->verb == "undelete" || inv.spec->verb == "recover")
                return undeleted_text(r, inv.names());
              const auto& vm = r.answer->vm();
-             return inv.spec->verb == "show" ? vm_text(vm, inv.names()) : vm_line(vm, inv.names());
+             return inv.spec->verb == "show" ? vm_text(vm, inv.names()) : vm_change_text(vm, inv);
            },
            [](const command_result& r, const invocation*) { return vm_json(r.answer->vm()); }},
           {pb::Answer::kVmsFieldNumber,

@@ -47,4 +47,10 @@ result vm_list(const invocation& i, const request_context& c);
                                      std::size_t columns);
 [[nodiscard]] json disks_json(const disk_items& disks);
 
+/// Answers a command that has changed the VM: vm_line(), after what `vm set` has changed, or before
+/// how to log in to a new VM.
+[[nodiscard]] std::string vm_change_text(const pb::Vm& vm, const invocation& inv);
+/// Returns the warnings about a VM that the command has created or changed.
+[[nodiscard]] std::vector<std::string> vm_change_warnings(const pb::Vm& vm, const invocation& inv);
+
 }  // namespace blixard::cli

@@ -110,6 +110,11 @@ flag_list make_create_flags() {
 
 flag_list make_set_flags() {
   flag_list out;
+  out.add(
+      flag_spec{.name = "--select",
+                .value = "K=V",
+                .help = "select VMs by label instead of by name; also K (any value), !K and K!=V",
+                .repeated = true});
   for (const auto& setting : model::vm_settings()) {
     if (setting.change == effect::never) continue;
     out.add(setting, spec_kind::change);

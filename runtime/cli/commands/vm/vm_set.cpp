@@ -214,7 +214,7 @@ std::unique_ptr<procedure> make_vm_update(const procedure_plan& plan) {
   if (!is_vm_batch(plan.inv)) return std::make_unique<vm_update>(plan);
   // Invalid flags are reported once, and not for every VM.
   auto one = plan.inv;
-  if (selects_by_label(one)) one.flags.erase("--label");
+  one.flags.erase(std::string{selector_flag(one)});
   one.args = {"any"};
   if (vm_set(one, {})) return make_several(plan);
   return std::make_unique<vm_update>(procedure_plan{one, plan.timeout_ms});

@@ -78,7 +78,6 @@ TEST(node_names, replace_ids_in_messages_from_nodes) {
   auto a = test::failed(errc::invalid_state);
   a.set_message("VM 'web' is pinned to node 2");
   const auto r = test::result_from(a);
-  EXPECT_TRUE(mentions_nodes(r));
   auto inv = command("vm move web");
   inv.nodes = std::make_shared<const node_names>(sample_names());
   EXPECT_THAT(render_failure(r, &inv), HasSubstr("is pinned to node rack-7"));
@@ -89,7 +88,6 @@ TEST(node_names, text_output_uses_names_and_json_keeps_ids) {
   *a.mutable_vm() = test::sample_vm();
   auto inv = command("vm show web");
   const auto r = test::result_from(a);
-  ASSERT_TRUE(mentions_nodes(r));
   inv.nodes = std::make_shared<const node_names>(sample_names());
   EXPECT_THAT(render_text(r, inv), HasSubstr("rack-7"));
   EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["node"], 2);

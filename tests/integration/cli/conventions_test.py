@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""Tests the conventions of the command line on a cluster whose nodes have names."""
+import pathlib
+import re
+import shlex
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from harness import Case, eventually, main, run  # noqa: E402
+
+SLEEP = "--command 'sleep 999' --memory 16M"
+
+
+class Conventions(Case):
+    def setUp(self):
+        super().setUp()
+        self.nodes = self.cluster(3, each=[("--name", name) for name in ("alpha", "beta", "gamma")])
+        eventually("the feature level is 4", lambda: self.nodes.ok("cluster", "status")["level"] >= 4)
+
+    def text(self, line, code=0):
+        """Runs a command as a person does, and returns everything that it printed."""
+        actual, out, err = run("ctl", "--connect", self.nodes[0].address, *shlex.split(line))
+        self.assertEqual(actual, code, out + err)
+        return err + out
+
+    def phase(self, name):
+        return self.nodes.ok("vm", "show", name)["phase"]
+
+    def test_output_names_the_nodes_and_what_has_changed(self):
+        (self.directory / "ssd").mkdir()
+        printed = {line: self.text(line) for line in (
+            f"vm create web {SLEEP} --label env=prod --wait", "vm set web --memory 32M --node beta",
+            "vm set web --node any", f"pool add ssd {self.directory}/ssd --node alpha", "pool list", "pool remove ssd",
+            "vm list", "vm show web", "vm explain web", "vm top", "node top", "node drain gamma", "cluster status",
+            "node undrain gamma --back", "cluster plan --fail beta", "cluster transfer beta", "cluster snapshot",
+            "network create lan --subnet 10.9.0.0/24", "network delete lan", "quota set shop --vms 5",
+            "event list --wide", "task list", "vm delete web --wait", "trash list")}
+        for line, text in printed.items():
+            self.assertNotRegex(text, r"\bnode \d|^ok \(index", line)
+        self.assertRegex(printed["pool list"], r"(?m)^ssd +alpha ")
+        self.assertIn("web: set --memory 32M --node beta;", printed["vm set web --memory 32M --node beta"])
+        self.assertEqual(printed["network delete lan"], "network lan: deleted\n")
+        self.assertIn("node gamma is drained", printed["node drain gamma"])
+        self.assertRegex(printed["cluster status"], r"gamma .* drained")
+        self.assertEqual(printed["vm delete web --wait"], "web: deleted\n")
+
+    def test_tenants_selectors_and_suggestions(self):
+        for name in ("shop/app", "web"):
+            self.text(f"vm create {name} {SLEEP} --label env=prod --stopped")
+            self.text(f"disk create {name}-data --size 1M")
+        for line, hint in (("vm show app", "shop/app"), ("vm start wbe", "web"),
+                           ("disk show app-data", "shop/app-data"), ("network show defautl", "default")):
+            self.assertIn(f"hint: did you mean {hint}?", self.text(line, code=3))
+        self.assertNotIn("did you mean", self.text("vm show unlike-any", code=3))
+        self.assertEqual([disk["name"] for disk in self.nodes.ok("disk", "list", "--tenant", "shop")["disks"]],
+                         ["app-data"])
+
+        self.text("vm set --select env=prod --label tier=front")
+        labels = {vm["name"]: vm["labels"] for vm in self.nodes.ok("vm", "list")["vms"]}
+        self.assertEqual(labels, {"app": {"env": "prod"}, "web": {"env": "prod", "tier": "front"}})
+        self.assertIn("not both", self.text("vm set web --select env=prod --memory 32M", code=2))
+
+        self.text("vm delete shop/app web --wait")
+        self.assertEqual(re.findall(r"shop/app|web", self.text("trash list --tenant shop")), ["shop/app"])
+
+    def test_wait_returns_when_the_work_is_done_and_no_wait_when_it_has_begun(self):
+        slow = "sh -c 'trap \"sleep 1; exit\" TERM; while :; do sleep 0.1; done'"
+        self.nodes.ok("vm", "create", "a", "b", "--command", slow, "--memory", "16M", "--wait")
+        self.assertEqual([self.phase(name) for name in "ab"], ["running"] * 2)
+        self.nodes.ok("vm", "stop", "a", "b", "--wait")
+        self.assertEqual([self.phase(name) for name in "ab"], ["stopped"] * 2)
+
+        never = "sh -c 'trap \"\" TERM; while :; do sleep 0.1; done'"
+        node = str(self.nodes.ok("vm", "create", "c", "--command", never, "--stop-timeout", "10m", "--wait")["node"])
+        task = re.search(r"the drain continues: `task show (\d+)`", self.text(f"node drain {node} --no-wait"))[1]
+        self.assertEqual(self.nodes.ok("task", "show", task)["kind"], "drain")
+        self.assertIn("the command was applied, but c is not stopped", self.text("vm stop c --wait --timeout 1", code=5))
+
+
+if __name__ == "__main__":
+    main()
