@@ -69,7 +69,9 @@ struct description {
   std::string_view kind;  // "ovf", "vmx", "proxmox", "libvirt", or "disk" without a descriptor
   std::string name;
   std::string notes;
-  std::uint64_t vcpus = 0;  // 0 if unspecified
+  std::vector<std::string> tags;
+  std::uint64_t start_order = 0;  // lower ones start first; 0 if unspecified
+  std::uint64_t vcpus = 0;        // 0 if unspecified
   std::uint64_t memory_bytes = 0;
   std::string uuid;  // 16 bytes, in the order that the guest saw; empty if unspecified
   firmware firmware_type = firmware::unspecified;

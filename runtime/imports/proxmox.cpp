@@ -144,6 +144,10 @@ class proxmox_reader {
       out_.has_watchdog = true;
     else if (kind == "protection")
       out_.is_protected = value != "0";
+    else if (kind == "tags")
+      read_tags(value);
+    else if (kind == "startup" && parse_unsigned(option_of(value, "order", true)))
+      out_.start_order = *parse_unsigned(option_of(value, "order", true));
     else if (kind == "lock" || kind == "vmstate")
       out_.warn(
           "the VM is locked or suspended in Proxmox (" + key + ": " + std::string{value} + ")",
@@ -160,12 +164,26 @@ class proxmox_reader {
       out_.report_dropped(key, value);
   }
 
+  void read_tags(std::string_view value) {
+    constexpr std::size_t tags_max = 16;
+    std::string all{value};
+    std::ranges::replace_if(
+        all, [](char c) { return c == ',' || c == ' '; }, ';');
+    for (const auto tag : split(all, ';'))
+      if (is_dns_label(lower(tag)) && out_.tags.size() < tags_max)
+        out_.tags.push_back(lower(tag));
+      else if (!tag.empty())
+        out_.report_dropped("tag", tag, "it cannot be a label");
+  }
+
   void read_drive(const std::string& slot, std::string_view value) {
     if (option_of(value, "media") == "cdrom" || contains(volume_id_of(value), "cloudinit"))
       return out_.lose_cd(volume_id_of(value));
     described_disk disk{.slot = as_utf8(slot), .file = volume_of(slot, value), .address = slot};
     if (option_of(value, "ro") == "1")
       out_.report_dropped("read-only", slot, "the imported disk is writable");
+    if (option_of(value, "backup") == "0")
+      out_.report_dropped("backup=0", slot, "a backup has all disks of a VM");
     if (option_of(value, "snapshot") == "1") out_.lose_transient_disk(slot);
     disk.iops = static_cast<std::uint64_t>(limit_of(value, "iops"));
     disk.bandwidth = static_cast<std::uint64_t>(std::round(limit_of(value, "mbps") * (1 << 20)));

@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <set>
 #include <string_view>
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/identity.hpp"
 #include "messages/domain/networks.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -126,6 +128,20 @@ class import_planner {
     spec_.set_is_protected(source_vm_.is_protected);
     const auto os = inv_.value("--os");
     if (os ? *os == "windows" : source_vm_.is_windows) spec_.set_os(pb::OS_WINDOWS);
+    if (const auto order = source_vm_.start_order; order != 0) {
+      // VMs without an order start last, and keep the default priority.
+      spec_.set_priority(static_cast<std::uint32_t>(std::max<std::uint64_t>(
+          default_priority + 1, 1000 - std::min<std::uint64_t>(order, 1000))));
+      add_row(report_row::TRANSLATED, "startup", "order=" + std::to_string(order),
+              "--priority " + std::to_string(spec_.priority()));
+    }
+    for (const auto& tag : std::set(source_vm_.tags.begin(), source_vm_.tags.end())) {
+      if (tag == "notes") continue;
+      auto& label = *spec_.add_labels();
+      label.set_key(tag);
+      label.set_value("yes");
+      add_row(report_row::TRANSLATED, "tag", tag, "label " + tag + "=yes");
+    }
     if (source_vm_.notes.empty()) return;
     auto& notes = *spec_.add_labels();
     notes.set_key("notes");

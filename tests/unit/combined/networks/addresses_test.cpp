@@ -240,6 +240,19 @@ TEST_F(lan_addresses, are_imported_from_proxmox_if_the_network_has_their_subnet)
   EXPECT_EQ(import("--network bridge:br0"), ", LOST LOST");
 }
 
+TEST(proxmox_import, tags_become_labels_and_the_start_order_a_priority) {
+  const imports::source from{
+      .vm = *imports::describe(
+          "name: web\nostype: l26\ntags: Prod;db;a.b\nstartup: order=2,up=30\n")};
+  const auto plan =
+      *cli::plan_import(*cli::parse_command(*cli::split_words("vm import a.conf")), from);
+  std::string labels;
+  for (const auto& label : plan.spec.labels()) labels += label.key() + "=" + label.value() + " ";
+  EXPECT_EQ(labels, "db=yes prod=yes ");
+  EXPECT_EQ(plan.spec.priority(), 998U);
+  EXPECT_EQ(std::ranges::count(plan.report.rows(), "a.b", &pb::ImportReport::Row::was), 1);
+}
+
 TEST_F(lan_addresses, that_the_guest_reports_are_shown_while_it_runs) {
   const auto web = run_vm("web", 1, "--network bridge:br0");
   EXPECT_EQ(cli::address_cell(f.vm("web")), "assigned by the LAN (bridge:br0)");
