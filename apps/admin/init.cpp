@@ -47,6 +47,7 @@ class first_host {
   [[nodiscard]] bool is_only_member() const;
   [[nodiscard]] or_error<void> make_files();
   [[nodiscard]] or_error<void> start(bool has_changed);
+  void print_first_steps() const;
 
   host_setup host_;
   const net::tls_directory directory_;
@@ -60,6 +61,7 @@ or_error<void> first_host::choose_settings() {
   if (!host_.settings.get("id"))
     host_.settings.set("id", {data_owner_ ? to_string(data_owner_->node) : "1"});
   if (!has_cluster_) {
+    host_.name_after_host();
     host_.settings.erase("join");
     host_.settings.set("bootstrap", {"true"});
   }
@@ -137,6 +139,21 @@ or_error<void> first_host::start(bool has_changed) {
   });
 }
 
+void first_host::print_first_steps() const {
+  if (::access("/dev/kvm", F_OK) != 0)
+    std::puts("warning: this host has no /dev/kvm, so its VMs are emulated, and slow");
+  if (config_.http.address)
+    std::printf(
+        "the web UI is at https://%s; to sign in:  `sudo blixard access grant NAME admin --tenant "
+        "'*'`, "
+        "then `sudo blixard token create NAME`\n",
+        to_string(*config_.http.address).c_str());
+  std::printf(
+      "VM traffic between hosts is encrypted only with WireGuard: see `sudo blixard node show "
+      "%s`\n",
+      to_string(config_.id).c_str());
+}
+
 or_error<void> first_host::run() {
   auto done = choose_settings().and_then([&] { return check_preconditions(); }).and_then([&] {
     return host_.prepare();
@@ -147,6 +164,7 @@ or_error<void> first_host::run() {
              .and_then([&] { return host_.save(); })
              .and_then([&] { return start(!token_.empty() || !had_key || !host_.was_saved()); });
   if (!done) return done;
+  if (!has_cluster_) print_first_steps();
   if (token_.empty())
     std::puts("to add a node:  `sudo blixard node invite` prints the command to run on its host");
   else

@@ -151,6 +151,7 @@ or_error<pb::HostAdmission> new_host::request_admission(bool only_checks) const 
 /// Validates the settings, so that errors are reported before the token is used up.
 or_error<void> new_host::choose_settings() {
   host_.settings.erase("bootstrap");
+  if (!data_owner_) host_.name_after_host();
   if (!host_.settings.get("id")) host_.settings.set("id", {"1"});  // until the cluster assigns one
   return host_.choose_address(token_.addresses.front())
       .and_then([&] { return host_.config(); })

@@ -15,6 +15,7 @@
 #include <array>
 #include <cctype>
 #include <cstdio>
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -28,6 +29,8 @@
 #include "runtime/base/os/input_file.hpp"
 #include "runtime/base/os/status_page.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/node_number.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
@@ -269,6 +272,16 @@ or_error<void> host_setup::choose_address(const std::optional<endpoint>& towards
   if (advertised && is_loopback(*advertised) && !is_loopback(*chosen)) settings.erase("advertise");
   settings.set("bind", {to_string(*chosen)});
   return {};
+}
+
+void host_setup::name_after_host() {
+  std::array<char, 256> own{};
+  if (settings.get("name") || ::gethostname(own.data(), own.size() - 1) != 0) return;
+  std::string name{own.data(), std::strcspn(own.data(), ".")};
+  std::ranges::transform(name, name.begin(),
+                         [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+  if (is_dns_label(name) && name != "localhost" && !reads_as_node_number(name))
+    settings.set("name", {name});
 }
 
 or_error<node_config> host_setup::config() const {

@@ -53,6 +53,8 @@ class host_setup {
   /// Chooses the address to listen on. In order of preference: --address, the settings file, the
   /// local address from which this host reaches `towards`, and the address of the default route.
   [[nodiscard]] or_error<void> choose_address(const std::optional<endpoint>& towards);
+  /// Gives a node that has no name the first label of its host's name, if that is a valid one.
+  void name_after_host();
   /// Returns the configuration that a node with the cluster's certificates would read from the
   /// settings.
   [[nodiscard]] or_error<node_config> config() const;
