@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The generated pages of the manual match the program. `reference_test.py --update` writes them again."""
+import json
 import pathlib
 import subprocess
 import sys
@@ -19,6 +20,12 @@ def generated(page):
     return subprocess.run([BIN, "texts", page], text=True, stdout=subprocess.PIPE, check=True).stdout
 
 
+def openapi():
+    document = json.loads(generated("openapi"))
+    document["info"]["version"] = "see `blixard --version`"
+    return json.dumps(document, indent=1) + "\n"
+
+
 class Reference(unittest.TestCase):
     def test_the_generated_pages_are_up_to_date(self):
         for page, expected in PAGES.items():
@@ -27,10 +34,14 @@ class Reference(unittest.TestCase):
                 self.assertIn(expected, text)
                 self.assertEqual((REFERENCE / f"{page}.md").read_text(), text, "run reference_test.py --update")
 
+    def test_the_committed_openapi_document_is_up_to_date(self):
+        self.assertTrue((REFERENCE / "openapi.json").read_text() == openapi(), "run reference_test.py --update")
+
 
 if __name__ == "__main__":
     if sys.argv[1:] == ["--update"]:
         for name in PAGES:
             (REFERENCE / f"{name}.md").write_text(generated(name))
+        (REFERENCE / "openapi.json").write_text(openapi())
     else:
         main()
