@@ -113,8 +113,10 @@ void complete_status(const raft_view& view, const shared_info& info, const state
     if (peer != nullptr) set_progress_fields(*peer, m);
     if (view.conf.is_witness(id)) m.set_certificate_ends(certificate_expiry(info, id));
     hide_distant_expiry(m);
-    if (const auto* node = nodes.find(id))
-      m.set_state(std::string{to_string(condition_of(*node->info, node_view(id)))});
+    const auto* node = nodes.find(id);
+    if (node == nullptr) continue;
+    m.set_state(std::string{to_string(condition_of(*node->info, node_view(id)))});
+    m.set_is_drained(m.state() == "draining" && !node->info->has_drain());
   }
   set_node_totals(count_nodes(nodes, node_view), *status.mutable_summary());
 }

@@ -44,8 +44,10 @@ std::string line_of(const pb::Alert& alert) {
 std::string title_of(const pb::Notification& message) {
   if (message.alerts().empty()) return "this is a test message";
   const auto more = static_cast<std::uint32_t>(message.alerts_size()) - 1 + message.omitted();
-  return first_columns(line_of(message.alerts(0)), title_max_columns) +
-         (more == 0 ? "" : " (and " + std::to_string(more) + " more)");
+  const auto whole = line_of(message.alerts(0));
+  auto title = first_columns(whole, title_max_columns);
+  if (title != whole) title = title.substr(0, title.rfind(' ')) + " ...";
+  return title + (more == 0 ? "" : " (and " + std::to_string(more) + " more)");
 }
 
 std::string lines_of(const pb::Notification& message, std::size_t max_bytes,

@@ -61,7 +61,8 @@ std::string tunnel::make_link() const {
   if (made.ok()) return {};
   const auto userspace = find_tool("wireguard-go");
   if (userspace.empty())
-    return "the kernel has no WireGuard (" + made.reason() + "), and wireguard-go is not installed";
+    return "the kernel has no WireGuard (" + made.reason() + ")" +
+           (::geteuid() == 0 ? ", and wireguard-go is not installed" : "");
   const auto name = userspace_name();
   auto done = run_tool({userspace, name});
   // `wg` waits until wireguard-go has finished starting, for which it needs the first name.

@@ -89,7 +89,10 @@ void permission_check::require(pb::Role role, std::string_view tenant, std::stri
                     name_of(who_) + current_role_text(has) + " in " + shell_quoted(tenant) +
                         (is_all ? " (all tenants)" : "") + ", and " + std::string{what} +
                         requires_text(role) + (is_all ? " there" : ""),
-                    grant_hint(who_, role, shell_quoted(tenant))));
+                    is_all && who_.node() == 0 && has_.highest_role() >= pb::ROLE_OPERATOR
+                        ? "ask an " + std::string{role_name(std::max(role, pb::ROLE_OPERATOR))} +
+                              " of all tenants to do this for you"
+                        : grant_hint(who_, role, shell_quoted(tenant))));
 }
 
 void permission_check::require_in_any_tenant(pb::Role role, std::string_view what) {

@@ -297,7 +297,8 @@ std::string members_text(const pb::ClusterStatus& s, bool all) {
   for (const auto& m : s.members()) {
     std::vector<std::string> row{std::to_string(m.id())};
     if (named) row.push_back(m.name());
-    row.insert(row.end(), {m.address(), m.role(), m.state(), m.version()});
+    row.insert(row.end(),
+               {m.address(), m.role(), m.is_drained() ? "drained" : m.state(), m.version()});
     if (!all_vote) row.push_back(dash_if(is_voter(m), no_vote_text(why_no_vote(s, m))));
     if (all)
       row.insert(

@@ -376,7 +376,8 @@ class drain final : public procedure {
   [[nodiscard]] task::step on_final_node(const command_result& node) {
     if (node.ok() && node.answer->has_nodes()) drain_result_.answer = node.answer;
     auto out = finish_with(drain_result_);
-    out.note = last_note_;
+    out.note = last_note_.empty() && !inv_.has("--leave") ? "node " + inv_.args[0] + " is drained"
+                                                          : last_note_;
     return out;
   }
 

@@ -161,8 +161,11 @@ std::string confinement_text(const pb::Node& n) {
   return "no: " + (why.empty() ? "the node runs an older version" : printable(why));
 }
 
+bool is_drained(const pb::Node& n) { return n.condition() == "draining" && !n.has_drain(); }
+
 /// Nodes of the first releases do not report a condition, so fall back to the stored state.
 std::string shown_state(const pb::Node& n) {
+  if (is_drained(n)) return "drained";
   if (!n.condition().empty()) return n.condition();
   return n.state() == pb::NODE_CORDONED && n.draining() ? "draining" : state_name(n.state());
 }
@@ -196,10 +199,10 @@ std::string node_text(const pb::Node& n) {
   f.add("state", shown_state(n));
   if (is_draining_only_vms(n))
     f.add("replicas", "kept; not rebuilt elsewhere before " + format_utc(n.awaited_until_ms()));
-  f.add("vcpus", used_of(n.allocated().vcpus(), n.capacity().vcpus()) + " used");
+  f.add("vcpus", used_of(n.allocated().vcpus(), n.capacity().vcpus()) + " allocated");
   f.add("memory",
-        size_used_of(n.allocated().memory_bytes(), n.capacity().memory_bytes()) + " used");
-  f.add("disk", size_used_of(total_disk_bytes(n.allocated()), usable_disk_bytes(n)) + " used");
+        size_used_of(n.allocated().memory_bytes(), n.capacity().memory_bytes()) + " allocated");
+  f.add("disk", size_used_of(total_disk_bytes(n.allocated()), usable_disk_bytes(n)) + " allocated");
   f.add("pools", pools_summary(n));
   f.add("host", host_text(n));
   f.add("overcommit", n.overcommit());
@@ -273,6 +276,7 @@ json node_json(const pb::Node& node) {
           {"state", json_node_state(shown_state(node))},
           {"cordoned", node.cordoned()},
           {"draining", node.draining()},
+          {"drained", is_drained(node)},
           {"keeps_replicas_until_ms", is_draining_only_vms(node) ? node.awaited_until_ms() : 0},
           {"has_maintenance_hook", node.has_maintenance_hook()},
           {"drained_vms", node.drained_size()},

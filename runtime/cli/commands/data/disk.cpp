@@ -39,17 +39,18 @@ constexpr flag_spec disk_protection{
     .level = protection_level};
 constexpr std::array set_disk_flags{size, disk_protection, without_default(device_flag::iops),
                                     without_default(device_flag::bandwidth), tenant};
-constexpr flag_spec pool_flag(std::string_view help) {
+constexpr flag_spec pool_flag(std::string_view help, std::string_view by_default = {}) {
   return {.name = "--pool",
           .value = "POOL",
           .help = help,
           .kind = completes::listed,
           .choices = "pool",
+          .by_default = by_default,
           .level = pools_level};
 }
 constexpr std::array move_disk_flags{pool_flag("the pool to move the disk to"), tenant};
 constexpr std::array create_disk_flags{
-    size, pool_flag("storage pool for the disk [default]"),
+    size, pool_flag("storage pool for the disk", "default"),
     flag_spec{.name = "--replicas",
               .value = "N",
               .help = "number of replicas, 1 to 3",
@@ -303,6 +304,7 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
   text_table table(std::move(titles));
   bool is_leftover = false;
   for (const auto& row : disks.rows) {
+    if (row.is_leftover && !row.disk && !with_ids) continue;  // only a small work directory
     std::string nodes;
     for (const auto& c : row.replicas) {
       nodes += (nodes.empty() ? "" : ", ") +

@@ -204,9 +204,15 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
   for (const auto& image : images.items()) {
     const auto& file = image.files(0);
     constexpr std::size_t digits_shown = 12;
+    std::uint64_t disk_bytes = 0;
+    std::uint64_t file_bytes = 0;
+    for (const auto& one : image.files()) {
+      disk_bytes += one.disk_bytes();
+      file_bytes += one.bytes();
+    }
     std::vector<std::string> cells{image.name(),
-                                   format_size(file.disk_bytes()),
-                                   format_size(file.bytes()),
+                                   format_size(disk_bytes),
+                                   format_size(file_bytes),
                                    format_of(image),
                                    dash_if(file.nodes().empty(), names.of(file.nodes())),
                                    dash_if(kind_of_file(file.hash()) != file_kind::hashed,

@@ -94,14 +94,13 @@ std::vector<std::string> selector_texts(const P& p) {
 
 // ---------------------------------------------------------------- text
 
-/// Describes the selected VMs, such as "env=prod", "web, db of shop" or "all VMs of all tenants".
+/// Describes the selected VMs, such as "web, db of tenant shop" or "all VMs of all tenants".
 std::string selection_text(const P& p) {
   std::string out;
   for (const auto& vm : p.vms()) append(out, ", ", vm);
   for (const auto& label : selector_texts(p)) append(out, " ", printable(label));
   if (out.empty()) out = "all VMs";
-  if (p.tenant() == default_tenant) return out;
-  return out + (p.tenant() == "*" ? " of all tenants" : " of " + p.tenant());
+  return out + (p.tenant() == "*" ? " of all tenants" : " of tenant " + p.tenant());
 }
 
 std::string when_text(const P& p) {
@@ -126,7 +125,7 @@ std::string counts_text(const P& p) {
     if (n != 0) append(out, ", ", std::to_string(n) + what);
   };
   add(p.counts().good(), " good");
-  add(p.counts().never(), " not yet");
+  add(p.counts().never(), " never");
   add(p.counts().failing(), " failing");
   add(p.counts().late(), " late");
   add(p.counts().failed_tests(), " failed the test");
@@ -255,6 +254,9 @@ std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
     if (p.counts().failing() + p.counts().late() > static_cast<std::uint64_t>(p.covers_size()))
       below += "`policy show " + p.name() + "` lists the remaining VMs\n";
   }
+  if (const auto count = all.vms_without_backups(); count != 0)
+    below += std::to_string(count) + (count == 1 ? " VM with a disk is" : " VMs with disks are") +
+             " in no backup policy\n";
   for (const auto& url : all.idle_targets())
     below += "no policy uses " + printable(url) + "; the cluster still stores its secrets\n";
   return (table.empty() ? "no policies\n" : table.str()) + (below.empty() ? "" : "\n" + below);
@@ -299,6 +301,8 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
 }
 
 std::string changed_text(const P& p, const invocation& inv) {
+  if (inv.spec->verb == "run" && inv.has("--wait"))
+    return p.name() + " has run\n" + unmatched_warning(p);
   if (inv.spec->verb == "run")
     return p.name() + " has started: " +
            (has_retention(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
@@ -309,6 +313,8 @@ std::string changed_text(const P& p, const invocation& inv) {
   if (has_retention(p.action())) out += ", keeps " + keep_text(p.keep());
   out += p.paused() ? "; paused\n" : "\n";
   out += idle_settings_warning(p);
+  if (inv.spec->verb == "create" && p.vms().empty() && !inv.has("--tenant"))
+    out += "VMs of other tenants are left out; --tenant '*' selects from all tenants.\n";
   if (inv.spec->verb == "create" && p.action() == P::BACKUP)
     out +=
         "The backups cannot be read without the passphrase: keep a copy outside the "

@@ -68,8 +68,12 @@ void add_restart_changes(const pb::Vm& vm, changes& to) {
          std::to_string(current.copy_lag_seconds()) + " s");
   pb::Vm upcoming;
   *upcoming.mutable_nics() = next.nics();
-  const bool has_other_macs =
-      !next.nics().empty() && given_macs_text(upcoming) != given_macs_text(vm);
+  const auto has_chosen_mac = [](const pb::Vm& one) {
+    return std::ranges::any_of(one.nics(), [](const auto& nic) { return !nic.made_mac().empty(); });
+  };
+  const bool has_other_macs = !next.nics().empty() &&
+                              (has_chosen_mac(upcoming) || has_chosen_mac(vm)) &&
+                              macs_text(upcoming) != macs_text(vm);
   const bool has_other_addresses = addresses_text(upcoming) != addresses_text(vm);
   bool has_other_ipv6 = false;
   for (int n = 0; !has_other_addresses && n < next.nics_size(); ++n) {
@@ -79,7 +83,7 @@ void add_restart_changes(const pb::Vm& vm, changes& to) {
   }
   to.add(!next.nics().empty() && (has_other_addresses || !(has_other_macs || has_other_ipv6)),
          "address ", addresses_text(upcoming), addresses_text(vm));
-  to.add(has_other_macs, "MAC address ", given_macs_text(upcoming), given_macs_text(vm));
+  to.add(has_other_macs, "MAC address ", macs_text(upcoming), macs_text(vm));
   if (next.boot_index() != 0) to.append_change("the changed guest settings");
   if (next.has_tracks_changes())
     to.append_change(next.tracks_changes() ? "change tracking" : "no change tracking");

@@ -181,14 +181,10 @@ std::string addresses6_text(const pb::Vm& vm) {
   return out;
 }
 
-std::string given_macs_text(const pb::Vm& vm) {
+std::string macs_text(const pb::Vm& vm) {
   std::string out;
-  bool was_given = false;
-  for (const auto& nic : vm.nics()) {
-    out += (out.empty() ? "" : ", ") + hex_encode(nic.mac(), ":");
-    was_given = was_given || !nic.made_mac().empty();
-  }
-  return was_given ? out : std::string{};
+  for (const auto& nic : vm.nics()) out += (out.empty() ? "" : ", ") + hex_encode(nic.mac(), ":");
+  return out;
 }
 
 std::string published_text(const published_ports& ports) {

@@ -43,8 +43,7 @@ namespace build {
 /// Returns true if the guest has the NICs to which the VM's addresses belong.
 [[nodiscard]] bool guest_has_nics(const pb::Vm& vm);
 [[nodiscard]] std::string addresses6_text(const pb::Vm& vm);
-/// Lists the MAC addresses of all NICs if the user chose at least one of them. Otherwise empty.
-[[nodiscard]] std::string given_macs_text(const pb::Vm& vm);
+[[nodiscard]] std::string macs_text(const pb::Vm& vm);
 [[nodiscard]] std::string published_text(const published_ports& ports);
 [[nodiscard]] json nics_json(const pb::Vm& vm);
 [[nodiscard]] json published_json(const published_ports& ports);

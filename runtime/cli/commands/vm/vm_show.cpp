@@ -296,8 +296,15 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   if (vm.spec().tracks_changes()) f.add("change tracking", "on, even with one replica");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
     f.add("disk", format_size(vm.spec().disk_bytes()));
-  if (!vm.traces().empty())
-    f.add("leftover files", "on node " + names.of(vm.traces()) + "; see `disk list`");
+  // Other nodes that the VM has left hold only its work directory.
+  auto traces = vm.traces();
+  const auto holds_no_old_disk = [&vm](std::uint64_t node) {
+    return std::ranges::all_of(vm.disks(), [node](const pb::Disk& disk) {
+      return std::ranges::any_of(disk.copies(), [node](const auto& c) { return c.node() == node; });
+    });
+  };
+  traces.erase(std::remove_if(traces.begin(), traces.end(), holds_no_old_disk), traces.end());
+  if (!traces.empty()) f.add("leftover files", "on node " + names.of(traces) + "; see `disk list`");
 }
 
 /// Describes the pending action, for appending to the current phase. A command returns before the
@@ -382,10 +389,11 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
                       : spec.allows_router()                            ? "router"
                       : spec.allows_dhcp_server()                       ? "DHCP server"
                                                                         : "");
-  f.add("mac", given_macs_text(vm));
+  f.add("mac", macs_text(vm));
   f.add("ports", ports_text(spec.ports()));
   f.add("published", published_text(spec.publish()));
   f.add("labels", labels_text(spec.labels()));
+  f.add("stack", vm.meta().stack());
   if (spec.out_of_services())
     f.add("services", "off; '" + command_about("vm set", spec.tenant(), spec.name()) +
                           " --services on' lets them select the VM");

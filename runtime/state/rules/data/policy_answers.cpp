@@ -121,6 +121,24 @@ pb::Policy with_warnings(const machine::tables& t, pb::Policy policy) {
   return policy;
 }
 
+std::uint64_t count_vms_without_backups(const machine::tables& t, const std::string& tenant,
+                                        const permissions& caller) {
+  std::vector<const pb::Policy*> policies;
+  std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
+    if (i.message->action() == pb::Policy::BACKUP) policies.push_back(&*i.message);
+  });
+  pb::Policy of_all_vms;
+  of_all_vms.set_tenant(tenant.empty() ? std::string{everywhere} : tenant);
+  std::uint64_t count = 0;
+  t.vms_and_nodes.vms().for_each([&](const vm_item& i) {
+    const auto selects = [&i](const pb::Policy* policy) { return policy_selects(*policy, *i.vm); };
+    if (selects(&of_all_vms) && caller.sees(i.vm->spec().tenant()) &&
+        std::ranges::none_of(policies, selects))
+      ++count;
+  });
+  return count;
+}
+
 void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                    pb::Answer& out) {
   const policy_presenter presenter{t, caller};
@@ -138,6 +156,7 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
       *one.add_covers() = presenter.shown(policy, *covers.find(key));
     }
   });
+  list.set_vms_without_backups(count_vms_without_backups(t, query.tenant(), caller));
   if (caller.in(everywhere) < pb::ROLE_ADMIN) return;
   std::get<target_table>(t.all).items().for_each([&](const target_table::item& i) {
     if (!used.contains(i.message->url())) list.add_idle_targets(i.message->url());

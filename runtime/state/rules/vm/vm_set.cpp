@@ -367,7 +367,8 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
       return true;
     refuse(answer, errc::invalid_state,
            vm_label(old) + " has already booted: first-boot settings are not read again",
-           "change the setting in the guest: `vm console " + old.spec().name() + "`");
+           "change the setting in the guest; `vm exec " + old.spec().name() +
+               " -- COMMAND` needs no login");
     return false;
   }
   return check_hardware_may_change(old, level(), answer);
