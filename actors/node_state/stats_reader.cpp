@@ -23,11 +23,13 @@ caf::behavior stats_reader::make_behavior() {
 }
 
 /// Answers with the statistics of this node and its VMs. A query about a single VM is answered by
-/// that VM's node.
+/// that VM's node, unless it is addressed to this one, which may have an earlier part of the
+/// history.
 void state_reader::answer_stats(const origin& from, const pb::Query& q, const frame_ptr& frame) {
-  const auto vm = q.has_top()
-                      ? nullptr
-                      : local_vm_or_forward(from, q.vm_figures(), "it has no statistics", frame);
+  const auto& subject = q.vm_figures();
+  const bool is_addressed = frame->header().kind == frame_kind::local && frame->header().target;
+  auto vm = is_addressed && !q.has_top() ? machine_.vm(subject.tenant(), subject.name()) : nullptr;
+  if (!q.has_top() && !vm) vm = local_vm_or_forward(from, subject, "it has no statistics", frame);
   if (!q.has_top() && !vm) return;
   const auto* recorder = info_.recorder;
   if (recorder == nullptr)

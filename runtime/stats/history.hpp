@@ -1,6 +1,5 @@
-// A VM's statistics history in constant memory: a ring of averages over equal time steps.
-//
-// A step without a known value is a gap, and is never filled in.
+// The statistics history of a VM or a host in constant memory: a ring of averages over equal time
+// steps. A step without a known value is a gap, and is never interpolated.
 #pragma once
 
 #include <array>
@@ -44,5 +43,12 @@ class history {
   values sums_{};           // sums for that step
   values counts_{};
 };
+
+using stat_list = google::protobuf::RepeatedPtrField<pb::Figure>;
+
+/// Fills the gaps in the series of `into` with the values that `other` has for the same time, to
+/// the nearest step. `other` was recorded by another node or process. The result is sorted by
+/// kind.
+void fill_gaps(stat_list& into, const stat_list& other, std::int64_t now_unix_ms);
 
 }  // namespace blixard::stats

@@ -4,19 +4,23 @@
 
 #include <algorithm>
 #include <chrono>
+#include <set>
 #include <utility>
 
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/stats/order.hpp"
 
 namespace blixard::stats {
 namespace {
 
-using stat_list = google::protobuf::RepeatedPtrField<pb::Figure>;
+/// A pb::VmItems, in which each VM has only its id and its figures.
+constexpr const char* history_file = "/statistics";
+constexpr std::size_t history_file_max_bytes = std::size_t{256} << 20U;
 
 pb::VmFigures base_stats_of(const pb::Vm& vm) {
   const auto& spec_in_use = vm.has_runs_as() ? vm.runs_as() : vm.spec();
@@ -72,12 +76,19 @@ void recorder::start() {
 
 void recorder::run() {
   ::prctl(PR_SET_NAME, "blixard-stats");
-  for (;;) {
-    measure(this_moment());
+  load();
+  for (auto saved_ms = this_moment().steady_ms;;) {
+    const auto now = this_moment();
+    measure(now);
+    if (now.steady_ms >= saved_ms + save_every_ms) {
+      save(now);
+      saved_ms = now.steady_ms;
+    }
     std::unique_lock hold{mutex_};
     const std::chrono::milliseconds pause{measure_every_ms};
-    if (stop_.wait_for(hold, pause, [this] { return stopping_; })) return;
+    if (stop_.wait_for(hold, pause, [this] { return stopping_; })) break;
   }
+  save(this_moment());
 }
 
 void recorder::measure(moment now) {
@@ -102,6 +113,9 @@ void recorder::measure(moment now) {
       add_reading(it->second, one.reading, now.steady_ms);
   host_ = host;
   host_used_.add_reading(host.used, now.steady_ms);
+  const auto used = host_values();
+  host_past_.hour.add(used, now.steady_ms);
+  host_past_.day.add(used, now.steady_ms);
   measured_ms_ = now.steady_ms;
 }
 
@@ -111,8 +125,40 @@ void recorder::add_reading(record& r, values reading, std::uint64_t now_ms) {
   reading[pb::Figure::GUEST_MEMORY] = r.guest_memory;
   reading[pb::Figure::DISK_FULL] = fullest_percent(r.file_systems);
   r.used.add_reading(reading, now_ms);
-  r.hour.add(r.used.now(), now_ms);
-  r.day.add(r.used.now(), now_ms);
+  r.past.hour.add(r.used.now(), now_ms);
+  r.past.day.add(r.used.now(), now_ms);
+}
+
+// ---------------------------------------------------------------- the saved history
+
+void recorder::load() {
+  pb::VmItems saved;
+  const auto bytes = read_file(data_dir_ + history_file, history_file_max_bytes);
+  if (!bytes || !saved.ParseFromString(*bytes)) return;
+  const std::scoped_lock hold{mutex_};
+  for (const auto& one : saved.vms()) earlier_[vm_id{one.id()}] = one.figures().figures();
+}
+
+void recorder::save(moment now) {
+  std::set<vm_id> ids{vm_id{}};
+  std::unique_lock hold{mutex_};
+  for (const auto& one : vms_) ids.insert(one.first);
+  for (const auto& one : earlier_) ids.insert(one.first);
+  hold.unlock();
+
+  pb::VmItems saved;
+  for (const auto id : ids) {
+    const std::scoped_lock hold_briefly{mutex_};
+    auto past = with_history(id, {}, now);
+    if (past.empty()) {
+      earlier_.erase(id);
+      continue;
+    }
+    auto& one = *saved.add_vms();
+    one.set_id(id.value());
+    *one.mutable_figures()->mutable_figures() = std::move(past);
+  }
+  (void)write_file(data_dir_ + history_file, saved.SerializeAsString(), false);
 }
 
 // ---------------------------------------------------------------- input
@@ -131,9 +177,16 @@ void recorder::track(std::shared_ptr<const pb::Vm> vm, std::optional<source> whe
   r.file_systems.clear();
 }
 
-void recorder::forget(vm_id id) {
+void recorder::forget(vm_id id, moment now) {
   const std::scoped_lock hold{mutex_};
-  vms_.erase(id);
+  const auto it = vms_.find(id);
+  if (it == vms_.end()) return;
+  if (it->second.vm->desired() == pb::DESIRED_DELETED)
+    earlier_.erase(id);
+  else
+    earlier_[id] = with_history(id, {}, now);
+  vms_.erase(it);
+  if (earlier_.size() > earlier_histories_max) earlier_.erase(earlier_.upper_bound(vm_id{}));
 }
 
 void recorder::set_guest_memory(vm_id id, std::uint64_t memory_bytes, moment now) {
@@ -167,20 +220,44 @@ pb::VmFigures recorder::stats_of(const record& r, moment now) const {
   return out;
 }
 
+values recorder::host_values() const {
+  auto used = host_used_.now();
+  for (const auto& [id, r] : vms_) {
+    if (!r.where) continue;
+    for (const auto k : {pb::Figure::DISK_READ, pb::Figure::DISK_WRITE, pb::Figure::NETWORK_IN,
+                         pb::Figure::NETWORK_OUT})
+      used[k] = sum_of_known(used[k], r.used.now()[k]);
+  }
+  return used;
+}
+
 pb::NodeFigures recorder::host_stats(moment now) const {
   pb::NodeFigures out;
   out.set_cpus(host_.cpus);
   out.set_memory_bytes(host_.memory_bytes);
   out.set_disk_bytes(host_.disk_bytes);
-  auto used = host_used_.now();
-  for (const auto& [id, r] : vms_) {
-    if (!r.where) continue;
-    out.set_vms(out.vms() + 1);
-    for (const auto k : {pb::Figure::DISK_READ, pb::Figure::DISK_WRITE, pb::Figure::NETWORK_IN,
-                         pb::Figure::NETWORK_OUT})
-      used[k] = sum_of_known(used[k], r.used.now()[k]);
+  for (const auto& [id, r] : vms_)
+    if (r.where) out.set_vms(out.vms() + 1);
+  if (is_fresh(now)) add_stats(host_values(), nothing_known, *out.mutable_figures());
+  return out;
+}
+
+stat_list recorder::with_history(vm_id id, const stat_list& current, moment now) const {
+  const rings none;
+  const auto it = vms_.find(id);
+  const auto& past = id == vm_id{} ? host_past_ : it != vms_.end() ? it->second.past : none;
+  stat_list out;
+  for (std::size_t k = 0; k < kind_count; ++k) {
+    pb::Figure one;
+    one.set_kind(static_cast<kind>(k));
+    for (const auto& value : current)
+      if (value.kind() == one.kind() && value.has_now()) one.set_now(value.now());
+    if (auto hour = past.hour.series(one.kind(), now)) *one.mutable_hour() = std::move(*hour);
+    if (auto day = past.day.series(one.kind(), now)) *one.mutable_day() = std::move(*day);
+    if (one.has_now() || one.has_day()) *out.Add() = std::move(one);
   }
-  if (is_fresh(now)) add_stats(used, nothing_known, *out.mutable_figures());
+  if (const auto earlier = earlier_.find(id); earlier != earlier_.end())
+    fill_gaps(out, earlier->second, now.unix_ms);
   return out;
 }
 
@@ -190,7 +267,11 @@ pb::TopItems recorder::top(const pb::Top& wanted, const std::function<bool(std::
   {
     const std::scoped_lock hold{mutex_};
     *out.add_nodes() = host_stats(now);
-    if (wanted.limit() == 0) return out;
+    if (wanted.limit() == 0) {
+      auto& host = *out.mutable_nodes(0)->mutable_figures();
+      host = with_history(vm_id{}, host, now);
+      return out;
+    }
     for (const auto& [id, r] : vms_) {
       const auto& tenant = r.vm->spec().tenant();
       if (r.where && (wanted.tenant().empty() || wanted.tenant() == tenant) && sees(tenant))
@@ -206,18 +287,8 @@ pb::TopItems recorder::top(const pb::Top& wanted, const std::function<bool(std::
 pb::VmFigures recorder::of(const pb::Vm& vm, moment now) const {
   const std::scoped_lock hold{mutex_};
   const auto it = vms_.find(vm_id{vm.id()});
-  if (it == vms_.end()) return base_stats_of(vm);
-  auto out = stats_of(it->second, now);
-  stat_list with_history;
-  for (std::size_t k = 0; k < kind_count; ++k) {
-    pb::Figure one;
-    one.set_kind(static_cast<kind>(k));
-    if (const auto value = now_of(out, one.kind()); is_known(value)) one.set_now(value);
-    if (auto past = it->second.hour.series(one.kind(), now)) *one.mutable_hour() = std::move(*past);
-    if (auto past = it->second.day.series(one.kind(), now)) *one.mutable_day() = std::move(*past);
-    if (one.has_now() || one.has_day()) *with_history.Add() = std::move(one);
-  }
-  *out.mutable_figures() = std::move(with_history);
+  auto out = it == vms_.end() ? base_stats_of(vm) : stats_of(it->second, now);
+  *out.mutable_figures() = with_history(vm_id{vm.id()}, out.figures(), now);
   return out;
 }
 

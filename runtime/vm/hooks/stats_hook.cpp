@@ -29,7 +29,7 @@ std::string balloon_property(const char* name, const std::string& more = {}) {
 }  // namespace
 
 stats_hook::~stats_hook() {
-  if (tracked_vm_) recorder_->forget(vm_id{vm_.id});
+  if (tracked_vm_) recorder_->forget(vm_id{vm_.id}, stats::this_moment());
 }
 
 void stats_hook::reconcile() {

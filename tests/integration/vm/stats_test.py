@@ -14,7 +14,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 sys.path.insert(0, str(ROOT / "tests/integration/cluster"))
 import tls_test  # noqa: E402
 import guests  # noqa: E402
-from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, full, main, run  # noqa: E402
 
 MIB = 1 << 20
 NOT_FOUND = 3
@@ -47,6 +47,9 @@ class Tenants(tls_test.TlsCase):
         hosts = nodes[0].ok("node", "top", "--sort", "name", "--timeout", "30")["nodes"]
         self.assertEqual([(host["node"], host["vms"]) for host in hosts], [(1, 0), (2, 1), (3, 1)])
         self.assertTrue(48 * MIB < hosts[0]["figures"]["host_memory_bytes"] < hosts[0]["memory_bytes"])
+        [host] = nodes[0].ok("node", "top", "--node", "2", "--timeout", "30")["nodes"]
+        self.assertGreater(max(filter(None, host["hour"]["figures"]["host_memory_bytes"])), 48 * MIB)
+        self.assertNotIn("hour", hosts[0])
 
         past = nodes[0].ok("vm", "stats", "db", "--tenant", "shop")
         hour, day = (past[period]["figures"]["host_memory_bytes"] for period in ("hour", "day"))
@@ -86,6 +89,28 @@ class Tenants(tls_test.TlsCase):
         left = nodes[0].ok("vm", "top", "--stale")
         self.assertIn(3, [node["node"] for node in left["missing"]])
         self.assertNotIn("ledger", json.dumps(left))
+
+
+class History(Case):
+    @full
+    def test_it_survives_a_migration_and_a_restart_of_the_node_that_the_vm_has_left(self):
+        nodes = self.cluster(3, "--backend", "process")
+        nodes.ok("vm", "create", "web", "--command", "sleep 600", "--stop-timeout", "1")
+        source = nodes.node(nodes.ok("wait", "vm", "web")["node"])
+
+        def minutes(stats):
+            return list(filter(None, stats["hour"]["figures"]["host_memory_bytes"])) if stats["hour"] else []
+
+        def histories():
+            hosts = nodes.ok("node", "top", "--node", str(source.number))["nodes"]
+            return [minutes(one) for one in (nodes.ok("vm", "stats", "web"), *hosts)]
+        eventually("a minute is complete", lambda: [len(one) > 1 for one in histories()] == [True, True], 120)
+        before = [one[0] for one in histories()]
+        nodes.ok("vm", "migrate", "web", "--cold", "--until-done")
+        source.terminate()
+        source.start()
+        nodes.wait_ready()
+        eventually(histories, lambda: [one[0] for one in histories() if len(one) > 1] == before)
 
 
 class Guest(Case):

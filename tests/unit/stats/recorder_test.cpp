@@ -96,9 +96,46 @@ TEST_F(recorder_test, history_survives_a_stop_and_is_deleted_with_the_vm) {
   EXPECT_FALSE(got.figures(0).has_now());
   EXPECT_EQ(got.figures(0).hour().values(57), 7 << 20);
   EXPECT_THAT(got.figures(0).hour().values(59), IsNan());
-  node.forget(vm_id{1});
+  vm->set_desired(pb::DESIRED_DELETED);
+  node.forget(vm_id{1}, now);
   EXPECT_THAT(node.of(*vm, now).figures(), IsEmpty());
   EXPECT_TRUE(node.all(now).empty());
+}
+
+TEST_F(recorder_test, history_is_kept_for_a_day_after_the_vm_has_left_and_across_a_restart) {
+  const auto vm = run(1, "shop", "db");
+  proc.process(1, {.mebibytes = 7});
+  now = {1'201'000, 1'700'000'000'000};  // at the start of a step of both series
+  measure_after(0);
+  node.forget(vm_id{1}, now);
+  node.save(now);
+
+  recorder restarted{proc.path(), proc.path()};
+  restarted.load();
+  const moment after_reboot{5000, now.unix_ms + 200'000};
+  const auto got = restarted.of(*vm, after_reboot);
+  ASSERT_EQ(got.figures_size(), 1);
+  EXPECT_EQ(got.figures(0).hour().values(56), 7 << 20);
+  EXPECT_THAT(got.figures(0).hour().values(59), IsNan());
+  EXPECT_THAT(restarted.of(*vm, {5000, now.unix_ms + 90'000'000}).figures(), IsEmpty());
+}
+
+TEST_F(recorder_test, a_damaged_history_file_is_ignored) {
+  ASSERT_TRUE(write_file(proc.path() + "/statistics", "\x0a\x7fshort", false));
+  node.load();
+  EXPECT_THAT(node.of(*run(1, "shop", "db"), now).figures(), IsEmpty());
+}
+
+TEST_F(recorder_test, only_a_query_for_no_vms_gets_the_hosts_history) {
+  run(1, "shop", "db");
+  measure_after(0);
+  proc.process(1, {.written_bytes = 500});
+  measure_after(5000);
+  const auto written = [](const pb::TopItems& items) {
+    return *std::ranges::find(items.nodes(0).figures(), pb::Figure::DISK_WRITE, &pb::Figure::kind);
+  };
+  EXPECT_EQ(written(top(0)).hour().values(59), 100);
+  EXPECT_FALSE(written(top(1)).has_hour());
 }
 
 TEST_F(recorder_test, a_rate_continues_when_a_disk_is_attached_and_resets_with_a_new_process) {

@@ -169,17 +169,6 @@ std::string vm_top_text(const command_result& r, const invocation& /*inv*/, std:
          truncation_note(items.truncated(), {});
 }
 
-std::string node_top_text(const command_result& r, const invocation& /*inv*/, std::size_t columns) {
-  const auto& items = r.answer->top();
-  const auto names = names_in_top(items);
-  std::vector<std::vector<std::string>> rows;
-  rows.reserve(static_cast<std::size_t>(items.nodes_size()));
-  for (const auto& node : items.nodes())
-    rows.push_back(top_row({names.of(node.node()), std::to_string(node.vms())}, node, node.cpus()));
-  return missing_nodes_text(items, names, "it is not shown") +
-         (rows.empty() ? "" : top_table("NODE", ">VMS", rows, columns));
-}
-
 template <class Subject>
 json stats_now_json(const Subject& s) {
   json out = json::object();
@@ -262,13 +251,14 @@ std::string change_text(stats::kind k, double now, std::span<const float> steps)
   return (change < 0 ? "-" : "+") + stat_text(k, std::abs(change));
 }
 
-std::string period_text(const pb::VmFigures& vm, period of, const std::string& title) {
+template <class Subject>
+std::string period_text(const Subject& s, period of, const std::string& title) {
   text_table table({title, ">NOW", ">AVERAGE", ">PEAK", ">CHANGE", "GRAPH"});
-  for (const auto& f : vm.figures()) {
+  for (const auto& f : s.figures()) {
     const auto& series = (f.*of)().values();
     if (!is_known_kind(f) || series.empty()) continue;
     const std::span steps{series.data(), static_cast<std::size_t>(series.size())};
-    const auto now = now_of(vm, f.kind());
+    const auto now = now_of(s, f.kind());
     double peak = now;
     for (const auto value : steps) peak = std::fmax(peak, value);
     table.add({"  " + std::string{stat_names[f.kind()].title}, stat_text(f.kind(), now),
@@ -296,10 +286,26 @@ std::string vm_stats_text(const command_result& r, const invocation& inv, std::s
   return "no statistics yet: " + std::string{inv.arg(0)} + " is not running or has just started\n";
 }
 
+std::string node_top_text(const command_result& r, const invocation& inv, std::size_t columns) {
+  const auto& items = r.answer->top();
+  const auto names = names_in_top(items);
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(static_cast<std::size_t>(items.nodes_size()));
+  for (const auto& node : items.nodes())
+    rows.push_back(top_row({names.of(node.node()), std::to_string(node.vms())}, node, node.cpus()));
+  auto out = missing_nodes_text(items, names, "it is not shown") +
+             (rows.empty() ? "" : top_table("NODE", ">VMS", rows, columns));
+  if (inv.has("--node") && !rows.empty())
+    out += period_text(items.nodes(0), &statistic::hour, "last hour:") +
+           period_text(items.nodes(0), &statistic::day, "last day:");
+  return out;
+}
+
 /// Returns null if there is no data for the period.
-json period_json(const pb::VmFigures& vm, period of) {
+template <class Subject>
+json period_json(const Subject& s, period of) {
   json out;
-  for (const auto& f : vm.figures()) {
+  for (const auto& f : s.figures()) {
     const auto& series = (f.*of)();
     if (!is_known_kind(f) || series.values().empty()) continue;
     out["step_seconds"] = series.step_seconds();
@@ -341,9 +347,16 @@ view vm_stats_view() { return {pb::Answer::kFiguresFieldNumber, vm_stats_text, v
 
 view node_top_view() {
   return {pb::Answer::kTopFieldNumber, node_top_text,
-          [](const command_result& r, const invocation*) {
+          [](const command_result& r, const invocation* inv) {
             const auto& items = r.answer->top();
-            return with_missing(list_json("nodes", items.nodes(), measured_node_json), items);
+            const auto node_json = [inv](const pb::NodeFigures& node) {
+              auto out = measured_node_json(node);
+              if (inv == nullptr || !inv->has("--node")) return out;
+              out["hour"] = period_json(node, &statistic::hour);
+              out["day"] = period_json(node, &statistic::day);
+              return out;
+            };
+            return with_missing(list_json("nodes", items.nodes(), node_json), items);
           }};
 }
 

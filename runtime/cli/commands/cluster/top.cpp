@@ -17,6 +17,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/procedure.hpp"
+#include "runtime/stats/history.hpp"
 #include "runtime/stats/order.hpp"
 
 namespace blixard::cli {
@@ -49,7 +50,12 @@ constexpr std::array vm_top_flags{
     limit,
     once,
     stale};
-constexpr std::array node_top_flags{sort_by, once, stale};
+constexpr std::array node_top_flags{sort_by,
+                                    flag_spec{.name = "--node",
+                                              .value = "NODE",
+                                              .help = "show only this node, with its history",
+                                              .kind = completes::node},
+                                    once, stale};
 constexpr std::array stats_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
 constexpr std::array stats_flags{tenant, stale};
 
@@ -58,14 +64,14 @@ tl::expected<pb::Top, error> top_options_of(const invocation& i) {
   const auto orders = split_choices(sort_by.choices);
   const auto order = std::ranges::find(orders, i.value("--sort").value_or(orders.front()));
   out.set_order(static_cast<pb::Top::Order>(order - orders.begin()));
+  if (const auto text = i.value("--node"))
+    if (const auto node = build::node_number(*text); !node)
+      return build::at_flag("--node", node.error());
   if (i.spec->group != "vm") return out;
   out.set_tenant(i.value("--tenant").value_or(""));
   if (i.has("--tenant") && !is_dns_label(out.tenant()))
     return build::refuse("--tenant: " + build::quoted(out.tenant()) + " is not a valid name",
                          label_hint(out.tenant()));
-  if (const auto text = i.value("--node"))
-    if (const auto node = build::node_number(*text); !node)
-      return build::at_flag("--node", node.error());
   const auto most = build::limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   out.set_limit(*most == 0 ? static_cast<std::uint32_t>(limits::list_max_items) : *most);
@@ -100,17 +106,26 @@ build::result stats_request(const invocation& i, const request_context& c) {
   return build::read_request(query, i, c);
 }
 
-pb::Query stats_query_for(const pb::Vm& vm) {
+pb::Query stats_query_for(const std::string& tenant_name, const std::string& name) {
   pb::Query query;
-  query.mutable_vm_figures()->set_tenant(vm.spec().tenant());
-  query.mutable_vm_figures()->set_name(vm.spec().name());
+  query.mutable_vm_figures()->set_tenant(tenant_name);
+  query.mutable_vm_figures()->set_name(name);
   return query;
+}
+
+pb::Query stats_query_for(const pb::Vm& vm) {
+  return stats_query_for(vm.spec().tenant(), vm.spec().name());
 }
 
 std::vector<std::string> node_list_command(const invocation& i) {
   std::vector<std::string> words{"node", "list"};
   if (i.has("--stale")) words.emplace_back("--stale");
   return words;
+}
+
+/// A witness never registers, so it has no incarnation.
+bool can_run_vms(const pb::Node& node) {
+  return node.state() != pb::NODE_LEFT && node.incarnation() != 0;
 }
 
 class top_procedure final : public procedure {
@@ -152,10 +167,9 @@ class top_procedure final : public procedure {
     return query_more_nodes(now);
   }
 
-  /// Adds a node to the nodes to query. A witness never registers, so it has no incarnation and is
-  /// skipped.
+  /// Adds a node to the nodes to query.
   void add_node(const pb::Node& node) {
-    if (node.state() == pb::NODE_LEFT || node.incarnation() == 0) return;
+    if (!can_run_vms(node)) return;
     if (node_filter_ != 0 && node.id() != node_filter_) return;
     if (node.state() == pb::NODE_DOWN)
       return add_missing_node({node.id(), node.name()}, errc::unavailable);
@@ -230,11 +244,12 @@ std::unique_ptr<procedure> make_top(const procedure_plan& plan) {
 }
 
 /// Runs `vm stats`. A node with an earlier release neither supports the query nor forwards it, so
-/// the fallback looks up the VM's node and queries it directly.
+/// the fallback looks up the VM's node and queries it directly. If the history has gaps, the VM may
+/// have run elsewhere, so the other nodes are asked for their parts. Their errors are ignored.
 class vm_stats_procedure final : public procedure {
  public:
   explicit vm_stats_procedure(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), list_(node_list_command(plan.inv)) {}
 
   task::step start(task_clock now) override {
     until_ = deadline{now, timeout_ms_};
@@ -242,7 +257,14 @@ class vm_stats_procedure final : public procedure {
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    if (joined_) return open_queries_ == 0 ? on_nodes(r, now) : on_part(result_of(r), now);
     auto got = result_of(r);
+    if (which == 0 && got.ok() && has_gaps(got.answer->figures())) {
+      joined_ = std::make_shared<pb::Answer>(*got.answer);
+      result_ = std::move(got);
+      result_.answer = joined_;
+      return list_.ask(now, std::min(until_.left_ms(now), stats_history_timeout_ms));
+    }
     if (which == 1) return got.ok() ? query_vm_node(got.answer->vm(), now) : finish_with(got);
     if (got.failure.code != errc::unsupported) return finish_with(std::move(got));
     if (which == 0) return send_one(build::vm_show(inv_, {.timeout_ms = until_.left_ms(now)}));
@@ -254,6 +276,34 @@ class vm_stats_procedure final : public procedure {
   }
 
  private:
+  static bool has_gaps(const pb::VmFigures& vm) {
+    return std::ranges::none_of(vm.figures(), [](const pb::Figure& one) {
+      return one.has_day() && std::ranges::all_of(one.day().values(), stats::is_known);
+    });
+  }
+
+  task::step on_nodes(const reply& r, task_clock now) {
+    (void)list_.take(r);
+    if (!list_.page().ok()) return finish_with(result_);
+    const auto& vm = joined_->figures();
+    const auto wait_ms = std::min(until_.left_ms(now), stats_history_timeout_ms);
+    task::step out{.what = task::step::kind::send};
+    for (const auto& node : list_.page().answer->nodes().nodes())
+      if (can_run_vms(node) && node.state() != pb::NODE_DOWN && node.id() != vm.node() &&
+          out.send.size() < top_parallel_max)
+        out.send.push_back(
+            local_query_to(node_id{node.id()}, stats_query_for(vm.tenant(), vm.name()), wait_ms));
+    open_queries_ = out.send.size();
+    return open_queries_ == 0 ? finish_with(result_) : out;
+  }
+
+  task::step on_part(const command_result& part, task_clock now) {
+    if (part.ok())
+      stats::fill_gaps(*joined_->mutable_figures()->mutable_figures(),
+                       part.answer->figures().figures(), now.wall_ms);
+    return --open_queries_ == 0 ? finish_with(result_) : task::step{.what = task::step::kind::send};
+  }
+
   task::step query_vm_node(const pb::Vm& vm, task_clock now) {
     node_ = vm.node();
     if (node_ == 0)
@@ -267,6 +317,10 @@ class vm_stats_procedure final : public procedure {
   const std::uint32_t timeout_ms_;
   deadline until_;
   std::uint64_t node_ = 0;
+  pages list_;
+  command_result result_;
+  std::shared_ptr<pb::Answer> joined_;  // the answer in result_, while its gaps are being filled
+  std::size_t open_queries_ = 0;
 };
 
 std::unique_ptr<procedure> make_vm_stats(const procedure_plan& plan) {
