@@ -71,7 +71,7 @@ class WebUiTest(PageCase):
         b.keys("echo $((6 * 7)) answerz" + BACKSPACE + "s" + ENTER)
         b.sees("42 answers", ".xterm-accessibility-tree")
         self.assertIn("42 answers", "\n".join(self.demo.shell("blixard vm logs web-2")["lines"]))
-        b.sees(r"Memory [\d.]+ [KM]iB", ".charts")
+        b.sees(r"Memory [\d.]+[KM]", ".charts")
         b.sees("created alice", ".events")
         self.screenshot("console")
         b.keys("]", holding=CONTROL)
@@ -122,7 +122,7 @@ class WebUiTest(PageCase):
         b.click("Undelete", ".items li:nth-child(2) button")
         b.click("Undelete")
         self.addCleanup(self.demo.shell, "blixard vm delete old --now --tenant crm")
-        b.sees("Size 1 vCPU, 100 MiB", "main")
+        b.sees("Size 1 vCPU, 100M", "main")
 
     def test_vms_with_the_same_name_are_distinguished_by_tenant_and_a_retry_is_idempotent(self):
         b = self.b
@@ -294,7 +294,7 @@ class WebUiTest(PageCase):
         b.fill("VM", "second" + ENTER)
         b.sees("second: restored", ".toasts")
         self.addCleanup(self.demo.shell, "blixard vm delete second --now --yes")
-        b.sees("Size 1 vCPU, 32 MiB", "main")
+        b.sees("Size 1 vCPU, 32M", "main")
 
     def test_user_input_is_shown_as_text_and_not_as_html(self):
         b = self.b
@@ -381,7 +381,7 @@ class WebUiTest(PageCase):
             for node in frozen:
                 self.addCleanup(node.resume)
                 node.suspend()
-            b.sees(rf"This node {text}\. Showing data from \d\d:\d\d:\d\d", ".banner")
+            b.sees(rf"This node {text}\. Showing data from [\d-]+ [\d:]+Z", ".banner")
             b.sees("^Not live$", ".connection")
             self.assertIn("web-1", b.text(".rows"))
             self.assertEqual(b.count(".top .primary:disabled"), 1)

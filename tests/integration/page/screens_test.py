@@ -91,10 +91,10 @@ class Screens(PageCase):
         self.act("office/logs", "Attach to a VM")
         b.fill("VM", "files")
         self.submit("Attach")
-        b.sees("office/files logs 2 GiB", "[aria-label='Disks of VMs']")
+        b.sees("office/files logs 2G", "[aria-label='Disks of VMs']")
         self.act("office/logs", "Detach")
         self.submit("Detach")
-        b.sees("office/logs 2 GiB", "[aria-label='Detached disks']")
+        b.sees("office/logs 2G", "[aria-label='Detached disks']")
         self.act("office/logs", "Delete")
         self.submit("Delete")
         self.assertEqual([disk["name"] for disk in self.blixard("disk list --detached")["disks"]], ["uploads"])
@@ -267,7 +267,7 @@ class Screens(PageCase):
         b.fill("vCPUs", "16")
         self.submit("Save")
         self.addCleanup(self.blixard, "quota set shop --vcpus none --memory 8G")
-        b.sees("shop 2 of 2 2 of 16 64 MiB, no limit", "[aria-label=Quotas]")
+        b.sees("shop 2 of 2 2 of 16 64M, no limit", "[aria-label=Quotas]")
 
     def test_a_notification_target_is_added_and_tested(self):
         b = self.b

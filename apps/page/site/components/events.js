@@ -1,7 +1,7 @@
 // The event list, newest first. Each line shows the time, the subject, what happened and who caused it.
 import { fullName, nodeName, withNodeNames } from '../data/cluster.js';
 import { GAP_MS, bursts } from '../lib/bursts.js';
-import { clock, plural } from '../lib/format.js';
+import { clock, plural, size } from '../lib/format.js';
 import { nodeLink, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { icon } from './icons.js';
@@ -41,8 +41,10 @@ function line({ events, isTruncated }, showSubject) {
     h('span.actor.muted', withNodeNames(event.who ?? '')));
 }
 
-const changeText = change =>
-  `${change.setting}: ${change.old === null ? 'changed' : `${change.old || '(unset)'} → ${change.new || '(unset)'}`}`;
+function changeText({ setting, old, new: changed }) {
+  const text = value => !value ? '(unset)' : setting.endsWith('_bytes') && /^\d+$/.test(value) ? size(+value) : value;
+  return `${setting}: ${old === null ? 'changed' : `${text(old)} → ${text(changed)}`}`;
+}
 
 const resourceOf = ({ kind }) => kind.split('.')[0];
 

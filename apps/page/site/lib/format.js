@@ -1,37 +1,48 @@
-// Formats numbers, sizes, times and lists for display.
+// Formats numbers, sizes, times and lists for display. Sizes and times look as they do in the terminal
+// (runtime/base/text/units.cpp), so that they can be pasted as arguments.
 
-const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
-const exponentOf = bytes => Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), UNITS.length - 1);
-const rounded = value => String(Number(value.toFixed(value < 100 ? 1 : 0)));
-const twoDigits = value => String(value).padStart(2, '0');
+const UNITS = 'BKMGTP';
 
 export const number = value => value.toLocaleString('en-US');
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 export const capitalize = text => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** Formats a size, for example "1.5 GiB". */
-export const size = bytes => `${rounded(bytes / 1024 ** exponentOf(bytes))} ${UNITS[exponentOf(bytes)]}`;
+/** Divides by 1024 while `isTooLarge` holds. Returns the value and its unit. */
+function inUnits(value, isTooLarge) {
+  let unit = 0;
+  for (; isTooLarge(value) && unit < UNITS.length - 1; unit++) value /= 1024;
+  return { value, unit: UNITS[unit] };
+}
 
-/** Formats a share of a total size, for example "1.5 of 16 GiB". */
-export const sizeOf = (part, whole) => `${rounded(part / 1024 ** exponentOf(whole))} of ${size(whole)}`;
+/** Formats a size exactly if that takes a number below `exactBelow`, as in "1536M", and otherwise as in "22.7G". */
+function sizeText(bytes, exactBelow) {
+  const exact = inUnits(Math.round(bytes), value => value >= 1024 && value % 1024 === 0);
+  if (exact.value < exactBelow) return exact.value ? `${exact.value}${exact.unit}` : '0';
+  const { value, unit } = inUnits(bytes, one => one >= 1023.95);
+  return `${value.toFixed(1)}${unit}`;
+}
 
-/** Formats a duration in its largest unit: "40 s", "6 min", "3 h" or "12 days". */
+export const size = bytes => sizeText(bytes, 10000);
+
+/** Formats a share of a total size, for example "1.5G of 16G". */
+export const sizeOf = (part, whole) => `${sizeText(part, 1024)} of ${sizeText(whole, 1024)}`;
+
+/** Formats a measured size as `vm top` does: "512B", "1.4K" or "212M". */
+export function roughSize(bytes) {
+  const { value, unit } = inUnits(bytes, one => one >= 999.5);
+  return bytes < 0.5 ? '0' : `${value.toFixed(unit !== 'B' && value < 9.95 ? 1 : 0)}${unit}`;
+}
+
+/** Formats a duration as `task list` does: "40s", "6m", "3h" or "12d". */
 export function duration(ms) {
   const seconds = Math.max(0, Math.floor(ms / 1000));
-  if (seconds < 60) return `${seconds} s`;
-  if (seconds < 3600) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 2 * 86400) return `${Math.floor(seconds / 3600)} h`;
-  return `${Math.floor(seconds / 86400)} days`;
+  if (seconds < 120) return `${seconds}s`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)}m`;
+  return seconds < 2 * 86400 ? `${Math.floor(seconds / 3600)}h` : `${Math.floor(seconds / 86400)}d`;
 }
 
-/** Formats a timestamp as "13:32:28" if it is from today, and otherwise as "22 Dec 13:32". Other years are named. */
-export function clock(ms) {
-  const then = new Date(ms);
-  const minute = `${twoDigits(then.getHours())}:${twoDigits(then.getMinutes())}`;
-  if (then.toDateString() === new Date().toDateString()) return `${minute}:${twoDigits(then.getSeconds())}`;
-  const year = then.getFullYear() === new Date().getFullYear() ? undefined : 'numeric';
-  return `${then.toLocaleDateString('en-GB', { day: 'numeric', month: 'short', year })} ${minute}`;
-}
+/** Formats a timestamp in UTC: "2026-12-22 13:32:28Z". */
+export const clock = ms => new Date(ms).toJSON()?.replace('T', ' ').replace(/\.\d+/, '') ?? '-';
 
 /** Joins names into a short list, for example "a, b, c and 7 more". */
 export function shortList(names, limit = 3, conjunction = 'and') {

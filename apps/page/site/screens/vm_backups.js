@@ -16,7 +16,7 @@ const ACTIONS = {
 
 function runStatus({ state, good_ms, late_ms }) {
   const last = good_ms ? `last successful run ${clock(good_ms)}` : 'no successful run yet';
-  if (state === 'late') return badge('bad', 'warning', `overdue since ${clock(late_ms)}; ${last}`);
+  if (state === 'late') return badge('bad', 'warning', `late since ${clock(late_ms)}; ${last}`);
   if (state === 'failing') return badge('warn', 'warning', `failing; ${last}`);
   return good_ms ? badge('good', 'check', last) : badge('idle', 'clock', last);
 }

@@ -24,7 +24,7 @@ const limits = ({ iops, bandwidth }) =>
   [iops && `${iops} IOPS`, bandwidth && `${size(bandwidth)}/s`].filter(Boolean).join(', ');
 
 const deletionText = ({ expires_ms, on_exit }) =>
-  [expires_ms && new Date(expires_ms).toLocaleString(), on_exit === 'delete' && 'when it exits']
+  [expires_ms && clock(expires_ms), on_exit === 'delete' && 'when it exits']
     .filter(Boolean).join(', or ');
 
 const STEPS = {
@@ -46,7 +46,8 @@ function migration({ move, last_move: last }) {
       move.reason && h('small', messageView(move.reason)),
     ])],
     ['Last live migration', last && paragraphs([
-      `${nodeName(last.from)} → ${nodeName(last.to)}, ${clock(last.time_ms)}`,
+      `${nodeName(last.from)} → ${nodeName(last.to)}`,
+      h('time', clock(last.time_ms)),
       h('small', OUTCOMES[last.outcome] ?? `downtime: ${last.still_ms} ms`),
       last.reason && h('small', messageView(last.reason)),
     ])],
