@@ -1,5 +1,5 @@
 // The web UI's files, which the build embeds in the program: everything in apps/page/site, plus the
-// bundled xterm.js and noVNC.
+// bundled xterm.js, noVNC and dygraphs.
 #pragma once
 
 #include <span>

@@ -219,7 +219,7 @@ class WebUiTest(PageCase):
         b = self.b
         self.open("nodes")
         b.click("host-3")
-        b.sees(r"CPU \d+ % of", "[aria-label=Statistics]")
+        b.sees(r"CPU \d+ %", "[aria-label=Statistics]")
         names = [vm["name"] for vm in self.demo.shell("blixard vm search host-3")["vms"]]
         b.sees(f"^{' '.join(names)}$", "[aria-label=VMs] [data-title=VM]")
         self.screenshot("node")

@@ -16,7 +16,7 @@ SCREENS = {
     "vms": "shop/cart",
     "vm/shop/orders": "History.*Snapshots",
     "nodes": "leader",
-    "node/host-1": "% of .* Pools .*default .*History",
+    "node/host-1": "CPU .*% .* Pools .*default .*History",
     "activity": "created",
     "storage": "shop/cart .*shop/uploads",
     "storage?tab=pools": "host-3",

@@ -1,67 +1,128 @@
-// Charts of a VM's resource usage in the last hour or day. Missing samples are drawn as gaps, never as 0.
+// Charts of the resource usage of a VM or a node. The pointer selects one time in all charts, and each caption shows
+// the values at that time. Missing samples are drawn as gaps, never as 0. The library is loaded on first use.
 import { vmParams } from '../data/cluster.js';
 import { cachedQuery } from '../data/query.js';
-import { clock, size } from '../lib/format.js';
-import { h } from '../lib/view.js';
+import { clock, roughSize } from '../lib/format.js';
+import { currentRoute, updateQuery } from '../lib/route.js';
+import { h, redraw } from '../lib/view.js';
 import { card, emptyNote } from './widgets.js';
 
-const PERIOD_SECONDS = { hour: 3600, day: 86400 };
-const perSecond = (...names) => names.map(name => `${name}_bytes_per_second`);
-const rate = bytes => `${size(bytes)}/s`;
+const POLL = { everyMs: 5000, isCostly: true };
+/** Each range, with the series of the API that covers it. */
+const RANGES = {
+  '1h': { period: 'hour', seconds: 3600 },
+  '6h': { period: 'day', seconds: 6 * 3600 },
+  '24h': { period: 'day', seconds: 24 * 3600 },
+};
 
-let period = 'hour';
-let hovered = null;  // the hovered sample, counted back from the newest, or null
+let library = null;  // null until it is requested; then has `Dygraph` or `failure` once the request has ended
+let hovered = null;  // the index of the sample under the pointer, or null
+const graphs = new Set();
 
-/** A chart shows the sum of its `keys`. `minScale` is the smallest range of the y axis, so noise is not magnified. */
-function charts(vm, now) {
-  const memory = 'guest_memory_bytes' in now ? 'guest_memory_bytes' : 'host_memory_bytes';
-  return [
-    { title: 'CPU', keys: ['cpu'], minScale: vm.vcpus, text: cpus => `${Math.round(100 * cpus / vm.vcpus)} %` },
-    { title: 'Memory', keys: [memory], minScale: vm.memory_bytes, text: size },
-    { title: 'Disk', keys: perSecond('disk_read', 'disk_write'), minScale: 1e5, text: rate },
-    { title: 'Network', keys: perSecond('network_in', 'network_out'), minScale: 1e4, text: rate },
-  ];
+// A chart has one line for each of its `series`, which maps a label to the key of a statistic. Its y axis reaches at
+// least `top`, so that noise is not magnified. Values are multiplied by `factor`.
+const cpuChart = cpus =>
+  ({ title: 'CPU', series: { '': 'cpu' }, factor: 100 / cpus, top: 100, text: value => `${Math.round(value)} %` });
+const sizeChart = (title, key, top) => ({ title, series: { '': key }, top, text: roughSize, isBinary: true });
+const rateChart = (title, prefix, labels) => ({
+  title,
+  series: Object.fromEntries(labels.map(label => [label, `${prefix}_${label}_bytes_per_second`])),
+  top: 16 << 10,
+  text: bytes => `${roughSize(bytes)}/s`,
+  isBinary: true,
+});
+
+export function vmStatsCard(vm) {
+  const entry = cachedQuery('vm stats', vmParams(vm), POLL);
+  const memory = entry.value?.day?.figures.guest_memory_bytes ? 'guest_memory_bytes' : 'host_memory_bytes';
+  return statsCard(entry, entry.value, ({ vcpus, memory_bytes }) => [
+    cpuChart(vcpus),
+    sizeChart('Memory', memory, memory_bytes),
+    rateChart('Disk', 'disk', ['read', 'write']),
+    rateChart('Network', 'network', ['in', 'out']),
+  ]);
 }
 
-const sum = values => values.every(value => value == null) ? null : values.reduce((a, b) => a + (b ?? 0), 0);
-
-export function statsCard(vm) {
-  const { value, failure } = cachedQuery('vm stats', vmParams(vm), { everyMs: 5000 });
-  const history = value?.[period];
-  const now = value?.figures ?? {};
-  const choice = name => h('button.plain.small', { 'aria-pressed': period === name, onclick: () => { period = name; } },
-    `Last ${name}`);
-  const when = history && hovered !== null && clock(history.end_ms - 1000 * hovered * history.step_seconds);
-  return card('Statistics', [h('small', when), choice('hour'), choice('day')],
-    failure && !value ? emptyNote("The VM's node is not reporting statistics.")
-      : h('div.charts', charts(vm, now).map(one => chart(one, now, history))));
+export function nodeStatsCard(node) {
+  const entry = cachedQuery('node top', { node: node.id }, POLL);
+  return statsCard(entry, entry.value?.nodes[0], ({ cpus = 1, memory_bytes = 0, disk_bytes = 0 }) => [
+    cpuChart(cpus),
+    sizeChart('Memory', 'host_memory_bytes', memory_bytes),
+    rateChart('Disks of VMs', 'disk', ['read', 'write']),
+    rateChart('Network of VMs', 'network', ['in', 'out']),
+    sizeChart('Disk space', 'disk_stored_bytes', disk_bytes),
+  ]);
 }
 
-function chart({ title, keys, minScale, text }, now, history) {
-  const slots = history ? PERIOD_SECONDS[period] / history.step_seconds : 1;
-  const steps = Array.from({ length: slots }, (_, i) => sum(keys.map(key => history?.figures[key]?.at(i - slots))));
-  const shown = hovered === null ? sum(keys.map(key => now[key])) : steps[slots - 1 - hovered];
-  const onpointermove = ({ clientX, currentTarget }) => {
-    const { right, width } = currentTarget.getBoundingClientRect();
-    hovered = Math.max(0, Math.min(slots - 1, Math.floor(slots * (right - clientX) / width)));
+function loadLibrary() {
+  library = {};
+  // @ts-ignore: this file is generated by the build
+  import('../dygraphs.js').catch(failure => ({ failure })).then(loaded => { library = loaded; }).then(redraw);
+}
+
+function statsCard(entry, stats, chartsOf) {
+  const note = entry.at ? 'The node is not reporting statistics.' : 'Loading…';
+  if (!stats) return card('Statistics', null, emptyNote(note));
+  if (!library) loadLibrary();
+  const { query } = currentRoute();
+  const range = Object.hasOwn(RANGES, query.range) ? query.range : '1h';
+  const history = stats[RANGES[range].period];
+  const count = history ? RANGES[range].seconds / history.step_seconds : 0;
+  const times = Array.from({ length: count }, (_, i) => history.end_ms - 1000 * history.step_seconds * (count - i));
+  const key = `${entry.at} ${range} ${document.documentElement.dataset.theme}`;  // a new key draws a new graph
+  const choice = name => h('button.plain.small',
+    { 'aria-pressed': name === range, onclick: () => updateQuery({ range: name }) }, name);
+  const figure = chart => {
+    const keys = Object.values(chart.series);
+    const scaled = value => value == null ? null : value * (chart.factor ?? 1);
+    const rows = times.map((time, i) =>
+      [new Date(time), ...keys.map(one => scaled(history.figures[one]?.at(i - count)))]);
+    return h('figure', { onpointerleave: () => hover(null) },
+      caption(chart, rows[hovered]?.slice(1) ?? keys.map(one => scaled(stats.figures[one]))),
+      h('div.plot', library.Dygraph && count > 0 &&
+        h('div', { key, 'aria-hidden': true, mount: element => plot(element, chart, rows) })));
   };
-  return h('figure', { onpointermove, onpointerleave: () => { hovered = null; } },
-    h('figcaption', h('small', title), shown == null ? h('span.muted', 'no data') : h('b', text(shown))),
-    h('svg', { viewBox: `0 0 ${slots} 100`, preserveAspectRatio: 'none', 'aria-hidden': true },
-      curves(steps, Math.max(minScale, ...steps)),
-      hovered !== null && h('path.pointer', { d: `M${slots - hovered - 0.5} 0v100` })));
+  const when = times[hovered] ? clock(times[hovered]) : 'now';
+  return card('Statistics', [h('small', when), Object.keys(RANGES).map(choice)],
+    library.failure && emptyNote('The charts could not be loaded. Reload the page.'),
+    h('div.charts', { mount: () => () => { hovered = null; } }, chartsOf(stats).map(figure)));
 }
 
-/** Returns a line, and the area below it, for each run of consecutive samples. */
-function curves(steps, scale) {
-  const runs = [];
-  steps.forEach((value, x) => {
-    if (value === null) return;
-    if (x === 0 || steps[x - 1] === null) runs.push({ from: x, heights: [] });
-    runs.at(-1).heights.push((98 - 96 * value / scale).toFixed(1));
+const caption = ({ title, series, text }, values) => h('figcaption', h('b', title),
+  Object.keys(series).map((label, i) =>
+    h('span', h('i'), h('small', label), values[i] === null ? 'unknown' : text(values[i]))));
+
+function hover(row) {
+  hovered = row;
+  for (const graph of graphs) graph.setSelection(row ?? false);
+  redraw();
+}
+
+function plot(element, { series, top, text, isBinary = false }, rows) {
+  const legend = [...element.closest('figure').querySelectorAll('figcaption i')];
+  const graph = new library.Dygraph(element, rows, {
+    labels: ['time', ...Object.values(series)],
+    colors: legend.map(mark => getComputedStyle(mark).backgroundColor),
+    valueRange: [0, 1.04 * Math.max(top, ...rows.flatMap(row => row.slice(1)))],
+    axes: {
+      x: { drawGrid: false, pixelsPerLabel: 55 },
+      y: { axisLabelFormatter: text, axisLabelWidth: 48, pixelsPerLabel: 26, labelsKMG2: isBinary },
+    },
+    labelsUTC: true,
+    xRangePad: 3,
+    axisLabelFontSize: 11,
+    axisLineColor: getComputedStyle(element).borderColor,
+    gridLineColor: getComputedStyle(element).borderColor,
+    fillGraph: true,
+    strokeWidth: 1.5,
+    pointSize: 2,
+    interactionModel: {},  // no dragging, so that a phone can scroll the page
+    highlightCallback: (_event, _x, _points, row) => hover(row),
   });
-  return runs.map(({ from, heights }) => {
-    const line = `M${from} ${heights[0]}${heights.map((y, i) => `L${from + i + 0.5} ${y}`).join('')}h.5`;
-    return [h('path.area', { d: `${line}V100H${from}Z` }), h('path.line', { d: line })];
-  });
+  graph.setSelection(hovered ?? false);
+  graphs.add(graph);
+  return () => {
+    graphs.delete(graph);
+    graph.destroy();
+  };
 }

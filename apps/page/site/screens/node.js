@@ -4,17 +4,17 @@ import { actionButton, changeMenu } from '../components/buttons.js';
 import { eventList, linesOfEvents } from '../components/events.js';
 import { issueCard, objectHeading } from '../components/heading.js';
 import { messageView } from '../components/message.js';
+import { nodeStatsCard } from '../components/stats.js';
 import { vmCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
-import { card, emptyNote, labelTexts, meter, propertyList, stateBadge, tags, withNote } from '../components/widgets.js';
-import { fullName, nodeUsage, nodes, tasks, vmState } from '../data/cluster.js';
+import { card, labelTexts, meter, propertyList, stateBadge, tags, withNote } from '../components/widgets.js';
+import { fullName, nodes, tasks, vmState } from '../data/cluster.js';
 import { forecastText } from '../data/forecast.js';
 import { allOf, nodeIssues } from '../data/issues.js';
 import { cachedQuery } from '../data/query.js';
 import { clock, plural, size, sizeOf } from '../lib/format.js';
 import { link, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
-import { allocation } from './nodes.js';
 import { leftoverCard, poolCard } from './storage.js';
 
 const HISTORY_MAX = 10;
@@ -26,7 +26,8 @@ export function nodeScreen(name) {
   if (!node) {
     return { title: name, content: [objectHeading(PARENT, name), h('p.notice.idle', 'This node does not exist.')] };
   }
-  const [main, ...others] = nodeActions(node);
+  const actions = nodeActions(node);
+  const main = actions.splice(0, node.draining ? 1 : 2);
   const isHere = item => item.node === node.id;
   const role = node.member?.role;
   return {
@@ -34,12 +35,12 @@ export function nodeScreen(name) {
     content: [
       objectHeading(PARENT, node.name,
         h('p.subtitle', stateBadge(node.state), role && h('span.muted', `· ${ROLES[role] ?? role}`)),
-        h('div.buttons', actionButton(main, ''), changeMenu('More', others))),
+        h('div.buttons', main.map(one => actionButton(one, '')), changeMenu('More', actions))),
       issueCard(issuesOf(node)),
       taskCard(tasks()?.filter(task => isHere(task) || task.to === node.id)),
       h('div.columns',
-        h('div.stack', statistics(nodeUsage().get(node.id)), vms(node), poolCard(node), leftoverCard([node]),
-          history(node)),
+        h('div.stack', role !== 'witness' && nodeStatsCard(node), vms(node), poolCard(node),
+          leftoverCard([node]), history(node)),
         h('div.stack', maintenance(node), capacity(node), details(node))),
     ],
   };
@@ -51,20 +52,6 @@ function issuesOf(node) {
   return allOf(nodeIssues(id), [ifItFails && { state: 'unprotected', name, text: ifItFails }]);
 }
 
-function statistics(usage) {
-  if (!usage) return card('Statistics', null, emptyNote('The node is not reporting statistics.'));
-  const { figures: now, cpus, memory_bytes, disk_bytes } = usage;
-  const gauge = (title, part, whole, text) => h('figure', h('figcaption', h('small', title)),
-    part == null || !whole ? h('span.muted', 'no data') : meter(title, part, whole, text(part, whole)));
-  const { disk_read_bytes_per_second: read, disk_write_bytes_per_second: written } = now;
-  return card('Statistics', h('small', 'of the whole host'), h('div.gauges',
-    gauge('CPU', now.cpu, cpus, part => `${Math.round(100 * part / cpus)} % of ${plural(cpus, 'CPU')}`),
-    gauge('Memory', now.host_memory_bytes, memory_bytes, sizeOf),
-    gauge('Disk space', now.disk_stored_bytes, disk_bytes, sizeOf),
-    h('figure', h('figcaption', h('small', 'Disk traffic')),
-      h('small', read == null ? 'no data' : `${size(read)}/s read, ${size(written ?? 0)}/s written`))));
-}
-
 const vms = node => vmCard({
   title: 'VMs',
   columns: {
@@ -74,7 +61,7 @@ const vms = node => vmCard({
   },
   nameOf: fullName,
   empty: 'No VMs are on this node.',
-}, { terms: `node:${node.id}`, fields: 'name,tenant,phase,health,vcpus,memory_bytes' });
+}, { terms: `node:${node.id}`, fields: 'name,tenant,node,phase,health,vcpus,memory_bytes' });
 
 function history({ id }) {
   const result = cachedQuery('event list', { node: id, kind: 'node', n: HISTORY_MAX }).value;
@@ -88,6 +75,11 @@ const maintenance = node => card('Maintenance', null, propertyList([
   ['Patching', node.has_maintenance_hook ? 'a hook is installed'
     : withNote('no hook', 'needed for "Patch and reboot"')],
 ]));
+
+function allocation({ allocated, capacity }, title, key) {
+  const text = key === 'vcpus' ? `${allocated[key]} of ${capacity[key]}` : sizeOf(allocated[key], capacity[key]);
+  return capacity[key] > 0 && meter(title, allocated[key], capacity[key], text);
+}
 
 const capacity = node => card('Allocated to VMs', null, propertyList([
   ['vCPUs', allocation(node, 'vCPUs', 'vcpus')],

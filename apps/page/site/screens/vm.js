@@ -10,7 +10,7 @@ import { errorNotice, rejections } from '../components/error_notice.js';
 import { eventList, linesOfEvents } from '../components/events.js';
 import { objectHeading } from '../components/heading.js';
 import { messageView, sentenceView } from '../components/message.js';
-import { statsCard } from '../components/stats.js';
+import { vmStatsCard } from '../components/stats.js';
 import { taskCard } from '../components/tasks.js';
 import { card, stateBadge } from '../components/widgets.js';
 import { fullName, nodeName, tasks, vmParams, vmReason, vmSince, vmState } from '../data/cluster.js';
@@ -42,7 +42,7 @@ export function vmScreen(tenant, name) {
       diagnosis(vm),
       taskCard(tasks()?.filter(task => task.vm === name && task.tenant === tenant)),
       h('div.columns',
-        h('div.stack', isUp ? [screenOrConsole(vm), statsCard(vm)] : lastOutput(vm), history(vm)),
+        h('div.stack', isUp ? [screenOrConsole(vm), vmStatsCard(vm)] : lastOutput(vm), history(vm)),
         h('div.stack', vmDetails(vm))),
     ],
   };
