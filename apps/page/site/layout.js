@@ -5,10 +5,10 @@ import { icon } from './components/icons.js';
 import { openPalette } from './components/palette.js';
 import { notifyFailed } from './components/run.js';
 import { badge } from './components/widgets.js';
-import { nodeName, queryFailure } from './data/cluster.js';
+import { nodeName, queryFailure, unreachableNodes } from './data/cluster.js';
 import { connection, outage, signOut } from './data/connection.js';
 import { isOperator } from './data/permissions.js';
-import { clock } from './lib/format.js';
+import { clock, shortList } from './lib/format.js';
 import { currentRoute, link, navigate, updateQuery } from './lib/route.js';
 import { switchTheme } from './lib/theme.js';
 import { h } from './lib/view.js';
@@ -78,8 +78,11 @@ function connectionStatus() {
 function warningBanner() {
   const problem = outage();
   if (!problem) return queryFailure() && h('p.notice.warn.banner', badge('warn', 'warning', queryFailure().message));
+  const missing = unreachableNodes()?.map(nodeName) ?? [];
   return h('p.notice.bad.banner', { role: 'alert' }, badge('bad', 'warning', h('span',
     h('b', `${problem.title}. `),
     problem.since ? `Showing data from ${clock(problem.since)}. ` : 'Showing the last known state. ',
-    problem.silent ? 'You can open the web UI on any other node.' : 'Changes are disabled until it has a majority.')));
+    missing.length > 0 && `${shortList(missing)} ${missing.length > 1 ? 'do' : 'does'} not respond. `,
+    problem.silent ? 'You can open the web UI on any other node.'
+      : 'Until it has a majority, its VMs are frozen and changes are disabled.')));
 }

@@ -384,6 +384,13 @@ class WebUiTest(PageCase):
             b.sees(rf"This node {text}\. Showing data from [\d-]+ [\d:]+Z", ".banner")
             b.sees("^Not live$", ".connection")
             self.assertIn("web-1", b.text(".rows"))
+            self.assertNotIn("running", b.text("main"))
+            if len(frozen) == 2:
+                b.sees("host-2 and host-3 do not respond. .*VMs are frozen", ".banner")
+                b.sees("frozen host-1", ".rows")
+                self.open("")
+                b.sees("VMs Frozen .*host-2 unreachable .*host-3 unreachable", "main")
+                self.open("vms")
             self.assertEqual(b.count(".top .primary:disabled"), 1)
             for node in frozen:
                 node.resume()

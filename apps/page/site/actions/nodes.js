@@ -2,11 +2,12 @@
 import { action } from '../components/buttons.js';
 import { messageView } from '../components/message.js';
 import { notifyDone, runNow } from '../components/run.js';
-import { fullName, nodeName } from '../data/cluster.js';
+import { fullName, nodeName, pools } from '../data/cluster.js';
 import { connection } from '../data/connection.js';
 import { forecastText, outcomeText } from '../data/forecast.js';
 import { CLUSTER_ADMIN, CLUSTER_OPERATOR, isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
+import { size } from '../lib/format.js';
 import { link, navigate } from '../lib/route.js';
 import { h } from '../lib/view.js';
 
@@ -18,11 +19,12 @@ const drain = (node, title, text, flags = {}) => action(title, 'node drain', CLU
   button: 'Drain',
   targets: [{ node: node.name, ...flags }],
   first: [],
-  preview: ({ keep_replicas }) => forecast(cachedQuery('cluster plan', { drain: node.id, keep_replicas })),
+  preview: ({ keep_replicas }) => forecast(cachedQuery('cluster plan', { drain: node.id, keep_replicas }),
+    !keep_replicas && copyNote(node)),
   done: (_, line) => notifyDone(`${node.name}: drain started`, line),
 });
 
-/** Returns all actions on a node. The first one starts or ends a drain. */
+/** Returns all actions on a node. The first ones start or end a drain. */
 export function nodeActions(node) {
   const immediate = (title, verb, message, flags = {}) => ({
     title,
@@ -33,10 +35,10 @@ export function nodeActions(node) {
   const targets = [{ node: node.name }];
   return [
     ...node.draining ? [immediate('Undrain', 'undrain', 'undrained')] : [
-      drain(node, 'Drain',
-        'Its VMs migrate to other nodes: live if possible, otherwise with a restart. The node accepts no new VMs.'),
       drain(node, 'Prepare for a reboot', 'Its VMs migrate to their other replicas, and no disk is copied.',
         { keep_replicas: true }),
+      drain(node, 'Drain', 'Its VMs and disk replicas move to other nodes, and it accepts no new ones. '
+        + 'VMs migrate live if possible, and otherwise with a restart.'),
       node.cordoned ? immediate('Uncordon', 'uncordon', 'uncordoned') : immediate('Cordon', 'cordon', 'cordoned'),
     ],
     node.drained_vms > 0 && immediate('Migrate VMs back', 'undrain', 'its VMs are migrating back', { back: true }),
@@ -67,11 +69,18 @@ export const clusterActions = () => [
 const migrationText = ({ to, live, note }) =>
   `to ${nodeName(to)}${live ? ', live' : note && `, with a restart: ${note}`}`;
 
-function forecast({ value, failure }) {
+function copyNote({ id }) {
+  const bytes = pools()?.filter(pool => pool.node === id).reduce((sum, pool) => sum + pool.allocated_bytes, 0);
+  return bytes > 0 && h('p', h('b', `Up to ${size(bytes)} of disk replicas will be copied to other nodes.`),
+    ' If the node will be back soon, use "Prepare for a reboot", which copies nothing.');
+}
+
+function forecast({ value, failure }, note) {
   if (!value) return h('div.notice.idle', h('p', failure ? messageView(failure.message) : 'Computing the preview…'));
   const more = value.vms.length > LISTED_VMS_MAX;
   return h('div.notice', { class: value.ok ? 'good' : 'warn' },
     h('h3', forecastText({ ...value, majority: true })),
+    note,
     !value.majority && h('p', 'Do not shut this node down after the drain: the other nodes do not form a majority.'),
     value.vms.length > 0 && h('dl.reasons', value.vms.slice(0, LISTED_VMS_MAX).map(vm => h('div',
       h('dt', fullName(vm)),

@@ -6,12 +6,12 @@ import { icon } from './icons.js';
 /** The colour and icon of each state. The state's name is always shown too, so colour is never the only cue. */
 const STATE_STYLES = [
   ['good', 'play', 'running'],
-  ['good', 'check', 'ready ok'],
+  ['good', 'check', 'ready ok done'],
   ['busy', 'spinner', 'scheduled starting stopping deleting joining draining leaving recovering'],
   ['warn', 'clock', 'pending'],
   ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined warning'],
-  ['idle', 'paused', 'paused suspended'],
-  ['idle', 'stopped', 'stopped left deleted new unknown info silenced'],
+  ['idle', 'paused', 'paused suspended frozen'],
+  ['idle', 'stopped', 'stopped left deleted new unknown info silenced never cancelled drained'],
 ];
 
 const styleOf = state => STATE_STYLES.find(([, , names]) => names.split(' ').includes(state)) ?? ['bad', 'warning'];

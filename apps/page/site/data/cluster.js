@@ -1,7 +1,11 @@
 // The data that all screens share: the nodes, the cluster status and the tasks. Each accessor returns null until its
 // first response arrives.
+import { read } from './api.js';
+import { outage } from './connection.js';
 import { cachedQuery, hasTransientError } from './query.js';
 import { displayTerm } from './terms.js';
+
+const TOP_TIMEOUT_MS = 2000;  // how long `node top` waits for a node
 
 /** Most screens need only the names of the nodes, which rarely change. */
 const nodeList = (isCostly = true) => cachedQuery('node list', {}, { everyMs: 10000, isCostly });
@@ -18,9 +22,23 @@ export function tasks() {
   return known?.length ? pollEvery(3000) : known;
 }
 
+const nodeTop = () => cachedQuery('node top', {}, { everyMs: 5000, isCostly: true, isLocal: true });
+
 /** Returns the statistics of the nodes that respond, by node id. */
-export const nodeUsage = () => new Map(
-  cachedQuery('node top', {}, { everyMs: 5000, isCostly: true }).value?.nodes.map(node => [node.node, node]));
+export const nodeUsage = () => new Map(nodeTop().value?.nodes.map(node => [node.node, node]));
+
+/** Without a majority, returns the ids of the nodes that this one cannot reach. Returns null if that is not known. */
+export function unreachableNodes() {
+  const { value, failure, at } = nodeTop();
+  const isCurrent = value && !failure && outage()?.silent === false && at > outage().since + 2 * TOP_TIMEOUT_MS;
+  return isCurrent ? value.missing.filter(({ code }) => code !== 'unsupported').map(({ node }) => node) : null;
+}
+
+const readVmUsage = async command => new Map((await read(command)).vms.map(vm => [fullName(vm), vm.figures]));
+
+/** Maps the full names of the `running` VMs to their statistics. The more there are, the less often it is polled. */
+export const vmUsage = running => !running ? null
+  : cachedQuery('vm top', {}, { everyMs: Math.max(5000, 5 * running), isCostly: true, get: readVmUsage }).value;
 
 /** Returns the error with which the cluster currently fails queries, or null. */
 export const queryFailure = () => hasTransientError(nodeList()) || !hasNodeNames() ? nodeList().failure : null;
@@ -36,8 +54,15 @@ export function nodes() {
     const state = member?.state || node.state;
     const shown = state === 'draining' ? 'leaving' : state === 'cordoned' && node.draining ? 'draining' : state;
     const failureForecast = forecasts.get(node.id);
-    return { ...node, name: nodeName(node.id), state: shown, member, failureForecast };
+    const current = outage() ? stateInOutage(node.id, shown) : shown;
+    return { ...node, name: nodeName(node.id), state: current, member, failureForecast };
   });
+}
+
+/** The stored states are out of date during an outage. Returns `ifReachable` only for a node that still responds. */
+function stateInOutage(nodeId, ifReachable) {
+  if (unreachableNodes()?.includes(nodeId)) return 'unreachable';
+  return unreachableNodes() && nodeTop().value.nodes.some(({ node }) => node === nodeId) ? ifReachable : 'unknown';
 }
 
 let nameCache = { source: null, names: new Map() };
@@ -66,9 +91,12 @@ export const tenantParam = ({ tenant }) => tenant && tenant !== 'default' ? { te
 /** Returns the request parameters that identify a VM, or another object that belongs to a tenant. */
 export const vmParams = (vm, member = 'name') => ({ [member]: vm.name, ...tenantParam(vm) });
 
-/** Returns the VM's phase, or 'unhealthy' if the VM is running but fails its health check. */
-export const vmState = vm =>
-  vm.phase === 'running' && displayTerm(vm.health?.state) === 'unhealthy' ? 'unhealthy' : vm.phase;
+/** Returns the VM's phase, or a special case of running: 'unhealthy', and during an outage 'frozen' or 'unknown'. */
+export function vmState(vm) {
+  if (vm.phase !== 'running') return vm.phase;
+  if (outage()) return stateInOutage(vm.node, 'frozen').replace('unreachable', 'unknown');
+  return displayTerm(vm.health?.state) === 'unhealthy' ? 'unhealthy' : vm.phase;
+}
 
 export const vmSince = vm => vmState(vm) === 'unhealthy' ? vm.health.since_ms : vm.phase_ms;
 

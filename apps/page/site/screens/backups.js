@@ -8,12 +8,11 @@ import { notifyDone } from '../components/run.js';
 import { listCard, vmCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { badge, emptyNote, stateBadge, tags, withNote } from '../components/widgets.js';
-import { read } from '../data/api.js';
+import { backupCoverage, countVmsWithDisks, coverageIssues } from '../data/backups.js';
 import { fullName, tasks } from '../data/cluster.js';
 import { allOf, screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole, homeTenant, isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
-import { searchVms } from '../data/vm_search.js';
 import { clock, plural, shortList, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { testStatus } from './vm_backups.js';
@@ -33,18 +32,13 @@ const deniedFields = () => hasRole('admin', '*') ? [] : ['to', 'secrets', 'init'
 export const TARGET_QUERY = { isCostly: true, everyMs: 60000 };
 
 export function backupsScreen() {
-  const coverage = cachedQuery('policy show', {}, { get: readCoverage }).value;
-  const withDisks = searchVms('has:disk', { fields: 'id', limit: 1 }).value?.matching;
+  const coverage = backupCoverage();
   const current = [...coverage?.values() ?? []].filter(covers => covers.some(({ state }) => state === 'good')).length;
-  const uncovered = withDisks - coverage?.size;  // NaN while loading
-  const issues = allOf(screenIssues('backups'), !Number.isNaN(uncovered) && [uncovered > 0 &&
-    { state: 'unprotected', name: plural(uncovered, 'VM'), text: 'selected by no backup policy' }],
-  cachedQuery('policy list').value?.policies.map(({ name, do: what, paused }) =>
-    what === 'backup' && paused && { state: 'paused', name: `policy ${name}`, text: 'takes no backups' }) ?? []);
+  const issues = allOf(screenIssues('backups'), coverageIssues());
   return {
     title: 'Backups',
     content: [
-      statusHeading(issues, withDisks ? 'No backup is overdue' : 'There is nothing to back up',
+      statusHeading(issues, countVmsWithDisks() ? 'No backup is late' : 'There is nothing to back up',
         coverage ? `${plural(current, 'VM has', 'VMs have')} a current backup` : '', actionButton(uploadBackup(), '')),
       issueCard(issues),
       taskCard(tasks()?.filter(task => TASK_KINDS.includes(task.kind))),
@@ -53,24 +47,9 @@ export function backupsScreen() {
   };
 }
 
-/** Maps each VM to its status in every backup policy that selects it. */
-async function readCoverage() {
-  const byVm = new Map();
-  for (const { name } of (await read('policy list')).policies.filter(policy => policy.do === 'backup')) {
-    for (let page = { truncated: true, next: '', covers: [] }; page.truncated;) {
-      page = await read('policy show', { name, after: page.next || null });
-      for (const cover of page.covers.filter(({ is_disk }) => !is_disk)) {
-        const vm = fullName({ tenant: cover.tenant, name: cover.vm });
-        byVm.set(vm, [...byVm.get(vm) ?? [], cover]);
-      }
-    }
-  }
-  return byVm;
-}
-
 function lastGood({ state, good_ms, bytes, trouble }) {
   const [tone, iconName] = { good: ['good', 'check'], never: ['idle', 'clock'] }[state] ?? ['bad', 'warning'];
-  const text = [good_ms ? clock(good_ms) : 'none yet', ['late', 'failing'].includes(state) && state];
+  const text = [good_ms ? clock(good_ms) : 'never', ['late', 'failing'].includes(state) && state];
   return withNote(badge(tone, iconName, text.filter(Boolean).join(', ')),
     trouble ? messageView(trouble) : bytes > 0 && size(bytes));
 }

@@ -6,18 +6,19 @@ import { listCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { meter, stateBadge, tags } from '../components/widgets.js';
 import { nodeUsage, nodes, tasks } from '../data/cluster.js';
-import { connection } from '../data/connection.js';
+import { connection, outage } from '../data/connection.js';
 import { forecastText } from '../data/forecast.js';
 import { screenIssues } from '../data/issues.js';
-import { number, plural, size, sizeOf } from '../lib/format.js';
+import { number, plural, roughSize, size, sizeOf } from '../lib/format.js';
 import { nodeLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 
-/** Renders how much of a resource is allocated to VMs. */
-export function allocation({ allocated, capacity }, title, key) {
-  const text = key === 'vcpus' ? `${allocated[key]} of ${capacity[key]}` : sizeOf(allocated[key], capacity[key]);
-  return capacity[key] > 0 && meter(title, allocated[key], capacity[key], text);
-}
+/** Renders how much of a resource the whole host uses. */
+const usageColumn = (title, key, totalKey, text) => ({ id }) => {
+  const { figures, [totalKey]: total } = nodeUsage().get(id) ?? {};
+  return total > 0 && key in figures && meter(title, figures[key], total, text(figures[key], total));
+};
+const sizeUsed = (part, whole) => `${roughSize(part)} of ${roughSize(whole)}`;
 
 export const NODE_COLUMNS = {
   Node: ({ id, name, member }) => {
@@ -25,10 +26,15 @@ export const NODE_COLUMNS = {
     return [h('a', { href: nodeLink(name) }, name), role && [' ', tags([role])]];
   },
   State: node => stateBadge(node.state),
-  vCPUs: node => allocation(node, 'vCPUs', 'vcpus'),
-  Memory: node => allocation(node, 'Memory', 'memory_bytes'),
+  'CPU used': usageColumn('CPU used', 'cpu', 'cpus', (part, cpus) => `${part.toFixed(2)} of ${cpus}`),
+  'Memory used': usageColumn('Memory used', 'host_memory_bytes', 'memory_bytes', sizeUsed),
+  'Disk used': usageColumn('Disk used', 'disk_stored_bytes', 'disk_bytes', sizeUsed),
+  Allocated: ({ allocated, capacity }) => capacity.vcpus > 0 && [
+    h('small.truncate', `${allocated.vcpus} of ${plural(capacity.vcpus, 'vCPU')}`),
+    h('small.truncate', sizeOf(allocated.memory_bytes, capacity.memory_bytes)),
+  ],
   'If it fails': ({ failureForecast: forecast }) =>
-    forecast && h('span', { class: forecast.ok && 'muted' }, forecastText(forecast)),
+    forecast && !outage() && h('span', { class: forecast.ok && 'muted' }, forecastText(forecast)),
 };
 
 export function mostUrgentFirst(all) {
@@ -47,6 +53,7 @@ export function freeCapacity(all) {
 export function nodesScreen() {
   const all = nodes();
   const ready = all.filter(node => node.state === 'ready').length;
+  const readyText = `${ready === all.length ? '' : `${ready} of `}${plural(all.length, 'node')} ready`;
   const { memory, vcpus } = freeCapacity(all);
   const usage = nodeUsage();
   const { Node, State, ...others } = NODE_COLUMNS;
@@ -56,8 +63,8 @@ export function nodesScreen() {
     content: [
       h('header.title',
         h('div',
-          h('h1', `${ready === all.length ? '' : `${ready} of `}${plural(all.length, 'node')} ready`),
-          h('p.subtitle.muted', `Free capacity: ${size(memory)} of memory and ${plural(vcpus, 'vCPU')}`)),
+          h('h1', outage()?.title ?? readyText),
+          !outage() && h('p.subtitle.muted', `Not allocated: ${size(memory)} of memory and ${plural(vcpus, 'vCPU')}`)),
         h('div.buttons', actionButton(invite(), ''), changeMenu('Cluster', clusterActions()))),
       issueCard(screenIssues('nodes')),
       taskCard(tasks()?.filter(task => ['drain', 'maintenance'].includes(task.kind))),

@@ -6,9 +6,10 @@ import { issueCard, statusHeading } from '../components/heading.js';
 import { tableView } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { badge, card } from '../components/widgets.js';
+import { coverageIssues } from '../data/backups.js';
 import { nodeName, nodes, status, tasks } from '../data/cluster.js';
 import { outage } from '../data/connection.js';
-import { clusterIssues } from '../data/issues.js';
+import { allOf, clusterIssues } from '../data/issues.js';
 import { cachedQuery } from '../data/query.js';
 import { searchVms } from '../data/vm_search.js';
 import { number, plural, shortList, size } from '../lib/format.js';
@@ -23,7 +24,8 @@ export function overview() {
   const counts = searchVms('failed', { fields: 'name', limit: 1 }).value;
   const members = nodes();
   const events = cachedQuery('event list', { n: EVENTS_MAX }).value;
-  const issues = clusterIssues();
+  const [problems, gaps] = [clusterIssues(), coverageIssues({ isCostly: true })];
+  const issues = allOf(problems, problems?.length ? gaps ?? [] : gaps);  // problems do not wait for the other queries
   const isEmpty = counts?.states.length === 0;
   const allWell = status()?.one_host?.ok === false ? 'No current issues' : 'Everything is healthy';
   return {
@@ -62,6 +64,8 @@ function failoverTile(nodes) {
 }
 
 function vmsTile(counts) {
+  if (outage()?.silent) return tile('#/vms', 'VMs', 'Unknown', '');
+  if (outage()) return tile('#/vms', 'VMs', badge('bad', 'paused', 'Frozen'), 'on every node that has no majority');
   if (!counts) return tile('#/vms', 'VMs', 'Not known yet', '');
   const running = counts.states.find(({ state }) => state === 'running')?.count ?? 0;
   const others = counts.states.filter(({ state }) => state !== 'running')
@@ -70,7 +74,8 @@ function vmsTile(counts) {
 }
 
 function capacityTile(nodes) {
+  if (outage()) return tile('#/nodes', 'Not allocated', 'Unknown', '');
   const { memory, vcpus, largest } = freeCapacity(nodes);
-  return tile('#/nodes', 'Free capacity', size(memory),
+  return tile('#/nodes', 'Not allocated', `${size(memory)} of memory`,
     `${plural(vcpus, 'vCPU')}; at most ${size(largest)} on one node`);
 }
