@@ -42,6 +42,11 @@ CONNECT_SECONDS = 0.4  # the pages open their 40 connections before the load sta
 NOTE_FIRST_ROW = """new MutationObserver(() => {
     if (document.querySelector('.rows .row')) window.usableMs ??= performance.now();
 }).observe(document, { childList: true, subtree: true });"""
+SORT_BY_CPU = """const [done] = arguments, began = performance.now();
+    new MutationObserver(() => {
+        if (document.querySelector('.head .col-cpu [data-shape=up]')) done(performance.now() - began);
+    }).observe(document, { childList: true, subtree: true, attributes: true });
+    document.querySelector('.head .col-cpu').click();"""
 TRANSFERRED = """return ['navigation', 'resource'].flatMap(type => performance.getEntriesByType(type))
     .reduce((sum, entry) => sum + entry.transferSize, 0)"""
 REQUESTS_SINCE = """return performance.getEntriesByType('resource').filter(entry => entry.startTime >= arguments[0])
@@ -108,8 +113,11 @@ def first_load(browser: Any, node: Node, options: argparse.Namespace) -> list[Me
         browser.go(f"{node.url}/#/vms")
         times.append(eventually("the list has rows", lambda: browser.run("return window.usableMs")) / 1000)
     browser.sees(f"^{options.vms:,} VMs$", "h1")
+    transferred = browser.run(TRANSFERRED)
+    sorting_ms = browser.call("/execute/async", {"script": SORT_BY_CPU, "args": []})
     return [(f"s until the list of {options.vms:,} VMs is usable", statistics.median(times), "<= 1"),
-            ("MB transferred for it, with the web UI's own files", browser.run(TRANSFERRED) / 1e6, "<= 1")]
+            ("MB transferred for it, with the web UI's own files", transferred / 1e6, "<= 1"),
+            ("s until it is sorted by CPU, which needs all VMs", sorting_ms / 1000, "<= 1")]
 
 
 def record(browser: Any, node: Node, path: str, options: argparse.Namespace) -> Recording:

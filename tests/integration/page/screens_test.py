@@ -74,7 +74,7 @@ class Screens(PageCase):
             self.assertEqual(b.count("main [role=alert]"), 0, path)
             commands = b.run("return [...document.querySelectorAll('.menu code')].map(code => code.textContent)")
             self.assertLessEqual(set(commands), {"token revoke", "vm explain", "vm logs", "export", "backup list"})
-            self.assertNotRegex(b.text("main button"), "Add|Create a (?!token)|Set|Restore|Back up|Drain|Take", path)
+            self.assertNotRegex(b.text("main button"), r"Add\b|Create a (?!token)|Set|Restore|Back up|Drain|Take", path)
         self.assertNotIn("Notifications", b.text("nav"))
 
     def test_a_disk_is_created_resized_attached_detached_and_deleted(self):

@@ -24,6 +24,7 @@ async function allPages(command, values) {
 }
 
 /** Returns all matches, or null while they are loading. */
-export const allMatches = (text, fields) => searchVms(text, { fields }, { get: allPages }).value;
+export const allMatches = (text, fields, options = {}) =>
+  searchVms(text, { fields }, { get: allPages, ...options }).value;
 
 export const totalOf = ({ states }) => states.reduce((sum, { count }) => sum + count, 0);

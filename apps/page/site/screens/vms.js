@@ -1,25 +1,28 @@
 // The VM list, with search, sorting and bulk actions. Only the visible rows are fetched and rendered, so its cost does
-// not grow with the number of VMs.
+// not grow with the number of VMs. The exception is a column that the node cannot sort by (vm_columns.js).
 import { APPLIES, runVmAction } from '../actions/vms.js';
 import { changeButton } from '../components/buttons.js';
 import { errorNotice } from '../components/error_notice.js';
 import { icon } from '../components/icons.js';
-import { emptyNote, labelLinks, stateBadge } from '../components/widgets.js';
-import { fullName, nodeName, vmReason, vmSince, vmState } from '../data/cluster.js';
-import { now, outage } from '../data/connection.js';
+import { emptyNote, stateBadge } from '../components/widgets.js';
+import { fullName } from '../data/cluster.js';
+import { outage } from '../data/connection.js';
 import { isOperator } from '../data/permissions.js';
 import { allMatches, searchVms, totalOf } from '../data/vm_search.js';
-import { capitalize, duration, number, plural, size } from '../lib/format.js';
+import { capitalize, number, plural } from '../lib/format.js';
 import { currentRoute, navigate, rememberListLink, updateQuery, vmLink } from '../lib/route.js';
 import { h, redraw } from '../lib/view.js';
+import { COLUMNS, columnData, sortedBy } from './vm_columns.js';
 
 const ROW_PX = 44;  // must match the row height in screens.css
 const SPARE_ROWS = 8;
 const PENDING_KEYS_MAX = 50;
 const WINDOW_STEP = 32;  // scrolling by this many rows fetches the next window
-const COLUMNS = ['name', 'state', 'node', 'size', 'labels', 'since'];
+const LIVE_SORT_MAX = 1000;  // more VMs than this are fetched for sorting every 30 s, and not after every change
+const NODE_ORDERS = ['name', 'state', 'node', 'size', 'since'];
 const ACTION_FIELDS = 'id,name,tenant,desired,phase,backend';
-const ROW_FIELDS = `${ACTION_FIELDS},phase_ms,node,reason,vcpus,memory_bytes,labels,health`;
+const ROW_FIELDS =
+  `${ACTION_FIELDS},phase_ms,node,reason,vcpus,memory_bytes,disk_bytes,labels,health,nics,reported_addresses`;
 
 const selected = new Set();  // the ids of the selected VMs
 let isSelectingAll = false;  // all matches are selected as soon as they have been fetched
@@ -28,6 +31,8 @@ let pendingKeys = [];        // keys that wait for the rows to which they apply
 let search = '';
 /** The latest response, which stays on the screen while the next one loads. */
 let shown = { search: '', offset: 0, vms: [], matching: 0, states: null };
+let data = { usage: null, coverage: null };
+let isSorting = false;
 
 function visibleRows() {
   const top = document.getElementById('rows')?.getBoundingClientRect().top ?? 0;
@@ -43,9 +48,21 @@ function fetchWindow() {
   const { first, count } = visibleRows();
   const offset = first - first % WINDOW_STEP;
   const column = sort.replace('-', '');
-  const order = COLUMNS.includes(column) && column !== 'labels' && { sort: column, reverse: sort !== column };
-  const { value, failure } = searchVms(q, { fields: ROW_FIELDS, offset, limit: count + WINDOW_STEP, ...order });
-  if (value) shown = { ...value, search: q, offset };
+  const reverse = sort !== column;
+  const isSortedHere = Boolean(COLUMNS[column]?.rank);
+  const order = NODE_ORDERS.includes(column) && { sort: column, reverse };
+  const range = { offset: isSortedHere ? 0 : offset, limit: count + WINDOW_STEP };
+  const { value, failure } = searchVms(q, { fields: ROW_FIELDS, ...range, ...order });
+  if (value) data = columnData(value.states);
+  const all = isSortedHere && value &&
+    (value.truncated ? allMatches(q, ROW_FIELDS, { isCostly: value.matching > LIVE_SORT_MAX }) : value.vms);
+  isSorting = isSortedHere && !all;
+  if (all) {
+    const vms = sortedBy(COLUMNS[column], reverse, all, data);
+    shown = { ...value, vms, matching: vms.length, search: q, offset: 0 };
+  } else if (value && !(isSorting && shown.states)) {
+    shown = { ...value, search: q, offset: range.offset };
+  }
   cursor = Math.max(0, Math.min(cursor, shown.matching - 1));
   return failure;
 }
@@ -81,7 +98,7 @@ export function vmList() {
     content: [
       h('header.title',
         h('h1', matching === total ? plural(total, 'VM') : `${number(matching)} of ${plural(total, 'VM')}`),
-        stateFilters()),
+        !outage() && stateFilters()),
       problem,
       h('div.card.vms', { key: 'vms' }, head(), matching ? body()
         : emptyNote(total ? 'No VMs match your search.' : 'There are no VMs yet.')),
@@ -118,15 +135,15 @@ function head() {
       type: 'checkbox', 'aria-label': 'Select all', checked: isAll, indeterminate: targets?.length !== 0 && !isAll,
       onchange,
     })),
-    !targets ? h('div.bulk', 'Selecting…') : targets.length ? bulkActions() : COLUMNS.map(columnTitle));
+    !targets ? h('div.bulk', 'Selecting…') : targets.length ? bulkActions() : Object.entries(COLUMNS).map(columnTitle));
 }
 
-function columnTitle(key) {
+function columnTitle([key, { title, isDescending = false }]) {
   const { sort = 'name' } = currentRoute().query;
-  if (key === 'labels') return h('span', { class: `col-${key}` }, capitalize(key));
+  if (key === 'labels') return h('span', { class: `col-${key}` }, title);
   const onclick = () => updateQuery({ sort: sort === key ? `-${key}` : key });
-  return h('button.plain', { class: `col-${key}`, onclick },
-    capitalize(key), sort === key && icon('down'), sort === `-${key}` && icon('up'));
+  const mark = isSorting ? 'spinner' : (sort === key) === isDescending ? 'up' : 'down';
+  return h('button.plain', { class: `col-${key}`, onclick }, title, [key, `-${key}`].includes(sort) && icon(mark));
 }
 
 function body() {
@@ -156,8 +173,6 @@ function body() {
 const toggle = ({ id }) => selected.delete(id) || selected.add(id);
 
 function row(vm, at) {
-  const state = vmState(vm);
-  const cell = (name, ...content) => h('span.truncate', { role: 'gridcell', class: `col-${name}` }, ...content);
   const onclick = ({ target }) => {
     cursor = at;
     if (!target.closest('a, label') && getSelection().isCollapsed) navigate(vmLink(vm));
@@ -177,12 +192,8 @@ function row(vm, at) {
     checked: selected.has(vm.id),
     onclick: () => toggle(vm),
   })),
-  cell('name', h('a', { href: vmLink(vm), tabindex: -1 }, fullName(vm))),
-  cell('state', stateBadge(state), state !== 'running' && h('small', { title: vmReason(vm) }, vmReason(vm))),
-  cell('node', nodeName(vm.node)),
-  cell('size', `${plural(vm.vcpus, 'vCPU')}, ${size(vm.memory_bytes)}`),
-  cell('labels', labelLinks(vm.labels, -1)),
-  cell('since', vmSince(vm) > 0 && duration(now() - vmSince(vm))));
+  Object.entries(COLUMNS).map(([key, { cell }]) =>
+    h('span.truncate', { role: 'gridcell', class: `col-${key}` }, cell(vm, data))));
 }
 
 /** Returns the number of rows by which a key moves the cursor, or undefined. */
