@@ -38,14 +38,18 @@ function issueRow({ state, name, text, href = '' }) {
     h('span.muted', messageView(isLink ? text.replaceAll('`', '') : text)), isLink && icon('right')));
 }
 
-/** Renders the tabs and the content of the current one. `views` maps each title to its render function. */
-export function tabs(views) {
+/**
+ * Renders the tabs and the content of the current one. `views` maps each title to its render function. The query
+ * parameters in `shared` apply to all tabs.
+ */
+export function tabs(views, shared = []) {
   const { path, query } = currentRoute();
+  const kept = Object.fromEntries(shared.map(name => [name, query[name]]));
   const titles = Object.keys(views);
   const current = titles.find(title => title.toLowerCase() === query.tab) ?? titles[0];
   return [
     h('div.tabs', titles.map(title => h('a', {
-      href: link(path, { tab: title.toLowerCase() }), 'aria-current': title === current && 'true' || null,
+      href: link(path, { ...kept, tab: title.toLowerCase() }), 'aria-current': title === current && 'true' || null,
     }, title))),
     views[current](),
   ];

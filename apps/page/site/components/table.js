@@ -17,6 +17,7 @@ const PAGE_SIZE = 20;
  * @property {(item: any) => object[]} [actions]           the items of a row's menu
  * @property {object[]} [add]                              the actions in the card's header
  * @property {any} [empty]                                 shown if there are no items
+ * @property {boolean} [hasFilter]                        false if the screen has its own filter
  */
 
 function viewOf({ title }) {
@@ -59,11 +60,11 @@ export function vmCard(table, { terms = '', fields, everyMs = 30000, rowsOf = vm
 }
 
 function tableCard(table, items, count, failure, note = null) {
-  const { title, add = [], empty = 'None.' } = table;
+  const { title, add = [], empty = 'None.', hasFilter = true } = table;
   const { id, filter, offset } = viewOf(table);
   const isLong = count > PAGE_SIZE || offset > 0;
   const header = [
-    (isLong || filter) && h('input.filter', {
+    hasFilter && (isLong || filter) && h('input.filter', {
       type: 'search',
       'aria-label': `Filter ${title}`,
       placeholder: 'Filter',

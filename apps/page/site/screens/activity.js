@@ -1,21 +1,41 @@
-// The Activity screen: running tasks, deleted VMs that can be restored, and the event log.
+// The Activity screen: running and finished tasks, deleted VMs that can be restored, and the event log. The node
+// filters events by user and time, and the browser by text.
 import { undelete } from '../actions/vms.js';
 import { action, actionButton, changeButton } from '../components/buttons.js';
 import { errorNotice } from '../components/error_notice.js';
 import { eventList, linesOfEvents } from '../components/events.js';
+import { tabs } from '../components/heading.js';
+import { messageView } from '../components/message.js';
+import { listCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
-import { card, emptyNote } from '../components/widgets.js';
-import { fullName, tasks, vmParams } from '../data/cluster.js';
+import { card, emptyNote, stateBadge } from '../components/widgets.js';
+import { fullName, tasks, vmParams, withNodeNames } from '../data/cluster.js';
 import { isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
-import { clock, plural } from '../lib/format.js';
+import { clock, duration, plural } from '../lib/format.js';
 import { currentRoute, updateQuery, vmLink } from '../lib/route.js';
-import { h } from '../lib/view.js';
+import { h, redraw } from '../lib/view.js';
 
 const EVENTS_MAX = 3000;
 const LINES_MAX = 200;
 const DELETED_MAX = 10;
 const FILTERS = { '': ['All', {}], refused: ['Rejected', { failed: true }], nodes: ['Nodes', { kind: 'node' }] };
+const PERIODS = { '': 'Any time', '15m': 'Last 15m', '1h': 'Last 1h', '24h': 'Last 24h', '7d': 'Last 7d' };
+/** The kinds of events that end a task, and its result. */
+const TASK_RESULTS = {
+  'task.done': 'done',
+  'task.failed': 'failed',
+  'task.cancelled': 'cancelled',
+  'backup.done': 'done',
+  'backup.failed': 'failed',
+  'vm.moved': 'done',
+  'vm.move_failed': 'failed',
+  'vm.backup_test_passed': 'done',
+  'vm.backup_test_failed': 'failed',
+};
+
+const knownUsers = new Set();
+const filtered = new WeakMap();
 
 export function activity() {
   const runningTasks = tasks() ?? [];
@@ -27,7 +47,8 @@ export function activity() {
         h('h1', runningTasks.length ? plural(runningTasks.length, 'running task') : 'No running tasks')),
       taskCard(runningTasks),
       deleted.length > 0 && trash(deleted),
-      events(),
+      filterBar(),
+      tabs({ Events: events, 'Finished tasks': finishedTasks }, ['text', 'by', 'since']),
     ],
   };
 }
@@ -42,14 +63,68 @@ const trash = deleted => card('Deleted VMs that can be restored',
       of: fullName(vm), targets: [{ ...vmParams(vm), id: vm.id }], without: ['tenant'], danger: true,
     }), 'small plain')))));
 
+function filterBar() {
+  const { query } = currentRoute();
+  const props = (name, label) => {
+    const onchange = ({ target }) => updateQuery({ [name]: target.value, finished_tasks_from: '' });
+    return { 'aria-label': label, value: query[name] ?? '', onchange, oninput: onchange };
+  };
+  const select = (name, label, titles) => h('select', props(name, label),
+    [...new Set([...titles.keys(), query[name] ?? ''])]
+      .map(value => h('option', { value }, titles.get(value) ?? value)));
+  const users = [...knownUsers].sort().map(user => [user, withNodeNames(user)]);
+  return h('div.filters', { key: 'filters' },
+    h('input', { ...props('text', 'Filter by text'), type: 'search', placeholder: 'Filter by text or date' }),
+    select('by', 'Filter by user', new Map(Object.entries({ '': 'Any user', ...Object.fromEntries(users) }))),
+    select('since', 'Filter by time', new Map(Object.entries(PERIODS))));
+}
+
+/** Queries events. `matches` is the part of the result that contains the words of the text filter. */
+function filteredEvents(values) {
+  const { text = '', by, since } = currentRoute().query;
+  const { value, failure } = cachedQuery('event list', { n: EVENTS_MAX, by, since, ...values });
+  if (value && filtered.get(value)?.text !== text) {
+    const words = text.toLowerCase().split(/\s+/).filter(Boolean);
+    const textOf = event => withNodeNames(`${clock(event.time_ms)} ${event.kind} ${event.who} ${event.text}`);
+    const events = value.events.filter(event => words.every(word => textOf(event).toLowerCase().includes(word)));
+    filtered.set(value, { text, events });
+    for (const { who } of value.events) if (who) knownUsers.add(who);
+    redraw();  // for the list of users
+  }
+  return { value, failure, matches: value && filtered.get(value) };
+}
+
+const truncationNote = () =>
+  emptyNote('Only recent events are shown. Use ', h('code', 'blixard event list'), ' to see all stored events.');
+
+function finishedTasks() {
+  const { value, failure, matches } = filteredEvents({ kind: ['task.begun', ...Object.keys(TASK_RESULTS)] });
+  const starts = new Map(value?.events.filter(({ kind }) => kind === 'task.begun').map(event => [event.name, event]));
+  const startOf = ({ kind, name }) => kind.startsWith('task.') && starts.get(name);
+  const table = {
+    title: 'Finished tasks',
+    columns: {
+      Task: ({ text }) => messageView(text.replace(/^task \d+: | is done$/g, '')),
+      Result: ({ kind }) => stateBadge(TASK_RESULTS[kind]),
+      Finished: ({ time_ms }) => h('time', clock(time_ms)),
+      Duration: end => startOf(end) && duration(end.time_ms - startOf(end).time_ms),
+      User: end => withNodeNames(end.who || startOf(end)?.who || ''),
+    },
+    nameOf: ({ index, kind, tenant, name }) => `${index} ${kind} ${tenant}/${name}`,
+    hasFilter: false,
+    empty: 'No finished tasks.',
+  };
+  const ends = ({ events: all }) => all.filter(({ kind }) => kind in TASK_RESULTS).reverse();
+  return [listCard(table, { value: matches, failure }, ends), value?.events.length >= EVENTS_MAX && truncationNote()];
+}
+
 function events() {
   const only = Object.hasOwn(FILTERS, currentRoute().query.only) ? currentRoute().query.only : '';
-  const { value, failure } = cachedQuery('event list', { n: EVENTS_MAX, ...FILTERS[only][1] });
-  const lines = value ? linesOfEvents(value, EVENTS_MAX) : [];
+  const { value, failure, matches } = filteredEvents(FILTERS[only][1]);
+  const lines = value ? linesOfEvents(matches, EVENTS_MAX) : [];
   const choices = Object.entries(FILTERS).map(([key, [title]]) =>
     h('button.plain.small', { 'aria-pressed': key === only, onclick: () => updateQuery({ only: key }) }, title));
   return card('Events', choices,
     value ? eventList(lines.slice(0, LINES_MAX)) : failure && errorNotice(failure),
-    (lines.length > LINES_MAX || value?.events.length >= EVENTS_MAX) &&
-      emptyNote('Only recent events are shown. Use ', h('code', 'blixard event list'), ' to see all stored events.'));
+    (lines.length > LINES_MAX || value?.events.length >= EVENTS_MAX) && truncationNote());
 }
