@@ -52,10 +52,18 @@ const showYaml = vm => vmForm(vm, 'export', 'YAML', 'vm', {
   without: ['tenant', 'stack', 'timeout'],
 });
 
-export function takeSnapshot(vm) {
+function snapshotForm(vm, title, options = {}) {
   const minute = new Date(now()).toISOString().slice(0, 16).replace('T', '-').replace(':', '');
-  vmForm(vm, 'snapshot create', 'Take a snapshot', 'vm', { values: { snapshot: `${vm.name}@${minute}` } });
+  vmForm(vm, 'snapshot create', title, 'vm', { values: { snapshot: `${vm.name}@${minute}` }, ...options });
 }
+
+export const takeSnapshot = vm => snapshotForm(vm, 'Take a snapshot');
+
+const clone = vm => snapshotForm(vm, 'Clone', {
+  text: 'A clone starts from a snapshot of the VM. Take it now; the next form creates the clone.',
+  button: 'Continue',
+  done: snapshot => openCreate({ name: `${vm.name}-clone`, like: vm.name, image: snapshot.name, ...tenantParam(vm) }),
+});
 
 /** Returns the menu item that starts a migration, or that cancels the one in progress. */
 function migrateItem(vm) {
@@ -76,6 +84,7 @@ export function vmMenuItems(vm) {
     { title: 'Copy a file from the guest', note: 'vm copy', run: () => copyOut(vm) },
     { title: 'Attach a disk', note: 'disk attach', run: () => attach(vm) },
     { title: 'Take a snapshot', note: 'snapshot create', run: () => takeSnapshot(vm) },
+    { title: 'Clone', note: 'snapshot create', run: () => clone(vm) },
     { title: 'Show backups', note: 'backup list', run: () => navigate(backupsLink(vm)) },
     { title: 'Download a backup', note: 'backup create', run: () => downloadBackup(vm) },
   ];

@@ -1,8 +1,9 @@
 // Renders a command's argument or flag as a form field, and converts the input to a request parameter.
 import { choicesFor } from '../data/choices.js';
 import { capitalize } from '../lib/format.js';
+import { canHashPasswords, hashPassword } from '../lib/password.js';
 import { quoted, split } from '../lib/shell.js';
-import { h } from '../lib/view.js';
+import { h, redraw } from '../lib/view.js';
 import { messageView } from './message.js';
 
 const OPTIONS_MAX = 200;
@@ -14,8 +15,14 @@ const SPELLING = {
   vlan: 'VLAN', smtp: 'SMTP', ca: 'CA', dir: 'Directory', env: 'Environment',
 };
 
-export const labelOf = ({ name }) =>
-  name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');
+/** Keys of a form's `typed`: the password, and a promise that resolves once its hash is in its field. */
+const PASSWORD = Symbol('password');
+export const HASHED = Symbol('hashed');
+
+export const isPassword = ({ name }) => name === 'password_hash' && canHashPasswords;
+
+export const labelOf = ({ name }) => isPassword({ name }) ? 'Password'
+  : name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');
 
 const usageOf = ({ flag, valueName, repeated }) => `${flag} ${valueName}${repeated ? ' …' : ''}`;
 
@@ -54,7 +61,8 @@ export function fieldView(field, typed, { autofocus = false, failure = null, pla
   const id = `field-${field.name}`;
   const problem = failure && [failure.message.replace(/^[\w-]+: /, ''), failure.hint].filter(Boolean).join('; ');
   const help = h('small', { id: `${id}-help`, class: failure && 'error', 'aria-live': 'polite' },
-    failure ? messageView(problem) : capitalize(field.help.replaceAll('`', '')));
+    failure ? messageView(problem) : isPassword(field) ? 'Only its hash leaves the browser. You can also paste a hash.'
+      : capitalize(field.help.replaceAll('`', '')));
   const common = { id, autofocus, 'aria-describedby': `${id}-help`, 'aria-invalid': failure && true };
   if (field.isSwitch) {
     const onchange = ({ target }) => { typed[field.name] = target.checked; };
@@ -74,7 +82,22 @@ export function fieldView(field, typed, { autofocus = false, failure = null, pla
     control(field, props, typed, placeholder), help);
 }
 
+function passwordInput({ name }, props, typed) {
+  const oninput = ({ target: { value } }) => {
+    const isCurrent = () => typed[PASSWORD] === value;
+    typed[PASSWORD] = value;
+    typed[name] = /^\$\w+\$.+\$[./\w]{22,}$/.test(value) ? value : '';
+    typed[HASHED] = value && !typed[name] && hashPassword(value, isCurrent).then(hash => {
+      if (hash) typed[name] = hash;
+      redraw();
+    });
+  };
+  const value = typed[PASSWORD] ?? '';
+  return h('input', { ...props, type: 'password', autocomplete: 'new-password', value, oninput });
+}
+
 function control(field, props, typed, placeholder) {
+  if (isPassword(field)) return passwordInput(field, props, typed);
   if (field.isUpload) return h('input', props);
   const text = { ...props, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' };
   if (field.isFile) return h('textarea', { ...text, rows: 2, placeholder: 'Paste the contents of the file' });

@@ -8,7 +8,7 @@ import { h, redraw } from '../lib/view.js';
 import { commandBox } from './command_box.js';
 import { openDialog } from './dialog.js';
 import { errorNotice } from './error_notice.js';
-import { fieldOfFailure, fieldView, labelOf, typedOf, valueOf } from './fields.js';
+import { HASHED, fieldOfFailure, fieldView, isPassword, labelOf, typedOf, valueOf } from './fields.js';
 import { icon } from './icons.js';
 import { sentenceView } from './message.js';
 import { hasContent, resultView } from './result.js';
@@ -109,9 +109,10 @@ function watchInput(form) {
 
 async function submit(form) {
   const { command } = form;
+  Object.assign(form, { busy: true, failure: null, failedField: null, result: null });
+  for (let awaited; awaited !== form.typed[HASHED];) await (awaited = form.typed[HASHED]);
   const requests = requestsOf(form);
   const line = commandLines(command.name, requests);
-  Object.assign(form, { busy: true, failure: null, failedField: null, result: null });
   try {
     const result = await sendAll(command.name, requests, form.keys, form.editor?.revision());
     if (!form.done && (command.reads || hasContent(result))) {
@@ -181,7 +182,8 @@ const trialFailure = ({ failure, field }) => failure && badge('warn', 'warning',
 /** A closed group shows the values that are set in it. */
 function groupView(group, typed, view) {
   const summary = group.fields.filter(field => typed[field.name])
-    .map(field => field.isSwitch || field.isFile ? labelOf(field) : `${labelOf(field)} ${typed[field.name]}`);
+    .map(field => field.isSwitch || field.isFile || isPassword(field) ? labelOf(field)
+      : `${labelOf(field)} ${typed[field.name]}`);
   return h('div', { key: group.title },
     h('button.plain', {
       type: 'button',

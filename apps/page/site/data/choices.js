@@ -10,7 +10,8 @@ const ARGUMENTS = { vm: 'VM', node: 'NODE', tenant: 'T' };
 
 const listed = (command, key) => cachedQuery(command).value?.[key] ?? [];
 const namesOf = items => items.map(item => item.name);
-const images = () => listed('image list', 'images');
+/** Leaves out the images that the cluster creates for an import or a restore. */
+const images = () => listed('image list', 'images').filter(({ name }) => !/^(import|backup)-[0-9a-f]{16}$/.test(name));
 
 /** Returns the first VMs that match what the user has typed so far. */
 export const matchingVms = typed => searchVms(typed, { fields: 'name,tenant', limit: VMS_MAX }).value?.vms ?? [];
