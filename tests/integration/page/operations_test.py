@@ -115,10 +115,13 @@ class Operations(PageCase):
 
     def test_a_lan_is_listed(self):
         self.blixard("network create lan --bridge br0 --subnet 192.0.2.0/24 --gateway 192.0.2.1 "
-                     "--range 192.0.2.100-192.0.2.199")
+                     "--range 192.0.2.100-192.0.2.199 --tenant default")
         self.addCleanup(self.blixard, "network delete lan")
+        self.blixard("vm create guest --image debian-12 --network lan --ip dhcp --stopped")
+        self.addCleanup(self.blixard, "wait vm guest --for deleted")
+        self.addCleanup(self.blixard, "vm delete guest --now")
         self.open("networks")
-        self.b.sees("lan .*br0", "main [aria-label=Networks]")
+        self.b.sees("lan .*br0 .* 0 of 100 1 VM", "main [aria-label=Networks]")
         self.inspect("lan")
 
     def test_mail_and_heartbeat_targets_deliver(self):

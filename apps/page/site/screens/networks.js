@@ -38,13 +38,25 @@ function tenantsOf({ name, tenants }) {
 const kindOf = ({ bridge, vlan, nat }) =>
   bridge ? `LAN on ${bridge}${vlan ? `, VLAN ${vlan}` : ''}` : nat ? 'private, with NAT' : 'private';
 
+const ipv4Number = text => text.split('.').reduce((value, part) => 256 * value + Number(part), 0);
+const rangeSize = range => ipv4Number(range.split('-').at(-1)) - ipv4Number(range.split('-')[0]) + 1;
+
+/** On a LAN, `used` counts VMs, including those that get their addresses from the LAN's DHCP server. */
+function addresses({ bridge, ranges, used, free }) {
+  const total = bridge ? ranges.filter(range => !range.includes(':')).reduce((sum, one) => sum + rangeSize(one), 0)
+    : used + free;
+  return [
+    total > 0 && meter('Addresses', total - free, total, `${number(total - free)} of ${number(total)}`),
+    bridge && h('small', plural(used, 'VM')),
+  ];
+}
+
 const networks = () => listCard({
   title: 'Networks',
   columns: {
     Network: network => withNote(h('b', network.name), kindOf(network)),
     Subnet: ({ subnet, subnet6 }) => withNote(subnet ? h('code', subnet) : "the LAN's DHCP", subnet6),
-    Addresses: ({ used, free }) =>
-      used + free > 0 && meter('Addresses', used, used + free, `${number(used)} of ${number(used + free)}`),
+    Addresses: addresses,
     Tenants: tenantsOf,
     'Without a rule': ({ firewall, inbound, outbound }) =>
       firewall ? `${INBOUND[inbound]}, out: ${outbound}` : 'the firewall is off',
