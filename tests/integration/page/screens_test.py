@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Drives the screens for storage, backups, networks, access and notifications, and checks how all screens look."""
 import pathlib
+import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -51,6 +52,70 @@ class Screens(PageCase):
         b.click("Disks")
         b.sees("would run", ".dry-run")
         self.inspect("desktop-create")
+
+    def test_vms_are_sorted_by_address_usage_and_last_backup(self):
+        b = self.b
+        self.open("vms")
+        b.sees(r"shop/cart running host-\d 10\.80\.0\.\d+ [\d.]+ of 1 \d+M of 32M \d+[sm] ago", ".rows")
+        for column, first in (("Address", "shop/cart shop/orders office/files"), ("Address", "office/files"),
+                              ("CPU", "shop/cart"), ("Last backup", "office/files shop/orders shop/cart"),
+                              ("Memory", "shop/cart")):
+            b.click(column)
+            b.sees(f"^{first} ", ".rows .col-name")
+
+    def test_charts_have_axes_a_range_and_the_values_under_the_pointer(self):
+        b = self.b
+        for path in ("node/host-1", "vm/shop/cart"):
+            self.open(path)
+            b.sees("0 % .*100 %", ".dygraph-axis-label-y")
+            b.click("24h")
+            b.sees(r"\d\d [A-Z][a-z]{2}", ".dygraph-axis-label-x")  # the date at midnight
+            x, y = b.run("""const plot = document.querySelector('.plot');
+                plot.scrollIntoView({ block: 'center' });
+                return [plot.getBoundingClientRect().right - 4, plot.getBoundingClientRect().top + 50]""")
+            b.devtools("Input.dispatchMouseEvent", type="mouseMoved", x=x, y=y)
+            b.sees(r"^Statistics [\d-]+ [\d:]+Z .* Memory [\d.]+[MG]", "[aria-label=Statistics]")
+
+    def test_activity_is_filtered_by_text_user_and_time_and_lists_finished_tasks(self):
+        b = self.b
+        self.open("activity")
+        b.fill("Filter by text", "UPLOADS created")
+        b.sees(r"^\S+ \S+ disk shop/uploads created [^:]* alice$", ".events")
+        b.fill("Filter by text", "cart")
+        b.choose("Filter by time", "1h")
+        b.click("Finished tasks")
+        b.sees(r"shop/cart: backed up .* done .* snapshot shop/cart@before-upgrade done \S+ \S+ \d+s alice$", ".list")
+        b.choose("Filter by user", "alice")
+        b.sees("^(?!.*backed up).*before-upgrade", ".list")
+        self.inspect("desktop-finished-tasks")
+        self.open("activity?since=1ms")
+        b.sees("No events", "main")
+
+    def test_the_create_form_warns_until_somebody_can_log_in_and_hashes_the_password(self):
+        b = self.b
+        b.keys("cdebian")
+        b.choose("Image", "debian-12")
+        b.sees("Nobody can log in.* more memory than 256M", ".dry-run")
+        b.fill("Password", "pä ss")
+        shown = b.sees(r"\$6\$([^$]+)\$[./\w]+", "dialog .command")
+        expected = subprocess.check_output(["openssl", "passwd", "-6", "-salt", shown[1], "pä ss"], text=True)
+        self.assertEqual(shown[0], expected.strip())
+        b.sees("^The VM would run(?!.*Nobody)", ".dry-run")
+        b.click("Start and stop")
+        b.click("Stopped")
+        b.fill("Password", "submitted at once" + ENTER)
+        b.sees("debian", "h1")
+        self.addCleanup(self.blixard, "vm delete debian --now")
+        self.assertTrue(self.blixard("vm show debian")["first_boot"]["has_password"])
+
+    def test_the_overview_counts_unprotected_vms_and_a_drain_says_how_much_it_copies(self):
+        b = self.b
+        b.sees(r"unprotected \d VMs selected by no backup policy", ".issues")
+        b.sees("CPU used Memory used Disk used Allocated", "main")
+        self.open(f"node/host-{self.blixard('vm show cart --tenant shop')['node']}")
+        b.find("button", "Prepare for a reboot")
+        b.click("Drain")
+        b.sees(r"Up to [\d.]+[MG] of disk replicas will be copied", "dialog")
 
     def test_every_screen_fits_a_phone_in_the_dark_theme(self):
         b = self.b
