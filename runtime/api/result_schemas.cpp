@@ -225,6 +225,10 @@ void result_schemas::add_unsampled_keys() {
     named_[name]["properties"]["settings"] = any_object();
   for (const auto* name : {"ClusterStatus", "ProblemList"})
     named_[name]["properties"]["problems"]["items"]["properties"]["silence"]["nullable"] = true;
+  for (const auto* key : {"hour", "day"}) {  // only with --node
+    auto& period = named_["NodeTop"]["properties"]["nodes"]["items"]["properties"][key] = any_object();
+    period["nullable"] = true;
+  }
   named_["Export"] = object_with({{"text", text}});
   json exit_code = number;
   exit_code["nullable"] = true;

@@ -227,9 +227,10 @@ TEST_F(service_test, a_backup_download_applies_backpressure_and_omits_the_last_c
 
 TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out) {
   const auto& matched_route = *find_route("/v1/image/add", "PUT").value();
-  work = make_image_upload(
-      {&matched_route, parse_query_request(matched_route, "image=a").value(), 5, true}, node,
-      client);
+  work = make_call({.matched_route = &matched_route,
+                    .parsed = parse_query_request(matched_route, "image=a").value(),
+                    .body = {300'000, true}},
+                   node, client);
   const auto node_has = [&](std::uint64_t bytes) {
     pb::Answer a;
     a.mutable_job()->set_done_bytes(bytes);
@@ -237,16 +238,19 @@ TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_tim
   };
   work->turn();
   node.fail(0, errc::not_found);
-  EXPECT_EQ(pending_query().upload().total(), 5U);
+  node.fail(0, errc::unsupported);  // whoami
+  EXPECT_EQ(pending_query().upload().total(), 300'000U);
   EXPECT_EQ(client.out, "");
   node_has(0);
   EXPECT_THAT(client.out, HasSubstr("100 Continue"));
-  client.in = "abc";
+  const std::string chunk(256 * limits::KiB, 'x');
+  client.in = chunk + "abc";
   turn_later();
   node.fail(0, errc::overloaded);
   turn_later();
-  EXPECT_EQ(pending_query().upload().data(), "abc");
-  node_has(3);
+  node_has(0);
+  EXPECT_TRUE(pending_query().upload().data() == chunk);
+  node_has(chunk.size());
   turn_later();
   EXPECT_EQ(client.answered.status, 0);
   client.now_ms += 20'000;

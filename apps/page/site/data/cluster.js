@@ -52,7 +52,8 @@ export function nodes() {
   return all.filter(node => node.state !== 'left').map(node => {
     const member = members.get(node.id);
     const state = member?.state || node.state;
-    const shown = state === 'draining' ? 'leaving' : state === 'cordoned' && node.draining ? 'draining' : state;
+    const drain = node.drained ? 'drained' : 'draining';
+    const shown = state === 'draining' ? 'leaving' : state === 'cordoned' && node.draining ? drain : state;
     const failureForecast = forecasts.get(node.id);
     const current = outage() ? stateInOutage(node.id, shown) : shown;
     return { ...node, name: nodeName(node.id), state: current, member, failureForecast };
