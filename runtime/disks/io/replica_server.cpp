@@ -22,6 +22,8 @@ namespace {
 constexpr int reads_per_turn = 8;
 // Reading stops while more than this many bytes of replies are queued.
 constexpr std::size_t queue_max_bytes = 8 * limits::MiB;
+// The largest disk that the cluster accepts. The size of a change map follows from the disk's.
+constexpr std::uint64_t replica_max_bytes = std::uint64_t{1} << 50U;
 
 tl::unexpected<error> refuse(const char* why) {
   return tl::unexpected(make_error(errc::invalid_argument, why));
@@ -355,6 +357,7 @@ void replica_server::do_job(worker_job& job) {
 }
 
 tl::expected<void, error> replica_server::open(const worker_job& job, result& to) {
+  if (job.what.length > replica_max_bytes) return refuse("the disk is too large");
   if (auto ok = owner_.claim(*this, job.uuid, job.what.offset); !ok) return ok;
   writer_generation_ = job.what.offset;
   auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text);

@@ -121,6 +121,15 @@ TEST(replica_server, creates_a_sparse_file_and_records_its_owner) {
   EXPECT_EQ(content(directory_of(data.path(), disk_uuid) + "/vm.json"), R"({"vm":5})");
 }
 
+TEST(replica_server, refuses_a_disk_that_is_too_large_and_keeps_running) {
+  const directory data;
+  remote_node node{node_id{2}, data.path()};
+  const caller huge{node, 1, disk_uuid, UINT64_MAX};
+  ASSERT_TRUE(huge.failure());
+  EXPECT_EQ(huge.failure()->code, errc::invalid_argument) << huge.failure()->message;
+  EXPECT_FALSE(caller{node}.failure());
+}
+
 TEST(replica_server, writes_reads_and_compares) {
   const directory data;
   remote_node node{node_id{2}, data.path()};
@@ -224,7 +233,7 @@ TEST(replica_server, a_file_can_grow_but_never_shrinks) {
 TEST(replica_server, reports_an_error_if_the_disk_does_not_fit) {
   const directory data;
   remote_node node{node_id{2}, data.path()};
-  const caller a{node, 1, disk_uuid, std::uint64_t{1} << 62};
+  const caller a{node, 1, disk_uuid, std::uint64_t{1} << 50};
   ASSERT_TRUE(a.failure());
   EXPECT_NE(a.failure()->message.find("cannot resize"), std::string::npos) << a.failure()->message;
 }
