@@ -8,13 +8,18 @@
 
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/file_io.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/formats/identify.hpp"
+#include "runtime/formats/partitions.hpp"
+#include "runtime/formats/qcow2.hpp"
 #include "runtime/images/files.hpp"
 
 namespace blixard::images {
 namespace {
 
 using namespace std::string_view_literals;
+using formats::little;
 
 constexpr std::size_t cd_sector_bytes = 2048;
 constexpr std::uint64_t first_descriptor = 16;
@@ -27,13 +32,6 @@ std::string cd_sector(const std::string& path, std::uint64_t number) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   auto out = read_text_at(fd.get(), number * cd_sector_bytes, cd_sector_bytes, {}).value_or("");
   out.resize(cd_sector_bytes);
-  return out;
-}
-
-/// Decodes a little-endian number.
-std::uint64_t cd_number(std::string_view bytes) {
-  std::uint64_t out = 0;
-  for (auto i = bytes.size(); i-- > 0;) out = out << 8U | static_cast<unsigned char>(bytes[i]);
   return out;
 }
 
@@ -55,15 +53,16 @@ void read_catalogue(std::string_view catalogue, pb::Cd& cd) {
 }  // namespace
 
 std::optional<pb::Cd> cd_in(const std::string& path) {
-  const auto first = cd_sector(path, 0);
-  if (cd_sector(path, first_descriptor).compare(1, 5, "CD001") != 0 || first.starts_with("QFI\xfb"))
+  const auto head = read_file(path, boot_record * cd_sector_bytes).value_or("");
+  const auto file = formats::in_memory(head);
+  if (!formats::has_cd_signature(file) || head.starts_with(formats::qcow2_magic))
     return std::nullopt;
   pb::Cd out;
-  out.set_is_disk_too(first.compare(510, 2, "\x55\xaa") == 0);
+  out.set_is_disk_too(formats::has_boot_signature(file));
   constexpr std::size_t catalogue_at = 71;
   const auto record = cd_sector(path, boot_record);
   if (record.starts_with("\0CD001\1EL TORITO SPECIFICATION"sv))
-    read_catalogue(cd_sector(path, cd_number(record.substr(catalogue_at, 4))), out);
+    read_catalogue(cd_sector(path, little(record, catalogue_at, 4)), out);
   return out;
 }
 
@@ -81,8 +80,7 @@ tl::expected<void, error> check_cd_complete(const std::string& path, const std::
   constexpr std::size_t block_bytes_at = 128;
   const auto volume = cd_sector(path, first_descriptor);
   if (!volume.starts_with(primary_descriptor)) return {};
-  const auto bytes =
-      cd_number(volume.substr(blocks_at, 4)) * cd_number(volume.substr(block_bytes_at, 2));
+  const auto bytes = little(volume, blocks_at, 4) * little(volume, block_bytes_at, 2);
   const auto file_bytes = size_of(path);
   if (bytes <= file_bytes) return {};
   return tl::unexpected(make_error(errc::invalid_argument,

@@ -9,6 +9,7 @@
 
 #include "messages/limits.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/formats/qcow2.hpp"
 #include "runtime/images/cd.hpp"
 #include "runtime/images/files.hpp"
 #include "runtime/images/program.hpp"
@@ -17,7 +18,6 @@
 namespace blixard::images {
 namespace {
 
-constexpr std::uint64_t sector_bytes = 512;
 constexpr std::size_t head_bytes = 4 * limits::KiB;
 
 /// No disk starts with plain text. Such a file is probably an HTTP error page or a script.
@@ -28,11 +28,8 @@ bool is_text(const std::string& head) {
   });
 }
 
-std::uint64_t big_endian(const std::string& bytes, std::size_t at) {
-  std::uint64_t value = 0;
-  for (std::size_t i = at; i < at + 8 && i < bytes.size(); ++i)
-    value = value << 8U | static_cast<unsigned char>(bytes[i]);
-  return value;
+formats::qcow2_header qcow2_header_in(std::string_view head) {
+  return formats::parse_qcow2_header(formats::in_memory(head)).value_or(formats::qcow2_header{});
 }
 
 void rename_in(std::string& text, const std::string& path, const std::string& shown) {
@@ -81,12 +78,10 @@ tl::expected<image_info, error> detect(const std::string& path) {
                                        path + " is a text file, not a disk image",
                                        "use a qcow2 or raw disk image; for the descriptor of a VM, "
                                        "see `help vm import`"));
-    const auto size = static_cast<std::uint64_t>(info.st_size);
-    return image_info{"raw", (size + sector_bytes - 1) / sector_bytes * sector_bytes};
+    return image_info{"raw", formats::whole_sectors(static_cast<std::uint64_t>(info.st_size))};
   }
   if (auto alone = vm::check_named_files(path, {}); !alone) return tl::unexpected(alone.error());
-  constexpr std::size_t size_at = 24;
-  const auto size = big_endian(*head, size_at);
+  const auto size = qcow2_header_in(*head).disk_bytes;
   if (size == 0)
     return tl::unexpected(make_error(errc::unsupported, path + " is an image of an empty disk"));
   return image_info{"qcow2", size};
@@ -107,23 +102,15 @@ tl::expected<void, error> check_complete(const std::string& path, const image_in
     return tl::unexpected(make_error(errc::invalid_argument, shown + " is incomplete or damaged",
                                      "copy or download it again, and compare its sha256"));
   };
-  // QEMU treats an image that ends before its L1 table as an empty disk.
-  constexpr std::size_t table_entries_at = 36;  // 4 bytes
-  constexpr std::size_t table_at = 40;
   const auto head = read_file(path, head_bytes);
   if (!head) return tl::unexpected(head.error());
-  const auto table_bytes = (big_endian(*head, table_entries_at) >> 32U) * 8;
-  if (const auto size = size_of(path);
-      table_bytes > size || big_endian(*head, table_at) > size - table_bytes)
-    return damaged();
+  const auto header = qcow2_header_in(*head);
+  if (!header.fits(size_of(path))) return damaged();
   constexpr int leaked_clusters_exit_code = 3;
   auto done = run_program({"qemu-img", "check", "-f", "qcow2", path}, keep_going,
                           leaked_clusters_exit_code);
   if (done || done.error().code != errc::internal) return done;
-  constexpr std::size_t features_at = 72;
-  constexpr std::uint64_t dirty_or_corrupt = 3;
-  const bool has_features = big_endian(*head, 0) % 256 >= 3;  // from version 3 on
-  if (!has_features || (big_endian(*head, features_at) & dirty_or_corrupt) == 0) return damaged();
+  if (!header.needs_repair) return damaged();
   // Another copy of such a file has the same fault.
   return tl::unexpected(with_shown_name(
       make_error(errc::invalid_argument, path + " needs a repair: QEMU did not close it cleanly",

@@ -99,7 +99,7 @@ class raw_converter {
     const auto text =
         "# Disk DescriptorFile\nversion=1\nCID=fffffffe\nparentCID=ffffffff\n"
         "createType=\"twoGbMaxExtentSparse\"\nRW " +
-        std::to_string(bytes / imports::sector_bytes) + " SPARSE \"" +
+        std::to_string(bytes / formats::sector_bytes) + " SPARSE \"" +
         std::string{imports::base_name(path)} + "\"\n";
     descriptor_files_.push_back(path + "-text");
     return write_file(descriptor_files_.back(), text, false).map([&] {
@@ -142,7 +142,7 @@ checked make_raw(const pb::ForeignDisk& disk, const std::vector<foreign_upload>&
     return invalid_disk("the disk has no extents, or too many");
   std::uint64_t all = 0;
   for (const auto& extent : disk.extents()) {
-    if (extent.bytes() == 0 || extent.bytes() % imports::sector_bytes != 0 ||
+    if (extent.bytes() == 0 || extent.bytes() % formats::sector_bytes != 0 ||
         extent.bytes() > imports::disk_max_bytes - all ||
         static_cast<std::size_t>(extent.layers_size()) > imports::layers_max)
       return invalid_disk("an extent has an invalid size or too many layers");

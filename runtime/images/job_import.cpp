@@ -26,7 +26,7 @@
 namespace blixard::images {
 namespace {
 
-imports::readable read_raw(const std::string& path) {
+formats::readable read_raw(const std::string& path) {
   return imports::open_range({.path = path, .bytes = size_of(path)});
 }
 
@@ -63,7 +63,7 @@ class foreign_vm {
   checked convert(const pb::ForeignDisk& disk, const std::string& path);
   /// Converts a disk temporarily and returns what `extract` extracts from it.
   tl::expected<std::string, error> extract_from(const pb::ForeignDisk& disk,
-                                                std::string (*extract)(const imports::readable&));
+                                                std::string (*extract)(const formats::readable&));
   [[nodiscard]] bool has_uefi() const;
   [[nodiscard]] bool is_bootable(const std::string& path) const;
   tl::expected<std::string, error> variables();
@@ -154,7 +154,7 @@ checked foreign_vm::make_disks() {
 }
 
 tl::expected<std::string, error> foreign_vm::extract_from(
-    const pb::ForeignDisk& disk, std::string (*extract)(const imports::readable&)) {
+    const pb::ForeignDisk& disk, std::string (*extract)(const formats::readable&)) {
   const auto path = stem_ + "-part";
   auto out = convert(disk, path).map([&] { return extract(read_raw(path)); });
   ::unlink(path.c_str());
@@ -169,7 +169,7 @@ tl::expected<std::string, error> foreign_vm::variables() {
   if (wanted_.foreign().has_variables()) {
     const auto flash = extract_from(
         wanted_.foreign().variables(),
-        [](const imports::readable& disk) { return disk.read(0, vm::uefi_flash_bytes); });
+        [](const formats::readable& disk) { return disk.read(0, vm::uefi_flash_bytes); });
     if (!flash) return flash;
     auto own = vm::uefi_variables::read(*flash);
     are_original = own.has_value();

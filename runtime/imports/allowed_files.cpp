@@ -69,7 +69,7 @@ tl::expected<file_range, error> whole_file(const std::string& path) {
   return file_range{shown, path, 0, static_cast<std::uint64_t>(size)};
 }
 
-readable open_range(const file_range& s) {
+formats::readable open_range(const file_range& s) {
   const auto fd = std::make_shared<unique_fd>(open_for_reading(s.path));
   return {s.bytes, [fd, begin = s.offset, all = s.bytes](std::uint64_t at, std::size_t bytes) {
             if (at >= all) return std::string{};

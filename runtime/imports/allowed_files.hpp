@@ -21,7 +21,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
-#include "runtime/imports/bytes.hpp"
+#include "runtime/formats/bytes.hpp"
 #include "runtime/imports/tar.hpp"
 
 namespace blixard::imports {
@@ -38,7 +38,7 @@ struct file_range {
 /// permission_denied.
 [[nodiscard]] tl::expected<file_range, error> whole_file(const std::string& path);
 /// The returned reader keeps the file open.
-[[nodiscard]] readable open_range(const file_range& s);
+[[nodiscard]] formats::readable open_range(const file_range& s);
 /// Returns true if QEMU or a compatible program holds a write lock on the file.
 [[nodiscard]] bool is_in_use(const std::string& path);
 

@@ -1,18 +1,27 @@
 #include "runtime/imports/disk_format.hpp"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
+#include "runtime/formats/identify.hpp"
+#include "runtime/formats/qcow2.hpp"
 #include "runtime/imports/text.hpp"
 
 namespace blixard::imports {
 namespace {
 
 using namespace std::string_view_literals;
+using formats::big;
+using formats::file_format;
+using formats::has_at;
+using formats::little;
+using formats::part_of;
+using formats::readable;
+using formats::sector_bytes;
 using header_or_error = tl::expected<disk_header, error>;
 
 constexpr std::size_t head_bytes = 64 * 1024;
+constexpr const char* convert_hint = "convert it to qcow2 with `qemu-img convert`";
 
 tl::unexpected<error> unusable(std::string why, std::string hint = {}) {
   return tl::unexpected(make_error(errc::unsupported, std::move(why), std::move(hint)));
@@ -30,36 +39,19 @@ tl::unexpected<error> encrypted() {
   return unusable("is encrypted", "decrypt it in the source hypervisor");
 }
 
-std::string tail_of(const readable& file) {
-  return file.read(file.size - std::min(file.size, sector_bytes), sector_bytes);
-}
-
-header_or_error parse_qcow2(const readable& file, std::string_view head) {
-  constexpr std::uint64_t external_data = 4;
-  constexpr std::uint64_t backing_format = 0xE2792ACA;
-  constexpr std::uint64_t name_max_bytes = 1023;
-  const auto version = big(head, 4, 4);
-  if (version != 2 && version != 3)
-    return unusable("has qcow version " + std::to_string(version),
-                    "convert it to qcow2 with `qemu-img convert`");
-  if (big(head, 32, 4) != 0) return encrypted();
-  if (version == 3 && (big(head, 72, 8) & external_data) != 0)
+header_or_error parse_qcow2(const readable& file) {
+  const auto header = formats::parse_qcow2_header(file);
+  if (!header) return damaged();
+  if (header->version != 2 && header->version != 3)
+    return unusable("has qcow version " + std::to_string(header->version), convert_hint);
+  if (header->is_encrypted) return encrypted();
+  if (header->data_file)
     return unusable("has its data in another file", "merge the two files with `qemu-img convert`");
-  // QEMU treats an image that ends before its L1 table as an empty disk.
-  const auto table_bytes = big(head, 36, 4) * 8;
-  if (table_bytes > file.size || big(head, 40, 8) > file.size - table_bytes) return damaged();
-  disk_header out{.bytes = big(head, 24, 8), .snapshots = big(head, 60, 4)};
-  if (const auto at = big(head, 8, 8), size = big(head, 16, 4); at != 0 && size != 0) {
-    if (size > name_max_bytes) return damaged();
-    out.backing = file.read(at, size);
-    if (out.backing.size() != size) return damaged();
-  }
-  for (std::uint64_t at = version == 2 ? 72 : big(head, 100, 4); big(head, at, 4) != 0;) {
-    const auto size = big(head, at + 4, 4);
-    if (big(head, at, 4) == backing_format) out.backing_format = part_of(head, at + 8, size);
-    at += 8 + (size + 7) / 8 * 8;
-  }
-  return out;
+  if (!header->fits(file.size) || header->has_damaged_name) return damaged();
+  return disk_header{.bytes = header->disk_bytes,
+                     .snapshots = header->snapshots,
+                     .backing = header->backing,
+                     .backing_format = header->backing_format};
 }
 
 /// Checks that a vmdk descriptor, separate or embedded, has no parent and is not encrypted.
@@ -128,7 +120,7 @@ header_or_error parse_vhdx(const readable& file) {
 header_or_error parse_vhd(const readable& file, std::string_view head) {
   constexpr std::uint64_t fixed = 2;
   constexpr std::uint64_t dynamic = 3;
-  const auto footer = tail_of(file);
+  const auto footer = formats::last_sector_of(file);
   if (!has_at(footer, 0, "conectix")) return damaged();
   const disk_header out{.bytes = big(footer, 48, 8), .is_plain = big(footer, 60, 4) == fixed};
   if (out.is_plain) return out.bytes < file.size ? header_or_error{out} : damaged();
@@ -147,13 +139,12 @@ header_or_error parse_vdi(const readable& file, std::string_view head) {
 header_or_error parse_any(const readable& file, std::string_view format) {
   if (format == "raw") return disk_header{.bytes = file.size, .is_plain = true};
   if (!is_one_of(format, "qcow2 vmdk vhdx vhd vdi"))
-    return unusable("has the unsupported format '" + as_utf8(format) + "'",
-                    "convert it to qcow2 with `qemu-img convert`");
+    return unusable("has the unsupported format '" + as_utf8(format) + "'", convert_hint);
   // A fixed vhd starts with guest data, so its format cannot be detected reliably.
   if (format != "vhd" && format_of(file) != format)
     return unusable("is declared as " + std::string{format} + ", but has another format");
   const auto head = file.read(0, head_bytes);
-  if (format == "qcow2") return parse_qcow2(file, head);
+  if (format == "qcow2") return parse_qcow2(file);
   if (format == "vmdk") return parse_vmdk(file, head);
   if (format == "vhdx") return parse_vhdx(file);
   return format == "vhd" ? parse_vhd(file, head) : parse_vdi(file, head);
@@ -187,44 +178,26 @@ tl::expected<vmdk_extent, error> parse_extent(std::string_view line) {
 }  // namespace
 
 std::string_view format_of(const readable& file) {
-  const auto head = file.read(0, sector_bytes);
-  if (has_at(head, 0, "QFI\xfb")) return "qcow2";
-  if (has_at(head, 0, "KDMV") || has_at(head, 0, "COWD")) return "vmdk";
-  if (has_at(head, 0, "vhdxfile")) return "vhdx";
-  if (has_at(head, 0x40, "\x7f\x10\xda\xbe")) return "vdi";
-  return has_at(head, 0, "conectix") || has_at(tail_of(file), 0, "conectix") ? "vhd" : "raw";
+  const auto format = formats::identify(file).format;
+  if (format == file_format::qcow2 || format == file_format::qcow) return "qcow2";
+  if (format == file_format::vmdk) return "vmdk";
+  if (format == file_format::vhdx) return "vhdx";
+  if (format == file_format::vdi) return "vdi";
+  return format == file_format::vhd ? "vhd" : "raw";
 }
 
 tl::expected<void, error> may_be_raw(const readable& file) {
-  struct non_disk_format {
-    std::string_view begin;
-    const char* description;
-    const char* hint;
-  };
-  constexpr const char* unpack = "unpack it first; for an OVA, import the resulting directory";
-  constexpr std::array non_disk_formats{
-      non_disk_format{"\x1f\x8b", "is compressed with gzip", unpack},
-      non_disk_format{"\xfd\x37zXZ", "is compressed with xz", unpack},
-      non_disk_format{"\x28\xb5\x2f\xfd", "is compressed with zstd", unpack},
-      non_disk_format{"BZh", "is compressed with bzip2", unpack},
-      non_disk_format{"\x89LZO", "is compressed with lzop", unpack},
-      non_disk_format{"\x04\x22\x4d\x18", "is compressed with lz4", unpack},
-      non_disk_format{"LZIP\x01", "is compressed with lzip", unpack},
-      non_disk_format{"Rar!\x1a", "is a RAR archive", unpack},
-      non_disk_format{"PK\x03\x04", "is a zip archive", unpack},
-      non_disk_format{"7z\xbc\xaf", "is a 7-Zip archive", unpack},
-      non_disk_format{"VMA\0"sv, "is a Proxmox backup",
-                      "unpack it with `vma extract`, and import the directory"},
-      non_disk_format{"QED\0"sv, "is a QED disk", "convert it to qcow2 with `qemu-img convert`"},
-      non_disk_format{"Withou", "is a Parallels disk",
-                      "convert it to qcow2 with `qemu-img convert`"}};
-  const auto head = file.read(0, head_bytes);
-  for (const auto& one : non_disk_formats)
-    if (head.starts_with(one.begin)) return unusable(one.description, one.hint);
-  if (has_at(head, 0, "\xbe\xba\xfe\xca")) return snapshot_delta();  // ESXi's SEsparse
-  if (has_at(head, 32769, "CD001"))
-    return unusable("is a CD", "see `help image add`, and --cdrom in `help vm create`");
-  if (file.size % sector_bytes == 0 && contains(head, "\0"sv)) return {};
+  const auto type = formats::identify(file);
+  const auto what = "is " + std::string{type.description};
+  if (type.format == file_format::sesparse) return snapshot_delta();
+  if (type.format == file_format::cd)
+    return unusable(what, "see `help image add`, and --cdrom in `help vm create`");
+  if (type.format == file_format::vma)
+    return unusable(what, "unpack it with `vma extract`, and import the directory");
+  if (type.is_packed())
+    return unusable(what, "unpack it first; for an OVA, import the resulting directory");
+  if (type.format != file_format::raw) return unusable(what, convert_hint);
+  if (file.size % sector_bytes == 0 && contains(file.read(0, head_bytes), "\0"sv)) return {};
   return unusable("is neither a disk nor a VM descriptor",
                   "use an .ova, .ovf or .vmx file, a Proxmox .conf, a libvirt XML file, or a disk");
 }
@@ -233,7 +206,7 @@ tl::expected<disk_header, error> header_of(const readable& file, std::string_vie
   auto out = parse_any(file, format);
   if (!out) return out;
   if (out->bytes == 0 || out->bytes > disk_max_bytes) return damaged();
-  out->bytes = whole_sectors(out->bytes);
+  out->bytes = formats::whole_sectors(out->bytes);
   return out;
 }
 

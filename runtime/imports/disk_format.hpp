@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
-#include "runtime/imports/bytes.hpp"
+#include "runtime/formats/bytes.hpp"
 
 namespace blixard::imports {
 
@@ -23,10 +23,10 @@ inline constexpr std::size_t layers_max = 16;
 /// Detects the format from the file's first and last bytes: qcow2, vmdk, vhdx, vhd, vdi, or else
 /// raw. Never use it on a file that is declared raw, because a guest can write any header into its
 /// disk.
-[[nodiscard]] std::string_view format_of(const readable& file);
+[[nodiscard]] std::string_view format_of(const formats::readable& file);
 /// Checks a file that format_of() reports as raw. Returns errc::unsupported if it is recognisably
-/// not a disk.
-[[nodiscard]] tl::expected<void, error> may_be_raw(const readable& file);
+/// not a raw disk.
+[[nodiscard]] tl::expected<void, error> may_be_raw(const formats::readable& file);
 
 struct disk_header {
   std::uint64_t bytes = 0;  // disk size, rounded up to whole sectors
@@ -40,7 +40,7 @@ struct disk_header {
 /// Parses the header. Apart from a qcow2 backing file, it rejects all references to other files:
 /// parents, external data and extents. Errors: unsupported, invalid_argument. The caller prefixes
 /// the message with the file name.
-[[nodiscard]] tl::expected<disk_header, error> header_of(const readable& file,
+[[nodiscard]] tl::expected<disk_header, error> header_of(const formats::readable& file,
                                                          std::string_view format);
 
 /// An extent line of a .vmdk descriptor file.
@@ -51,8 +51,9 @@ struct vmdk_extent {
   std::uint64_t offset = 0;
 };
 
-[[nodiscard]] bool is_vmdk_text(const readable& file);
+[[nodiscard]] bool is_vmdk_text(const formats::readable& file);
 /// Errors: those of header_of.
-[[nodiscard]] tl::expected<std::vector<vmdk_extent>, error> extents_of(const readable& file);
+[[nodiscard]] tl::expected<std::vector<vmdk_extent>, error> extents_of(
+    const formats::readable& file);
 
 }  // namespace blixard::imports

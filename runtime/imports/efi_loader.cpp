@@ -6,12 +6,16 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/formats/partitions.hpp"
 #include "runtime/imports/text.hpp"
 
 namespace blixard::imports {
 namespace {
 
 using namespace std::string_view_literals;
+using formats::little;
+using formats::readable;
+using formats::sector_bytes;
 
 constexpr std::size_t directory_max_bytes = 256 * 1024;
 constexpr std::size_t systems_max = 32;
@@ -24,26 +28,10 @@ constexpr std::array loaders{"shimx64.efi"sv,         "shim.efi"sv,   "grubx64.e
                              "systemd-bootx64.efi"sv, "loader.efi"sv, "refind_x64.efi"sv};
 
 std::vector<efi_loader> efi_partitions(const readable& disk) {
-  constexpr auto efi_system = "\x28\x73\x2a\xc1\x1f\xf8\xd2\x11\xba\x4b\x00\xa0\xc9\x3e\xc9\x3b"sv;
-  constexpr std::uint64_t entries_max = 128;
   std::vector<efi_loader> out;
-  const auto head = disk.read(0, 2 * sector_bytes);
-  if (has_at(head, sector_bytes, "EFI PART")) {
-    const auto table = little(head, sector_bytes + 72, 8) * sector_bytes;
-    const auto count = std::min(little(head, sector_bytes + 80, 4), entries_max);
-    for (std::uint32_t i = 0; i < count; ++i) {
-      const auto entry = disk.read(table + i * little(head, sector_bytes + 84, 4), 48);
-      const auto first = little(entry, 32, 8);
-      if (entry.size() == 48 && entry.starts_with(efi_system))
-        out.push_back({i + 1, first, little(entry, 40, 8) - first + 1, entry.substr(16, 16)});
-    }
-  } else if (has_at(head, 510, "\x55\xaa")) {
-    for (std::uint32_t i = 0; i < 4; ++i)
-      if (const auto at = 446 + 16 * i; head[at + 4] == '\xef')
-        out.push_back(
-            {i + 1, little(head, at + 8, 4), little(head, at + 12, 4), head.substr(440, 4)});
-  }
-  out.resize(std::min(out.size(), efi_partitions_max));
+  for (const auto& one : formats::partitions_of(disk).partitions)
+    if (one.is_efi_system && out.size() < efi_partitions_max)
+      out.push_back({one.number, one.first_block, one.blocks, one.id});
   return out;
 }
 

@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "runtime/imports/bytes.hpp"
+#include "runtime/formats/bytes.hpp"
 
 namespace blixard::imports {
 
@@ -26,6 +26,6 @@ struct efi_loader {
 
 /// Prefers an operating system's own loader to the one in \EFI\BOOT, and shim to the loader that
 /// shim starts.
-[[nodiscard]] std::optional<efi_loader> find_loader(const readable& disk);
+[[nodiscard]] std::optional<efi_loader> find_loader(const formats::readable& disk);
 
 }  // namespace blixard::imports

@@ -101,7 +101,7 @@ class source_builder {
   disk_or_error disk_of(const described_disk& wanted) {
     auto out = wanted.file.names.empty() ? source_disk{} : disk_of(wanted.file);
     if (!out) return out;
-    if (const auto bytes = whole_sectors(wanted.bytes); bytes > out->bytes())
+    if (const auto bytes = formats::whole_sectors(wanted.bytes); bytes > out->bytes())
       out->extents.push_back({{}, bytes - out->bytes()});
     if (out->bytes() == 0 || out->bytes() > disk_max_bytes)
       return invalid_source("the disk " + wanted.slot + " has an invalid size");
@@ -150,7 +150,7 @@ class source_builder {
     return near || near.error().code == errc::conflict ? near : files_.find({name});
   }
 
-  disk_or_error split_disk(const file_range& text, const readable& data) {
+  disk_or_error split_disk(const file_range& text, const formats::readable& data) {
     const auto lines = extents_of(data);
     if (!lines) return tl::unexpected(with_file_name(text, lines.error()));
     check_in_use(text);

@@ -2,7 +2,10 @@
 
 namespace blixard::imports {
 
-std::string swtpm_state_in(const readable& file) {
+using formats::big;
+using formats::little;
+
+std::string swtpm_state_in(const formats::readable& file) {
   constexpr std::uint64_t state_max_bytes = 512 * 1024;
   constexpr std::uint64_t table_mark = 0x737774706d6c696e;  // "swtpmlin"
   constexpr std::uint64_t is_encrypted = 3;

@@ -4,12 +4,12 @@
 
 #include <string>
 
-#include "runtime/imports/bytes.hpp"
+#include "runtime/formats/bytes.hpp"
 
 namespace blixard::imports {
 
 /// Returns the state in the format of tpm2-00.permall, or an empty string if there is none or it is
 /// encrypted.
-[[nodiscard]] std::string swtpm_state_in(const readable& file);
+[[nodiscard]] std::string swtpm_state_in(const formats::readable& file);
 
 }  // namespace blixard::imports

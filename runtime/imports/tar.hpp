@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
-#include "runtime/imports/bytes.hpp"
+#include "runtime/formats/bytes.hpp"
 
 namespace blixard::imports {
 
@@ -21,10 +21,11 @@ struct tar_member {
   std::uint64_t bytes = 0;
 };
 
-[[nodiscard]] bool is_tar(const readable& file);
+[[nodiscard]] bool is_tar(const formats::readable& file);
 /// Lists the members of a ustar archive, with the GNU and pax extensions for long names and large
 /// sizes. Errors: invalid_argument, unsupported. The caller prefixes the message with the file
 /// name.
-[[nodiscard]] tl::expected<std::vector<tar_member>, error> members_of(const readable& file);
+[[nodiscard]] tl::expected<std::vector<tar_member>, error> members_of(
+    const formats::readable& file);
 
 }  // namespace blixard::imports

@@ -30,7 +30,7 @@ void check_descriptor(std::string_view bytes) {
   for (const auto& card : d->cards) CHECK(is_utf8(card.model) && is_utf8(card.network));
 }
 
-void check_file(const imports::readable& file) {
+void check_file(const formats::readable& file) {
   if (const auto header = imports::header_of(file, imports::format_of(file)))
     CHECK(header->bytes != 0 && header->bytes <= imports::disk_max_bytes);
   if (const auto members = imports::members_of(file))
@@ -63,7 +63,7 @@ std::string smallest_disk() {
 void one(input in) {
   const slice bytes = whole(in.rest());
   check_descriptor(bytes.text());
-  check_file(imports::in_memory(bytes.text()));
+  check_file(formats::in_memory(bytes.text()));
 }
 
 std::vector<std::string> examples() {

@@ -4,31 +4,21 @@
 #include <utility>
 
 #include "messages/check.hpp"
+#include "runtime/formats/qcow2.hpp"
 
 namespace blixard::archive {
 namespace {
 
+using formats::append_big_endian;
+
 constexpr std::uint64_t cluster = qcow2_file::cluster_bytes;
 constexpr std::uint64_t entries = cluster / 8;  // per table cluster
 constexpr std::uint64_t counts = cluster / 2;   // 16-bit refcounts per refcount block
-constexpr std::string_view magic = "QFI\xfb";
 constexpr std::size_t header_bytes = 104;
 constexpr std::uint64_t our_extension = 0x426c6978;             // "Blix"
 constexpr std::uint64_t copied_flag = std::uint64_t{1} << 63U;  // QCOW_OFLAG_COPIED: refcount is 1
 
 std::uint64_t divide_up(std::uint64_t n, std::uint64_t size) { return (n + size - 1) / size; }
-
-void append_big_endian(std::string& out, std::uint64_t value, unsigned bytes) {
-  for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
-    out.push_back(static_cast<char>(value >> (shift - 8)));
-}
-
-std::uint64_t big_endian(std::string_view bytes, std::size_t at, std::size_t size) {
-  std::uint64_t value = 0;
-  for (std::size_t i = at; i < at + size; ++i)
-    value = value << 8U | (i < bytes.size() ? static_cast<unsigned char>(bytes[i]) : 0U);
-  return value;
-}
 
 bool is_zero(std::string_view bytes) {
   return std::ranges::all_of(bytes, [](char c) { return c == '\0'; });
@@ -47,7 +37,7 @@ struct header_info {
 };
 
 std::string header_of(const header_info& at) {
-  std::string header{magic};
+  std::string header{formats::qcow2_magic};
   constexpr unsigned cluster_bits = 16;
   append_big_endian(header, 3, 4);  // version
   append_big_endian(header, 0, 8);  // no backing file
@@ -228,18 +218,13 @@ std::string qcow2_layout::next_metadata_cluster() {
 }
 
 std::optional<qcow2_head> qcow2_head_of(std::string_view first) {
-  constexpr std::size_t disk_bytes_at = 24;
-  constexpr std::size_t header_bytes_at = 100;
-  if (!first.starts_with(magic) || first.size() < header_bytes) return std::nullopt;
-  qcow2_head out{.disk_bytes = big_endian(first, disk_bytes_at, 8)};
-  if (big_endian(first, 4, 4) < 3) return out;  // version 2 has no extension of ours
-  for (std::size_t at = big_endian(first, header_bytes_at, 4); at + 8 <= first.size();) {
-    const auto kind = big_endian(first, at, 4);
-    const auto size = big_endian(first, at + 4, 4);
-    if (kind == 0) break;
-    if (kind == our_extension && size == sizeof out.id) out.id = big_endian(first, at + 8, 8);
-    at += 8 + (size + 7) / 8 * 8;
-  }
+  const auto header = formats::parse_qcow2_header(formats::in_memory(first));
+  if (!header || first.size() < header_bytes) return std::nullopt;
+  qcow2_head out{.disk_bytes = header->disk_bytes};
+  const auto ours = header->extensions.find(our_extension);
+  if (header->version >= 3 && ours != header->extensions.end() &&
+      ours->second.size() == sizeof out.id)
+    out.id = formats::big(ours->second, 0, sizeof out.id);
   return out;
 }
 

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 
 #include <algorithm>
-#include <charconv>
 #include <filesystem>
 #include <mutex>
 #include <span>
@@ -13,11 +12,13 @@
 #include "messages/limits.hpp"
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/formats/bytes.hpp"
+#include "runtime/formats/tar_header.hpp"
 
 namespace blixard::backups {
 namespace {
 
-constexpr std::size_t tar_block_bytes = 512;
+constexpr std::size_t tar_block_bytes = formats::sector_bytes;
 /// Each restic process needs half a second to derive its key, so less data is fetched by one.
 constexpr std::uint64_t parallel_min_bytes = 512 * limits::MiB;
 
@@ -72,18 +73,15 @@ void layer_reader::expect(part next, std::uint64_t bytes) {
 
 /// Skips everything but regular files. The archive ends with blocks of zeroes.
 store::done layer_reader::take_tar_header(std::string_view header) {
-  constexpr std::size_t name_bytes = 100;
-  constexpr std::size_t size_at = 124;
-  constexpr std::size_t size_digits = 11;
-  constexpr std::size_t type_at = 156;
-  std::uint64_t size = 0;
-  std::from_chars(&header[size_at], &header[size_at + size_digits], size, 8);
-  if (header[type_at] != '0') {
-    const auto blocks = (size + tar_block_bytes - 1) / tar_block_bytes;
-    if (blocks != 0) expect(part::skipped, blocks * tar_block_bytes);
+  if (formats::is_tar_end(header)) return {};
+  const auto entry = formats::parse_tar_header(header);
+  if (!entry) return malformed("it has an invalid tar header");
+  const auto size = entry->bytes;
+  if (!entry->is_file()) {
+    if (size != 0) expect(part::skipped, formats::whole_sectors(size));
     return {};
   }
-  const std::filesystem::path path{header.substr(0, std::min(name_bytes, header.find('\0')))};
+  const std::filesystem::path path{entry->name};
   const auto piece = parse_unsigned(path.parent_path().filename().string());
   if (!piece || *piece >= piece_count_of(disk_bytes_) || size < piece_ranges)
     return malformed("it has a file that is not a layer of the disk");

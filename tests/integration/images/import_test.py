@@ -112,6 +112,13 @@ class Import(SharedCluster):
                 self.assertEqual((vm["name"], vm["desired"]), (file.split(".")[0], "stopped"))
                 self.assertEqual([sha256(data) for data in self.files_of(vm)], [sha256(disk)])
 
+    def test_a_dmg_file_is_refused_as_by_image_add(self):
+        path = self.directory / "mac.dmg"
+        path.write_bytes(bytes(MIB) + b"koly" + bytes(508))
+        self.assertIn("is a macOS disk (dmg)", self.refused(path.name))
+        _, answer = self.nodes.ctl("image", "add", "mac", str(path))
+        self.assertIn("is a macOS disk (dmg)", answer["error"]["message"])
+
     def test_the_report_warns_of_a_disconnected_nic_and_of_an_unknown_guest(self):
         (self.directory / "disk.raw").write_bytes(counting_disk.image())
         (self.directory / "1.conf").write_text("name: spare\nmemory: 32\nscsi0: local:disk.raw\n"

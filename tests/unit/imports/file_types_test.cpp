@@ -57,11 +57,13 @@ TEST_F(file_types, both_commands_refuse_a_file_that_is_not_a_raw_disk) {
       {0, "QFI\xfb\0\0\0\1"sv, "has qcow version 1 | convert", "old QEMU disk (qcow) | qemu-img"},
       {0, "QFI\xfb\0\0\0\4"sv, "has qcow version 4 | convert", "unknown features | qemu-img"},
       {0, "COWD", "contains only the changes", "is a VMware disk (vmdk) | qemu-img"},
-      {last_sector, "koly", "as raw", "is a macOS disk (dmg) | qemu-img"},
-      {0, "\x50\x2a\x4d\x18", "as raw", "with zstd | zstd -dc"},
-      {0, "\x5d\0\0\x80\0\xff"sv, "as raw", "with lzma | xz -dc"},
-      {257, "ustar", "as raw", "is a tar archive (an OVA is one) | tar -xf"},
-      {0, "\xbe\xba\xfe\xca", "contains only the changes", "as raw"},
+      {last_sector, "koly", "is a macOS disk (dmg) | convert", "is a macOS disk (dmg) | qemu-img"},
+      {0, "\x50\x2a\x4d\x18", "is compressed with zstd | unpack", "with zstd | zstd -dc"},
+      {0, "\x5d\0\0\x80\0\xff"sv, "is compressed with lzma | unpack", "with lzma | xz -dc"},
+      {257, "ustar", "is a tar archive (an OVA is one) | unpack",
+       "is a tar archive (an OVA is one) | tar -xf"},
+      {0, "\xbe\xba\xfe\xca", "contains only the changes",
+       "is a VMware snapshot (SEsparse) | delete"},
   };
   for (const auto& row : rows) {
     const auto file = file_with(row.at, row.mark);

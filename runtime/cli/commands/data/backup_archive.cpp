@@ -1,99 +1,28 @@
 #include "runtime/cli/commands/data/backup_archive.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "runtime/backups/archive/qcow2_file.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/formats/bytes.hpp"
+#include "runtime/formats/tar_header.hpp"
 
 namespace blixard::cli {
 namespace {
 
-constexpr std::size_t tar_block = 512;
+using formats::whole_sectors;
+
+constexpr std::size_t tar_block = formats::sector_bytes;
 constexpr std::size_t tar_extra_max_bytes = 16 * tar_block;
 /// Returned by archive_reader::remaining_member_bytes() instead of a size at the end of the
 /// archive.
 constexpr std::uint64_t no_more_members = UINT64_MAX;
 
-struct tar_field {
-  std::size_t at;
-  std::size_t bytes;
-};
-constexpr tar_field tar_name{0, 100};
-constexpr tar_field tar_mode{100, 8};
-constexpr tar_field tar_owner{108, 8};
-constexpr tar_field tar_group{116, 8};
-constexpr tar_field tar_size{124, 12};
-constexpr tar_field tar_time{136, 12};
-constexpr tar_field tar_sum{148, 8};
-constexpr std::size_t tar_type_at = 156;
-constexpr std::size_t tar_magic_at = 257;
-
-std::uint64_t round_up_to_block(std::uint64_t bytes) {
-  return (bytes + tar_block - 1) / tar_block * tar_block;
-}
-
-/// Writes a header field in octal, or in GNU's base-256 format (first byte 0x80) if the value is
-/// too large.
-void put_tar_number(std::string& header, tar_field field, std::uint64_t value) {
-  const bool is_octal = value >> (3 * (field.bytes - 1)) == 0;
-  if (!is_octal) header[field.at] = '\x80';
-  for (std::size_t i = field.bytes - 1; i > 0; --i, value >>= is_octal ? 3U : 8U)
-    if (is_octal)
-      header[field.at + i - 1] = static_cast<char>('0' + (value & 7U));
-    else
-      header[field.at + i] = static_cast<char>(value);
-}
-
-std::uint64_t tar_number(std::string_view header, tar_field field) {
-  const auto text = header.substr(field.at, field.bytes);
-  std::uint64_t value = 0;
-  if (text.front() == '\x80') {
-    for (const char c : text.substr(1)) value = value << 8U | static_cast<unsigned char>(c);
-  } else if (const auto first = text.find_first_not_of(' '); first != std::string_view::npos) {
-    std::from_chars(text.data() + first, text.data() + text.size(), value, 8);
-  }
-  return value;
-}
-
-std::uint64_t header_checksum(std::string header) {
-  header.replace(tar_sum.at, tar_sum.bytes, tar_sum.bytes, ' ');
-  std::uint64_t sum = 0;
-  for (const char c : header) sum += static_cast<unsigned char>(c);
-  return sum;
-}
-
-std::string header_of_type(char type, std::string_view name, std::uint64_t bytes,
-                           std::int64_t time_ms) {
-  std::string header(tar_block, '\0');
-  name.copy(header.data(), tar_name.bytes);
-  put_tar_number(header, tar_mode, 0600);  // the manifest may contain a password hash
-  put_tar_number(header, tar_owner, 0);
-  put_tar_number(header, tar_group, 0);
-  put_tar_number(header, tar_size, bytes);
-  put_tar_number(header, tar_time, static_cast<std::uint64_t>(time_ms / 1000));
-  header[tar_type_at] = type;
-  constexpr std::string_view magic = "ustar  ";
-  magic.copy(header.data() + tar_magic_at, magic.size());
-  put_tar_number(header, tar_sum, header_checksum(header));
-  return header;
-}
-
 std::string padded_to_block(std::string_view text) {
   std::string out{text};
-  out.resize(round_up_to_block(out.size()));
+  out.resize(whole_sectors(out.size()));
   return out;
-}
-
-/// Returns the size in a pax extended header, which is how POSIX tar stores sizes of 8 GiB or more.
-std::optional<std::uint64_t> pax_size_in(std::string_view records) {
-  constexpr std::string_view key = " size=";
-  const auto at = records.find(key);
-  if (at == std::string_view::npos) return std::nullopt;
-  std::uint64_t value = 0;
-  std::from_chars(records.data() + at + key.size(), records.data() + records.size(), value);
-  return value;
 }
 
 tl::unexpected<error> bad_archive(const std::string& why, errc code = errc::invalid_argument) {
@@ -111,11 +40,12 @@ std::string disk_description(const archive::manifest::file& f) {
 }  // namespace
 
 std::string tar_header(std::string_view name, std::uint64_t bytes, std::int64_t time_ms) {
-  auto file_header = header_of_type('0', name, bytes, time_ms);
-  if (name.size() <= tar_name.bytes) return file_header;
+  auto file_header = formats::encode_tar_header({'0', std::string{name}, bytes},
+                                                static_cast<std::uint64_t>(time_ms / 1000));
+  if (name.size() <= formats::tar_header::name_max_bytes) return file_header;
   const auto long_name = std::string{name} + '\0';
-  return header_of_type('L', "././@LongLink", long_name.size(), 0) + padded_to_block(long_name) +
-         file_header;
+  return formats::encode_tar_header({'L', "././@LongLink", long_name.size()}, 0) +
+         padded_to_block(long_name) + file_header;
 }
 
 std::string tar_member(std::string_view name, std::string_view text, std::int64_t time_ms) {
@@ -140,20 +70,20 @@ archive_reader::read<std::uint64_t> archive_reader::remaining_member_bytes() {
     if (!*got) return std::nullopt;
     const auto& bytes = **got;
     if (std::exchange(extra_header_bytes_, std::nullopt)) {
-      if (const auto size = pax_size_in(bytes)) pax_size_ = size;
-    } else if (bytes.find_first_not_of('\0') == std::string::npos) {
+      formats::tar_attributes attributes;
+      attributes.add_pax_records(bytes);
+      if (attributes.bytes) pax_size_ = attributes.bytes;
+    } else if (formats::is_tar_end(bytes)) {
       member_bytes_left_ = no_more_members;
-    } else if (tar_number(bytes, tar_sum) != header_checksum(bytes)) {
+    } else if (const auto header = formats::parse_tar_header(bytes); !header) {
       return bad_archive("the request body is not a tar archive, or is damaged");
-    } else if (const auto size = tar_number(bytes, tar_size);
-               bytes[tar_type_at] == '0' || bytes[tar_type_at] == '\0') {
-      member_bytes_left_ =
-          std::min(std::exchange(pax_size_, std::nullopt).value_or(size), no_more_members - 1);
+    } else if (header->is_file()) {
+      member_bytes_left_ = std::exchange(pax_size_, std::nullopt).value_or(header->bytes);
       extra_headers_ = 0;
-    } else if (size > tar_extra_max_bytes || ++extra_headers_ > extra_headers_max) {
+    } else if (header->bytes > tar_extra_max_bytes || ++extra_headers_ > extra_headers_max) {
       return bad_archive("the archive contains entries other than regular files");
     } else {
-      extra_header_bytes_ = round_up_to_block(size);
+      extra_header_bytes_ = whole_sectors(header->bytes);
     }
   }
   return member_bytes_left_;
@@ -162,7 +92,7 @@ archive_reader::read<std::uint64_t> archive_reader::remaining_member_bytes() {
 archive_reader::read<archive::manifest> archive_reader::manifest_member() {
   if (*member_bytes_left_ > manifest_max_bytes)
     return bad_archive("the archive has no valid manifest at the expected position");
-  const auto got = take(round_up_to_block(*member_bytes_left_));
+  const auto got = take(whole_sectors(*member_bytes_left_));
   if (!got) return tl::unexpected(got.error());
   if (!*got) return std::nullopt;
   auto parsed = archive::parse_manifest(std::string_view{**got}.substr(0, *member_bytes_left_), {});
@@ -202,8 +132,7 @@ archive_reader::read<std::string> archive_reader::chunk_of_disk(std::size_t max_
   };
   if (is_new && *member_bytes_left_ != file.bytes) return wrong_file();
   const auto bytes = std::min<std::uint64_t>(max_bytes, *member_bytes_left_);
-  const auto padding =
-      bytes == *member_bytes_left_ ? round_up_to_block(file.bytes) - file.bytes : 0;
+  const auto padding = bytes == *member_bytes_left_ ? whole_sectors(file.bytes) - file.bytes : 0;
   auto got = take(bytes + padding);
   if (!got || !*got) return got;
   (*got)->resize(bytes);

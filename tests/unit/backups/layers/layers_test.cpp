@@ -4,7 +4,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <cstdio>
 #include <filesystem>
 #include <map>
 #include <random>
@@ -17,6 +16,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/rollback.hpp"
+#include "runtime/formats/tar_header.hpp"
 #include "tests/unit/base/temporary_directory.hpp"
 
 namespace blixard::backups {
@@ -42,11 +42,8 @@ disk_content content_of(const std::string& path) {
 }
 
 std::string tar_entry(const std::string& name, const std::string& content, char type = '0') {
-  std::string out(512, '\0');
-  name.copy(out.data(), name.size());
-  (void)std::snprintf(&out[124], 12, "%011zo", content.size());
-  out[156] = type;
-  return out + content + std::string(-content.size() % 512, '\0');
+  return formats::encode_tar_header({type, name, content.size()}, 0) + content +
+         std::string(-content.size() % 512, '\0');
 }
 
 class layers : public testing::Test {
@@ -201,10 +198,11 @@ TEST_F(layers, a_malformed_archive_counts_as_damage) {
   const auto layer = "D" + std::string(piece_ranges - 1, '.') + std::string(range_bytes, 'x');
   const auto entry = tar_entry("disk/0/0/b", layer);
   EXPECT_TRUE(unpack(entry + tar_entry("disk/0/0/c", layer)));
-  for (const auto& archive : {entry + tar_entry("disk/0/0/a", layer), entry.substr(0, 9000),
-                              tar_entry("disk/3/3/a", layer), tar_entry("disk/0/x/a", layer),
-                              tar_entry("disk/0/0/a", layer + "more"), tar_entry("disk/0/0/a", "D"),
-                              tar_entry("disk/0/0/a", std::string(layer.size(), '\0'))}) {
+  for (const auto& archive :
+       {entry + tar_entry("disk/0/0/a", layer), entry.substr(0, 9000), "x" + entry.substr(1),
+        tar_entry("disk/3/3/a", layer), tar_entry("disk/0/x/a", layer),
+        tar_entry("disk/0/0/a", layer + "more"), tar_entry("disk/0/0/a", "D"),
+        tar_entry("disk/0/0/a", std::string(layer.size(), '\0'))}) {
     const auto done = unpack(archive);
     ASSERT_FALSE(done) << archive.c_str();
     EXPECT_EQ(done.error().cause, problem::damaged);

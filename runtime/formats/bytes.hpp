@@ -1,13 +1,14 @@
 // The file abstraction and the integer decoding that the pure disk and archive parsers use.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <string>
 #include <string_view>
 
-namespace blixard::imports {
+namespace blixard::formats {
 
 inline constexpr std::uint64_t sector_bytes = 512;
 
@@ -26,6 +27,10 @@ struct readable {
   return {bytes.size(), [bytes](std::uint64_t at, std::size_t size) {
             return at < bytes.size() ? std::string{bytes.substr(at, size)} : std::string{};
           }};
+}
+
+[[nodiscard]] inline std::string last_sector_of(const readable& file) {
+  return file.read(file.size - std::min(file.size, sector_bytes), sector_bytes);
 }
 
 // In the functions below, reading beyond the end yields an empty string or 0.
@@ -51,4 +56,9 @@ struct readable {
   return out;
 }
 
-}  // namespace blixard::imports
+inline void append_big_endian(std::string& out, std::uint64_t value, unsigned bytes) {
+  for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
+    out.push_back(static_cast<char>(value >> (shift - 8)));
+}
+
+}  // namespace blixard::formats

@@ -1,0 +1,2 @@
+# Pure parsers for the formats of disk files; see README.md.
+blixard_library(formats)

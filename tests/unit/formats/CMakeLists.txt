@@ -1,0 +1,1 @@
+blixard_test(formats_test LINK blixard_formats)
