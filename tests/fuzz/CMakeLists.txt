@@ -82,7 +82,19 @@ blixard_fuzz(api DECODER runtime/api/routes.cpp runtime/api/caller.cpp runtime/a
   LINK blixard_api nlohmann_json::nlohmann_json RUNS 3000)
 blixard_fuzz(descriptor DECODER runtime/imports/description.cpp runtime/imports/libvirt.cpp runtime/imports/ovf.cpp
   runtime/imports/proxmox.cpp runtime/imports/text.cpp runtime/imports/vmx.cpp runtime/imports/xml.cpp
-  runtime/imports/disk_format.cpp runtime/imports/efi_loader.cpp runtime/imports/tar.cpp LINK blixard_imports RUNS 2000)
+  runtime/imports/disk_format.cpp runtime/imports/efi_loader.cpp runtime/imports/tar.cpp runtime/formats/partitions.cpp
+  LINK blixard_imports RUNS 2000)
+blixard_fuzz(disk_formats DECODER runtime/formats/*.cpp runtime/imports/disk_format.cpp runtime/imports/tar.cpp
+  runtime/vm/qemu/firmware.cpp LINK blixard_imports RUNS 10000)
+blixard_fuzz(backup_archive DECODER runtime/cli/commands/data/backup_archive.cpp runtime/formats/qcow2.cpp
+  runtime/formats/tar_header.cpp LINK blixard_cli RUNS 3000)
+blixard_fuzz(manifest DECODER runtime/backups/archive/manifest.cpp runtime/backups/layers/layer.cpp
+  runtime/backups/restore/layer_reader.cpp LINK blixard_backups RUNS 2000)
+blixard_fuzz(stack_file DECODER runtime/cli/commands/stacks/stack_file.cpp runtime/cli/commands/stacks/yaml.cpp
+  runtime/cli/core/braces.cpp LINK blixard_cli RUNS 1000)
+blixard_fuzz(replica_message DECODER runtime/disks/io/wire.cpp runtime/disks/io/message_stream.cpp
+  runtime/disks/io/replica_server.cpp runtime/disks/replication/range_set.cpp
+  ALONE runtime/disks/files/change_file.cpp LINK blixard_disks RUNS 1000)
 blixard_fuzz(qmp DECODER runtime/guard/shared/qmp.cpp LINK blixard_guard RUNS 3000)
 blixard_fuzz(dhcp DECODER runtime/network/services/dhcp.cpp LINK blixard_network RUNS 20000)
 blixard_fuzz(dhcp6 DECODER runtime/network/services/dhcp6.cpp LINK blixard_network RUNS 20000)

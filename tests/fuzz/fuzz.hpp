@@ -49,6 +49,15 @@ class input {
   std::string_view rest_;
 };
 
+/// Encodes a number for input::word().
+[[nodiscard]] inline std::string word_bytes(std::size_t value) {
+  return {static_cast<char>(value), static_cast<char>(value >> 8U)};
+}
+/// Encodes bytes for `in.text(in.word())`.
+[[nodiscard]] inline std::string counted(std::string_view bytes) {
+  return word_bytes(bytes.size()).append(bytes);
+}
+
 /// Runs the target on one input. Each target defines this function.
 void one(input in);
 /// Returns valid inputs to start from. Each target defines this function; it is called once.
