@@ -199,6 +199,7 @@ class node {
   std::unique_ptr<images::image_store> images_;  // creates disks for the supervisor
   std::unique_ptr<backups::service> backups_;
   const std::string lease_path_ = config_.data_dir + "/lease";
+  std::int64_t off_since_ms_ = 0;
   std::optional<vm::lease_page> lease_;
   system_config caf_config_;
   std::unique_ptr<caf::actor_system> system_;
@@ -270,6 +271,7 @@ start_result<void> node::open() {
 }
 
 start_result<void> node::open_lease() {
+  off_since_ms_ = off_since_ms(lease_path_);
   auto lease = vm::lease_page::open(lease_path_);
   if (!lease)
     return tl::unexpected(
@@ -314,6 +316,7 @@ start_result<void> node::start_vms() {
   if (auto made = disk_.files->make_dir(config_.data_dir + "/vms"); !made)
     return tl::unexpected(start_error{storage::exit_code(made.error().code), made.error().message});
   auto options = vm_options(config_, links_);
+  options.off_since_ms = off_since_ms_;
   options.open_files = descriptors_;
   const auto http_port = http_ ? http_->address().port() : std::uint16_t{0};
   network_ =

@@ -1,5 +1,7 @@
 #include "apps/node/node_vms.hpp"
 
+#include <sys/stat.h>
+
 #include <caf/send.hpp>
 #include <filesystem>
 #include <memory>
@@ -7,8 +9,18 @@
 
 #include "apps/node/node_registration.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/unix_time.hpp"
 
 namespace blixard::apps {
+
+std::int64_t off_since_ms(const std::string& lease_path) {
+  // The kernel updates the time of the mapped file only after each writeback, twice a minute.
+  constexpr std::int64_t off_min_ms = 60'000;
+  struct stat lease {};
+  if (::stat(lease_path.c_str(), &lease) != 0) return 0;
+  const auto renewed_ms = std::int64_t{lease.st_mtim.tv_sec} * 1000;
+  return unix_time_ms() - renewed_ms > off_min_ms ? renewed_ms : 0;
+}
 
 vm::supervisor_options vm_options(const node_config& config, const actors::links& links) {
   vm::supervisor_options options;

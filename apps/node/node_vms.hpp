@@ -21,4 +21,7 @@ namespace blixard::apps {
 [[nodiscard]] disks::pool_manager::settings pool_settings(const node_config& config,
                                                           std::function<void()> on_files_changed);
 
+/// Returns vm::supervisor_options::off_since_ms. Call it before the lease is opened.
+[[nodiscard]] std::int64_t off_since_ms(const std::string& lease_path);
+
 }  // namespace blixard::apps

@@ -88,6 +88,8 @@ void vm_reports::reconcile() {
   }
   last_ = std::move(encoded);
   generation_ = report.generation();
+  was_reported_running_ = was_reported_running_ || report.phase() == pb::PHASE_RUNNING ||
+                          report.phase() == pb::PHASE_PAUSED;
   vm_.environment.report(report);
 }
 
@@ -122,6 +124,7 @@ pb::VmReport_One vm_reports::build_report() const {
   r.set_drained_opener(vm_.state.drained_opener);
   suspension_.add_status(r);
   job_.add_status(r);
+  if (!was_reported_running_) r.set_off_since_ms(vm_.environment.options().off_since_ms);
   if (!vm_.is_alive()) return r;
   r.set_pid(vm_.state.pid);
   if (!vm_.state.frozen) r.set_frozen_since_ms(vm_.state.frozen_since_ms);

@@ -43,8 +43,9 @@ class vm_reports final : public vm_hook {
 
   const suspension_hook& suspension_;
   const job_hook& job_;
-  std::string last_;              // the last report, serialized
-  std::uint64_t generation_ = 0;  // generation in the last report
+  std::string last_;                   // the last report, serialized
+  std::uint64_t generation_ = 0;       // generation in the last report
+  bool was_reported_running_ = false;  // since this node started
   report_budget budget_;
   std::optional<std::uint64_t> next_ms_;
 };

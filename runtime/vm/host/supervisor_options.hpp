@@ -131,6 +131,8 @@ struct supervisor_options {
   disks::pool_manager* pools = nullptr;
   /// Records the VMs' statistics. Must outlive the supervisor. Null disables statistics.
   stats::recorder* recorder = nullptr;
+  /// The Unix time at which this node last ran, if it has then been off for a while; else 0.
+  std::int64_t off_since_ms = 0;
   /// Logs a line at the level "info" or "warn". Called on the supervisor's thread; may be unset.
   logger log;
 };

@@ -50,6 +50,17 @@ class Restart(Case):
             self.assertTrue(cluster[0].is_ready())
             cluster.ok("vm", "create", name, "--command", "sleep 1000")
 
+    def test_after_a_power_cut_the_outage_is_blamed_on_the_node(self):
+        node = self.cluster(1)[0]
+        eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
+        node.ok("vm", "create", "web", "--command", "sleep 999", "--wait")
+        node.end()
+        os.utime(node.data / "lease", (time.time() - 3600,) * 2)
+        node.start()
+        events = eventually("the outage is recorded",
+                            lambda: node.ok("event", "list", "--kind", "vm.interrupted")["events"])
+        self.assertRegex(events[0]["text"], "was down for .*: node 1 is down")
+
     def test_an_upgrade_may_take_longer_than_a_lease(self):
         cluster = self.cluster(3)
         # Stop the leader: it granted the leases, and the new leader must honour them too.

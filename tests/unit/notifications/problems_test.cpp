@@ -72,6 +72,16 @@ TEST_F(problems, a_failover_is_one_message_even_if_the_node_is_back_at_once) {
   EXPECT_THAT(outages(), SizeIs(1));
 }
 
+TEST_F(problems, a_long_title_ends_with_a_whole_word) {
+  create_target("ops");
+  std::string text;
+  for (int i = 0; i < 20; ++i) text += "replica ";
+  raise(text);
+  run_for(5);
+  ASSERT_THAT(titles(), ::testing::Not(IsEmpty()));
+  EXPECT_THAT(titles()[0], ::testing::EndsWith(" replica ..."));
+}
+
 TEST_F(problems, a_failover_joins_the_message_about_its_node) {
   create_target("ops");
   create_running("web", 1);
@@ -125,6 +135,20 @@ TEST_F(problems, a_new_target_is_not_told_about_a_silenced_problem) {
   create_target("other");
   run_for(200);
   EXPECT_THAT(receivers["other"].messages, IsEmpty());
+}
+
+TEST_F(problems, after_a_power_cut_an_outage_counts_from_when_the_node_last_ran) {
+  create_running("web", 1);
+  run_for(20);
+  auto one = running("web");
+  one.set_phase(pb::PHASE_STARTING);
+  one.clear_pid();
+  one.set_off_since_ms(f.clock_ms);
+  f.clock_ms += 3'600'000;
+  f.report(1, one);
+  report_running("web");
+  EXPECT_THAT(outages(),
+              ElementsAre(::testing::AllOf(HasSubstr("down for 1h"), HasSubstr("node 1 is down"))));
 }
 
 TEST_F(problems, a_freeze_is_recorded_once_however_often_it_is_reported) {

@@ -161,7 +161,9 @@ void vm_report_applier::note_outages(pb::Vm& vm, const pb::VmReport::One& one) c
   if ((is_same_guest && !is_stalled) || why.code() == reason::FINISHED || was_told_to_end(vm) ||
       is_expected_back(*vms_and_nodes.node(node_id{vm.node()}), time_ms))
     return;
-  begin_outage(vm, now(), why, time_ms);
+  if (one.off_since_ms() == 0) return begin_outage(vm, now(), why, time_ms);
+  begin_outage(vm, now(), make_reason(reason::NODE_DOWN, {vm.node()}),
+               std::min(std::max(one.off_since_ms(), vm.phase_ms()), time_ms));
 }
 
 /// Makes the VM pending again. The node that gave up on it is retried only after a back-off.
