@@ -175,7 +175,9 @@ void forecast::start(subject& vm) {
   // Do not suggest bringing the failed node back.
   if (vm.lost_node) options.leaves = node_id{vm.was->node()};
   const auto decision = plan_pending_vm(simulation_.nodes(), vm.now(), options);
-  if (decision.node() == 0) {
+  if (decision.node() == 0 ||
+      usability_of(simulation_.nodes(), vm.now(), node_id{decision.node()}) ==
+          pb::Disk::POOL_UNAVAILABLE) {
     vm.outcome = without_node(vm, decision);
     return;
   }

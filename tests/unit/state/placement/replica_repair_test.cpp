@@ -7,7 +7,8 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/proto.hpp"
 #include "runtime/consensus/controllers/replica_controller.hpp"
-#include "runtime/disks/replication/idle_replicas.hpp"
+#include "runtime/state/rules/cluster/problems.hpp"
+#include "tests/unit/state/idle_nodes.hpp"
 #include "tests/unit/state/live_cluster.hpp"
 
 namespace blixard::state {
@@ -79,23 +80,6 @@ class replica_repair : public testing::live_cluster {
       EXPECT_EQ(f.apply_bytes(command.text()).answer->message(), "");
     return commands.size();
   }
-  /// Returns what the node proposes once all of its tasks have ended, successfully unless `unfit`.
-  std::vector<pb::Command> proposals_of(std::uint64_t id, bool unfit = false) {
-    replication::idle_replicas node{node_id{id}};
-    for (const auto& vm : f.sm.vms_after({}, 1000)) node.put(vm_id{vm->id()}, vm);
-    node.put(f.sm.trash_on(node_id{id}));
-    const auto in = f.sm.inventory();
-    const auto address_of = [&](node_id of) {
-      return is_healthy(*in->find(of)->info) ? &in->find(of)->info->address() : nullptr;
-    };
-    for (const auto& task : node.next(address_of).tasks) node.finish(task, unfit);
-    std::vector<pb::Command> out;
-    for (const auto& change : node.next(address_of).changes) {
-      *out.emplace_back().mutable_copies_change() = change;
-      out.back().mutable_copies_change()->set_incarnation(f.node(id).incarnation());
-    }
-    return out;
-  }
   /// Runs the leader, the nodes and the guards until none of them has work left.
   void settle() {
     for (int round = 0; round < 30; ++round) {
@@ -106,7 +90,8 @@ class replica_repair : public testing::live_cluster {
           if (vm->phase() == pb::PHASE_RUNNING && !is_in_sync(c) && is_up(c.node()))
             guard_proposes(*vm, pb::CopiesChange::IN_SYNC, c.node());
       for (std::uint64_t id = 1; id <= f.sm.size().nodes; ++id)
-        for (const auto& command : is_up(id) ? proposals_of(id) : std::vector<pb::Command>{})
+        for (const auto& command :
+             is_up(id) ? testing::idle_proposals_of(f, id) : std::vector<pb::Command>{})
           f.run(command);
       if (f.sm.applied_index() == before) return;
     }
@@ -170,6 +155,30 @@ TEST_F(replica_repair, without_a_suitable_node_the_replica_goes_elsewhere_with_a
   settle();
   EXPECT_THAT(replicas("db"), ElementsAre(1, 4));
   EXPECT_TRUE(shown("db").misplaced().empty());
+}
+
+TEST_F(replica_repair, only_a_vm_that_is_not_pinned_is_listed_as_unable_to_fail_over) {
+  add_node(1, "labels { key: 'fast' }");
+  create("db", 1, "placement { constraints { key: 'fast' exists: true } }");
+  create("pinned", 1, "placement { node: 1 }");
+  settle();
+  node_knowledge known;
+  known.now_ms = f.clock_ms;
+  const auto shown_list = shown_problems(find_problems({f.sm.contents(), known}), {});
+  std::vector<std::string> listed;
+  for (const auto& problem : shown_list.items())
+    if (problem.key().ends_with("/failover")) listed.push_back(problem.name());
+  EXPECT_THAT(listed, ElementsAre("db"));
+}
+
+TEST_F(replica_repair, a_lost_pool_is_not_forecast_as_a_lack_of_room) {
+  if (testing::tested_level() < damage_level) GTEST_SKIP() << "requires a higher feature level";
+  create("db", 1);
+  settle();
+  report_pool(2, "not mounted");
+  const auto plan = f.ask(testing::from_text<pb::Query>("cluster_plan { fail: 1 }"));
+  ASSERT_EQ(plan.forecast().vms_size(), 1) << plan.message();
+  EXPECT_EQ(plan.forecast().vms(0).what(), pb::Fate::WAITS_FOR_DISK);
 }
 
 TEST_F(replica_repair, a_misplaced_replica_is_dropped_only_when_its_replacement_is_in_sync) {
@@ -341,8 +350,8 @@ TEST_F(replica_repair, two_of_three_replicas_are_replaced_although_only_four_can
 TEST_F(replica_repair, a_start_voids_a_copy_even_if_the_guest_never_opened_its_disks) {
   create("db", 1);
   stop("db");
-  ASSERT_EQ(f.run(proposals_of(1).at(0)).message(), "");
-  const auto in_sync = proposals_of(1).at(0);
+  ASSERT_EQ(f.run(testing::idle_proposals_of(f, 1).at(0)).message(), "");
+  const auto in_sync = testing::idle_proposals_of(f, 1).at(0);
   ASSERT_EQ(in_sync.copies_change().what(), pb::CopiesChange::IN_SYNC);
   f.act("db", pb::VM_START);
   EXPECT_NE(f.run(in_sync).error(), 0U);
@@ -355,8 +364,9 @@ TEST_F(replica_repair, a_start_voids_a_copy_even_if_the_guest_never_opened_its_d
 TEST_F(replica_repair, an_out_of_date_replica_is_not_overwritten_from_an_unfit_source) {
   create("db", 1);
   stop("db");
-  EXPECT_TRUE(proposals_of(1, true).empty());
-  EXPECT_EQ(proposals_of(1).at(0).copies_change().what(), pb::CopiesChange::REWRITE);
+  EXPECT_TRUE(testing::idle_proposals_of(f, 1, true).empty());
+  EXPECT_EQ(testing::idle_proposals_of(f, 1).at(0).copies_change().what(),
+            pb::CopiesChange::REWRITE);
 }
 
 TEST_F(replica_repair, a_node_plans_a_limited_number_of_tasks) {
@@ -366,7 +376,7 @@ TEST_F(replica_repair, a_node_plans_a_limited_number_of_tasks) {
     create("vm" + std::to_string(i), 1);
     stop("vm" + std::to_string(i));
   }
-  EXPECT_EQ(proposals_of(1).size(), most);
+  EXPECT_EQ(testing::idle_proposals_of(f, 1).size(), most);
 }
 
 }  // namespace
