@@ -113,6 +113,24 @@ class Pools(Case):
         self.nodes.ok("pool", "remove", "ssd")
         eventually(lambda: f"the pool is empty: {list(self.ssd.rglob('*'))}", lambda: not list(self.ssd.iterdir()))
 
+    def test_a_disk_moves_to_a_pool_and_to_a_vm_on_another_node_with_its_data(self):
+        self.start(2)
+        self.nodes.ok("pool", "add", "ssd", str(self.ssd))
+        self.create("--replicas", "1", "--node", "1")
+        self.nodes.ok("vm", "stop", "db", "--force", "--wait")
+        data = self.files_of(self.vm()["disks"][0])[0].read_bytes()
+        self.nodes.ok("vm", "delete", "db", "--keep-disk", "--wait")
+        moved = self.nodes.ok("disk", "move", "db", "--pool", "ssd", "--wait")
+        self.assertTrue(self.files_of(moved)[0].is_relative_to(self.ssd), moved)
+
+        self.nodes.ok("vm", "create", "other", "--image", "records", "--memory", "32M", "--replicas", "1",
+                      "--node", "2", "--wait")
+        self.nodes.ok("vm", "pause", "other")
+        self.nodes.ok("disk", "move", "db", "--pool", "default")
+        self.nodes.ok("disk", "attach", "db", "other")
+        eventually("the VM has the disk", lambda: len(self.nodes.ok("vm", "show", "other")["disks"]) == 2)
+        self.assertTrue(self.files_of(self.wait_until_settled())[0].read_bytes() == data)
+
     def test_a_missing_mount_is_reported_and_never_filled(self):
         self.start(2)
         directory = self.directory / "mnt"

@@ -1,2 +1,2 @@
 # Compares the tables of VM settings and operations with what the CLI, the API and the state machine do.
-blixard_test(model_test LINK blixard_api blixard_cli blixard_model blixard_state blixard_consensus)
+blixard_test(model_test LINK blixard_api blixard_cli blixard_model blixard_state blixard_consensus blixard_replication)

@@ -10,8 +10,10 @@
 
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/task.hpp"
+#include "runtime/consensus/controllers/disk_controller.hpp"
 #include "runtime/state/tables/tables.hpp"
 #include "tests/unit/combined/model/typed_commands.hpp"
+#include "tests/unit/state/idle_nodes.hpp"
 
 namespace blixard::model {
 
@@ -34,7 +36,7 @@ class applied_stacks : public typed_commands {
                                  : cli::render_failure(*step.result, nullptr) +
                                        cli::render_text(*step.result, inv);
       for (const auto& r : step.send) {
-        if (r.kind != frame_kind::query && commands_left-- == 0) return "interrupted";
+        if (!is_read(r) && commands_left-- == 0) return "interrupted";
         answers.push_back(answer_to(r).SerializeAsString());
       }
       if (step.what == cli::task::step::kind::ask) {
@@ -54,14 +56,16 @@ class applied_stacks : public typed_commands {
 
   /// Lets the nodes report that the VMs are as they should be.
   void settle() {
+    move_idle_disks();
     for (const auto& vm : f.sm.vms_after({}, SIZE_MAX)) {
       if (!vm->joining().empty() || std::ranges::any_of(vm->disks(), &pb::Disk::leaving)) {
         change_replicas(vm->spec().name(), change::CLOSE);
         change_replicas(vm->spec().name(), change::REFIT);
       }
       const bool starts = vm->phase() == pb::PHASE_SCHEDULED;
-      if (!starts && vm->phase() != pb::PHASE_STOPPING && vm->phase() != pb::PHASE_DELETING &&
-          vm->taken_index() >= vm->set_index())
+      const bool resumes = vm->phase() == pb::PHASE_PAUSED && vm->desired() == pb::DESIRED_RUNNING;
+      if (!starts && !resumes && vm->phase() != pb::PHASE_STOPPING &&
+          vm->phase() != pb::PHASE_DELETING && vm->taken_index() >= vm->set_index())
         continue;
       const auto& name = vm->spec().name();
       const bool runs = vm->desired() == pb::DESIRED_RUNNING;
@@ -69,10 +73,11 @@ class applied_stacks : public typed_commands {
       one.set_vm(vm->id());
       one.set_generation(vm->generation());
       one.set_backend(vm->spec().has_process() ? pb::BACKEND_PROCESS : pb::BACKEND_QEMU);
-      one.set_phase(!runs                    ? pb::PHASE_STOPPED
-                    : failing.contains(name) ? pb::PHASE_FAILED
-                                             : pb::PHASE_RUNNING);
-      one.set_pid(one.phase() == pb::PHASE_RUNNING ? 1 : 0);
+      one.set_phase(vm->desired() == pb::DESIRED_PAUSED ? pb::PHASE_PAUSED
+                    : !runs                             ? pb::PHASE_STOPPED
+                    : failing.contains(name)            ? pb::PHASE_FAILED
+                                                        : pb::PHASE_RUNNING);
+      one.set_pid(one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED ? 1 : 0);
       one.set_gone(vm->desired() == pb::DESIRED_DELETED);
       one.set_set_index(vm->set_index());
       one.set_health(pb::HEALTH_WELL);
@@ -92,13 +97,41 @@ class applied_stacks : public typed_commands {
   std::vector<std::vector<std::string>> started{{}};  // the VMs that were starting together
 
  private:
+  static bool is_read(const cli::request& r) {
+    return r.kind == frame_kind::query || r.kind == frame_kind::local;
+  }
+
+  /// Brings unattached disks into their pools, and to the nodes of the VMs that wait for them.
+  void move_idle_disks() {
+    const auto idle = f.ask(from_text<pb::Query>("disk_list {}"));
+    if (std::ranges::all_of(idle.disks().items(),
+                            [](const auto& d) { return d.waits_for().empty(); }))
+      return;
+    for (const auto& command : leader_.due(f.sm, f.clock_ms, now_.mono_ms * 1'000'000))
+      f.apply_bytes(command.text());
+    for (const auto& named : idle.disks().items())
+      for (const auto& replica : named.disk().copies()) {
+        if (!replica.has_move()) continue;
+        pb::Command moved;
+        auto& report = *moved.mutable_node_pools();
+        report.set_node(replica.node());
+        report.set_incarnation(f.node(replica.node()).incarnation());
+        report.add_replicas()->set_disk(named.disk().id());
+        report.mutable_replicas(0)->set_pool(named.disk().pool());
+        EXPECT_EQ(f.run(moved).message(), "");
+      }
+    for (std::uint64_t id = 1; id <= f.sm.size().nodes; ++id)
+      for (const auto& command : state::testing::idle_proposals_of(f, id))
+        EXPECT_EQ(f.run(command).message(), "");
+  }
+
   pb::Answer answer_to(const cli::request& r) {
     pb::Command command;
     pb::Query query;
     const auto sign = [&](auto& request) {
       if (!user.empty()) request.mutable_who()->set_name(user);
     };
-    if (r.kind != frame_kind::query) {
+    if (!is_read(r)) {
       EXPECT_TRUE(parse(command, r.body));
       sign(command);
       if (refuses && refuses(command)) return refusal();
@@ -132,6 +165,7 @@ class applied_stacks : public typed_commands {
   }
 
   cli::task_clock now_{1, 1234};
+  consensus::disk_controller leader_{600'000};
 };
 
 }  // namespace blixard::model

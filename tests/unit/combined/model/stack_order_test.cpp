@@ -105,6 +105,17 @@ TEST_F(stack_order, a_vm_that_no_node_can_take_does_not_hold_up_a_revocation) {
   EXPECT_THAT(exported(), Not(HasSubstr("contractor")));
 }
 
+TEST_F(stack_order, a_disk_goes_to_another_pool_and_to_a_paused_vm_in_one_run) {
+  apply("vms: {a: {node: 1}, b: {node: 3}}, disks: {d: {size: 1G, vm: b}}");
+  c.type("vm pause a");
+  c.f.observe("a", pb::PHASE_PAUSED);
+  EXPECT_THAT(apply("vms: {a: {node: 1}, b: {node: 3}}, disks: {d: {size: 1G, vm: a, pool: word}}"),
+              Not(HasSubstr("error")))
+      << c.stack("disk list");
+  EXPECT_EQ(c.f.vm("a").disks_size(), 1);
+  EXPECT_EQ(c.f.vm("a").phase(), pb::PHASE_RUNNING);
+}
+
 TEST_F(stack_order, a_file_can_repair_a_failed_vm) {
   c.failing = {"db"};
   ASSERT_THAT(apply("vms: {db: {disk: 1G}}"), HasSubstr("failed: vm db"));
