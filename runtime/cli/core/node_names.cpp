@@ -55,12 +55,18 @@ node_names::node_names(const command_result& answer) {
 }
 
 void node_names::add(std::uint64_t id, const std::string& name) {
-  if (is_custom_node_name(id, name) && !reads_as_node_number(name)) names_[id] = name;
+  if (!is_custom_node_name(id, name) || reads_as_node_number(name)) return;
+  const auto has_it_too = [&](const auto& other) {
+    return other.first != id && other.second == name;
+  };
+  if (std::ranges::any_of(names_, has_it_too)) ambiguous_.insert(name);
+  names_[id] = name;
 }
 
 std::string node_names::of(std::uint64_t id) const {
   const auto known = names_.find(id);
-  return known == names_.end() ? std::to_string(id) : known->second;
+  return known == names_.end() || ambiguous_.contains(known->second) ? std::to_string(id)
+                                                                     : known->second;
 }
 
 std::string node_names::of(const google::protobuf::RepeatedField<std::uint64_t>& ids) const {

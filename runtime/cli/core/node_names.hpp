@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -26,7 +27,7 @@ class node_names {
   /// Records a name. Ignores a default name, and a name that looks like a node ID.
   void add(std::uint64_t id, const std::string& name);
 
-  /// Returns the node's name ("alpha"), or its ID ("3") if it has no name.
+  /// Returns the node's name ("alpha"), or its ID ("3") if it has no name of its own.
   [[nodiscard]] std::string of(std::uint64_t id) const;
   /// Returns a list such as "1, alpha".
   [[nodiscard]] std::string of(const google::protobuf::RepeatedField<std::uint64_t>& ids) const;
@@ -37,6 +38,7 @@ class node_names {
 
  private:
   std::map<std::uint64_t, std::string> names_;
+  std::set<std::string> ambiguous_;  // as on cloned hosts
 };
 
 enum class names_from : std::uint8_t {

@@ -166,6 +166,23 @@ class Hosts(Case):
         c.start()
         self.wait_until_ready(a, 1, 2, 3)
 
+    def test_a_new_node_is_named_after_its_host_and_a_shared_name_is_shown_as_an_id(self):
+        own = socket.gethostname().split(".")[0].lower()
+        if not re.fullmatch("[a-z]([a-z0-9-]*[a-z0-9])?", own) or own == "localhost":
+            self.skipTest(f"{own} is no name for a node")
+        a, b, c = self.host(), self.host(), self.host()
+        token = JOIN_COMMAND.search(a.setup("init", "--name", "first"))[1]
+        a.start()
+        b.setup("join", token)
+        b.start()
+        eventually("node 2 has its name", lambda: a.ctl("node", "show", own)[0] == 0)
+        c.join_and_start(a.invite())
+        self.wait_until_ready(a, 1, 2, 3)
+        eventually("the pools are listed by ID", lambda: re.search(r"(?m)^default +3 ", a.root("pool", "list")))
+        alone = self.host()
+        alone.setup("init")
+        self.assertIn(f'name = "{own}"', alone.config.read_text())
+
     def test_bad_tokens_and_hosts_are_rejected_without_using_the_invitation(self):
         a, token = self.first_host()
         short = a.invite("--hours", "1")
