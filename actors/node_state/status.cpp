@@ -115,8 +115,9 @@ void complete_status(const raft_view& view, const shared_info& info, const state
     hide_distant_expiry(m);
     const auto* node = nodes.find(id);
     if (node == nullptr) continue;
-    m.set_state(std::string{to_string(condition_of(*node->info, node_view(id)))});
-    m.set_is_drained(m.state() == "draining" && !node->info->has_drain());
+    const auto current = condition_of(*node->info, node_view(id));
+    m.set_state(std::string{to_string(current)});
+    m.set_is_drained(current == state::condition::draining && !node->info->has_drain());
   }
   set_node_totals(count_nodes(nodes, node_view), *status.mutable_summary());
 }

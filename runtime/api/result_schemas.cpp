@@ -226,7 +226,8 @@ void result_schemas::add_unsampled_keys() {
   for (const auto* name : {"ClusterStatus", "ProblemList"})
     named_[name]["properties"]["problems"]["items"]["properties"]["silence"]["nullable"] = true;
   for (const auto* key : {"hour", "day"}) {  // only with --node
-    auto& period = named_["NodeTop"]["properties"]["nodes"]["items"]["properties"][key] = any_object();
+    auto& period = named_["NodeTop"]["properties"]["nodes"]["items"]["properties"][key] =
+        any_object();
     period["nullable"] = true;
   }
   named_["Export"] = object_with({{"text", text}});

@@ -69,7 +69,7 @@ std::string render_failure(const command_result& r, const invocation* inv) {
   if (r.answer && r.answer->has_decision())
     out += rejected_text(r.answer->decision().rejected(), names);
   if (r.answer && r.answer->has_vm()) out += rejected_text(r.answer->vm().rejected(), names);
-  const bool may_have_happened = inv != nullptr && build::changes_state(*inv);
+  const bool may_have_happened = inv != nullptr && !r.index && build::changes_state(*inv);
   if (may_have_happened && outcome_of(e.code) == outcome::info)
     out += "note: the outcome is unknown; the command may have been applied\n";
   if (!e.hint.empty()) out += "hint: " + hint_of(e, inv) + "\n";

@@ -18,8 +18,8 @@
 #include "runtime/cli/commands/cluster/selftest.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
-#include "runtime/cli/core/related.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
+#include "runtime/cli/related.hpp"
 
 namespace blixard::shell {
 namespace {

@@ -74,7 +74,9 @@ class Conventions(Case):
         node = str(self.nodes.ok("vm", "create", "c", "--command", never, "--stop-timeout", "10m", "--wait")["node"])
         task = re.search(r"the drain continues: `task show (\d+)`", self.text(f"node drain {node} --no-wait"))[1]
         self.assertEqual(self.nodes.ok("task", "show", task)["kind"], "drain")
-        self.assertIn("the command was applied, but c is not stopped", self.text("vm stop c --wait --timeout 1", code=5))
+        timed_out = self.text("vm stop c --wait --timeout 1", code=7)
+        self.assertIn("the command was applied, but c is not stopped", timed_out)
+        self.assertNotIn("unknown", timed_out)
 
 
 if __name__ == "__main__":

@@ -162,7 +162,7 @@ class Images(Case):
                 "SHA256SUMS", "{} *{}\n", images["ubuntu2404"])
         publish("repo.almalinux.org/almalinux/9/cloud/x86_64/images", "AlmaLinux-9-GenericCloud-latest.x86_64.qcow2",
                 "CHECKSUM", "{}  {}\n", images["almalinux9"])
-        publish("cloud-images.ubuntu.com/releases/resolute/release", "x", "SHA256SUMS", "{} *{}\n" + " " * (1 << 20), b"")
+        publish("cloud-images.ubuntu.com/releases/resolute/release", "x", "SHA256SUMS", " " * (1 << 20), b"")
         url = self.serve_directory()
         cluster = self.cluster(1, "--backend", "qemu", "--image-mirror", url + "/", env={"no_proxy": "127.0.0.1"})
         eventually("the feature level is 4", lambda: cluster.ok("cluster", "status")["level"] >= 4)

@@ -70,8 +70,6 @@ TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
 }
 
 TEST(routes, each_argument_and_flag_maps_to_one_member) {
-  const std::set<std::string_view> terminal_flags{"--yes",  "--wide",  "--follow",
-                                                  "--once", "--stdin", "--exit-code"};
   for (const auto& r : routes()) {
     if (r.type != route::kind::call) continue;
     const auto file = std::ranges::find_if(r.spec->args, [](const cli::arg_spec& a) {
@@ -82,7 +80,7 @@ TEST(routes, each_argument_and_flag_maps_to_one_member) {
         << r.path;
     for (const auto& f : r.spec->flags)
       EXPECT_EQ(std::ranges::count(r.parameters, f.name, &parameter::flag),
-                terminal_flags.contains(f.name) ? 0 : 1)
+                f.offered == cli::offered_in::terminals ? 0 : 1)
           << r.path << " " << f.name;
   }
 }

@@ -152,7 +152,7 @@ tl::expected<std::string, error> progress_of_disk_move(const pb::Answer& shown,
       const auto subject = "the replica on node " + std::to_string(replica.node());
       if (!replica.move().problem().empty())
         return refuse(subject + " was not moved: " + replica.move().problem(),
-                      "the node tries again; see `disk show`", errc::invalid_state);
+                      "the node tries again; see `disk list`", errc::invalid_state);
       return subject + " has moved " + std::to_string(replica.move().percent()) + " %";
     }
   return {};

@@ -584,7 +584,7 @@ tl::expected<std::string, error> progress_of_policy_run(const pb::Answer& shown,
         failed.add(one.vm().empty() ? "the cluster's state" : shown_name(one.tenant(), one.vm()));
   if (left != 0) return "runs left: " + std::to_string(left);
   if (!failed.empty())
-    return refuse("the run failed for " + failed.text(), "see `policy show`", errc::invalid_state);
+    return refuse("the run failed for " + failed.text(), "see `policy list`", errc::invalid_state);
   if (shown.policies().truncated())
     return refuse("the policy selects more VMs than --wait can follow",
                   "the run continues; see `task list`", errc::too_large);

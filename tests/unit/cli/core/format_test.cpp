@@ -434,7 +434,7 @@ TEST(text, one_node_is_shown_as_fields_and_several_as_a_table) {
   n.set_name("rack-7");
   n.mutable_capacity()->set_vcpus(8);
   n.mutable_allocated()->set_vcpus(3);
-  EXPECT_THAT(text_of(a, "node show 7"), testing::HasSubstr("vcpus     3/8 used\n"));
+  EXPECT_THAT(text_of(a, "node show 7"), testing::HasSubstr("vcpus     3/8 allocated\n"));
   EXPECT_THAT(text_of(a, "node list"), testing::StartsWith("ID  NAME"));
 }
 
@@ -448,7 +448,7 @@ TEST(text, a_disk_that_cannot_be_written_has_no_free_space) {
   for (const char* state : {"disk_full", "read_only"}) {
     n.set_condition(state);
     EXPECT_THAT(text_of(a, "node list"), testing::HasSubstr(" 1/1G"));
-    EXPECT_THAT(text_of(a, "node show 1"), testing::HasSubstr("1G/1G used"));
+    EXPECT_THAT(text_of(a, "node show 1"), testing::HasSubstr("1G/1G allocated"));
   }
 }
 

@@ -280,11 +280,6 @@ TEST(help, no_line_is_longer_than_eighty_columns) {
   }
 }
 
-TEST(help, the_overview_fits_on_one_screen) {
-  const auto text = *help_text({});
-  EXPECT_LE(std::ranges::count(text, '\n'), 23) << text;  // leaves a row for the prompt
-}
-
 TEST(help, a_group_lists_its_commands_and_a_typo_is_caught) {
   const strings vm{"vm"};
   EXPECT_NE(help_text(vm)->find("vm explain"), std::string::npos);

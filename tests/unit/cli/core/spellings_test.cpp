@@ -70,7 +70,7 @@ TEST(spellings, a_number_without_a_unit_keeps_its_meaning_and_gets_a_warning) {
               HasSubstr("7 seconds"));
   EXPECT_FALSE(test::shown(test::good(), "cluster set --keep-deleted 7d").contains("warnings"));
   EXPECT_EQ(test::text_of(test::good(), "cluster set --verify-every 2w --keep-deleted 7"),
-            "ok (index 91): --keep-deleted 7s --verify-every 14d\n");
+            "cluster: set --keep-deleted 7s --verify-every 14d\n");
 }
 
 TEST(spellings, a_name_from_a_list_selects_its_tenant) {

@@ -121,7 +121,7 @@ TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_earlier_releases)
   answer("vm { node: 1 move_to: 2 }");
   EXPECT_TRUE(last.result->ok());
   type("vm move web --verify");
-  answer(unsupported);
+  answer("status { level: 1 }");
   EXPECT_THAT(last.result->failure.message, HasSubstr("earlier release"));
 }
 

@@ -326,7 +326,7 @@ TEST_F(locked, a_denial_names_the_missing_role_and_who_can_grant_it_and_changes_
   EXPECT_EQ(
       b.message(),
       "operator-shop has no role in '*' (all tenants), and --kernel requires the admin role there");
-  EXPECT_EQ(b.hint(), "an admin of '*' can run: access grant operator-shop admin --tenant '*'");
+  EXPECT_EQ(b.hint(), "ask an admin of all tenants to do this for you");
 }
 
 TEST_F(locked, the_trash_shows_and_restores_only_what_the_caller_may_see_and_create) {

@@ -1,4 +1,4 @@
-#include "runtime/cli/core/related.hpp"
+#include "runtime/cli/related.hpp"
 
 #include <algorithm>
 #include <map>
