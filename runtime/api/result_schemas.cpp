@@ -78,6 +78,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"NodeTop", "top"},
     {"Caches", "caches"},
     {"Plan", "plan"},
+    {"StackList", "kv_items"},
 });
 
 constexpr std::string_view any_text = "any";  // an object with this key is a map

@@ -57,6 +57,7 @@ json result_json(const command_result& r, const invocation* inv) {
   if (r.answer)
     if (const auto* shown = view_of(static_cast<int>(r.answer->result_case()), inv))
       return shown->as_json(r, inv);
+  if (r.task_id != 0) return {{"task", r.task_id}, {"text", r.text}};
   return r.text.empty() ? json::object() : json{{"text", r.text}};
 }
 

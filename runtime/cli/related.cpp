@@ -8,6 +8,7 @@
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/policy.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_names.hpp"
@@ -89,9 +90,29 @@ bool add_node_problems(const command_result& found, const invocation& /*list*/,
   return true;
 }
 
+bool add_vms_left_out(const command_result& found, const invocation& /*list*/,
+                      const invocation& /*inv*/, command_result& r) {
+  name_list others;
+  for (const auto& vm : found.answer->vms().vms())
+    if (vm.spec().tenant() != r.answer->policies().items(0).tenant())
+      others.add(shown_name(vm.spec()));
+  if (!others.empty())
+    r.footer = "left out, because they belong to other tenants: " + others.text() + "\n";
+  return true;
+}
+
+std::vector<related_lookup> lookup_for_policy(const pb::Policy& policy) {
+  if (policy.tenant() == "*" || !policy.vms().empty()) return {};
+  related_lookup matches{{"vm", "list", "--limit", related_items_max}, add_vms_left_out};
+  for (const auto& selector : selector_texts(policy))
+    matches.words.push_back("--label=" + selector);
+  return {matches};
+}
+
 }  // namespace
 
 std::vector<related_lookup> related_lookups(const invocation& inv, const command_result& r) {
+  if (inv.has("--stale")) return {};  // there may be no leader to answer
   const auto name = inv.spec->name();
   if (r.failure.code == errc::not_found && inv.args.size() == 1 && !r.each) {
     const std::string group{resource_of_name(*inv.spec)};
@@ -101,7 +122,9 @@ std::vector<related_lookup> related_lookups(const invocation& inv, const command
     return {{{"vm", "search", "--limit", related_items_max, "--", inv.args[0]}, suggest_name},
             in_list};
   }
-  if (!r.ok() || !r.answer || inv.has("--stale")) return {};
+  if (!r.ok() || !r.answer) return {};
+  if ((name == "policy create" || name == "policy show") && !r.answer->policies().items().empty())
+    return lookup_for_policy(r.answer->policies().items(0));
   if (name == "network show") return {{{"vm", "list"}, add_addresses}};
   if (name == "node show" && !r.answer->nodes().nodes().empty())
     return {{{"problem", "list"}, add_node_problems}};

@@ -34,7 +34,8 @@ struct command_result {
   // results is the VM's name.
   std::shared_ptr<const std::vector<command_result>> each;
   std::string about;
-  std::string footer = {};  // only for text output (related.hpp)
+  std::uint64_t task_id = 0;  // of the work that --no-wait has left running
+  std::string footer = {};    // only for text output (related.hpp)
   // What the command left undone. Only for JSON: people have already seen these as notes.
   std::vector<std::string> warnings;
   std::vector<std::string> notes = {};  // the other notes of its steps; only for JSON

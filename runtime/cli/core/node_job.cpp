@@ -37,6 +37,7 @@ class time_limited_procedure final : public procedure {
     return is_expired_ ? continue_timeout_cleanup() : forward_step(work_->on_timer(now), now);
   }
   std::vector<request> cleanup_requests() override { return work_->cleanup_requests(); }
+  [[nodiscard]] std::uint64_t background_task() const override { return work_->background_task(); }
   [[nodiscard]] std::string background_hint() const override { return work_->background_hint(); }
 
  private:

@@ -63,6 +63,7 @@ class node_job {
   /// For a job that was started with pb::JobStart.lasts, returns a hint that the job continues as a
   /// cluster task. Returns an empty string while the job has no task ID.
   [[nodiscard]] std::string background_hint() const;
+  [[nodiscard]] std::uint64_t task_id() const noexcept { return task_id_; }
   /// Returns the outcome: the new image in the form of `image show`, the job itself for a restore,
   /// or the error.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }

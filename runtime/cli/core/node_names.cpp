@@ -6,6 +6,7 @@
 #include "messages/domain/node_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/node_number.hpp"
+#include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
@@ -101,7 +102,11 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
   constexpr std::string_view default_prefix = "node-";
   if (name.starts_with(default_prefix))
     if (const auto id = parse_unsigned(name.substr(default_prefix.size()))) return *id;
-  return build::refuse("there is no node " + excerpt(name), "see `node list`", errc::not_found);
+  std::vector<std::string> all;
+  for (const auto& [id, known] : names_) all.push_back(known);
+  const auto similar = did_you_mean(name, all);
+  return build::refuse("there is no node " + excerpt(name),
+                       similar.empty() ? "see `node list`" : similar, errc::not_found);
 }
 
 request node_names_request(std::uint32_t timeout_ms, names_from source) {
@@ -129,7 +134,7 @@ bool has_node_names(const invocation& inv) {
 bool prints_nodes_while_running(const invocation& inv) {
   return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain" ||
          inv.spec->verb == "maintain" || inv.spec->verb == "rebalance" || inv.has("--back") ||
-         inv.has("--wait") || inv.has("--until-done") || follows_events(inv) ||
+         inv.has("--wait") || inv.spec->verb == "migrate" || follows_events(inv) ||
          inv.spec->act == action::selftest;
 }
 

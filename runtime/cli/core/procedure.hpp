@@ -36,6 +36,8 @@ class procedure {
   [[nodiscard]] virtual task::step on_confirmation(bool yes, task_clock now);
   [[nodiscard]] virtual std::vector<request> cleanup_requests();
   [[nodiscard]] virtual std::string background_hint() const { return {}; }
+  /// Returns the ID of the cluster task that the hint is about, or 0.
+  [[nodiscard]] virtual std::uint64_t background_task() const { return 0; }
 };
 
 // Steps that most procedures need.

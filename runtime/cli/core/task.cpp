@@ -170,8 +170,14 @@ task::step task::start(task_clock now) {
 
 task::step task::on_level(command_result status, task_clock now) {
   if (!status.ok()) return finish(std::move(status));
-  if (status.answer->status().level() < required_level(typed_command_))
-    return finish(result_of(feature_level_error()));
+  const auto level = status.answer->status().level();
+  if (level == 0 && sent_ == 1) {  // a witness does not know the level, but forwards a query
+    pb::Query query;
+    query.mutable_cluster_status();
+    sent_ = sent_before_procedure_ = 2;
+    return send_one(build::make_request(frame_kind::query, query, {.timeout_ms = left_ms(now)}));
+  }
+  if (level < required_level(typed_command_)) return finish(result_of(feature_level_error()));
   auto first = *std::exchange(held_, std::nullopt);
   for (auto& r : first.send)
     if (build::appends_to_log(r)) r.timeout_ms = std::min(r.timeout_ms, left_ms(now));
@@ -185,6 +191,7 @@ task::step task::with_waiting(step next, task_clock now) {
     if (auto hint = background_hint(); !hint.empty()) {
       auto end = finish(result_of_text(hint + "\n"));
       end.note = std::move(next.note);
+      end.result->task_id = procedure_->background_task();
       end.result->notes = std::move(notes_);
       return end;
     }

@@ -31,7 +31,7 @@ class Conventions(Case):
         printed = {line: self.text(line) for line in (
             f"vm create web {SLEEP} --label env=prod --wait", "vm set web --memory 32M --node beta",
             "vm set web --node any", f"pool add ssd {self.directory}/ssd --node alpha", "pool list", "pool remove ssd",
-            "vm list", "vm show web", "vm explain web", "vm top", "node top", "node drain gamma", "cluster status",
+            "vm migrate web --no-wait", "vm list", "vm show web", "vm explain web", "vm top", "node top", "node drain gamma", "cluster status",
             "node undrain gamma --back", "cluster plan --fail beta", "cluster transfer beta", "cluster snapshot",
             "network create lan --subnet 10.9.0.0/24", "network delete lan", "quota set shop --vms 5",
             "event list --wide", "task list", "vm delete web --wait", "trash list")}
@@ -55,6 +55,10 @@ class Conventions(Case):
         self.assertEqual([disk["name"] for disk in self.nodes.ok("disk", "list", "--tenant", "shop")["disks"]],
                          ["app-data"])
 
+        self.assertIn("did you mean beta?", self.text("node show bta", code=3))
+        self.assertIn("left out, because they belong to other tenants: shop/app\n",
+                      self.text("policy create night --do stop --at 22:00 --label env=prod"))
+
         self.text("vm set --select env=prod --label tier=front")
         labels = {vm["name"]: vm["labels"] for vm in self.nodes.ok("vm", "list")["vms"]}
         self.assertEqual(labels, {"app": {"env": "prod"}, "web": {"env": "prod", "tier": "front"}})
@@ -62,6 +66,15 @@ class Conventions(Case):
 
         self.text("vm delete shop/app web --wait")
         self.assertEqual(re.findall(r"shop/app|web", self.text("trash list --tenant shop")), ["shop/app"])
+
+    def test_the_feature_level_is_known_through_a_witness(self):
+        witness = self.nodes.add("--witness")
+        stack = self.directory / "shop.yaml"
+        stack.write_text("stack: shop\nnetworks: {lan: {subnet: 10.9.0.0/24}}\n")
+        eventually("the witness forwards", lambda: witness.ctl("vm", "list")[0] == 0)
+        self.assertEqual(len(witness.ok("diff", str(stack))["changes"]), 1)
+        self.nodes[0].ok("apply", str(stack))
+        self.assertEqual(witness.ok("stack", "list")["stacks"], [{"name": "shop", "objects": 1}])
 
     def test_wait_returns_when_the_work_is_done_and_no_wait_when_it_has_begun(self):
         slow = "sh -c 'trap \"sleep 1; exit\" TERM; while :; do sleep 0.1; done'"
@@ -72,7 +85,7 @@ class Conventions(Case):
 
         never = "sh -c 'trap \"\" TERM; while :; do sleep 0.1; done'"
         node = str(self.nodes.ok("vm", "create", "c", "--command", never, "--stop-timeout", "10m", "--wait")["node"])
-        task = re.search(r"the drain continues: `task show (\d+)`", self.text(f"node drain {node} --no-wait"))[1]
+        task = str(self.nodes.ok("node", "drain", node, "--no-wait")["task"])
         self.assertEqual(self.nodes.ok("task", "show", task)["kind"], "drain")
         timed_out = self.text("vm stop c --wait --timeout 1", code=7)
         self.assertIn("the command was applied, but c is not stopped", timed_out)

@@ -30,5 +30,6 @@ export const signInScreen = () => h('main.sign-in', { key: 'sign-in' }, h('form.
     })),
   errorMessage && h('p.notice.bad', { role: 'alert' }, capitalize(errorMessage)),
   h('button', { class: !sso.isOffered && 'primary' }, sso.isOffered ? 'Sign in with a token' : 'Sign in'),
-  h('small', 'No token? An admin can create one on any node:'),
+  h('small', 'No token? An admin can give you a role and a token on any node:'),
+  commandBox("sudo blixard access grant NAME admin --tenant '*'"),
   commandBox('sudo blixard token create NAME')));

@@ -225,9 +225,10 @@ void add_summary(const pb::Summary& s, bool is_current, text_fields& f) {
         std::to_string(s.nodes_healthy()) + " of " + std::to_string(s.nodes_total()) + " healthy" +
             (s.nodes_leaving() == 0 ? "" : ", " + std::to_string(s.nodes_leaving()) + " leaving"));
   if (!is_current) return (void)f.add("vms", vms.empty() ? "none" : "last known: " + vms);
-  f.add("vcpus", used_of(s.used().vcpus(), s.total().vcpus()) + " used");
-  f.add("memory", size_used_of(s.used().memory_bytes(), s.total().memory_bytes()) + " used");
-  f.add("disk", size_used_of(total_disk_bytes(s.used()), total_disk_bytes(s.total())) + " used");
+  f.add("vcpus", used_of(s.used().vcpus(), s.total().vcpus()) + " allocated");
+  f.add("memory", size_used_of(s.used().memory_bytes(), s.total().memory_bytes()) + " allocated");
+  f.add("disk",
+        size_used_of(total_disk_bytes(s.used()), total_disk_bytes(s.total())) + " allocated");
   f.add("vms", vms.empty() ? "none" : vms);
 }
 

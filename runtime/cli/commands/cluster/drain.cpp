@@ -194,6 +194,9 @@ class drain final : public procedure {
 
   task::step on_timer(task_clock now) override { return poll_vms(now); }
 
+  [[nodiscard]] std::uint64_t background_task() const override {
+    return drain_result_.answer ? task_id() : 0;
+  }
   [[nodiscard]] std::string background_hint() const override {
     if (!drain_result_.answer) return {};
     const auto id = task_id();

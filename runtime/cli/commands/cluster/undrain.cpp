@@ -53,6 +53,7 @@ class undrain_procedure final : public procedure {
     return finish_with(make_error(errc::timeout, "timed out: " + last_status_, background_hint()));
   }
 
+  [[nodiscard]] std::uint64_t background_task() const override { return task_id_; }
   [[nodiscard]] std::string background_hint() const override {
     return task_id_ == 0 ? std::string{} : background_task_hint("the return of the VMs", task_id_);
   }

@@ -224,6 +224,7 @@ class backup_run_procedure final : public procedure {
     return {propose(frame_kind::command, cancel, c)};
   }
 
+  [[nodiscard]] std::uint64_t background_task() const override { return run_index_; }
   [[nodiscard]] std::string background_hint() const override {
     return run_index_ == 0 ? std::string{} : "the backup continues: see `task list`";
   }

@@ -139,7 +139,6 @@ result disk_set(const invocation& i, const request_context& c) {
 }
 
 /// Earlier releases would ignore the limits if the size is given too.
-/// Earlier releases would ignore the limits if the size is given too.
 std::uint32_t level_of_disk_set(const invocation& i) {
   return i.has("--size") && (i.has("--iops") || i.has("--bandwidth")) ? stacks_level : 0;
 }

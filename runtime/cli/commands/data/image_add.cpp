@@ -30,7 +30,8 @@ class image_add final : public procedure {
     if (!wanted) return finish_with(wanted.error());
     import_ = *wanted;
     if (inv_.args.size() > 1 && import_.url().empty()) {
-      file_.emplace("image " + inv_.args[0], inv_.args[1], timeout_ms_);
+      file_.emplace("image " + inv_.args[0], inv_.stream != nullptr ? "FILE" : inv_.args[1],
+                    timeout_ms_);
       if (auto* body = inv_.stream)
         file_->open(
             [body](std::size_t bytes) {
@@ -76,6 +77,7 @@ class image_add final : public procedure {
     if (inv_.stream != nullptr) out.push_back(job_end_request(file_->id(), file_->node()));
     return out;
   }
+  [[nodiscard]] std::uint64_t background_task() const override { return job_.task_id(); }
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:

@@ -576,6 +576,8 @@ std::uint32_t level_of_policy(const invocation& i) {
 tl::expected<std::string, error> progress_of_policy_run(const pb::Answer& shown, log_index begun) {
   int left = 0;
   name_list failed;
+  if (std::ranges::any_of(shown.policies().items(), &pb::Policy::has_sweep))
+    return "selecting the VMs";
   for (const auto& policy : shown.policies().items())
     for (const auto& one : policy.covers())
       if (one.asked() != 0 || one.has_running())

@@ -18,6 +18,9 @@ namespace blixard::cli {
 void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f);
 [[nodiscard]] json policies_json(const pb::Vm& vm);
 
+/// Returns the values of the policy's --label flags.
+[[nodiscard]] std::vector<std::string> selector_texts(const pb::Policy& p);
+
 inline constexpr flag_spec full_flag{
     .name = "--full",
     .help = "read the whole disks, instead of building on the previous backup",

@@ -78,20 +78,6 @@ std::string keep_text(const pb::KeepRules& keep) {
   return out;
 }
 
-std::vector<std::string> selector_texts(const P& p) {
-  std::vector<std::string> out;
-  out.reserve(static_cast<std::size_t>(p.labels_size()));
-  for (const auto& label : p.labels()) {
-    pb::Constraint same;
-    same.set_key(label.key());
-    same.set_value(label.value());
-    same.set_exists(label.exists());
-    same.set_negate(label.negate());
-    out.push_back(constraint_text(same));
-  }
-  return out;
-}
-
 // ---------------------------------------------------------------- text
 
 /// Describes the selected VMs, such as "web, db of tenant shop" or "all VMs of all tenants".
@@ -302,7 +288,11 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
 
 std::string changed_text(const P& p, const invocation& inv) {
   if (inv.spec->verb == "run" && inv.has("--wait"))
-    return p.name() + " has run\n" + unmatched_warning(p);
+    return p.name() +
+           (has_retention(p.action())
+                ? " has run\n"
+                : " has told its VMs to " + policy_action_name(p.action()) + "\n") +
+           unmatched_warning(p);
   if (inv.spec->verb == "run")
     return p.name() + " has started: " +
            (has_retention(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
@@ -313,8 +303,6 @@ std::string changed_text(const P& p, const invocation& inv) {
   if (has_retention(p.action())) out += ", keeps " + keep_text(p.keep());
   out += p.paused() ? "; paused\n" : "\n";
   out += idle_settings_warning(p);
-  if (inv.spec->verb == "create" && p.vms().empty() && !inv.has("--tenant"))
-    out += "VMs of other tenants are left out; --tenant '*' selects from all tenants.\n";
   if (inv.spec->verb == "create" && p.action() == P::BACKUP)
     out +=
         "The backups cannot be read without the passphrase: keep a copy outside the "
@@ -404,6 +392,20 @@ json policy_json(const P& p) {
 }
 
 }  // namespace
+
+std::vector<std::string> selector_texts(const P& p) {
+  std::vector<std::string> out;
+  out.reserve(static_cast<std::size_t>(p.labels_size()));
+  for (const auto& label : p.labels()) {
+    pb::Constraint same;
+    same.set_key(label.key());
+    same.set_value(label.value());
+    same.set_exists(label.exists());
+    same.set_negate(label.negate());
+    out.push_back(constraint_text(same));
+  }
+  return out;
+}
 
 std::string warnings_of(const pb::Policy& p) {
   std::string out = idle_settings_warning(p);

@@ -132,6 +132,7 @@ class snapshot_create final : public procedure {
   }
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
   std::vector<request> cleanup_requests() override { return job_.cleanup_requests(); }
+  [[nodiscard]] std::uint64_t background_task() const override { return job_.task_id(); }
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:

@@ -292,10 +292,10 @@ std::string networks_text(const pb::NetworkItems& networks) {
   for (const auto& n : networks.items()) {
     std::vector<std::string> cells{
         n.name(),
-        is_lan(n) ? bridge_text(n) : n.subnet(),
+        dash_if(n.subnet().empty(), n.subnet()),
         std::to_string(n.addresses_used()),
         dash_if(is_lan(n) && n.ranges().empty(), std::to_string(n.addresses_free())),
-        is_lan(n)    ? "directly"
+        is_lan(n)    ? bridge_text(n)
         : has_nat(n) ? "by NAT"
                      : "no",
         dash_if(n.dns().empty(), joined(n.dns()))};

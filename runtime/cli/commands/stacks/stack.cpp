@@ -17,6 +17,7 @@
 #include "runtime/cli/core/braces.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 
@@ -386,6 +387,44 @@ class stack_procedure final : public procedure {
   bool is_confirmed_ = false;
 };
 
+/// Counts the objects of each stack. The answer lists them as keys, with the count as the version.
+class stack_listing final : public procedure {
+ public:
+  explicit stack_listing(const procedure_plan& plan) : timeout_ms_(plan.timeout_ms) {}
+
+  task::step start(task_clock /*now*/) override { return cluster_.start(timeout_ms_); }
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
+    if (auto next = cluster_.on_reply(r, which)) return std::move(*next);
+    std::map<std::string, std::uint64_t> counts;
+    for (const auto& [id, object] : cluster_.all())
+      if (!object.meta.stack().empty()) ++counts[object.meta.stack()];
+    auto answer = std::make_shared<pb::Answer>();
+    auto& items = *answer->mutable_kv_items();
+    for (const auto& [name, count] : counts) {
+      auto& item = *items.add_items();
+      item.set_key(name);
+      item.set_version(count);
+    }
+    return finish_with(command_result{.answer = std::move(answer)});
+  }
+
+ private:
+  const std::uint32_t timeout_ms_;
+  cluster_objects cluster_;
+};
+
+std::string stack_list_text(const pb::KvItems& stacks) {
+  text_table table({"STACK", ">OBJECTS"});
+  for (const auto& one : stacks.items()) table.add({one.key(), std::to_string(one.version())});
+  return table.empty() ? "no stacks\n" : table.str();
+}
+
+json stack_list_json(const pb::KvItems& stacks) {
+  return list_json("stacks", stacks.items(), [](const pb::KvItem& one) {
+    return json{{"name", one.key()}, {"objects", one.version()}};
+  });
+}
+
 class export_procedure final : public procedure {
  public:
   explicit export_procedure(const procedure_plan& plan)
@@ -482,9 +521,21 @@ const resource& stack_resource() {
                     {.kind = impact::read, .result = "Export"},
                     action::request,
                     stack_request<frame_kind::query>,
-                    make_stack_procedure<export_procedure>}},
+                    make_stack_procedure<export_procedure>},
+                   {"stack",
+                    "list",
+                    no_args,
+                    no_flags,
+                    "list the stacks that have been applied",
+                    "stack list",
+                    {.kind = impact::read, .result = "StackList"},
+                    action::request,
+                    stack_request<frame_kind::query>,
+                    make_stack_procedure<stack_listing>}},
       .views = {
-          plain_view<&pb::Answer::plan, stack_plan_text, plan_json>(pb::Answer::kPlanFieldNumber)}};
+          plain_view<&pb::Answer::plan, stack_plan_text, plan_json>(pb::Answer::kPlanFieldNumber),
+          plain_view<&pb::Answer::kv_items, stack_list_text, stack_list_json>(
+              pb::Answer::kKvItemsFieldNumber)}};
   return all;
 }
 

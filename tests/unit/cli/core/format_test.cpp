@@ -491,9 +491,9 @@ TEST(text, cluster_status_summarises_capacity_and_usage) {
   EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("vcpus"))) << "unknown without a leader";
   a.mutable_status()->set_leader(1);
   EXPECT_THAT(text_of(a, "cluster status"), testing::HasSubstr("nodes    2 of 3 healthy\n"
-                                                               "vcpus    1/8 used\n"
-                                                               "memory   256M/3G used\n"
-                                                               "disk     1G/90G used\n"
+                                                               "vcpus    1/8 allocated\n"
+                                                               "memory   256M/3G allocated\n"
+                                                               "disk     1G/90G allocated\n"
                                                                "vms      none\n"));
   s.set_nodes_leaving(1);
   EXPECT_THAT(text_of(a, "cluster status"), HasSubstr("nodes    2 of 3 healthy, 1 leaving\n"));
