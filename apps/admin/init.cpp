@@ -164,7 +164,6 @@ or_error<void> first_host::run() {
              .and_then([&] { return host_.save(); })
              .and_then([&] { return start(!token_.empty() || !had_key || !host_.was_saved()); });
   if (!done) return done;
-  if (!has_cluster_) print_first_steps();
   if (token_.empty())
     std::puts("to add a node:  `sudo blixard node invite` prints the command to run on its host");
   else
@@ -172,6 +171,7 @@ or_error<void> first_host::run() {
         "to add a node, run this on its host within an hour:  sudo blixard join %s\n"
         "to add more nodes:  `sudo blixard node invite --count 5` prints their commands\n",
         token_.c_str());
+  if (!has_cluster_) print_first_steps();
   return {};
 }
 

@@ -1,6 +1,7 @@
 // Presents an HTTP request body or response body as the file argument of a command.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -28,6 +29,9 @@ class http_file final : public cli::file_stream {
       : client_(client), body_(body), type_(type) {}
 
   [[nodiscard]] std::uint64_t unread() const override { return body_.bytes; }
+  [[nodiscard]] std::uint64_t arrived() const override {
+    return std::min<std::uint64_t>(body_.bytes, buffered_.size() + client_.received().size());
+  }
   [[nodiscard]] std::optional<std::string> take(std::size_t bytes) override;
   /// Starts a download. Without a size, it uses chunked encoding. Either way, the client can detect
   /// truncation. For HTTP/1.0, such a download just ends with the connection.

@@ -18,6 +18,8 @@ class file_stream {
   // Reading from the caller.
   /// Returns the number of bytes not yet consumed, including bytes that have not arrived yet.
   [[nodiscard]] virtual std::uint64_t unread() const = 0;
+  /// Returns how many of those have arrived.
+  [[nodiscard]] virtual std::uint64_t arrived() const { return unread(); }
   /// Consumes the next `bytes` bytes. Returns nullopt if they have not all arrived yet; see
   /// wait_for_stream(). @pre bytes <= unread()
   [[nodiscard]] virtual std::optional<std::string> take(std::size_t bytes) = 0;

@@ -76,7 +76,8 @@ class OneNode(SharedCluster):
                                                                      "/v1/vm/copy", "/v1/vm/screen"):
                 continue
             with self.subTest(path):
-                members = {p["name"]: known.get(p["name"], 1) for p in methods["get"]["parameters"] if p["required"]}
+                members = {p["name"]: known.get(p["name"], 1) for p in methods["get"]["parameters"]
+                           if p["required"] or (path, p["name"]) == ("/v1/quota/show", "tenant")}
                 got = self.api.get(path[4:], **members)
                 self.assertIn(got.status, (200, 404) if path in ("/v1/task/show", "/v1/sso/show") else (200,), got.body)
         ok("vm/delete", name=["full", "guest"], wait="deleted")

@@ -327,7 +327,8 @@ class Snapshots(Case):
                                     for command in re.findall("`(.*?)`", self.refused(cluster, *second)["hint"]))
         self.assertEqual(shown["used"]["image_bytes"], 2 << 20)
         self.assertIn("a", [image["name"] for image in images["images"]])
-        self.assertEqual([one["vm_deleted"] for one in snapshots["snapshots"]], [True])
+        self.assertEqual(snapshots["snapshots"], [])
+        self.assertEqual([one["vm_deleted"] for one in cluster.ok("snapshot", "list", *tenant)["snapshots"]], [True])
         cluster.ok("image", "delete", "a")
         cluster.ok(*second)
 

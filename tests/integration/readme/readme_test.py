@@ -103,8 +103,8 @@ VARIES = [
     (r"\b[0-9a-f]{16}\b", "ID"),
     (r"\+\d{8}\.\d{6}[.\w]*", "+BUILD"),
     (r"^(term|commit|applied) +\d+$", r"\1 N"),
-    (r"^vcpus +0/\d+ used$", "vcpus 0/N used"),
-    (r"^(memory|disk) +0/[\d.]+[MGTP]? used$", r"\1 0/N used"),
+    (r"^vcpus +0/\d+ allocated$", "vcpus 0/N allocated"),
+    (r"^(memory|disk) +0/[\d.]+[MGTP]? allocated$", r"\1 0/N allocated"),
     (r"\bat index \d+", "at index N"),
     (r"\bversion (\d+) \(index \1\)", "version N (index N)"),  # a key's version is its log index
     (r"\bscore [01]\.\d{3}$", "score S"),
@@ -126,7 +126,7 @@ class Shape(unittest.TestCase):
     def test_values_that_vary_between_runs_are_ignored(self):
         for one, other in (
             ("commit   9", "commit   10"),
-            ("memory   0/23.5G used", "memory   0/8035M used"),
+            ("memory   0/23.5G allocated", "memory   0/8035M allocated"),
             ("ok, version 15 (index 15)", "ok, version 9 (index 9)"),
         ):
             self.assertEqual(shape([one]), shape([other]))
@@ -135,7 +135,7 @@ class Shape(unittest.TestCase):
         for one, other in (
             ("nodes    3 of 3 healthy", "nodes    2 of 3 healthy"),
             ("leader   node 1", "leader   node 2"),
-            ("memory   0/23.5G used", "memory   256M/23.5G used"),
+            ("memory   0/23.5G allocated", "memory   256M/23.5G allocated"),
             ("ok, version 15 (index 15)", "ok, version 15 (index 16)"),
             (self.FOLLOWER, self.FOLLOWER.replace("ready", "joining")),
         ):

@@ -229,7 +229,7 @@ TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_tim
   const auto& matched_route = *find_route("/v1/image/add", "PUT").value();
   work = make_call({.matched_route = &matched_route,
                     .parsed = parse_query_request(matched_route, "image=a").value(),
-                    .body = {300'000, true}},
+                    .body = {5, true}},
                    node, client);
   const auto node_has = [&](std::uint64_t bytes) {
     pb::Answer a;
@@ -239,18 +239,17 @@ TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_tim
   work->turn();
   node.fail(0, errc::not_found);
   node.fail(0, errc::unsupported);  // whoami
-  EXPECT_EQ(pending_query().upload().total(), 300'000U);
+  EXPECT_EQ(pending_query().upload().total(), 5U);
   EXPECT_EQ(client.out, "");
   node_has(0);
   EXPECT_THAT(client.out, HasSubstr("100 Continue"));
-  const std::string chunk(256 * limits::KiB, 'x');
-  client.in = chunk + "abc";
+  client.in = "abc";
   turn_later();
   node.fail(0, errc::overloaded);
   turn_later();
   node_has(0);
-  EXPECT_TRUE(pending_query().upload().data() == chunk);
-  node_has(chunk.size());
+  EXPECT_EQ(pending_query().upload().data(), "abc");
+  node_has(3);
   turn_later();
   EXPECT_EQ(client.answered.status, 0);
   client.now_ms += 20'000;

@@ -35,7 +35,7 @@ class image_add final : public procedure {
       if (auto* body = inv_.stream)
         file_->open(
             [body](std::size_t bytes) {
-              return body->take(std::min<std::uint64_t>(bytes, body->unread()));
+              return body->take(std::clamp<std::uint64_t>(body->arrived(), 1, bytes));
             },
             body->unread());
       else if (auto opened = file_->open(); !opened)
