@@ -76,13 +76,13 @@ std::vector<std::string> examples() {
   using namespace std::string_literals;
   return {
       "stack: shop\ntenant: shop\nprofiles:\n  small: {image: debian13, vcpus: 2, label: {a: 1}}\n"
-      "vms:\n  web-{1..3}: {profile: [small], label: {app: shop}, tpm: yes, after: [shop/DB]}\n",
+      "vms:\n  web-{1..3}: {profile: [small], label: {app: shop}, tpm: yes, after: [shop/DB]}\n"s,
       "vms:\n  lab/a:\n    ssh_key: [keys/ops.pub]\n    env: {K: \"${A} $${B}\"}\n"
-      "    command: [sh, a b]\n    screen: no\n    user_data: |\n      #cloud-config\n      a: b\n",
+      "    command: [sh, a b]\n    screen: no\n    user_data: |\n      #cloud-config\n      a: b\n"s,
       "x-base: &b {size: 1G}\ndisks: {'d-{a,b}': {<<: [*b], vm: db, tenant: t}}\n---\nimages: []\n",
       "grants: {'group:Ops': viewer, bob: {lab: admin}, eve: auditor}\nquotas: {lab: {vms: 3}}\n",
       "networks: {n: {subnet: 10.0.0.0/24, tenant: [a]}}\nrules: {r: {}}\nservices: {s: {}}\n"
-      "policies:\n  p: {secrets: A=b, keep: 7}\n",
+      "policies:\n  p: {secrets: A=b, keep: 7}\n"s,
       R"({"vms": {"a": {"append": "\ud83d\ude00 \\ud83d \/", "vcpus": 2, "cpu": null}}})",
       "\xff\xfev\0m\0s\0:\0\r\0\n\0"s};
 }

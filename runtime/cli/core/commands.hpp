@@ -188,6 +188,31 @@ struct contract {
   /// The index of the file argument that is the body of a request, or of a response.
   std::optional<std::size_t> upload = {};
   std::optional<std::size_t> download = {};
+
+  // The rows of the command table write a contract as `contract::read("Vm").needs(stacks_level)`.
+  static contract local() { return {impact::local}; }
+  static contract read(std::string_view schema = {}) { return {impact::read, schema}; }
+  static contract change(std::string_view schema = {}) { return {impact::change, schema}; }
+  static contract log_entry(std::string_view schema = {}) { return {impact::log_entry, schema}; }
+  contract without_dry_run() { return set(has_dry_run, false); }
+  contract needs(std::uint32_t at_least) { return set(level, at_least); }
+  contract needs(decltype(level_of) at_least) { return set(level_of, at_least); }
+  contract with(const wait_spec& how) { return set(wait, how); }
+  contract waits(std::string_view states = {}, std::string_view help = {}) {
+    return with({long_work::waits, states, help});
+  }
+  contract followed_by(decltype(wait_spec::follow) follow) {
+    return with({.work = long_work::returns, .follow = follow});
+  }
+  contract uploads(std::size_t argument) { return set(upload, argument); }
+  contract downloads(std::size_t argument) { return set(download, argument); }
+
+ private:
+  template <class Member, class Value>
+  contract set(Member& member, const Value& value) {
+    member = value;
+    return *this;
+  }
 };
 
 struct command_spec {

@@ -103,6 +103,7 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
   if (name.starts_with(default_prefix))
     if (const auto id = parse_unsigned(name.substr(default_prefix.size()))) return *id;
   std::vector<std::string> all;
+  all.reserve(names_.size());
   for (const auto& [id, known] : names_) all.push_back(known);
   const auto similar = did_you_mean(name, all);
   return build::refuse("there is no node " + excerpt(name),

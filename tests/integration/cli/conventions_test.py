@@ -31,7 +31,8 @@ class Conventions(Case):
         printed = {line: self.text(line) for line in (
             f"vm create web {SLEEP} --label env=prod --wait", "vm set web --memory 32M --node beta",
             "vm set web --node any", f"pool add ssd {self.directory}/ssd --node alpha", "pool list", "pool remove ssd",
-            "vm migrate web --no-wait", "vm list", "vm show web", "vm explain web", "vm top", "node top", "node drain gamma", "cluster status",
+            "vm migrate web --no-wait", "vm list", "vm show web",
+            "vm explain web", "vm top", "node top", "node drain gamma", "cluster status",
             "node undrain gamma --back", "cluster plan --fail beta", "cluster transfer beta", "cluster snapshot",
             "network create lan --subnet 10.9.0.0/24", "network delete lan", "quota set shop --vms 5",
             "event list --wide", "task list", "vm delete web --wait", "trash list")}

@@ -110,7 +110,7 @@ class Service(unittest.TestCase):
         self.assertRegex(self.run_inside("blixard", "init", "--address", "127.0.0.1"),
                          r"node 1 of cluster \w{16} runs on 127.0.0.1:7001\n.*sudo blixard join blx1")
         self.assertEqual(self.run_inside("stat", "-c", "%U %a", "/var/lib/blixard/tls/node.key"), "blixard 600")
-        self.assertIn("scheduled on node 1", self.run_inside("blixard", "vm", "create", "web"))
+        self.assertIn("scheduled on node machine", self.run_inside("blixard", "vm", "create", "web"))
         self.run_inside("blixard", "wait", "vm", "web", "--timeout", DEADLINE_SECONDS)
 
     def test_3_the_node_has_its_own_user_and_vms_have_none_of_its_capabilities(self):

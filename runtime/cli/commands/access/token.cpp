@@ -302,7 +302,7 @@ command_spec node_invite_command() {
           invite_flags,
           "create a join token for adding a host to the cluster",
           "node invite --count 2",
-          {.kind = impact::change, .result = "Invitations"},
+          contract::change("Invitations"),
           action::request,
           create_token,
           make_steps<token_creation>};
@@ -315,42 +315,24 @@ command_spec cluster_rekey_command() {
           no_flags,
           "replace the cluster's CA, for example after a disk theft",
           "cluster rekey",
-          {.kind = impact::change},
+          contract::change(),
           action::request,
           rekey,
           make_steps<rekeying>};
 }
 
 const resource& token_resource() {
-  static const resource all{.commands = {{"token",
-                                          "create",
-                                          owner_arg,
-                                          token_flags,
-                                          "create an access token for a user",
-                                          "token create alice --days 30",
-                                          {.kind = impact::change, .result = "NewToken"},
-                                          action::request,
-                                          create_token,
-                                          make_steps<token_creation>},
-                                         {"token",
-                                          "list",
-                                          no_args,
-                                          token_list_flags,
-                                          "list access tokens, sessions and join tokens",
-                                          "token list",
-                                          {.kind = impact::read, .result = "TokenList"},
-                                          action::request,
-                                          list_tokens},
-                                         {"token",
-                                          "revoke",
-                                          token_arg,
-                                          no_flags,
-                                          "revoke an access token, a session or a join token",
-                                          "token revoke 7f3a9c",
-                                          {.kind = impact::log_entry},
-                                          action::request,
-                                          revoke_token}},
-                            .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
+  static const resource all{
+      .commands = {{"token", "create", owner_arg, token_flags, "create an access token for a user",
+                    "token create alice --days 30", contract::change("NewToken"), action::request,
+                    create_token, make_steps<token_creation>},
+                   {"token", "list", no_args, token_list_flags,
+                    "list access tokens, sessions and join tokens", "token list",
+                    contract::read("TokenList"), action::request, list_tokens},
+                   {"token", "revoke", token_arg, no_flags,
+                    "revoke an access token, a session or a join token", "token revoke 7f3a9c",
+                    contract::log_entry(), action::request, revoke_token}},
+      .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;
 }
 

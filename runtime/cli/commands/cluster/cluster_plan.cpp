@@ -296,7 +296,7 @@ command_spec cluster_plan_command() {
           what_if_flags,
           "simulate failing, draining or adding nodes",
           "cluster plan --fail 2",
-          {.kind = impact::read, .result = "Forecast", .level = drains_level},
+          contract::read("Forecast").needs(drains_level),
           action::request,
           cluster_plan};
 }

@@ -391,26 +391,12 @@ std::string event_lines(const command_result& r) {
 
 const resource& event_resource() {
   static const resource all{
-      .commands = {{"event",
-                    "list",
-                    no_args,
-                    event_list_flags,
-                    "list recent commands and state changes",
-                    "event list --vm web -n 20",
-                    {.kind = impact::read, .result = "EventList"},
-                    action::request,
-                    list_events,
-                    make_follower},
-                   {"event",
-                    "follow",
-                    no_args,
-                    follow_flags,
-                    "print events as they occur, until Ctrl-C",
-                    "event follow --kind node",
-                    {.kind = impact::read},
-                    action::follow,
-                    list_events,
-                    make_follower}},
+      .commands = {{"event", "list", no_args, event_list_flags,
+                    "list recent commands and state changes", "event list --vm web -n 20",
+                    contract::read("EventList"), action::request, list_events, make_follower},
+                   {"event", "follow", no_args, follow_flags,
+                    "print events as they occur, until Ctrl-C", "event follow --kind node",
+                    contract::read(), action::follow, list_events, make_follower}},
       .views = {{pb::Answer::kEventsFieldNumber, events_text, list_of_events}}};
   return all;
 }

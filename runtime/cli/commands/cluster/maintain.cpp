@@ -255,10 +255,9 @@ command_spec cluster_maintain_command() {
           maintain_flags,
           "patch and reboot all hosts, or those named, one at a time",
           "cluster maintain 2 3",
-          {.kind = impact::log_entry,
-           .result = "Maintenance",
-           .level = maintenance_level,
-           .wait = {long_work::waits, "done", "respond when all nodes are maintained"}},
+          contract::log_entry("Maintenance")
+              .needs(maintenance_level)
+              .waits("done", "respond when all nodes are maintained"),
           action::request,
           cluster_maintain,
           [](const procedure_plan& plan) -> std::unique_ptr<procedure> {

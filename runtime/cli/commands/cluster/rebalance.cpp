@@ -211,7 +211,7 @@ command_spec cluster_rebalance_command() {
           rebalance_flags,
           "plan or make the moves that even out the nodes",
           "cluster rebalance --apply",
-          {.kind = impact::change, .result = "RebalancePlan", .level = maintenance_level},
+          contract::change("RebalancePlan").needs(maintenance_level),
           action::request,
           cluster_rebalance,
           make_rebalance};

@@ -105,7 +105,7 @@ command_spec selftest_command() {
           .flags = selftest_flags,
           .summary = "test every node with small temporary VMs",
           .example = "cluster selftest --resolve debian.org",
-          .declares = {.kind = impact::local},
+          .declares = contract::local(),
           .act = action::selftest};
 }
 

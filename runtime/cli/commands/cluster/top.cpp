@@ -373,7 +373,7 @@ command_spec vm_top_command() {
           vm_top_flags,
           "show the resource usage of running VMs, busiest first",
           "vm top --sort memory",
-          {.kind = impact::read, .result = "VmTop"},
+          contract::read("VmTop"),
           action::request,
           top_request,
           make_top};
@@ -386,7 +386,7 @@ command_spec vm_stats_command() {
           stats_flags,
           "show a VM's resource usage over the last hour and day",
           "vm stats web",
-          {.kind = impact::read, .result = "VmFigures"},
+          contract::read("VmFigures"),
           action::request,
           stats_request,
           make_vm_stats};
@@ -399,7 +399,7 @@ command_spec node_top_command() {
           node_top_flags,
           "show the resource usage of the nodes, busiest first",
           "node top",
-          {.kind = impact::read, .result = "NodeTop"},
+          contract::read("NodeTop"),
           action::request,
           top_request,
           make_top};

@@ -187,25 +187,12 @@ std::string undeleted_text(const command_result& r, const node_names& names) {
 
 const resource& trash_resource() {
   static const resource all{
-      .commands = {{"trash",
-                    "list",
-                    no_args,
-                    trash_list_flags,
-                    "list deleted VMs that can still be restored",
-                    "trash list",
-                    {.kind = impact::read, .result = "TrashList"},
-                    action::request,
-                    trash_list},
-                   {"trash",
-                    "delete",
-                    deleted_vm_arg,
-                    trash_delete_flags,
-                    "permanently delete a VM and its disks from the trash",
-                    "trash delete db",
-                    {.kind = impact::log_entry},
-                    action::request,
-                    trash_delete,
-                    make_trash_deletion}},
+      .commands = {{"trash", "list", no_args, trash_list_flags,
+                    "list deleted VMs that can still be restored", "trash list",
+                    contract::read("TrashList"), action::request, trash_list},
+                   {"trash", "delete", deleted_vm_arg, trash_delete_flags,
+                    "permanently delete a VM and its disks from the trash", "trash delete db",
+                    contract::log_entry(), action::request, trash_delete, make_trash_deletion}},
       .views = {{pb::Answer::kTrashFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return trash_text(r.answer->trash(), inv.names());

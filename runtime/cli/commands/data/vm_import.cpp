@@ -295,7 +295,7 @@ command_spec vm_import_command() {
           import_flags(),
           "import a VM or disk from another hypervisor",
           "vm import server.ova --network bridge:br0",
-          {.kind = impact::change},
+          contract::change(),
           action::request,
           validate_import,
           make_vm_import};

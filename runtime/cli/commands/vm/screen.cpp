@@ -181,15 +181,9 @@ error screen_failure_of(const command_result& r) {
 
 const resource& screen_resource() {
   static const resource all{
-      .commands = {command_spec{"vm",
-                                "screen",
-                                screen_args,
-                                screen_flags,
-                                "save a screenshot of a VM to FILE [NAME.png]",
-                                "vm screen web",
-                                {.kind = impact::read, .download = 1},
-                                action::request,
-                                vm_screen,
+      .commands = {command_spec{"vm", "screen", screen_args, screen_flags,
+                                "save a screenshot of a VM to FILE [NAME.png]", "vm screen web",
+                                contract::read().downloads(1), action::request, vm_screen,
                                 make_screenshot}},
       .views = {plain_view<&pb::Answer::screen, screenshot_text, screenshot_json>(
           pb::Answer::kScreenFieldNumber)}};

@@ -414,8 +414,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   auto out = f.str() + idle_settings_text(vm) + misplaced_text(vm, names) +
              rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
-  out += last_day_text(vm.figures());
-  return out + history_text(vm.events());
+  return out + last_day_text(vm.figures()) + history_text(vm.events());
 }
 
 std::string vm_line(const pb::Vm& vm, const node_names& names) {
