@@ -12,6 +12,21 @@
 namespace blixard::cli {
 namespace {
 
+/// A larger stack reads all VMs, so that each request stays small.
+constexpr std::size_t filter_names_max = 2000;
+
+pb::VmList::Stack vm_filter_for(const stack_definition& stack) {
+  pb::VmList::Stack out;
+  out.set_name(stack.stack.substr(stack.stack.find('/') + 1));
+  for (const auto& one : stack.objects) {
+    if (one.id.kind != pb::ObjectRef::VM && one.id.kind != pb::ObjectRef::DISK) continue;
+    out.add_objects(one.id.name);
+    if (const auto vm = one.is->values.find("vm"); vm != one.is->values.end())
+      for (const auto& name : vm->second) out.add_objects(name);
+  }
+  return out;
+}
+
 /// Returns the cursor of the answer's list, which is empty on the last page.
 std::string next_page_of(const pb::Answer& a) {
   return a.vms().next() + a.disks().next() + a.images().next() + a.networks().next() +
@@ -26,7 +41,7 @@ google::protobuf::Message& request_in(pb::Query& query, int field) {
 
 }  // namespace
 
-task::step cluster_objects::start(std::uint32_t timeout_ms) {
+task::step cluster_objects::start(std::uint32_t timeout_ms, const stack_definition* only_for) {
   using q = pb::Query;
   timeout_ms_ = timeout_ms;
   task::step out{.what = task::step::kind::send};
@@ -36,6 +51,8 @@ task::step cluster_objects::start(std::uint32_t timeout_ms) {
     pb::Query query;
     request_in(query, field);
     if (query.has_node_list()) query.mutable_node_list()->set_names(true);
+    if (query.has_vm_list() && only_for != nullptr && only_for->objects.size() <= filter_names_max)
+      *query.mutable_vm_list()->mutable_stack() = vm_filter_for(*only_for);
     ask(query, out);
   }
   return out;

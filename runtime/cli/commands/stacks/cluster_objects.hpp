@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "runtime/cli/commands/stacks/sections.hpp"
+#include "runtime/cli/commands/stacks/stack_file.hpp"
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
@@ -28,7 +29,9 @@ class cluster_objects {
  public:
   /// These return the next step, or nothing once all objects have been read. `which` counts from
   /// the first request of start().
-  [[nodiscard]] task::step start(std::uint32_t timeout_ms);
+  /// With `only_for`, VMs that the stack neither owns nor names may be left out.
+  [[nodiscard]] task::step start(std::uint32_t timeout_ms,
+                                 const stack_definition* only_for = nullptr);
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r, std::size_t which);
 
   /// Omits snapshots, and the temporary VMs and images of restores.

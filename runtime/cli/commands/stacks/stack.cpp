@@ -135,7 +135,7 @@ class stack_procedure final : public procedure {
       return parse_input({});
     });
     if (!ok) return finish_with(ok.error());
-    return counted(cluster_.start(read_timeout_ms_));
+    return counted(cluster_.start(read_timeout_ms_, &stack_));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {

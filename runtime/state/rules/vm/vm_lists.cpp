@@ -5,6 +5,7 @@
 #include <google/protobuf/wire_format_lite.h>
 
 #include <algorithm>
+#include <set>
 
 #include "messages/domain/labels.hpp"
 #include "messages/domain/vm_suspension.hpp"
@@ -36,6 +37,7 @@ class vm_listing final : public chunked_listing {
         presenter_(all, options),
         q_(std::move(q)) {
     tenant_ = q_.tenant();
+    declared_.insert(q_.stack().objects().begin(), q_.stack().objects().end());
     if (!q_.after().empty()) seek_after(q_.after());
   }
 
@@ -51,7 +53,7 @@ class vm_listing final : public chunked_listing {
         more = true;
         return false;
       }
-      return !presenter_.is_visible(*vm) || add(vm);
+      return !concerns_stack(*vm) || !presenter_.is_visible(*vm) || add(vm);
     });
     return more;
   }
@@ -82,6 +84,16 @@ class vm_listing final : public chunked_listing {
     last_ = vm->spec().tenant() + "/" + vm->spec().name();
     return true;
   }
+  [[nodiscard]] bool concerns_stack(const pb::Vm& vm) const {
+    const auto concerns = [&](std::string_view name, std::string_view stack) {
+      return declared_.contains(name) ||
+             (!stack.empty() && stack.substr(stack.find('/') + 1) == q_.stack().name());
+    };
+    return !q_.has_stack() || concerns(vm.spec().name(), vm.meta().stack()) ||
+           std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
+             return concerns(disk.name(), disk.meta().stack());
+           });
+  }
   [[nodiscard]] bool matches_query(const pb::Vm& vm) const {
     if (q_.node() != 0 && vm.node() != q_.node()) return false;
     return is_in_phases(vm, q_) && satisfies(vm.spec().labels(), q_.labels());
@@ -90,8 +102,9 @@ class vm_listing final : public chunked_listing {
   const vm_name_tree names_;
   vm_presenter presenter_;
   const pb::VmList q_;
-  std::string tenant_, name_;  // where the next step begins
-  std::string last_;           // "tenant/name" of the last VM in the answer
+  std::set<std::string_view> declared_;  // views of q_
+  std::string tenant_, name_;            // where the next step begins
+  std::string last_;                     // "tenant/name" of the last VM in the answer
 };
 
 /// Lists the VM names that start with a prefix, scanning that range in one tenant after another.

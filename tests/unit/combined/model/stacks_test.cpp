@@ -62,6 +62,21 @@ class stacks : public ::testing::Test {
   applied_stacks c;
 };
 
+TEST_F(stacks, a_plan_reads_only_the_vms_that_the_stack_owns_or_names) {
+  ASSERT_THAT(c.stack("apply", "stack: other\nvms: {a: {}, b: {}}"), HasSubstr("2 created"));
+  const auto listed = [&](const std::string& filter) {
+    std::string out;
+    const auto answer =
+        c.f.ask(state::testing::from_text<pb::Query>("vm_list { stack { " + filter + " } }"));
+    for (const auto& vm : answer.vms().vms()) out += vm.spec().name() + " ";
+    return out;
+  };
+  EXPECT_EQ(listed(""), "");
+  EXPECT_EQ(listed("name: 'other'"), "a b ");
+  EXPECT_EQ(listed("name: 'other' objects: ['web-2', 'data']"), "a b db web-2 ")
+      << "db has the disk";
+}
+
 TEST_F(stacks, a_second_run_changes_nothing) {
   const auto before = c.f.sm.applied_index();
   EXPECT_EQ(c.stack("apply --prune --restart", shop_stack), "no changes, 13 unchanged\n");
