@@ -1,6 +1,8 @@
 #include "runtime/model/spec_fields.hpp"
 
+#include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/text_format.h>
+#include <google/protobuf/wire_format_lite.h>
 
 #include <algorithm>
 #include <memory>
@@ -36,7 +38,44 @@ bool has_value(const Message& parent, const field_descriptor* field) {
                               : reflection->HasField(parent, field);
 }
 
+/// Returns the encoded bytes of each field of a message, which are in the order of their numbers.
+std::vector<std::pair<int, std::string_view>> encoded_fields(std::string_view message) {
+  using google::protobuf::internal::WireFormatLite;
+  std::vector<std::pair<int, std::string_view>> out;
+  out.reserve(message.size() / 2);
+  google::protobuf::io::CodedInputStream in{reinterpret_cast<const std::uint8_t*>(message.data()),
+                                            static_cast<int>(message.size())};
+  for (std::size_t from = 0, to = 0; const auto tag = in.ReadTag(); from = to) {
+    CHECK(WireFormatLite::SkipField(&in, tag));
+    to = static_cast<std::size_t>(in.CurrentPosition());
+    const int number = WireFormatLite::GetTagFieldNumber(tag);
+    if (out.empty() || out.back().first != number)
+      out.emplace_back(number, message.substr(from, 0));
+    out.back().second = {out.back().second.data(), message.data() + to};
+  }
+  return out;
+}
+
 }  // namespace
+
+std::vector<const field_descriptor*> fields_that_may_differ(const Message& a, const Message& b) {
+  const auto a_bytes = a.SerializeAsString();
+  const auto b_bytes = b.SerializeAsString();
+  const auto a_fields = encoded_fields(a_bytes);
+  const auto b_fields = encoded_fields(b_bytes);
+  std::vector<const field_descriptor*> out;
+  const auto add_missing = [&](const auto& from, const auto& other) {
+    for (const auto& one : from) {
+      if (std::ranges::find(other, one) != other.end()) continue;
+      const auto* field = a.GetDescriptor()->FindFieldByNumber(one.first);
+      if (field != nullptr && std::ranges::count(out, field) == 0) out.push_back(field);
+    }
+  };
+  add_missing(a_fields, b_fields);
+  add_missing(b_fields, a_fields);
+  std::ranges::sort(out, {}, &field_descriptor::index);
+  return out;
+}
 
 field_path::field_path(std::string_view path) {
   const auto dot = path.find('.');
@@ -48,6 +87,8 @@ field_path::field_path(std::string_view path) {
 }
 
 bool is_set(const pb::VmSpec& spec, const field_path& path) {
+  if (!path.is_nested()) return has_value(spec, path.field);
+  if (!has_value(spec, path.outer)) return false;
   return std::ranges::any_of(parents_of(spec, path),
                              [&](const Message* parent) { return has_value(*parent, path.field); });
 }

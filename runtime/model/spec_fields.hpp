@@ -43,4 +43,9 @@ void put_text(pb::VmSpec& spec, const field_path& path, std::string value);
 void copy_field(google::protobuf::Message& to, const google::protobuf::Message& from,
                 const field_descriptor* field);
 
+/// Returns the fields that two messages of one type encode differently, in the order of their
+/// declaration. That is much faster than comparing every field by reflection.
+[[nodiscard]] std::vector<const field_descriptor*> fields_that_may_differ(
+    const google::protobuf::Message& a, const google::protobuf::Message& b);
+
 }  // namespace blixard::model

@@ -8,6 +8,7 @@
 
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/describe/text.hpp"
+#include "runtime/model/spec_fields.hpp"
 #include "runtime/state/rules/access/sso.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -99,15 +100,13 @@ std::string field_text(const Message& m, const FieldDescriptor* f, bool shows_se
 
 void add_changes_under(const std::string& path, const Message& before, const Message& after,
                        pb::Event& out) {
-  const auto& fields = *before.GetDescriptor();
   const auto& r = *before.GetReflection();
-  for (int i = 0; i < fields.field_count() && out.changes_size() < changes_per_event_max; ++i) {
-    const auto* f = fields.field(i);
+  for (const auto* f : model::fields_that_may_differ(before, after)) {
+    if (out.changes_size() >= changes_per_event_max) return;
     if (f->message_type() == pb::ObjectMeta::descriptor()) continue;
     if (f->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE && !f->is_repeated()) {
-      if (r.HasField(before, f) || r.HasField(after, f))
-        add_changes_under(path + f->name() + ".", r.GetMessage(before, f), r.GetMessage(after, f),
-                          out);
+      add_changes_under(path + f->name() + ".", r.GetMessage(before, f), r.GetMessage(after, f),
+                        out);
       continue;
     }
     if (field_text(before, f, true) == field_text(after, f, true)) continue;
@@ -133,7 +132,9 @@ std::unique_ptr<Message> settings_in(const Row* row, int last_setting = INT32_MA
 
 std::unique_ptr<Message> vm_settings_of(const fleet& all, const pb::VmSet& set) {
   const auto vm = all.vm(tenant_or_default(set.tenant()), set.name());
-  return std::make_unique<pb::VmSpec>(vm ? with_start_spec(*vm).spec() : pb::VmSpec{});
+  if (!vm) return std::make_unique<pb::VmSpec>();
+  if (!vm->has_next() && !vm->outgrown()) return std::make_unique<pb::VmSpec>(vm->spec());
+  return std::make_unique<pb::VmSpec>(with_start_spec(*vm).spec());
 }
 
 std::unique_ptr<Message> disk_settings_of(const fleet& all, const pb::DiskSet& set) {

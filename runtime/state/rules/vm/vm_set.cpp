@@ -25,6 +25,7 @@
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/model/spec_fields.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -138,23 +139,31 @@ std::uint64_t number_in(const spec& s, const google::protobuf::FieldDescriptor* 
 /// Builds a CHANGED reason with the field number, old value and new value of each field that
 /// differs. Only numeric values are recorded, because environment variables, command lines and
 /// first-boot settings may contain secrets.
-reason change_between(pb::Vm old, pb::Vm next) {
-  apply_pending_settings(old);
-  apply_pending_settings(next);
-  std::vector<const google::protobuf::FieldDescriptor*> differing;
-  google::protobuf::util::MessageDifferencer compare;
-  for (int i = 0; i < spec::descriptor()->field_count(); ++i)
-    if (const auto* field = spec::descriptor()->field(i);
-        !compare.CompareWithFields(old.spec(), next.spec(), {field}, {field}))
-      differing.push_back(field);
+reason change_between(const spec& old, const spec& next) {
+  auto differing = model::fields_that_may_differ(old, next);
+  // An empty message equals a missing one.
+  std::erase_if(differing, [&](const auto* field) {
+    return field->has_presence() && google::protobuf::util::MessageDifferencer{}.CompareWithFields(
+                                        old, next, {field}, {field});
+  });
   std::ranges::sort(differing, {}, [](const auto* field) { return field->number(); });
   auto out = make_reason(reason::CHANGED);
   for (const auto* field : differing) {
     out.add_n(static_cast<std::uint64_t>(field->number()));
-    out.add_n(number_in(old.spec(), field));
-    out.add_n(number_in(next.spec(), field));
+    out.add_n(number_in(old, field));
+    out.add_n(number_in(next, field));
   }
   return out;
+}
+
+reason change_between(const pb::Vm& old, const pb::Vm& next) {
+  const auto with_pending = [](pb::Vm vm) {
+    apply_pending_settings(vm);
+    return vm;
+  };
+  return old.has_next() || next.has_next()
+             ? change_between(with_pending(old).spec(), with_pending(next).spec())
+             : change_between(old.spec(), next.spec());
 }
 
 /// Returns true if the objection applies regardless of which other VMs are on the node.

@@ -24,6 +24,22 @@ std::vector<std::string> values_of(const vm_setting& s, const pb::VmSpec& spec) 
   return values_at(spec, s.path());
 }
 
+TEST(vm_settings, only_fields_with_other_bytes_may_differ) {
+  const auto differing = [](const std::string& a, const std::string& b) {
+    using state::testing::from_text;
+    std::vector<std::string> out;
+    for (const auto* field :
+         fields_that_may_differ(from_text<pb::VmSpec>(a), from_text<pb::VmSpec>(b)))
+      out.push_back(field->name());
+    return out;
+  };
+  const std::string base = "name: 'a' labels { key: 'x' } labels { key: 'y' } ";
+  EXPECT_THAT(differing(base, base), IsEmpty());
+  EXPECT_THAT(differing(base, base + "labels { key: 'z' }"), ElementsAre("labels"));
+  EXPECT_THAT(differing(base + "vcpus: 2", base + "is_protected: true"),
+              ElementsAre("vcpus", "is_protected"));
+}
+
 TEST(vm_settings, every_field_of_the_spec_has_a_row) {
   // The first three are arguments of the command, and the cluster maintains the others.
   std::set<std::string> covered{
