@@ -60,7 +60,7 @@ std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
   const auto& listed = q.trials().commands();
   if (std::cmp_greater(listed.size(), commands_max))
     return make_error(errc::too_large, "the dry run has too many commands");
-  queued_run run{from, {}, q.has_trials(), machine.view()};
+  queued_run run{from, {}, q.has_trials(), machine.scratch_copy()};
   for (int i = 0; i < (run.is_list ? listed.size() : 1); ++i) {
     auto command =
         extract_command(q, run.is_list ? listed[i] : q.trial(), machine.inventory()->level);
@@ -92,10 +92,10 @@ std::optional<dry_runs::queued_run> dry_runs::next() {
 }
 
 void dry_runs::work(const router_actor& router) {
-  while (const auto wanted = next()) {
+  while (auto wanted = next()) {
     if (wanted->from.is_late(net::monotonic_ns())) continue;
-    auto answer = wanted->is_list ? wanted->view.dry_run(wanted->commands)
-                                  : wanted->view.dry_run(wanted->commands.front());
+    auto answer = wanted->is_list ? std::move(wanted->copy).dry_run(wanted->commands)
+                                  : std::move(wanted->copy).dry_run(wanted->commands.front());
     answer.set_node(info_.self.value());
     post(router, answers{{{wanted->from, answer_frame(wanted->from.request, answer)}}});
   }

@@ -1,8 +1,7 @@
 // Dry runs: computes the answer that a command would get by applying it to a copy of the state.
 //
-// The time and memory for the copy grow with the number of VMs, so a single thread runs one dry run
-// at a time, off the I/O loop. The thread starts with the first dry run. Users are served
-// round-robin.
+// A run can have many commands, so a single thread runs one at a time, off the I/O loop. The thread
+// starts with the first dry run. Users are served round-robin.
 #pragma once
 
 #include <condition_variable>
@@ -41,7 +40,7 @@ class dry_runs {
     origin from;
     std::vector<pb::Command> commands;
     bool is_list = false;  // from pb::Query.trials
-    state::snapshot_view view;
+    state::machine copy;
   };
   [[nodiscard]] std::optional<queued_run> next();
   void work(const router_actor& router);

@@ -47,11 +47,6 @@ void each_lan_address(const pb::Nic& nic, F&& f) {
       f(*address);
 }
 
-vm_id owner_in(const std::map<std::string, vm_id>& all, const std::string& key) {
-  const auto it = all.find(key);
-  return it == all.end() ? vm_id{} : it->second;
-}
-
 std::set<std::string> networks_of(const pb::Vm& vm) {
   std::set<std::string> out;
   each_nic(vm, [&](const pb::Nic& nic) { out.insert(nic.network()); });
@@ -69,73 +64,53 @@ void address_book::update(const pb::Vm* old, const pb::Vm* now) {
 /// Two VMs can share an address only in a fabricated log. The first VM then keeps it.
 void address_book::add(const pb::Vm& vm) {
   const vm_id id{vm.id()};
-  for (const auto& network : networks_of(vm)) ++vms_[network];
+  for (const auto& network : networks_of(vm)) vms_.update(network, [](auto& count) { ++count; });
   each_nic(vm, [&](const pb::Nic& nic) {
-    each_lan_address(nic, [&](const ip_address& address) { lan_.emplace(address, id); });
+    each_lan_address(nic, [&](const ip_address& address) { lan_.add(address, id); });
     if (const auto address = parse_ipv4(nic.address()); address && !nic.has_lan())
-      addresses_[nic.network()].emplace(*address, id);
-    if (needs_mac_entry(nic)) macs_.emplace(nic.mac(), id);
+      addresses_.update(nic.network(), [&](taken& all) { all.add(*address, id); });
+    if (needs_mac_entry(nic)) macs_.add(nic.mac(), id);
   });
-  if (!vm.spec().uuid().empty()) uuids_.emplace(vm.spec().uuid(), id);
+  if (!vm.spec().uuid().empty()) uuids_.add(vm.spec().uuid(), id);
   for (const auto* spec : {&vm.spec(), &vm.runs_as()})
-    for (const auto& port : spec->ports()) forwards_[port.host()].insert(id);
+    for (const auto& port : spec->ports())
+      forwards_.update(port.host(), [&](vm_ids& users) { users.put(id); });
   if (vm.nics().empty()) return;
-  for (const auto& port : vm.spec().publish()) ports_.emplace(key_of(port), id);
+  for (const auto& port : vm.spec().publish()) ports_.add(key_of(port), id);
 }
 
 void address_book::remove(const pb::Vm& vm) {
   const vm_id id{vm.id()};
-  for (const auto& network : networks_of(vm))
-    if (--vms_[network] == 0) vms_.erase(network);
+  for (const auto& network : networks_of(vm)) vms_.update(network, [](auto& count) { --count; });
   each_nic(vm, [&](const pb::Nic& nic) {
-    if (with_mac(nic.mac()) == id) macs_.erase(nic.mac());
-    each_lan_address(nic, [&](const ip_address& address) {
-      if (const auto it = lan_.find(address); it != lan_.end() && it->second == id) lan_.erase(it);
-    });
-    const auto address = parse_ipv4(nic.address());
-    if (!address || nic.has_lan()) return;
-    auto& all = addresses_[nic.network()];
-    if (const auto it = all.find(*address); it != all.end() && it->second == id) all.erase(it);
-    if (all.empty()) addresses_.erase(nic.network());
+    macs_.remove(nic.mac(), id);
+    each_lan_address(nic, [&](const ip_address& address) { lan_.remove(address, id); });
+    if (const auto address = parse_ipv4(nic.address()); address && !nic.has_lan())
+      addresses_.update(nic.network(), [&](taken& all) { all.remove(*address, id); });
   });
-  if (with_given_uuid(vm.spec().uuid()) == id) uuids_.erase(vm.spec().uuid());
+  uuids_.remove(vm.spec().uuid(), id);
   for (const auto* spec : {&vm.spec(), &vm.runs_as()})
-    for (const auto& port : spec->ports()) {
-      auto& users = forwards_[port.host()];
-      users.erase(id);
-      if (users.empty()) forwards_.erase(port.host());
-    }
-  for (const auto& port : vm.spec().publish())
-    if (const auto it = ports_.find(key_of(port)); it != ports_.end() && it->second == id)
-      ports_.erase(it);
+    for (const auto& port : spec->ports())
+      forwards_.update(port.host(), [&](vm_ids& users) { users.erase(id); });
+  for (const auto& port : vm.spec().publish()) ports_.remove(key_of(port), id);
 }
 
-const address_book::taken& address_book::addresses(std::string_view network) const {
-  static const taken none;
-  const auto it = addresses_.find(network);
-  return it == addresses_.end() ? none : it->second;
+address_book::taken address_book::addresses(std::string_view network) const {
+  return addresses_.get(network);
 }
 
-std::uint64_t address_book::vms_on(std::string_view network) const {
-  const auto it = vms_.find(network);
-  return it == vms_.end() ? 0 : it->second;
-}
+std::uint64_t address_book::vms_on(std::string_view network) const { return vms_.get(network); }
 
-vm_id address_book::with_mac(const std::string& mac) const { return owner_in(macs_, mac); }
+vm_id address_book::with_mac(const std::string& mac) const { return macs_.get(mac); }
 
-vm_id address_book::with_given_uuid(const std::string& uuid) const {
-  return owner_in(uuids_, uuid);
-}
+vm_id address_book::with_given_uuid(const std::string& uuid) const { return uuids_.get(uuid); }
 
-const std::set<vm_id>& address_book::forwarders_of(std::uint32_t host_port) const {
-  static const std::set<vm_id> none;
-  const auto it = forwards_.find(host_port);
-  return it == forwards_.end() ? none : it->second;
+vm_ids address_book::forwarders_of(std::uint32_t host_port) const {
+  return forwards_.get(host_port);
 }
 
 vm_id address_book::publisher_of(const pb::PublishedPort& port) const {
-  const auto it = ports_.find(key_of(port));
-  return it == ports_.end() ? vm_id{} : it->second;
+  return ports_.get(key_of(port));
 }
 
 }  // namespace blixard::state

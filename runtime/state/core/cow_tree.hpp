@@ -126,6 +126,95 @@ class cow_tree {
     return found ? &lf.items[at] : nullptr;
   }
 
+  /// Like find(), for an item that the caller may change, except for its key.
+  template <class Probe>
+  [[nodiscard]] Item* find_writable(const Probe& key) {
+    if (find(key) == nullptr) return nullptr;
+    const auto where = descend(key);
+    return &where.leaf_->items[position(*where.leaf_, key, where.tag_).at];
+  }
+
+  /// Visits the items in order. It is valid until the tree is changed, and equals the default
+  /// iterator after the last item.
+  class iterator {
+   public:
+    using value_type = Item;
+    using difference_type = std::ptrdiff_t;
+
+    const Item& operator*() const noexcept { return *item_; }
+    const Item* operator->() const noexcept { return item_; }
+    iterator& operator++() noexcept {
+      ++path_[depth_ - 1].at;
+      settle();
+      return *this;
+    }
+    iterator operator++(int) noexcept {
+      auto before = *this;
+      ++*this;
+      return before;
+    }
+    friend bool operator==(const iterator& a, const iterator& b) noexcept {
+      return a.item_ == b.item_;
+    }
+
+   private:
+    friend class cow_tree;
+    /// Each level takes 16 times as many inserts as the one below it.
+    static constexpr std::size_t height_max = 12;
+    struct place {
+      const node* in = nullptr;
+      std::size_t at = 0;
+    };
+
+    /// Moves to the first item at or after the path's end.
+    void settle() noexcept {
+      item_ = nullptr;
+      while (depth_ != 0 && item_ == nullptr) {
+        const auto [in, at] = path_[depth_ - 1];
+        if (at == in->count) {
+          if (--depth_ != 0) ++path_[depth_ - 1].at;
+        } else if (in->leaf) {
+          item_ = &as_leaf(*in).items[at];
+        } else {
+          path_[depth_++] = {as_inner(*in).children[at].get(), 0};
+        }
+      }
+    }
+
+    std::array<place, height_max> path_{};
+    std::size_t depth_ = 0;
+    const Item* item_ = nullptr;
+  };
+  [[nodiscard]] iterator begin() const noexcept {
+    iterator out;
+    if (root_) out.path_[out.depth_++] = {root_.get(), 0};
+    out.settle();
+    return out;
+  }
+  [[nodiscard]] iterator end() const noexcept { return {}; }
+  /// Returns the first item whose key is >= `key`.
+  template <class Probe>
+  [[nodiscard]] iterator lower_bound(const Probe& key) const {
+    iterator out;
+    for (const node* n = root_.get(); n != nullptr;) {
+      const auto at = n->leaf ? binary_position(as_leaf(*n), key).at : child_for(as_inner(*n), key);
+      out.path_[out.depth_++] = {n, at};
+      n = n->leaf ? nullptr : as_inner(*n).children[at].get();
+    }
+    out.settle();
+    return out;
+  }
+  /// Returns the first item whose key is > `key`.
+  template <class Probe>
+  [[nodiscard]] iterator upper_bound(const Probe& key) const {
+    auto out = lower_bound(key);
+    return out != end() && Order::compare(key, Order::key_of(*out)) == 0 ? ++out : out;
+  }
+  template <class Probe>
+  [[nodiscard]] bool contains(const Probe& key) const {
+    return find(key) != nullptr;
+  }
+
   /// Inserts the item, or replaces the item with the same key and moves that one into `replaced`
   /// (may be null). Returns true if the key is new.
   bool put(Item item, Item* replaced = nullptr) {

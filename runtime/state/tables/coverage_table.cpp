@@ -58,7 +58,7 @@ restored coverage_table::restore(const pb::SnapshotRecord& record) {
 void coverage_table::count(const pb::Cover& row, bool is_added) {
   const auto update_set = [is_added](auto& set, const auto& item) {
     if (is_added)
-      set.insert(item);
+      set.put(item);
     else
       set.erase(item);
   };

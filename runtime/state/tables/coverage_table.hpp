@@ -6,12 +6,12 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "runtime/state/core/cow_map.hpp"
 #include "runtime/state/tables/named_table.hpp"
 
 namespace blixard::state {
@@ -27,7 +27,7 @@ class coverage_table {
   /// Totals over the VMs of one policy.
   struct tally {
     pb::Policy::Counts counts;
-    std::set<std::string> problem_rows;  // keys of the rows with a problem
+    cow_set<std::string> problem_rows;  // keys of the rows with a problem
   };
 
   [[nodiscard]] const pb::Cover* find(std::string_view key) const { return rows_.find(key); }
@@ -36,7 +36,7 @@ class coverage_table {
   void erase(const std::string& key);
 
   /// Returns the rows whose run is pending or in progress, in queue order.
-  [[nodiscard]] const std::set<queue_key>& queue() const noexcept { return queue_; }
+  [[nodiscard]] const cow_set<queue_key>& queue() const noexcept { return queue_; }
   [[nodiscard]] const tally& of(std::string_view policy) const;
 
   // The table interface (table.hpp).
@@ -52,7 +52,7 @@ class coverage_table {
   void count(const pb::Cover& row, bool is_added);
 
   rows rows_;
-  std::set<queue_key> queue_;
+  cow_set<queue_key> queue_;
   std::map<std::string, tally, std::less<>> tallies_;
 };
 

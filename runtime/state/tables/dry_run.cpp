@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <type_traits>
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/pools.hpp"
@@ -39,6 +40,7 @@ bool is_deleted_with_data(const pb::Disk& disk) {
 /// it. The space that they use is not known yet, so their full size is assumed.
 void mark_lost_disks(const machine::tables& copy, const std::map<int, pb::Vm>& deleted,
                      pb::TrialResults& results) {
+  if (deleted.empty()) return;
   std::set<std::uint64_t> in_trash;
   std::map<std::uint64_t, std::uint64_t> added_bytes;  // to the pool "default", by node
   std::get<trash_table>(copy.all).items().for_each(
@@ -88,7 +90,8 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
   std::map<int, pb::Answer> rules;
   std::map<int, pb::Vm> deleted;              // by the position of their result
   const auto vms = copy.vms_and_nodes.vms();  // some may be stopping, or being deleted, already
-  if (!commands.empty())
+  const auto& phases = copy.vms_and_nodes.inventory().sums.vms;
+  if (!commands.empty() && phases[pb::PHASE_STOPPING] + phases[pb::PHASE_DELETING] != 0)
     vms.for_each([&](const vm_item& i) { report_guest_ended(copy, *i.vm, commands[0].time_ms()); });
   for (const auto& command : commands) {
     const auto answer = try_command(copy, command);
@@ -115,6 +118,34 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
     results.mutable_items(at)->set_answer(shown.SerializeAsString());
   }
   mark_lost_disks(copy, deleted, results);
+  return out;
+}
+
+machine machine::scratch_copy() const {
+  machine out;
+  out.t_->applied = t_->applied;
+  out.t_->applied_term = t_->applied_term;
+  out.t_->next_vm_id = t_->next_vm_id;
+  const auto copy = [&]<class Table>(const Table& table) {
+    if constexpr (!std::is_same_v<Table, key_table> && !std::is_same_v<Table, session_table> &&
+                  !std::is_same_v<Table, event_table>)
+      std::get<Table>(out.t_->all) = table;
+  };
+  std::apply([&](const auto&... table) { (copy(table), ...); }, t_->all);
+  return out;
+}
+
+pb::Answer machine::dry_run(const pb::Command& command) && {
+  const auto index = t_->applied;
+  auto out = try_command(*t_, command);
+  out.set_index(index.value());
+  return out;
+}
+
+pb::Answer machine::dry_run(const std::vector<pb::Command>& commands) && {
+  const auto index = t_->applied;
+  auto out = try_commands(*t_, commands);
+  out.set_index(index.value());
   return out;
 }
 

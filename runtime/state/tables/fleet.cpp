@@ -149,8 +149,8 @@ vm_ptr fleet::vm_with_disk(std::string_view tenant, std::string_view name) const
 }
 
 const pb::NamedDisk* fleet::detached_disk_of(std::string_view file_id) const {
-  const auto it = disk_files_.find(std::string{file_id});
-  return it == disk_files_.end() ? nullptr : disks_.find(it->second);
+  const auto* known = disk_files_.find(file_id);
+  return known == nullptr ? nullptr : disks_.find(known->second);
 }
 
 std::shared_ptr<const state::inventory> fleet::publish() const {
@@ -256,7 +256,7 @@ void fleet::put_disk(pb::NamedDisk disk) {
   remove_disk(disk.key());
   charge(disk, sign::plus);
   mark_changed(disk.key());
-  disk_files_.emplace(disk.disk().id(), disk.key());
+  disk_files_.add(disk.disk().id(), disk.key());
   disks_.put(std::move(disk));
 }
 

@@ -2,7 +2,8 @@
 //
 // A command changes a copy of a VM and stores it with `put_vm`. That function compares the old and
 // new VM, and updates allocations, group counts, totals, the pending list, the name index, the
-// digest and both inventory versions. No command can therefore forget one of them.
+// digest and both inventory versions. No command can therefore forget one of them. A copy of the
+// table costs nothing per VM.
 #pragma once
 
 #include <compare>
@@ -12,7 +13,6 @@
 #include <set>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -173,9 +173,7 @@ class fleet {
   [[nodiscard]] const state::inventory& inventory() const noexcept { return inventory_; }
   [[nodiscard]] std::shared_ptr<const state::inventory> publish() const;
   /// Ids of the VMs assigned to the node, ascending.
-  [[nodiscard]] const std::set<vm_id>& vms_on(node_id node) const {
-    return by<node_index>().on(node);
-  }
+  [[nodiscard]] vm_ids vms_on(node_id node) const { return by<node_index>().on(node); }
   /// Returns the usage of each tenant that has VMs or disks.
   [[nodiscard]] const tenant_tree& tenants() const noexcept { return tenants_; }
   /// Returns the VMs ordered by tenant and name.
@@ -236,8 +234,8 @@ class fleet {
   tenant_tree tenants_;
   vm_indexes indexes_;
   std::set<node_id> drains_;
-  disk_table disks_;                                         // detached disks
-  std::unordered_map<std::string, std::string> disk_files_;  // detached disks: file id -> key
+  disk_table disks_;                              // detached disks
+  cow_map<std::string, std::string> disk_files_;  // detached disks: file id -> key
   hash128 sum_;
   std::uint64_t vm_bytes_ = 0;
 };

@@ -109,19 +109,11 @@ class snapshot_view {
   bool write(const snapshot_context& context, const byte_sink& sink) const;
   /// Returns the same bytes as one slice. Precondition: they are less than 4 GiB.
   [[nodiscard]] slice encode(const snapshot_context& context) const;
-  /// Returns the answer that the command would get if it were applied next. Does not work for key
-  /// commands. O(VMs).
-  [[nodiscard]] pb::Answer dry_run(const pb::Command& command) const;
-  /// The same for several commands in order; see try_commands().
-  [[nodiscard]] pb::Answer dry_run(const std::vector<pb::Command>& commands) const;
   /// Releases this view. If it is the last copy, calls `between` after every few dozen freed
   /// objects, so that the caller can pace the work (os/background.hpp).
   void dispose(const std::function<void()>& between);
 
  private:
-  template <class Run>  // pb::Answer(machine::tables&)
-  [[nodiscard]] pb::Answer on_copy(Run&& run) const;
-
   std::shared_ptr<parts> parts_;  // changed only by dispose()
 };
 
@@ -249,6 +241,15 @@ class machine {
 
   /// A consistent view for a snapshot; O(1).
   [[nodiscard]] snapshot_view view() const;
+
+  /// Returns a copy for dry runs, which another thread may own. It costs nothing per VM, and lacks
+  /// the keys, sessions and events.
+  [[nodiscard]] machine scratch_copy() const;
+  /// Applies the command to a scratch copy, and returns the answer that it would get in the
+  /// cluster. Does not work for key commands.
+  [[nodiscard]] pb::Answer dry_run(const pb::Command& command) &&;
+  /// The same for several commands in order; see try_commands().
+  [[nodiscard]] pb::Answer dry_run(const std::vector<pb::Command>& commands) &&;
 
   /// Replaces the whole state by that of a snapshot. On an error the state is unchanged. Errors:
   /// internal (the bytes are damaged or do not match their digest), unsupported (a newer format).

@@ -9,7 +9,6 @@
 #include "messages/proto.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/level.hpp"
-#include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -196,43 +195,6 @@ bool restore(const pb::SnapshotRecord& record, Tables& into) {
 }
 
 }  // namespace
-
-// A machine's indexes cannot be shared, so the command is applied to a new machine that is loaded
-// from this view. Keys, sessions and events are skipped, because these commands do not read them.
-template <class Run>
-pb::Answer snapshot_view::on_copy(Run&& run) const {
-  const auto t = std::make_unique<machine::tables>();
-  const auto& in = fleet_of(*parts_).inventory;
-  t->applied = parts_->applied;
-  t->applied_term = parts_->applied_term;
-  t->next_vm_id = parts_->next_vm_id;
-  t->vms_and_nodes.restore_level(in.level);
-  const byte_sink into = [&](std::span<const std::byte> records) {
-    pb::SnapshotRecord record;
-    for (record_reader one{records}; !one.at_end();) CHECK(one.next(record) && restore(record, *t));
-    return true;
-  };
-  record_writer out{into};
-  const auto add = [&]<class Copy>(const Copy& table) {
-    if (!std::is_same_v<Copy, key_table::copy> && !std::is_same_v<Copy, session_copy> &&
-        !std::is_same_v<Copy, event_table::copy>)
-      table.write(out);
-  };
-  std::apply([&](const auto&... table) { (add(table), ...); }, parts_->tables);
-  out.flush();
-  t->vms_and_nodes.restore_versions(in.version, in.summary_version, in.round_robin);
-  auto answer = run(*t);
-  answer.set_index(parts_->applied.value());
-  return answer;
-}
-
-pb::Answer snapshot_view::dry_run(const pb::Command& command) const {
-  return on_copy([&](machine::tables& copy) { return try_command(copy, command); });
-}
-
-pb::Answer snapshot_view::dry_run(const std::vector<pb::Command>& commands) const {
-  return on_copy([&](machine::tables& copy) { return try_commands(copy, commands); });
-}
 
 tl::expected<snapshot_context, error> machine::load(std::span<const std::byte> bytes) {
   record_reader in{bytes};

@@ -8,19 +8,6 @@
 namespace blixard::state {
 namespace {
 
-template <class Index, class Key>
-const std::set<vm_id>& find_all(const Index& index, const Key& key) {
-  static const std::set<vm_id> none;
-  const auto it = index.find(key);
-  return it == index.end() ? none : it->second;
-}
-
-template <class Index, class Key>
-vm_id find_one(const Index& index, const Key& key) {
-  const auto it = index.find(key);
-  return it == index.end() ? vm_id{} : it->second;
-}
-
 std::vector<std::string_view> file_ids_of(const pb::Vm* vm) {
   std::vector<std::string_view> out;
   if (vm == nullptr || vm->disks().empty()) return out;
@@ -52,44 +39,39 @@ pending_position pending_position::of(const pb::Vm& vm) noexcept {
 void node_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto node_of = [](const pb::Vm* vm) { return node_id{vm == nullptr ? 0 : vm->node()}; };
   if (const auto before = node_of(old), after = node_of(now); before != after) {
-    if (before) by_node_[before].erase(vm_id{old->id()});
-    if (after) by_node_[after].insert(vm_id{now->id()});
+    if (before) by_node_.update(before, [&](vm_ids& ids) { ids.erase(vm_id{old->id()}); });
+    if (after) by_node_.update(after, [&](vm_ids& ids) { ids.put(vm_id{now->id()}); });
   }
   if (old != nullptr && is_pending(*old)) pending_.erase(pending_position::of(*old));
-  if (now != nullptr && is_pending(*now)) pending_.insert(pending_position::of(*now));
+  if (now != nullptr && is_pending(*now)) pending_.put(pending_position::of(*now));
 }
 
-const std::set<vm_id>& node_index::on(node_id node) const { return find_all(by_node_, node); }
+vm_ids node_index::on(node_id node) const { return by_node_.get(node); }
 
 /// Ids are random, so two VMs can share one only in a fabricated log. The first VM then keeps it.
 void disk_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto before = file_ids_of(old);
   const auto after = file_ids_of(now);
   if (const auto was = diskless_vm_uuid(old), is = diskless_vm_uuid(now); was != is) {
-    if (!was.empty()) diskless_.erase(std::string{was});
-    if (!is.empty()) diskless_.emplace(is, now->id());
+    if (!was.empty()) diskless_.erase(was);
+    if (!is.empty()) diskless_.add(std::string{is}, vm_id{now->id()});
   }
   if (before == after) return;
-  for (const auto id : before)
-    if (const auto it = by_file_.find(std::string{id});
-        it != by_file_.end() && it->second.value() == old->id())
-      by_file_.erase(it);
+  for (const auto id : before) by_file_.remove(id, vm_id{old->id()});
   for (const auto id : after)
-    if (!id.empty()) by_file_.emplace(id, vm_id{now->id()});
+    if (!id.empty()) by_file_.add(std::string{id}, vm_id{now->id()});
   for (const auto& key : attached_disk_keys(old)) attached_.erase(key);
-  for (auto& key : attached_disk_keys(now)) attached_.emplace(std::move(key), now->id());
+  for (auto& key : attached_disk_keys(now)) attached_.add(std::move(key), vm_id{now->id()});
 }
 
-vm_id disk_index::with_files(std::string_view id) const {
-  return find_one(by_file_, std::string{id});
-}
+vm_id disk_index::with_files(std::string_view id) const { return by_file_.get(id); }
 
 vm_id disk_index::with_uuid(std::string_view uuid) const {
   const auto id = with_files(uuid);
-  return id ? id : find_one(diskless_, std::string{uuid});
+  return id ? id : diskless_.get(uuid);
 }
 
-vm_id disk_index::with_attached(std::string_view key) const { return find_one(attached_, key); }
+vm_id disk_index::with_attached(std::string_view key) const { return attached_.get(key); }
 
 void task_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (old != nullptr && old->has_move()) by_task_.erase(old->move().index());
@@ -97,12 +79,12 @@ void task_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (old != nullptr && old->suspension().has_begun())
     by_task_.erase(old->suspension().begun().index());
   if (now != nullptr && now->suspension().has_begun())
-    by_task_.emplace(now->suspension().begun().index(), now->id());
-  if (now != nullptr && now->has_move()) by_task_.emplace(now->move().index(), now->id());
-  if (now != nullptr && now->has_verifying()) by_task_.emplace(now->verifying().id(), now->id());
+    by_task_.add(now->suspension().begun().index(), vm_id{now->id()});
+  if (now != nullptr && now->has_move()) by_task_.add(now->move().index(), vm_id{now->id()});
+  if (now != nullptr && now->has_verifying()) by_task_.add(now->verifying().id(), vm_id{now->id()});
 }
 
-vm_id task_index::with_task(std::uint64_t id) const { return find_one(by_task_, id); }
+vm_id task_index::with_task(std::uint64_t id) const { return by_task_.get(id); }
 
 void image_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto each = [this](const pb::Vm* vm, const auto& f) {
@@ -113,28 +95,21 @@ void image_index::update(const pb::Vm* old, const pb::Vm* now) {
       if (!disk.base().empty()) f(disk.format().empty() ? by_base_ : by_former_base_, disk.base());
   };
   each(old, [old](users& all, const std::string& key) {
-    const auto it = all.find(key);
-    if (it == all.end()) return;  // two disks of the VM have the same base
-    it->second.erase(vm_id{old->id()});
-    if (it->second.empty()) all.erase(it);
+    all.update(key, [old](vm_ids& ids) { ids.erase(vm_id{old->id()}); });
   });
-  each(now, [now](users& all, const std::string& key) { all[key].insert(vm_id{now->id()}); });
+  each(now, [now](users& all, const std::string& key) {
+    all.update(key, [now](vm_ids& ids) { ids.put(vm_id{now->id()}); });
+  });
 }
 
-const std::set<vm_id>& image_index::named(std::string_view image) const {
-  return find_all(by_name_, image);
-}
+vm_ids image_index::named(std::string_view image) const { return by_name_.get(image); }
 
-const std::set<vm_id>& image_index::in_drive(std::string_view image) const {
-  return find_all(by_medium_, image);
-}
+vm_ids image_index::in_drive(std::string_view image) const { return by_medium_.get(image); }
 
-const std::set<vm_id>& image_index::unwritten_from_base(std::string_view hash) const {
-  return find_all(by_base_, hash);
-}
+vm_ids image_index::unwritten_from_base(std::string_view hash) const { return by_base_.get(hash); }
 
-const std::set<vm_id>& image_index::written_from_base(std::string_view hash) const {
-  return find_all(by_former_base_, hash);
+vm_ids image_index::written_from_base(std::string_view hash) const {
+  return by_former_base_.get(hash);
 }
 
 }  // namespace blixard::state

@@ -1,22 +1,20 @@
 // Reverse indexes from the things that VMs refer to (nodes, files, images, tasks) to the VMs.
 //
 // `fleet` passes every change of a VM to every index, so no index can be out of date. To index a
-// new resource, add a class here and list it in `vm_indexes` at the end of this file.
+// new resource, add a class here and list it in `vm_indexes` at the end of this file. A dry run
+// copies the indexes, so they consist of copy-on-write containers.
 #pragma once
 
 #include <compare>
 #include <cstdint>
-#include <functional>
-#include <map>
-#include <set>
 #include <string>
 #include <string_view>
 #include <tuple>
-#include <unordered_map>
 
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/address_book.hpp"
+#include "runtime/state/core/cow_map.hpp"
 
 namespace blixard::state {
 
@@ -36,12 +34,12 @@ class node_index {
   void update(const pb::Vm* old, const pb::Vm* now);
 
   /// Returns the ids of the VMs assigned to the node.
-  [[nodiscard]] const std::set<vm_id>& on(node_id node) const;
-  [[nodiscard]] const std::set<pending_position>& pending() const noexcept { return pending_; }
+  [[nodiscard]] vm_ids on(node_id node) const;
+  [[nodiscard]] const cow_set<pending_position>& pending() const noexcept { return pending_; }
 
  private:
-  std::unordered_map<node_id, std::set<vm_id>> by_node_;
-  std::set<pending_position> pending_;
+  cow_map<node_id, vm_ids> by_node_;
+  cow_set<pending_position> pending_;
 };
 
 /// Indexes VMs by their disks. The lookups return id 0 if no VM matches.
@@ -57,9 +55,9 @@ class disk_index {
   [[nodiscard]] vm_id with_attached(std::string_view key) const;
 
  private:
-  std::unordered_map<std::string, vm_id> by_file_;
-  std::unordered_map<std::string, vm_id> diskless_;  // VMs without a disk, by uuid
-  std::map<std::string, vm_id, std::less<>> attached_;
+  cow_map<std::string, vm_id> by_file_;
+  cow_map<std::string, vm_id> diskless_;  // VMs without a disk, by uuid
+  cow_map<std::string, vm_id> attached_;
 };
 
 /// Indexes VMs by the images that they use.
@@ -68,17 +66,17 @@ class image_index {
   void update(const pb::Vm* old, const pb::Vm* now);
 
   /// Returns the VMs whose spec names the image.
-  [[nodiscard]] const std::set<vm_id>& named(std::string_view image) const;
+  [[nodiscard]] vm_ids named(std::string_view image) const;
   /// Returns the VMs with a disk that is based on that file (pb::ImageFile.hash) and has never been
   /// written to.
-  [[nodiscard]] const std::set<vm_id>& unwritten_from_base(std::string_view hash) const;
+  [[nodiscard]] vm_ids unwritten_from_base(std::string_view hash) const;
   /// Returns the VMs with a disk that was based on that file and has been written to since.
-  [[nodiscard]] const std::set<vm_id>& written_from_base(std::string_view hash) const;
+  [[nodiscard]] vm_ids written_from_base(std::string_view hash) const;
   /// Returns the VMs that have the image in a CD drive, now or after their next start.
-  [[nodiscard]] const std::set<vm_id>& in_drive(std::string_view image) const;
+  [[nodiscard]] vm_ids in_drive(std::string_view image) const;
 
  private:
-  using users = std::map<std::string, std::set<vm_id>, std::less<>>;
+  using users = cow_map<std::string, vm_ids>;
   users by_name_;
   users by_base_;
   users by_former_base_;
@@ -94,7 +92,7 @@ class task_index {
   [[nodiscard]] vm_id with_task(std::uint64_t id) const;
 
  private:
-  std::unordered_map<std::uint64_t, vm_id> by_task_;
+  cow_map<std::uint64_t, vm_id> by_task_;
 };
 
 using vm_indexes = std::tuple<node_index, disk_index, image_index, task_index, address_book>;

@@ -69,10 +69,10 @@ void record_failed_vms(const fleet& all, pb::Node& node) {
 /// Records the node's VMs in `drained`. VMs that left in a drain that is still in effect, or that
 /// have not returned yet, stay on the list.
 void remember_vms(const fleet& all, pb::Node& node) {
-  std::set<vm_id> ids = all.vms_on(node_id{node.id()});
+  auto ids = all.vms_on(node_id{node.id()});
   if (node.draining() || node.returning() || node.evacuating())
     for (const auto id : node.drained())
-      if (all.vm(vm_id{id})) ids.emplace(id);
+      if (all.vm(vm_id{id})) ids.put(vm_id{id});
   node.clear_drained();
   for (const vm_id id : ids) node.add_drained(id.value());
   record_failed_vms(all, node);
@@ -368,7 +368,7 @@ void drain_node(const command_context& w, const pb::NodeDrain& request, pb::Answ
   next.set_draining(request.drain());
   all.put_node(std::move(next));
   if (!request.drain()) {
-    const std::set<vm_id> here = all.vms_on(id);  // VMs that have not left yet stay
+    const auto here = all.vms_on(id);  // VMs that have not left yet stay
     for (const vm_id each : here)
       if (const auto vm = all.vm(each); vm->move_to() != 0) cancel_drain_migration(w, *vm);
   }
@@ -452,7 +452,7 @@ void evacuate(const command_context& w, node_id id, bool on) {
   }
   node.set_evacuating(on);
   all.put_node(std::move(node));
-  const std::set<vm_id> here = all.vms_on(id);
+  const auto here = all.vms_on(id);
   for (const vm_id each : here) {
     const auto vm = all.vm(each);
     if (on && vm->moving().max_downtime_ms() != 0) {

@@ -345,7 +345,7 @@ pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
 /// their disk. VMs that are being deleted are removed; their files are deleted when the node is
 /// back.
 void node_commands::release_vms_of(node_id node, bool removed) {
-  const std::set<vm_id> ids = vms_and_nodes.vms_on(node);
+  const auto ids = vms_and_nodes.vms_on(node);
   removal_lists removals;
   for (const vm_id id : ids) {
     const auto vm = vms_and_nodes.vm(id);

@@ -64,18 +64,20 @@ pb::ImageFile& file_at(pb::Image& image, int index) {
                                     : *image.mutable_memory_files(index - image.files_size());
 }
 
+void add_all(std::set<vm_id>& to, const vm_ids& ids) { to.insert(ids.begin(), ids.end()); }
+
 /// Returns the VMs that have a disk that has yet to be created from one of the image's files.
 std::set<vm_id> waiting_for(const fleet& all, const pb::Image& image) {
   std::set<vm_id> out;
   for (const auto& file : image.files())
-    out.merge(std::set<vm_id>{all.by<image_index>().unwritten_from_base(file.hash())});
+    add_all(out, all.by<image_index>().unwritten_from_base(file.hash()));
   return out;
 }
 
 /// Returns the VMs that wait for the image's files, and those whose spec names the image.
 std::set<vm_id> users_of(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
-  if (!image.passing()) out.merge(std::set<vm_id>{all.by<image_index>().named(image.name())});
+  if (!image.passing()) add_all(out, all.by<image_index>().named(image.name()));
   return out;
 }
 
@@ -84,8 +86,8 @@ std::set<vm_id> users_of(const fleet& all, const pb::Image& image) {
 std::set<vm_id> vms_using_image(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
   for (const auto& file : image.files())
-    out.merge(std::set<vm_id>{all.by<image_index>().written_from_base(file.hash())});
-  out.merge(std::set<vm_id>{all.by<image_index>().in_drive(image.name())});
+    add_all(out, all.by<image_index>().written_from_base(file.hash()));
+  add_all(out, all.by<image_index>().in_drive(image.name()));
   return out;
 }
 

@@ -115,7 +115,7 @@ bool nic_builder::validate_address(const address_plan& plan, const std::string& 
                       network_label(network),
                   "see `network show " + network + "`");
   const auto& taken = vms_and_nodes.by<address_book>().addresses(network);
-  if (const auto it = taken.find(*address); it != taken.end() && !is_own(it->second))
+  if (const auto* it = taken.find(*address); it != nullptr && !is_own(it->second))
     return reject(errc::already_exists, owner_text(*this, it->second) + " has " + std::string{text},
                   "choose another address, or none");
   return true;

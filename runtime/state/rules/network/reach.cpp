@@ -118,13 +118,10 @@ class reach_explainer {
   /// Returns the NIC to which the cluster has assigned the address.
   [[nodiscard]] std::optional<connection_end> owner_of(const ip_address& address) const {
     const auto& book = t_.vms_and_nodes.by<address_book>();
-    vm_id owner;
-    if (const auto it = book.lan_addresses().find(address); it != book.lan_addresses().end())
-      owner = it->second;
+    auto owner = book.lan_addresses().get(address);
     const auto four = static_cast<ipv4>(address.number);  // a routed IPv6 address ends with it
     if (const auto network = network_with(t_, {false, four}); network && !owner)
-      if (const auto& all = book.addresses(network->name()); all.contains(four))
-        owner = all.at(four);
+      owner = book.addresses(network->name()).get(four);
     if (const auto vm = t_.vms_and_nodes.vm(owner))
       for (const auto& nic : vm->nics())
         if (address_of(nic, is_6_) == to_text(address)) return end_of(*vm, nic);

@@ -148,7 +148,7 @@ class applied_stacks : public typed_commands {
       EXPECT_TRUE(all.emplace_back().ParseFromString(bytes));
       sign(all.back());
     }
-    return f.sm.view().dry_run(all);
+    return f.sm.scratch_copy().dry_run(all);
   }
 
   static pb::Answer refusal() {

@@ -1,8 +1,10 @@
 // Tests the copy-on-write tree, using std::map as the reference model.
 #include "runtime/state/core/cow_tree.hpp"
+#include "runtime/state/core/cow_map.hpp"
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <array>
 #include <functional>
 #include <map>
@@ -35,6 +37,33 @@ std::map<int, int> content(const tree& t) {
     out.emplace(i.key, i.value);
   });
   return out;
+}
+
+TEST(cow_map, iterates_and_updates_like_a_map_and_leaves_its_copies_alone) {
+  std::mt19937 random(1);
+  cow_map<int, int> all, copy;
+  std::map<int, int> model, model_copy;
+  const auto same = [](const auto& a, const auto& b) {
+    return a.first == b.first && a.second == b.second;
+  };
+  for (int i = 0; i < 20'000; ++i) {
+    const int key = static_cast<int>(random() % 3000);
+    const int value = random() % 10 < (i < 10'000 ? 8U : 1U) ? i + 1 : 0;
+    all.update(key, [&](int& stored) { stored = value; });
+    model[key] = value;
+    if (value == 0) model.erase(key);
+    const int probe = static_cast<int>(random() % 3100);
+    const auto key_at = [](auto it, auto end) { return it == end ? -1 : it->first; };
+    ASSERT_EQ(key_at(all.lower_bound(probe), all.end()),
+              key_at(model.lower_bound(probe), model.end()));
+    ASSERT_EQ(key_at(all.upper_bound(probe), all.end()),
+              key_at(model.upper_bound(probe), model.end()));
+    if (i % 500 != 0) continue;
+    ASSERT_TRUE(std::ranges::equal(all, model, same));
+    ASSERT_TRUE(std::ranges::equal(copy, model_copy, same));
+    copy = all;
+    model_copy = model;
+  }
 }
 
 TEST(cow_tree, behaves_like_a_map) {

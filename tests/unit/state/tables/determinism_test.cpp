@@ -71,6 +71,30 @@ TEST(determinism, restoring_snapshots_along_the_way_does_not_change_the_result) 
   }
 }
 
+TEST(determinism, a_scratch_copy_and_its_machine_do_not_see_each_others_changes) {
+  for (int seed = 0; seed < seeds / 4; ++seed) {
+    random_log log(3000 + static_cast<std::uint64_t>(seed));
+    random_log other_log(4000 + static_cast<std::uint64_t>(seed));
+    machine a, never_copied, copy, rebuilt;
+    for (int i = 0; i < entries; ++i) {
+      if (i % 50 == 0) {
+        copy = a.scratch_copy();
+        ASSERT_TRUE(rebuilt.load(copy.view().encode(context).bytes()));
+      }
+      const entry e = log.next(a);
+      ASSERT_EQ(a.apply(e).answer->SerializeAsString(),
+                never_copied.apply(e).answer->SerializeAsString())
+          << "seed " << seed << " entry " << i;
+      auto tried = other_log.next(copy);
+      tried.term = e.term;
+      ASSERT_EQ(copy.apply(tried).answer->SerializeAsString(),
+                rebuilt.apply(tried).answer->SerializeAsString())
+          << "seed " << seed << " entry " << i;
+    }
+    ASSERT_EQ(bytes_of(a), bytes_of(never_copied)) << "seed " << seed;
+  }
+}
+
 TEST(determinism, the_rolling_digest_equals_the_digest_computed_from_scratch) {
   for (int seed = 0; seed < seeds; ++seed) {
     random_log log(2000 + static_cast<std::uint64_t>(seed));
