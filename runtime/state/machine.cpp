@@ -477,7 +477,8 @@ host_view machine::for_hosts() const {
   const auto copy = [&]<class... Tables>(std::type_identity<std::tuple<Tables...>>) {
     return std::tuple{std::get<Tables>(t_->all).frozen()...};
   };
-  return {inventory(), t_->vms_and_nodes.vms(), copy(std::type_identity<host_tables>{})};
+  return {inventory(), t_->vms_and_nodes.vms(), t_->vms_and_nodes.names(),
+          copy(std::type_identity<host_tables>{})};
 }
 
 machine::sizes machine::size() const noexcept {

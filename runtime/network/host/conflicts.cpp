@@ -46,7 +46,7 @@ void find_listeners(const char* table, bool udp, const std::set<host_port>& want
 
 std::set<host_port> wanted_ports(const desired_state& all, node_id self) {
   auto out = all.service_ports();
-  all.each_vm([&](const pb::Vm& vm) {
+  all.each_nearby_vm([&](const pb::Vm& vm) {
     for (const auto& p : vm.spec().publish())
       out.insert({static_cast<std::uint16_t>(p.host()), p.udp()});
     if (node_id{vm.node()} != self) return;
@@ -58,12 +58,12 @@ std::set<host_port> wanted_ports(const desired_state& all, node_id self) {
 
 std::set<std::uint16_t> hidden_ports(const desired_state& all, node_id self) {
   std::map<std::uint32_t, std::uint64_t> published;  // port -> id of the publishing VM
-  all.each_vm([&](const pb::Vm& vm) {
+  all.each_nearby_vm([&](const pb::Vm& vm) {
     for (const auto& p : vm.spec().publish())
       if (!p.udp()) published.emplace(p.host(), vm.id());
   });
   std::set<std::uint16_t> out;
-  all.each_vm([&](const pb::Vm& vm) {
+  all.each_nearby_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != self) return;
     for (const auto& p : vm.spec().ports())
       if (const auto other = published.find(p.host()); other != published.end())
@@ -115,7 +115,7 @@ namespace {
 /// The most specific route wins, so a route that is wider than the subnet conflicts only if its
 /// gateway is inside the subnet.
 bool conflicts_with(const host_route& r, const ipv4_range& subnet) {
-  if (r.is_ours || is_our_link(r.link)) return false;
+  if (is_our_link(r.link)) return false;
   const auto one = parse_ipv4(r.to);
   const auto to = one ? std::optional{ipv4_range{*one, *one}} : parse_subnet(r.to);
   const auto gateway = parse_ipv4(r.gateway);
@@ -178,7 +178,7 @@ std::map<std::string, std::string> conflicting_networks(
 
 std::set<std::string> wanted_bridges(const desired_state& all, node_id self) {
   std::set<std::string> out;
-  all.each_vm([&](const pb::Vm& vm) {
+  all.each_nearby_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != self && !is_migrating_to(vm, self)) return;
     for (const auto& nic : vm.nics()) out.insert(all.network_of(nic)->bridge());
   });

@@ -179,7 +179,7 @@ bool host_network::wait(wakeup& out) {
   (void)::eventfd_read(wake_.get(), &times);
   out.is_poll_due = steady::now() >= next_poll_;
   if (watch_tables) events_->read_table_events(out.changes);
-  if (watch_routing) events_->read_routing_events(out.changes);
+  if (watch_routing) events_->read_routing_events(out.changes, plan_.routes);
   const std::scoped_lock hold{mutex_};
   out.view = latest_;
   out.uplink_restarted = std::exchange(uplink_restarted_, false);
@@ -202,7 +202,9 @@ void host_network::handle_wakeup(wakeup&& o) {
       o.is_poll_due && (!events_->is_fully_subscribed() || ++polls_ % polls_per_full_check == 0);
   const bool has_updates = o.changes.own_table_changed || o.changes.routing_changed;
   if (o.changes.other_table_changed) reconciler_.drain_table_events();
-  auto missing = o.is_poll_due || has_updates ? reconciler_.find_missing(is_full_check)
+  const bool check_routes = o.is_poll_due || o.changes.routes_changed || !desired_.nodes;
+  const auto routes = check_routes ? kernel_routes::read : kernel_routes::skip;
+  auto missing = o.is_poll_due || has_updates ? reconciler_.find_missing(is_full_check, routes)
                                               : std::set<component>{};
   if (o.is_poll_due || o.changes.routing_changed) reconciler_.set_tap_owners();
   // Steps that failed are retried at every poll.
@@ -210,23 +212,26 @@ void host_network::handle_wakeup(wakeup&& o) {
   // Restore the table before anything else, because VMs have no firewall until then.
   const bool has_no_firewall = missing.contains(component::table);
   if (has_no_firewall) apply();
-  const bool is_first_state = !desired_.nodes;
-  bool changed = store_state(std::move(o.view)) || o.uplink_restarted;
-  const bool check_routes = o.is_poll_due || o.changes.routing_changed || is_first_state;
-  if (check_routes || !lan_links_) read_lans();
-  if (changed || check_routes)
-    changed = inspect_host(changed || o.is_poll_due, check_routes) || changed;
+  const auto change = desired_.advance(std::move(o.view), [this](const auto* old, const auto* now) {
+    planner_.update_vm(old, now);
+  });
+  bool changed = change == state_change::nearby || o.uplink_restarted;
+  const bool check_kernel = check_routes || o.changes.routing_changed;
+  if (check_routes) routes_ = routes_of_host();
+  if (check_kernel || !lan_links_) read_lans();
+  if (changed || check_kernel)
+    changed = inspect_host(changed || o.is_poll_due, check_kernel) || changed;
   if (changed || o.is_poll_due) changed = update_arrivals() || changed;
   if (o.changes.routing_changed)
     next_routing_check_ =
         begin + std::clamp<steady::duration>(10 * (steady::now() - begin), check_interval_min,
                                              check_interval_max);
-  if (changed || should_retry)
-    replan();
-  else if (!missing.empty() && !has_no_firewall)
+  if (changed || should_retry) planner_.replan(desired_, here_);
+  if (changed || should_retry || change == state_change::distant ||
+      (!missing.empty() && !has_no_firewall))
     apply();
   if (changed) read_lans();  // applying the plan changes the links
-  if (desired_.nodes && (changed || check_routes)) report_lans();
+  if (desired_.nodes && (changed || check_kernel)) report_lans();
   if (o.changes.is_table_change_assumed)
     missing.erase(component::table);  // there is no evidence of interference
   report_missing(missing, o.changes);
@@ -251,17 +256,9 @@ void host_network::report_missing(const std::set<component>& missing,
   report_problems(interference_problems_, interference_.messages(now));
 }
 
-bool host_network::store_state(state::host_view&& now) {
-  if (now == desired_) return false;
-  desired_state next{std::move(now)};
-  const bool same = is_same_for_networks(desired_, next);
-  desired_ = std::move(next);
-  return !same;
-}
-
 /// Checks the host's listening ports, routes and bridges. Returns true if the plan must be
 /// recomputed.
-bool host_network::inspect_host(bool check_ports, bool check_routes) {
+bool host_network::inspect_host(bool check_ports, bool check_kernel) {
   auto taken = check_ports ? taken_ports(wanted_ports(desired_, here_.self)) : here_.taken;
   if (namespace_)
     for (const auto& [forward, id] : namespace_->host_uplink().forwards())
@@ -276,7 +273,6 @@ bool host_network::inspect_host(bool check_ports, bool check_routes) {
       found.push_back("port " + std::to_string(port) +
                       " of 127.0.0.1 is not forwarded to its VM: another VM publishes it");
   std::set<std::string> unavailable_networks;
-  if (check_routes) routes_ = routes_of_host();
   for (const auto& [network, why] : conflicting_networks(desired_.networks, routes_)) {
     unavailable_networks.insert(network);
     found.push_back(why);
@@ -303,7 +299,7 @@ bool host_network::inspect_host(bool check_ports, bool check_routes) {
   here_.not_floating = std::move(not_floating);
   here_.unavailable_networks = std::move(unavailable_networks);
   here_.bridges = std::move(current);
-  if (check_routes) inspect_kernel();
+  if (check_kernel) inspect_kernel();
   return before != here_;
 }
 
@@ -311,7 +307,7 @@ bool host_network::inspect_host(bool check_ports, bool check_routes) {
 bool host_network::update_arrivals() {
   const auto now = steady::now();
   for (const auto& tap : plan_.incoming_taps) arrivals_[tap] = now;
-  desired_.each_vm([&](const pb::Vm& vm) {
+  desired_.each_nearby_vm([&](const pb::Vm& vm) {
     if (!is_migrating_to(vm, here_.self)) return;
     for (const auto& nic : vm.nics()) arrivals_[vm::tap_name(generated_mac_of(nic))] = now;
   });
@@ -405,12 +401,12 @@ std::set<port_forward> host_network::wanted_forwards(bool has_overlay) const {
   if (here_.has_tunnel && !here_.address.empty()) out.insert({{tunnel_port, true}, false});
   if (has_overlay && !here_.address.empty()) out.insert({{overlay_port, true}, false});
   for (const auto& port : desired_.service_ports()) out.insert({port, false});
-  desired_.each_vm([&](const pb::Vm& vm) {
+  desired_.each_nearby_vm([&](const pb::Vm& vm) {
     if (!receives_traffic(vm)) return;
     for (const auto& p : vm.spec().publish())
       out.insert({{static_cast<std::uint16_t>(p.host()), p.udp()}, false});
   });
-  desired_.each_vm([&](const pb::Vm& vm) {
+  desired_.each_nearby_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != here_.self) return;
     for (const auto& p : vm.spec().ports()) {
       const host_port port{static_cast<std::uint16_t>(p.host()), false};
@@ -419,11 +415,6 @@ std::set<port_forward> host_network::wanted_forwards(bool has_overlay) const {
   });
   std::erase_if(out, [this](const auto& forward) { return here_.taken.contains(forward.port); });
   return out;
-}
-
-void host_network::replan() {
-  plan_ = plan_for(desired_, here_);
-  apply();
 }
 
 void host_network::apply() {

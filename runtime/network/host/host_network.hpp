@@ -22,6 +22,7 @@
 #include "runtime/network/host/responder.hpp"
 #include "runtime/network/plan/desired_state.hpp"
 #include "runtime/network/plan/host_routes.hpp"
+#include "runtime/network/plan/planner.hpp"
 
 namespace blixard::network {
 
@@ -71,11 +72,8 @@ class host_network {
   void handle_wakeup(wakeup&& o);
   void report_missing(const std::set<component>& missing, const network_changes& changes);
   void on_uplink_changed(const std::string& problem);
-  /// Stores the new state. Returns true if it differs in a way that affects networking.
-  bool store_state(state::host_view&& now);
-  void replan();
   void apply();
-  [[nodiscard]] bool inspect_host(bool check_ports, bool check_routes);
+  [[nodiscard]] bool inspect_host(bool check_ports, bool check_kernel);
   void inspect_kernel();
   [[nodiscard]] bool update_arrivals();
   void read_lans();
@@ -95,9 +93,10 @@ class host_network {
   std::unique_ptr<kernel_events> events_;
   steady::time_point next_poll_, next_table_check_, next_routing_check_;
   unsigned polls_ = 0;
-  desired_state desired_;
+  desired_state desired_{here_.self};
   std::optional<kernel_state> lan_links_;  // as last read; empty while no LAN is in use
-  plan plan_;                              // the plan that was applied last
+  planner planner_;
+  const plan& plan_ = planner_.current();
   responder responder_;
   interference_tracker interference_;
   std::string last_error_;

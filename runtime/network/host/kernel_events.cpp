@@ -72,6 +72,20 @@ bool removes_our_object(const kernel_message& m, component& what) {
   }
 }
 
+/// Returns true for the messages that accompany a new interface of ours. Such a change removes no
+/// route, whereas an interface that goes down loses its IPv4 routes without any message about them.
+bool sets_up_our_link(const kernel_message& m) {
+  if (m.type == RTM_NEWADDR) return is_our_link(link_name(read_as<ifaddrmsg>(m.body).ifa_index));
+  if (m.type == RTM_NEWROUTE)
+    return read_as<rtmsg>(m.body).rtm_protocol == RTPROT_KERNEL &&
+           is_our_link(link_name(attributes_after(sizeof(rtmsg), m).number<unsigned>(RTA_OIF)));
+  if (m.type != RTM_NEWLINK) return m.type == RTM_NEWNETCONF;
+  const auto link = read_as<ifinfomsg>(m.body);
+  const bool is_new = link.ifi_change == ~0U;
+  const bool went_down = !is_new && (link.ifi_change & ~link.ifi_flags & IFF_UP) != 0;
+  return !went_down && is_our_link(attributes_after(sizeof link, m).text(IFLA_IFNAME));
+}
+
 }  // namespace
 
 std::string name_of_process(std::uint32_t pid, std::string known) {
@@ -120,16 +134,20 @@ void kernel_events::read_table_events(network_changes& out) {
   out.own_table_changed = out.other_table_changed = true;
 }
 
-void kernel_events::read_routing_events(network_changes& out) {
+void kernel_events::read_routing_events(network_changes& out, const counted_set& wanted_routes) {
   const auto on_message = [&](const kernel_message& m) {
     if (m.type == RTM_NEWADDR && is_floating_address(m)) return;  // renewed every second
+    if (const auto route = own_route_in(m, link_name);
+        !route.empty() && wanted_routes.contains(route) == (m.type == RTM_NEWROUTE))
+      return;
     out.routing_changed = true;
+    out.routes_changed = out.routes_changed || !sets_up_our_link(m);
     component what{};
     if (!removes_our_object(m, what)) return;
     auto& by = out.by[what];
     if (by.empty()) by = name_of_sender(m.sender);
   };
-  if (!routing_.read_notifications(on_message)) out.routing_changed = true;
+  if (!routing_.read_notifications(on_message)) out.routing_changed = out.routes_changed = true;
 }
 
 // ---------------------------------------------------------------- table_watch

@@ -9,6 +9,7 @@
 #include <string>
 #include <utility>
 
+#include "runtime/network/plan/counted_set.hpp"
 #include "runtime/network/plan/netlink.hpp"
 
 namespace blixard::network {
@@ -22,6 +23,7 @@ struct network_changes {
       false;  // own_table_changed is set only because notifications were lost
   bool other_table_changed = false;  // another program's table, such as a firewall, has changed
   bool routing_changed = false;      // an interface, address, route or sysctl has changed
+  bool routes_changed = false;       // that may include a route, other than by our own additions
   /// The program that removed each kind of object, where it is known.
   std::map<component, std::string> by;
 };
@@ -31,9 +33,10 @@ class kernel_events {
   /// Watches the calling thread's network namespace.
   kernel_events();
 
-  /// These add the pending nftables and routing notifications, respectively, to `out`.
+  /// These add the pending nftables and routing notifications, respectively, to `out`. Changes of
+  /// our routes that agree with `wanted_routes` are ignored.
   void read_table_events(network_changes& out);
-  void read_routing_events(network_changes& out);
+  void read_routing_events(network_changes& out, const counted_set& wanted_routes);
   /// File descriptors for poll(); -1 if the socket could not be opened.
   [[nodiscard]] int tables() const noexcept { return tables_.fd(); }
   [[nodiscard]] int routing() const noexcept { return routing_.fd(); }

@@ -42,7 +42,7 @@ int setting(std::string_view all, std::size_t index) {
 
 class reader {
  public:
-  std::optional<kernel_state> read() {
+  std::optional<kernel_state> read(kernel_routes which) {
     const auto links = [this](const auto& m) { add_link(m); };
     const auto addresses = [this](const auto& m) { add_address(m); };
     const auto routes = [this](const auto& m) { add_route(m); };
@@ -56,7 +56,8 @@ class reader {
       route_filter.rtm_protocol = route_protocol;
       ndmsg neighbour_filter{};
       neighbour_filter.ndm_family = family;
-      is_complete = is_complete && list(RTM_GETROUTE, route_filter, routes) &&
+      is_complete = is_complete &&
+                    (which == kernel_routes::skip || list(RTM_GETROUTE, route_filter, routes)) &&
                     list(RTM_GETNEIGH, neighbour_filter, neighbours);
       fib_rule_hdr rules{};
       rules.family = family;
@@ -130,23 +131,8 @@ class reader {
   }
 
   void add_route(const kernel_message& m) {
-    const auto head = read_as<rtmsg>(m.body);
-    if (m.type != RTM_NEWROUTE || head.rtm_protocol != route_protocol) return;
-    const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
-    const bool is_6 = head.rtm_family == AF_INET6;
-    const auto to = all.find(RTA_DST);
-    const bool is_unreachable = head.rtm_type == RTN_UNREACHABLE;
-    std::string line = "route replace " + std::string{is_unreachable ? "unreachable " : ""} +
-                       (to.empty() ? (is_6 ? "::" : "0.0.0.0") : address_text(to));
-    if (head.rtm_dst_len != (is_6 ? 128 : 32)) line += "/" + std::to_string(head.rtm_dst_len);
-    if (const auto via = all.find(RTA_GATEWAY); !via.empty()) line += " via " + address_text(via);
-    if (!is_unreachable) line += " dev " + names_[all.number<unsigned>(RTA_OIF)];
-    if (!all.find(RTA_GATEWAY).empty()) line += " onlink";
-    const auto metric = all.number<std::uint32_t>(RTA_PRIORITY);
-    if (metric != 0 && !(is_6 && metric == default_metric6))
-      line += " metric " + std::to_string(metric);
-    if (const auto own = all.find(RTA_PREFSRC); !own.empty()) line += " src " + address_text(own);
-    out_.lines.insert(line + " proto " + std::to_string(route_protocol));
+    auto line = own_route_in(m, [this](unsigned index) { return names_[index]; });
+    if (!line.empty()) out_.routes.insert(std::move(line));
   }
 
   void add_rule(const kernel_message& m) {
@@ -240,10 +226,32 @@ std::set<std::string> networks_of_host(const kernel_state& all,
   return out;
 }
 
-std::optional<kernel_state> read_kernel_state() {
+std::optional<kernel_state> read_kernel_state(kernel_routes routes) {
   std::optional<kernel_state> out;
-  for (int i = 0; i < dump_attempts && !out; ++i) out = reader{}.read();
+  for (int i = 0; i < dump_attempts && !out; ++i) out = reader{}.read(routes);
   return out;
+}
+
+std::string own_route_in(const kernel_message& m,
+                         const std::function<std::string(unsigned)>& name_of_link) {
+  const auto head = read_as<rtmsg>(m.body);
+  if ((m.type != RTM_NEWROUTE && m.type != RTM_DELROUTE) || head.rtm_protocol != route_protocol)
+    return {};
+  const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
+  const bool is_6 = head.rtm_family == AF_INET6;
+  const auto to = all.find(RTA_DST);
+  const bool is_unreachable = head.rtm_type == RTN_UNREACHABLE;
+  std::string line = "route replace " + std::string{is_unreachable ? "unreachable " : ""} +
+                     (to.empty() ? (is_6 ? "::" : "0.0.0.0") : address_text(to));
+  if (head.rtm_dst_len != (is_6 ? 128 : 32)) line += "/" + std::to_string(head.rtm_dst_len);
+  if (const auto via = all.find(RTA_GATEWAY); !via.empty()) line += " via " + address_text(via);
+  if (!is_unreachable) line += " dev " + name_of_link(all.number<unsigned>(RTA_OIF));
+  if (!all.find(RTA_GATEWAY).empty()) line += " onlink";
+  const auto metric = all.number<std::uint32_t>(RTA_PRIORITY);
+  if (metric != 0 && !(is_6 && metric == default_metric6))
+    line += " metric " + std::to_string(metric);
+  if (const auto own = all.find(RTA_PREFSRC); !own.empty()) line += " src " + address_text(own);
+  return line + " proto " + std::to_string(route_protocol);
 }
 
 bool is_floating_address(const kernel_message& m) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -39,8 +40,9 @@ struct link_state {
 
 struct kernel_state {
   std::map<std::string, link_state> links;
-  /// Addresses, permanent neighbours, and our own routes and routing rules, as commands.
+  /// Addresses, permanent neighbours, and our own routing rules, as commands.
   std::set<std::string> lines;
+  counted_set routes;  // our own, as commands; see kernel_routes
   /// A kernel with a single routing table does not support routing rules, and does not need ours.
   bool has_rules4 = true, has_rules6 = true;
 
@@ -54,9 +56,18 @@ struct kernel_state {
 [[nodiscard]] std::set<std::string> networks_of_host(const kernel_state& all,
                                                      const std::set<std::string>& default_links);
 
+/// There is a route for each VM of the cluster, so they are read only if they may have changed.
+enum class kernel_routes : std::uint8_t { skip, read };
+
 /// Reads the state of the calling thread's network namespace. Returns nullopt if the kernel did not
 /// return a consistent dump.
-[[nodiscard]] std::optional<kernel_state> read_kernel_state();
+[[nodiscard]] std::optional<kernel_state> read_kernel_state(
+    kernel_routes routes = kernel_routes::skip);
+
+/// Returns the command that would create the route of a message, or an empty string if the message
+/// is not about one of our routes.
+[[nodiscard]] std::string own_route_in(const kernel_message& m,
+                                       const std::function<std::string(unsigned)>& name_of_link);
 
 /// Returns true if the message is about a single, deprecated address, as floating addresses are.
 [[nodiscard]] bool is_floating_address(const kernel_message& m);

@@ -62,7 +62,7 @@ pb::NodeLans lan_report(const desired_state& all, const host& here, const kernel
   pb::NodeLans out;
   out.set_has_bridge_firewall(here.has_bridge_firewall);
   std::map<std::string, std::string> down;
-  all.each_vm([&](const pb::Vm& vm) {
+  all.each_nearby_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != here.self) return;
     for (const auto& nic : vm.nics())
       if (auto why = why_link_is_down(*all.network_of(nic), here, kernel);

@@ -187,19 +187,10 @@ void reconciler::adopt_existing() {
   has_adopted_ = true;
   const auto current = read_kernel_state().value_or(kernel_state{});
   for (const auto& line : current.lines) {
-    if (line.starts_with("rule ")) {
-      const auto to = line.substr(line.find(" to ") + 4);
-      const auto subnet = to.substr(0, to.find(' '));
-      applied_steps_["6 " + subnet] = rule_for(subnet);
-    }
-    constexpr std::string_view begin = "route replace ";
-    if (!line.starts_with(begin)) continue;
-    const auto route = line.substr(begin.size());
-    const bool is_unreachable = route.starts_with("unreachable ");
-    const auto to = is_unreachable ? route.substr(0, route.find(' ', route.find(' ') + 1))
-                                   : route.substr(0, route.find(' '));
-    applied_steps_[(is_unreachable ? "5 " + to.substr(to.find(' ') + 1) : "4 " + to)] = {
-        .make = line, .remove = "route del " + to + " proto " + std::to_string(route_protocol)};
+    if (!line.starts_with("rule ")) continue;
+    const auto to = line.substr(line.find(" to ") + 4);
+    const auto subnet = to.substr(0, to.find(' '));
+    applied_steps_["6 " + subnet] = rule_for(subnet);
   }
   bool is_marked = false, has_had_vms = false;
   for (const auto& [name, l] : current.links) {
@@ -214,7 +205,7 @@ void reconciler::adopt_existing() {
   has_forwarded_ = is_marked && has_had_vms;
   has_firewall_ = run_tool({nft_, "-t", "list", "table", "ip", "blixard"}).ok();
   if (run_tool({nft_, "-t", "list", "table", "bridge", "blixard"}).ok())
-    bridge_filter_ = unknown_table;
+    bridge_filter_ = {unknown_table, {}};
 }
 
 bool reconciler::make_overlay(const host& here) {
@@ -334,7 +325,7 @@ bool reconciler::make_tap(const std::string& tap, bool has_ipv6) {
 /// device itself must be a member of the VLAN.
 void reconciler::make_vlans(const plan& wanted, const kernel_state& current) {
   // Wait for the bridge filter, which isolates the host from the VLANs.
-  if (bridge_filter_ != wanted.bridge_filter) return;
+  if (!has_bridge_filter_) return;
   batch next;
   std::vector<std::string> fresh;
   for (const auto& v : wanted.vlans) {
@@ -420,12 +411,38 @@ void reconciler::run_steps(const plan& wanted, const kernel_state& current) {
     if (!wanted.steps.contains(it->first)) removals.add(it->second, it->second.remove);
   (void)run(removals);  // errors mean that the object was deleted with its interface
   batch next;
-  const bool is_unguarded = bridge_filter_ != wanted.bridge_filter;
-  for (const auto& [name, s] : wanted.steps)
-    if (!current.has(s) && !(is_unguarded && wanted.guarded_taps.contains(s.link)))
-      next.add(s, s.make);
+  for (const auto& [name, s] : wanted.steps) {
+    if (current.has(s) || (!has_bridge_filter_ && wanted.guarded_taps.contains(s.link))) continue;
+    next.add(s, s.make);
+    // An interface or address that was lost has taken its routes with it.
+    const auto applied = applied_steps_.find(name);
+    if (applied != applied_steps_.end() && applied->second == s) trusts_routes_ = false;
+  }
   if (const auto errors = run(next); !errors.empty()) add_error(errors);
   applied_steps_ = wanted.steps;
+}
+
+void reconciler::set_routes(const counted_set& wanted) {
+  constexpr std::string_view replace = "route replace ";
+  // If the routes cannot be read, all are added again.
+  if (!trusts_routes_)
+    applied_routes_ = read_kernel_state(kernel_routes::read).value_or(kernel_state{}).routes;
+  batch removals, additions;
+  counted_set::compare(applied_routes_, wanted, [&](const std::string& line, int by) {
+    if (by > 0) return additions.add({}, line);
+    const auto address = line.find(' ', replace.size()) + 1;
+    const bool has_type = line.starts_with("route replace unreachable ");
+    const auto head = line.substr(0, has_type ? line.find(' ', address) + 1 : address);
+    // A route that changes its next hop is replaced in one step.
+    if (!wanted.has_prefix(head))
+      removals.add({}, "route del " + head.substr(replace.size()) + "proto " +
+                           std::to_string(route_protocol));
+  });
+  (void)run(removals);  // errors mean that the route was deleted with its interface
+  const auto errors = run(additions);
+  if (!errors.empty()) add_error(errors);
+  applied_routes_ = wanted;
+  trusts_routes_ = errors.empty();
 }
 
 /// Runs the batch. Returns the error output of the tools, or an empty string on success.
@@ -451,35 +468,42 @@ outcome reconciler::change_tables(const std::string& commands) {
   return done;
 }
 
-void reconciler::set_filter(const std::string& text) {
-  if (text == filter_) return;
-  const auto has_6 = [](const std::string& all) {
-    return all.find("table ip6 blixard {") != std::string::npos;
-  };
-  // An earlier incarnation may have left an IPv6 table.
-  const bool may_have_6 = filter_.empty() || has_6(filter_);
-  auto done = change_tables(filter_change(filter_, text));
+outcome reconciler::change_tables(const ruleset& from, const ruleset& to) {
+  const auto change = ruleset_change(from, to);
+  auto done = change_tables(change);
   // The incremental change failed, so another program has modified the table. Rewrite it.
-  if (!done.ok() && !filter_.empty()) done = change_tables(text);
-  if (!done.ok()) add_error(describe_tool_failure("nft", done));
-  if (done.ok() && may_have_6 && !has_6(text)) (void)change_tables("delete table ip6 blixard\n");
-  filter_ = done.ok() ? text : std::string{};
-  has_firewall_ = has_firewall_ || done.ok();
+  if (!done.ok() && !change.starts_with(to.text)) done = change_tables(ruleset_change({}, to));
+  return done;
 }
 
-void reconciler::set_bridge_filter(const std::string& text) {
-  if (text == bridge_filter_) return;
-  if (text.empty()) {
+void reconciler::set_filter(ruleset wanted) {
+  if (wanted != filter_) {
+    const auto has_6 = [](const ruleset& all) {
+      return all.text.find("table ip6 blixard {") != std::string::npos;
+    };
+    // An earlier incarnation may have left an IPv6 table.
+    const bool may_have_6 = filter_.text.empty() || has_6(filter_);
+    const auto done = change_tables(filter_, wanted);
+    if (!done.ok()) add_error(describe_tool_failure("nft", done));
+    if (done.ok() && may_have_6 && !has_6(wanted))
+      (void)change_tables("delete table ip6 blixard\n");
+    if (!done.ok()) wanted = {};
+    has_firewall_ = has_firewall_ || done.ok();
+  }
+  filter_ = std::move(wanted);  // even equal sets compare faster if they share their memory
+}
+
+void reconciler::set_bridge_filter(ruleset wanted) {
+  has_bridge_filter_ = wanted == bridge_filter_;
+  if (!has_bridge_filter_ && wanted.text.empty()) {
     (void)change_tables("delete table bridge blixard\n");
-  } else {
-    const auto change = filter_change(bridge_filter_, text);
-    auto done = change_tables(change);
-    if (!done.ok() && change != text) done = change_tables(text);
-    if (!done.ok())
+  } else if (!has_bridge_filter_) {
+    if (const auto done = change_tables(bridge_filter_, wanted); !done.ok())
       return add_error("the filter for VMs on bridges is not up to date: " +
                        describe_tool_failure("nft", done));
   }
-  bridge_filter_ = text;
+  bridge_filter_ = std::move(wanted);
+  has_bridge_filter_ = true;
 }
 
 /// Deletes conntrack entries that contradict the plan. The first packet of a connection determines
@@ -515,15 +539,15 @@ std::string reconciler::apply(const plan& wanted, const host& here) {
   if (!has_adopted_) adopt_existing();
   apply_plan(wanted, here);
   failed_objects_.clear();
-  if (!errors_.empty()) failed_objects_ = find_missing_objects(true);
+  if (!errors_.empty()) failed_objects_ = find_missing_objects(true, kernel_routes::read);
   return errors_;
 }
 
 void reconciler::apply_plan(const plan& wanted, const host& here) {
   // Install the tables first, so that no VM is ever connected without a firewall.
   const bool had_firewall = has_firewall_;
-  set_filter(wanted.filter);
-  set_bridge_filter(wanted.bridge_filter);
+  set_filter(wanted.routed_rules());
+  set_bridge_filter(wanted.bridge_rules());
   if (!has_firewall_)
     return add_error(
         "the node's nftables table is missing, so the node does not create interfaces or routes "
@@ -542,6 +566,7 @@ void reconciler::apply_plan(const plan& wanted, const host& here) {
     if (const auto error_text = tunnel_->connect(wanted.tunnel_peers); !error_text.empty())
       add_error(error_text);
   run_steps(wanted, current);
+  set_routes(wanted.routes);
   const bool published_changed = published_ != wanted.published;
   published_ = wanted.published;
   if (had_firewall && published_changed) delete_invalid_flows(wanted);
@@ -552,7 +577,7 @@ void reconciler::apply_plan(const plan& wanted, const host& here) {
 
 bool reconciler::has_all_tables() const {
   for (const std::string family : {"ip", "ip6", "bridge"}) {
-    const auto& text = family == "bridge" ? bridge_filter_ : filter_;
+    const auto& text = family == "bridge" ? bridge_filter_.text : filter_.text;
     if (text.find("table " + family + " blixard {") == std::string::npos) continue;
     const auto current = run_tool({nft_, "-t", "list", "table", family, "blixard"});
     if (!current.ok() || has_empty_chain(current.output)) return false;
@@ -569,25 +594,27 @@ bool reconciler::is_router(bool ipv6) {
   });
 }
 
-std::set<component> reconciler::find_missing(bool use_tools) {
+std::set<component> reconciler::find_missing(bool use_tools, kernel_routes routes) {
   std::set<component> out;
   const bool has_foreign_change = table_watch_.take_foreign_change();
   const bool must_verify = table_watch_.take_overflow() || use_tools;
-  if (!filter_.empty() && (has_foreign_change || (must_verify && !has_all_tables()))) {
-    filter_.clear();
-    bridge_filter_ = unknown_table;  // a restored ruleset may have recreated the table
+  if (!filter_.text.empty() && (has_foreign_change || (must_verify && !has_all_tables()))) {
+    filter_ = {};
+    bridge_filter_ = {unknown_table, {}};  // a restored ruleset may have recreated the table
     has_firewall_ = false;
     out.insert(component::table);
   }
-  for (const auto& [name, what] : find_missing_objects(use_tools))
+  for (const auto& [name, what] : find_missing_objects(use_tools, routes))
     if (!failed_objects_.contains(name)) out.insert(what);
+  trusts_routes_ = trusts_routes_ && out.empty();
   return out;
 }
 
 /// Returns the missing objects other than tables, keyed by a unique name.
-std::map<std::string, component> reconciler::find_missing_objects(bool use_tools) {
+std::map<std::string, component> reconciler::find_missing_objects(bool use_tools,
+                                                                  kernel_routes routes) {
   std::map<std::string, component> out;
-  const auto current = read_kernel_state();
+  const auto current = read_kernel_state(routes);
   if (!current) return out;
   for (const auto& name : links_) {
     const auto link = current->links.find(name);
@@ -604,6 +631,10 @@ std::map<std::string, component> reconciler::find_missing_objects(bool use_tools
   if (use_tools && tunnel_ && !tunnel_->is_intact()) out["tunnel"] = component::routes;
   for (const auto& [name, s] : applied_steps_)
     if (!current->has(s)) out[name] = name.starts_with("1 ") ? component::links : component::routes;
+  if (routes == kernel_routes::read)
+    counted_set::compare(applied_routes_, current->routes, [&](const std::string& line, int by) {
+      if (by < 0) out[line] = component::routes;
+    });
   for (const auto& f : all_forwarding)
     if (forwards_ && (!f.is_ipv6 || has_ipv6_) && read_sysctl(f.setting) == "0")
       out[std::string{f.setting}] = component::forwarding;
@@ -612,6 +643,8 @@ std::map<std::string, component> reconciler::find_missing_objects(bool use_tools
 
 void reconciler::remove_all() {
   if (!has_adopted_) adopt_existing();
+  trusts_routes_ = false;
+  set_routes({});
   run_steps({}, {});
   links_.merge(std::exchange(unused_taps_, {}));
   for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
@@ -623,8 +656,7 @@ void reconciler::remove_all() {
     for (const auto setting : was_off) write_sysctl(setting, "0");
   for (const std::string family : {"ip", "ip6", "bridge"})
     (void)change_tables("delete table " + family + " blixard\n");
-  filter_.clear();
-  bridge_filter_.clear();
+  filter_ = bridge_filter_ = {};
   has_firewall_ = false;
 }
 

@@ -45,7 +45,8 @@ class reconciler {
   /// Returns the kinds of objects that were removed or modified since they were created. The next
   /// apply() restores them. Objects that could not be created in the first place are not included.
   /// With `use_tools`, also runs `nft` and `wg` to check the tables and the WireGuard peers.
-  [[nodiscard]] std::set<component> find_missing(bool use_tools);
+  [[nodiscard]] std::set<component> find_missing(bool use_tools,
+                                                 kernel_routes routes = kernel_routes::read);
   /// Call this whenever another program's tables change. Their notifications would otherwise fill
   /// the socket buffer and displace those about our tables.
   void drain_table_events() { table_watch_.drain(); }
@@ -57,7 +58,9 @@ class reconciler {
   /// Returns and clears the log message about side effects on the host. Empty if there were none.
   [[nodiscard]] std::string take_notices() { return std::exchange(notices_, {}); }
   /// Returns true if the kernel has the plan's IPv4 and IPv6 tables.
-  [[nodiscard]] bool has_filter_of(const plan& wanted) const { return filter_ == wanted.filter; }
+  [[nodiscard]] bool has_filter_of(const plan& wanted) const {
+    return filter_.text == wanted.filter;
+  }
   /// Removes all objects that the node has created.
   void remove_all();
 
@@ -74,7 +77,8 @@ class reconciler {
 
   void adopt_existing();
   [[nodiscard]] bool has_all_tables() const;
-  [[nodiscard]] std::map<std::string, component> find_missing_objects(bool use_tools);
+  [[nodiscard]] std::map<std::string, component> find_missing_objects(bool use_tools,
+                                                                      kernel_routes routes);
   void apply_plan(const plan& wanted, const host& here);
   bool make_links(const plan& wanted, const host& here);
   bool make_overlay(const host& here);
@@ -86,10 +90,12 @@ class reconciler {
   void remove_links(const plan& wanted);
   bool make_tap(const std::string& tap, bool has_ipv6);
   void run_steps(const plan& wanted, const kernel_state& current);
+  void set_routes(const counted_set& wanted);
   [[nodiscard]] std::string run(const batch& b) const;
   outcome change_tables(const std::string& commands);
-  void set_filter(const std::string& text);
-  void set_bridge_filter(const std::string& text);
+  outcome change_tables(const ruleset& from, const ruleset& to);
+  void set_filter(ruleset wanted);
+  void set_bridge_filter(ruleset wanted);
   void delete_invalid_flows(const plan& wanted);
   void remove_unused_taps();
   void delete_departed_flows(const plan& wanted);
@@ -105,7 +111,9 @@ class reconciler {
   std::pair<unsigned, std::string> overlay_;
   std::pair<unsigned, std::string> last_mark_;  // ifindex and alias that set_owner_alias() last set
   std::map<std::string, step> applied_steps_;
-  std::set<std::string> links_;           // our interfaces
+  counted_set applied_routes_;
+  bool trusts_routes_ = false;   // nothing suggests that the kernel's routes differ from these
+  std::set<std::string> links_;  // our interfaces
   std::set<std::string> ownerless_taps_;  // our taps that have no owner
   std::map<std::string, component>
       failed_objects_;                          // objects that the last apply() failed to create
@@ -114,7 +122,8 @@ class reconciler {
   bool forwards_ = false, has_ipv6_ = false;    // copied from the plan
   bool has_forwarded_ = false;  // This or an earlier incarnation has already set up forwarding.
   bool has_firewall_ = false;   // The kernel has our table, possibly an outdated version.
-  std::string filter_, bridge_filter_;
+  ruleset filter_, bridge_filter_;
+  bool has_bridge_filter_ = false;                // `bridge_filter_` is that of the plan
   std::map<std::string, std::string> published_;  // copied from the plan
   std::set<std::string> local_addresses_;         // addresses of the VMs on this host
   std::set<std::string> incoming_taps_;           // the plan's incoming taps

@@ -350,8 +350,9 @@ void responder::worker::on_query(const guest& g, std::string_view question, bool
   const auto found = q->is_internet ? directory_->look_up(*g.at, q->name) : std::nullopt;
   if (!found)
     return forwarder_.ask(*g.link, question, servers_for(*g.at), by_tcp, std::move(answer));
-  answer(dns_answer(question, *q, found->empty() ? dns_code::no_such_name : dns_code::no_error,
-                    *found, directory_->ipv6_for(*found)));
+  answer(dns_answer(question, *q,
+                    found->addresses.empty() ? dns_code::no_such_name : dns_code::no_error,
+                    found->addresses, found->addresses6));
 }
 
 name_servers responder::worker::servers_for(const slot& s) const {

@@ -23,6 +23,10 @@ namespace {
 std::string line(const std::string& rule) { return "    " + rule + "\n"; }
 std::string in_quotes(const std::string& link) { return "\"" + link + "\""; }
 
+std::string advert_target(const ip_address& address) {
+  return "0x" + hex_encode(bytes_of(address));
+}
+
 /// The parts of a rule that differ between the two directions.
 struct side {
   bool outbound;
@@ -57,7 +61,7 @@ std::string guard_rules(const pb::VmSpec& spec, const pb::Nic& nic, const pb::Ne
   if (spec.allows_router()) return out;
   const std::string advert = "icmpv6 type nd-neighbor-advert ";
   const auto target_is = [&](const char* relation, const ip_address& address) {
-    return advert + "@th,64,128 " + relation + " 0x" + hex_encode(bytes_of(address)) + " ";
+    return advert + "@th,64,128 " + relation + " " + advert_target(address) + " ";
   };
   out += line("icmp type { redirect, router-advertisement } drop") +
          line("icmpv6 type { nd-router-advert, nd-redirect } drop") +
@@ -79,10 +83,11 @@ std::string guard_rules(const pb::VmSpec& spec, const pb::Nic& nic, const pb::Ne
 
 class bridge_table {
  public:
-  bridge_table(const desired_state& all, const host& here) : all_(all), here_(here) {
+  bridge_table(const desired_state& all, const host& here, vm_sets& sets)
+      : all_(all), here_(here), selectors_(sets.selectors), members_(sets.members) {
     all.of<state::rule_table>().for_each(
         [&](const auto& i) { unused_rules_.push_back(i.message); });
-    all.each_vm([this](const pb::Vm& vm) { add_local_nics(vm); });
+    all.each_nearby_vm([this](const pb::Vm& vm) { add_local_nics(vm); });
     std::ranges::sort(rules_, {}, &pb::Rule::name);
   }
 
@@ -92,7 +97,7 @@ class bridge_table {
     return "table bridge blixard {}\ndelete table bridge blixard\ntable bridge blixard {\n" +
            format_collection("set", "links", "ifname . ether_addr", macs_,
                              [](const auto& l) { return in_quotes(l.first) + " . " + l.second; }) +
-           format_link_set("on_vlans", on_vlans) + vm_sets() + guards() +
+           format_link_set("on_vlans", on_vlans) + sets_of_vms() + guards() +
            R"(  chain guests { type filter hook prerouting priority -300; policy accept;
     iifname != "bxt*" return
     iifname . ether saddr != @links drop
@@ -111,10 +116,6 @@ class bridge_table {
   struct filtered_nic {
     std::shared_ptr<const pb::Network> lan;
     std::string neighbours;
-  };
-  /// The members of one selector.
-  struct members {
-    std::set<std::string> taps, macs, addresses4, addresses6;
   };
 
   [[nodiscard]] bool is_local(const pb::Vm& vm) const {
@@ -139,46 +140,41 @@ class bridge_table {
     }
   }
 
-  [[nodiscard]] std::string vm_sets() const {
-    if (guards_.empty()) return {};
-    std::map<std::string, members> sets;
-    members assigned;
-    for (const auto& name : selectors_.names()) sets[name];
-    const auto add_addresses = [](const pb::Nic& nic, members& to) {
-      if (!nic.address().empty()) to.addresses4.insert(nic.address());
-      if (!nic.address6().empty()) to.addresses6.insert(nic.address6());
+  /// Adds the addresses that no VM may claim, other than those of VMs.
+  void add_reserved_addresses() {
+    const auto add = [this](const ip_address& address) {
+      members_[address.is_6 ? "assigned6" : "assigned4"].insert(to_text(address));
+      if (address.is_6) members_["targets6"].insert(advert_target(address));
     };
-    all_.each_vm([&](const pb::Vm& vm) {
-      for (const auto& nic : vm.nics()) {
-        if (nic.has_lan()) add_addresses(nic, assigned);
-        selectors_.each_set_of(vm, nic, [&](const std::string& name) {
-          add_addresses(nic, sets[name]);
-          if (!is_on_lan(nic)) return;
-          sets[name].macs.insert(hex_encode(nic.mac(), ":"));
-          if (is_local(vm)) sets[name].taps.insert(vm::tap_name(generated_mac_of(nic)));
-        });
-      }
-    });
     for (const auto& n : all_.networks)
-      if (!n->gateway().empty()) assigned.addresses4.insert(n->gateway());
-    all_.of<state::service_table>().for_each([&](const state::service_table::item& i) {
-      if (const auto address = parse_ip(i.message->address()))
-        (address->is_6 ? assigned.addresses6 : assigned.addresses4).insert(to_text(*address));
+      if (const auto gateway = parse_ip(n->gateway())) add(*gateway);
+    for (const auto& i : all_.of<state::service_table>())
+      if (const auto address = parse_ip(i.message->address())) add(*address);
+    for (const auto& [address, node] : state::host_addresses(*all_.nodes)) add(address);
+  }
+
+  [[nodiscard]] std::string sets_of_vms() {
+    if (guards_.empty()) return {};
+    add_reserved_addresses();
+    const auto declare = [this](const std::string& name, const char* type) {
+      members_[name];
+      return format_set(name, type, {});
+    };
+    std::map<std::string, std::set<std::string>> taps;
+    for (const auto& name : selectors_.names()) taps[name];
+    all_.each_nearby_vm([&](const pb::Vm& vm) {
+      for (const auto& nic : vm.nics())
+        if (is_local(vm) && is_on_lan(nic))
+          selectors_.each_set_of(vm, nic, [&](const std::string& name) {
+            taps[name].insert(vm::tap_name(generated_mac_of(nic)));
+          });
     });
-    for (const auto& [address, node] : state::host_addresses(*all_.nodes))
-      (address.is_6 ? assigned.addresses6 : assigned.addresses4).insert(to_text(address));
     // Debian 12's nft has no name for the target of a neighbour advertisement.
-    auto out = format_collection(
-                   "set", "targets6", "typeof @th,64,128", assigned.addresses6,
-                   [](const auto& text) {
-                     return "0x" + hex_encode(bytes_of(parse_ip(text).value_or(ip_address{})));
-                   }) +
-               format_set("assigned4", "ipv4_addr", assigned.addresses4) +
-               format_set("assigned6", "ipv6_addr", assigned.addresses6);
-    for (const auto& [name, m] : sets)
-      out += format_link_set(name, m.taps) + format_set(name + "_mac", "ether_addr", m.macs) +
-             format_set(name + "_4", "ipv4_addr", m.addresses4) +
-             format_set(name + "_6", "ipv6_addr", m.addresses6);
+    auto out = declare("targets6", "typeof @th,64,128") + declare("assigned4", "ipv4_addr") +
+               declare("assigned6", "ipv6_addr");
+    for (const auto& [name, links] : taps)
+      out += format_link_set(name, links) + declare(name + "_mac", "ether_addr") +
+             declare(name + "_4", "ipv4_addr") + declare(name + "_6", "ipv6_addr");
     return out;
   }
 
@@ -306,7 +302,8 @@ class bridge_table {
   const desired_state& all_;
   const host& here_;
   std::vector<std::shared_ptr<const pb::Rule>> unused_rules_, rules_;
-  vm_selectors selectors_;
+  vm_selectors& selectors_;
+  std::map<std::string, counted_set>& members_;
   // Keyed by tap:
   std::map<std::string, std::string> macs_;
   std::map<std::string, std::string> guards_;  // the rules of its chain
@@ -320,8 +317,25 @@ bool is_guarded(const pb::Nic& nic, const pb::Network& lan) {
 }
 
 std::string bridge_filter_for(const desired_state& all, const host& here,
-                              const std::set<std::string>& on_vlans) {
-  return bridge_table{all, here}.str(on_vlans);
+                              const std::set<std::string>& on_vlans, vm_sets& sets) {
+  return bridge_table{all, here, sets}.str(on_vlans);
+}
+
+void count_on_bridge(const pb::Vm& vm, const pb::Nic& nic, vm_sets& sets, int by) {
+  const auto count = [&](const std::string& name, const std::string& element) {
+    if (const auto set = sets.members.find(name); set != sets.members.end() && !element.empty())
+      set->second.count(element, by);
+  };
+  if (nic.has_lan()) {
+    count("assigned4", nic.address());
+    count("assigned6", nic.address6());
+    if (const auto address = parse_ip(nic.address6())) count("targets6", advert_target(*address));
+  }
+  sets.selectors.each_set_of(vm, nic, [&](const std::string& name) {
+    count(name + "_4", nic.address());
+    count(name + "_6", nic.address6());
+    if (is_on_lan(nic)) count(name + "_mac", hex_encode(nic.mac(), ":"));
+  });
 }
 
 }  // namespace blixard::network

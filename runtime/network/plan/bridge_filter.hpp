@@ -16,6 +16,7 @@
 #include <string>
 
 #include "runtime/network/plan/desired_state.hpp"
+#include "runtime/network/plan/vm_selectors.hpp"
 
 namespace blixard::network {
 
@@ -29,8 +30,10 @@ inline constexpr const char* bridge_firewall_probe = R"(table bridge blixard_try
 [[nodiscard]] bool is_guarded(const pb::Nic& nic, const pb::Network& lan);
 
 /// Returns input for `nft -f`, or an empty string if no VM on this host is on a LAN. `on_vlans`
-/// lists the ports of the node's VLAN bridges.
+/// lists the ports of the node's VLAN bridges. `sets` receives the sets that planner.hpp fills.
 [[nodiscard]] std::string bridge_filter_for(const desired_state& all, const host& here,
-                                            const std::set<std::string>& on_vlans);
+                                            const std::set<std::string>& on_vlans, vm_sets& sets);
+/// Adds the NIC to those sets (1), or removes it (-1).
+void count_on_bridge(const pb::Vm& vm, const pb::Nic& nic, vm_sets& sets, int by);
 
 }  // namespace blixard::network

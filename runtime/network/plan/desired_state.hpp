@@ -4,11 +4,13 @@
 
 #include <compare>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "messages/domain/networks.hpp"
@@ -37,27 +39,44 @@ struct service_vms {
   std::vector<const pb::Vm*> selected;
 };
 
-/// A view of the replicated state. Its objects are immutable and shared with the state machine.
-struct desired_state : state::host_view {
-  desired_state() = default;
-  explicit desired_state(state::host_view now);
+/// The most that a change of the replicated state means for one host.
+enum class state_change : std::uint8_t {
+  none,
+  distant,  // only VMs that are not nearby have changed, so the plan's layout stays (planner.hpp)
+  nearby
+};
+
+/// One host's view of the replicated state. Its objects are immutable and shared with the state
+/// machine.
+///
+/// A VM is *nearby* if it runs on this host or is migrating to it, or if the host forwards
+/// connections to it: it has a published port, or a service selects it.
+class desired_state : public state::host_view {
+ public:
+  /// `old` is null for a new VM, and `now` for a deleted one.
+  using vm_listener = std::function<void(const pb::Vm* old, const pb::Vm* now)>;
+
+  explicit desired_state(node_id self) : self_(self) {}
+
+  /// Moves to a later view, and reports each VM whose networking has changed. The cost is
+  /// proportional to the difference, except that a changed service searches all VMs.
+  state_change advance(state::host_view now, const vm_listener& on_change);
 
   /// Sorted by name. Always includes the default network, even if it has never been modified.
   std::vector<std::shared_ptr<const pb::Network>> networks;
 
-  /// Calls `f(const pb::Vm&)` for each VM that has a NIC, in id order. Passes the configuration
-  /// with which the VM currently runs.
+  /// Calls `f(const pb::Vm&)` for each nearby VM that has a NIC, in id order. Passes the
+  /// configuration with which the VM currently runs.
   template <class F>
-  void each_vm(F&& f) const {
-    vms.for_each([&](const state::vm_item& i) {
-      if (i.vm->nics().empty()) return;
-      if (i.vm->outgrown())
-        f(with_effective_spec(*i.vm));
+  void each_nearby_vm(F&& f) const {
+    for (const auto& [id, vm] : nearby_)
+      if (vm->outgrown())
+        f(with_effective_spec(*vm));
       else
-        f(*i.vm);
-    });
+        f(*vm);
   }
-  [[nodiscard]] bool has_vms() const;
+  /// Returns true if any VM of the cluster has a NIC.
+  [[nodiscard]] bool has_vms() const noexcept { return vms_with_nics_ != 0; }
   /// Returns the NIC's network, or an empty message if it does not exist.
   [[nodiscard]] std::shared_ptr<const pb::Network> network_of(const pb::Nic& nic) const;
   /// Returns the cluster's IPv6 range, or an empty string if it has none yet.
@@ -66,6 +85,20 @@ struct desired_state : state::host_view {
   [[nodiscard]] std::vector<service_vms> services() const;
   /// Returns the ports that services publish on every host.
   [[nodiscard]] std::set<host_port> service_ports() const;
+
+ private:
+  void index_tables();
+  /// Calls `f(const pb::Service&)` for each service that selects the VM.
+  template <class F>
+  void each_service_of(const pb::Vm& vm, F&& f) const;
+  /// Adds the VM to `nearby_` if it is nearby, and then returns true.
+  bool add_if_nearby(const state::vm_item& item);
+
+  node_id self_;
+  std::map<vm_id, state::vm_ptr> nearby_;
+  std::int64_t vms_with_nics_ = 0;
+  /// Keyed by the first label of the selector. The keys are views of the services.
+  std::multimap<std::pair<std::string_view, std::string_view>, const pb::Service*> services_;
 };
 
 struct host {
@@ -108,7 +141,7 @@ struct host {
 };
 
 /// Returns true if the VM's current node supports IPv6.
-[[nodiscard]] inline bool has_ipv6(const desired_state& all, const pb::Vm& vm) {
+[[nodiscard]] inline bool has_ipv6(const state::host_view& all, const pb::Vm& vm) {
   const auto* node = all.nodes->find(node_id{vm.node()});
   return node != nullptr && state::reach_of(*node->info).has_ipv6;
 }

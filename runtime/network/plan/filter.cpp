@@ -14,9 +14,10 @@
 // ports_in, ports_out, leaving
 //            NAT. Host ports are forwarded to VMs, and outbound traffic uses the host's address.
 //
-// There is one table for IPv4 and, if the host has IPv6, an equivalent one for IPv6. The full text
-// is generated every time, but only the difference from the previous text is passed to nft
-// (filter_change.hpp). An `accept` ends evaluation only in this table; other tables still apply.
+// There is one table for IPv4 and, if the host has IPv6, an equivalent one for IPv6. The text lacks
+// the elements of the sets that grow with the cluster (vm_sets). Only the difference from the
+// previous text is passed to nft (filter_change.hpp). An `accept` ends evaluation only in this
+// table; other tables still apply.
 #include <algorithm>
 #include <cstdint>
 #include <map>
@@ -100,12 +101,11 @@ class table {
         "map", "forwarded", "inet_service : " + family_.address + " . inet_service",
         policy_.forwarded,
         [&](const auto& p) { return port_text(p.first.number) + " : " + endpoint_text(p.second); });
-    for (const auto& [name, members] : policy_.sets)
-      out += format_set(name, family_.address, members);
+    for (const auto& [name, members] : policy_.sets.members)
+      out += format_set(name, family_.address, {});
     auto remote = policy_.entered;
     std::erase_if(remote, [&](const auto& address) { return policy_.slots.contains(address); });
-    return out + format_set("entered", family_.address, policy_.entered) +
-           format_set("remote", family_.address, remote) +
+    return out + format_set("remote", family_.address, remote) +
            format_link_set("arrivals", here_.arrivals) + default_policies(false) +
            (policy_.filters_outbound ? default_policies(true) : "");
   }

@@ -161,4 +161,21 @@ std::string filter_change(const std::string& from, const std::string& to) {
   return out;
 }
 
+std::string ruleset_change(const ruleset& from, const ruleset& to) {
+  auto out = from.text == to.text ? std::string{} : filter_change(from.text, to.text);
+  const bool is_rewrite = out == to.text;
+  for (const auto& [name, now] : to.sets) {
+    const auto known = is_rewrite ? from.sets.end() : from.sets.find(name);
+    std::string removed, added;
+    counted_set::compare(known == from.sets.end() ? counted_set{} : known->second, now,
+                         [&](const std::string& element, int by) {
+                           auto& list = by < 0 ? removed : added;
+                           (list += list.empty() ? "" : ", ") += element;
+                         });
+    if (!removed.empty()) out += "delete element " + name + " { " + removed + " }\n";
+    if (!added.empty()) out += "add element " + name + " { " + added + " }\n";
+  }
+  return out;
+}
+
 }  // namespace blixard::network

@@ -2,7 +2,10 @@
 // VM changes only set elements, and a rule changes only its chain and possibly a set. Pure.
 #pragma once
 
+#include <map>
 #include <string>
+
+#include "runtime/network/plan/counted_set.hpp"
 
 namespace blixard::network {
 
@@ -11,5 +14,16 @@ namespace blixard::network {
 /// update is not possible, for example if an interval set differs, because nft may have merged its
 /// ranges.
 [[nodiscard]] std::string filter_change(const std::string& from, const std::string& to);
+
+/// Tables, with the elements that their text omits.
+struct ruleset {
+  std::string text;
+  std::map<std::string, counted_set> sets;  // keyed by "FAMILY TABLE SET"
+
+  friend bool operator==(const ruleset&, const ruleset&) = default;
+};
+
+/// Like filter_change(), with the elements. Rewrites the tables if `from` is empty.
+[[nodiscard]] std::string ruleset_change(const ruleset& from, const ruleset& to);
 
 }  // namespace blixard::network

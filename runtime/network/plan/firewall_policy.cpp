@@ -25,6 +25,7 @@ class policy_builder {
   policy_builder(const desired_state& all, const host& here, bool ipv6)
       : all_(all), here_(here), range6_(all.range6()) {
     out_.is_6 = ipv6;
+    out_.sets.of = ipv6 ? vm_sets::family::ip6 : vm_sets::family::ip;
     out_.trusts_nodes = all.nodes->level >= lans_level;
     out_.own_ports.insert(here.own_ports.begin(), here.own_ports.end());
     all.of<state::rule_table>().for_each(
@@ -35,11 +36,15 @@ class policy_builder {
     for (const auto& n : all_.networks) add_network(*n);
     all_.nodes->nodes.for_each([&](const state::node_usage& n) { add_host(*n.info); });
     for (const auto& service : all_.services()) add_service(service);
-    all_.each_vm([this](const pb::Vm& vm) { add_protected_nics(vm); });
+    all_.each_nearby_vm([this](const pb::Vm& vm) { add_protected_nics(vm); });
+    add_lan_rules();
     std::ranges::sort(
         out_.rules, {}, [](const auto& w) -> const auto& { return w.rule->name(); });
-    for (const auto& name : selectors_.names()) out_.sets[name];
-    all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
+    for (const auto& name : selectors_.names()) out_.sets.members[name];
+    out_.sets.selectors = std::move(selectors_);
+    auto& entered = out_.sets.members["entered"];
+    for (const auto& address : out_.entered) entered.insert(address);
+    all_.each_nearby_vm([this](const pb::Vm& vm) { add_ports(vm); });
     // Below network_checks_level, one VM can forward the port that another publishes.
     std::erase_if(out_.forwarded, [this](const auto& forwarded) {
       const auto published = out_.published.find(forwarded.first);
@@ -108,11 +113,10 @@ class policy_builder {
   void add_protected_nics(const pb::Vm& vm) {
     for (const auto& nic : vm.nics()) {
       const auto address = usable_address(vm, nic);
-      if (address.empty()) continue;
-      const bool is_local = node_id{vm.node()} == here_.self && !is_on_lan(nic);
-      const bool has_ports =
+      if (address.empty() || is_on_lan(nic)) continue;
+      const bool is_local = node_id{vm.node()} == here_.self;
+      const bool is_entered =
           &nic == &vm.nics(0) && (!vm.spec().publish().empty() || service_vms_.contains(vm.id()));
-      const bool is_entered = is_on_lan(nic) ? has_firewall(*all_.network_of(nic)) : has_ports;
       if (is_entered) out_.entered.insert(address);
       if (is_local) add_local_nic(vm, nic, address);
       if (!is_local && !is_entered) continue;
@@ -123,6 +127,15 @@ class policy_builder {
         return applies;
       });
     }
+  }
+
+  /// Adds the inbound deny rules that could apply to a VM on a LAN with a firewall.
+  void add_lan_rules() {
+    const auto lans = filtered_lans(all_, here_);
+    for (const auto& rule : unused_rules_)
+      if (rule->deny() && !rule->outbound() &&
+          (rule->network().empty() ? !lans.empty() : lans.contains(rule->network())))
+        add_rule(rule);
   }
 
   void add_local_nic(const pb::Vm& vm, const pb::Nic& nic, const std::string& address) {
@@ -144,10 +157,7 @@ class policy_builder {
     out_.filters_outbound = out_.filters_outbound || rule->outbound();
   }
 
-  void add_vm(const pb::Vm& vm) {
-    for (const auto& nic : vm.nics())
-      if (const auto address = usable_address(vm, nic); !address.empty())
-        selectors_.each_set_of(vm, nic, [&](const auto& name) { out_.sets[name].insert(address); });
+  void add_ports(const pb::Vm& vm) {
     const auto address = usable_address(vm, vm.nics(0));
     if (address.empty() || is_on_lan(vm.nics(0))) return;
     const auto add = [&](auto& to, std::uint32_t port, bool udp, std::uint32_t guest) {
@@ -187,6 +197,14 @@ const char* protocol_name(const flow& f) {
 }
 
 }  // namespace
+
+std::set<std::string> filtered_lans(const desired_state& all, const host& here) {
+  std::set<std::string> out;
+  for (const auto& n : all.networks)
+    if (is_lan(*n) && n->firewall() && !here.unavailable_networks.contains(n->name()))
+      out.insert(n->name());
+  return out;
+}
 
 firewall_policy firewall_policy_of(const desired_state& all, const host& here, bool ipv6) {
   return policy_builder{all, here, ipv6}.run();
@@ -270,9 +288,9 @@ bool flow_checker::has_rule(const flow& f, bool outbound, bool is_deny) const {
   const auto peer_text = to_text(peer);
   return std::ranges::any_of(policy_.rules, [&](const policy_rule& w) {
     return w.rule->outbound() == outbound && w.rule->deny() == is_deny &&
-           policy_.sets.at(w.own).contains(own) &&
+           policy_.sets.members.at(w.own).contains(own) &&
            (w.peer_range ? w.peer_range->has(peer)
-                         : policy_.sets.at(w.peers).contains(peer_text)) &&
+                         : policy_.sets.members.at(w.peers).contains(peer_text)) &&
            state::matches_port(*w.rule, protocol_name(f), f.reply_from_port);
   });
 }
@@ -285,7 +303,7 @@ bool flow_checker::may_leave(const flow& f) const {
   const auto& [inbound, outbound, neighbours] = usual->second;
   return outbound == pb::TRAFFIC_ALLOW || has_rule(f, true, false) ||
          (outbound == pb::TRAFFIC_TENANT &&
-          policy_.sets.at(neighbours).contains(policy_address_text(f.reply_from)));
+          policy_.sets.members.at(neighbours).contains(policy_address_text(f.reply_from)));
 }
 
 /// Mirrors the `to_guest` chain.
@@ -298,7 +316,7 @@ bool flow_checker::may_arrive(const flow& f) const {
   const auto& [inbound, outbound, neighbours] = policy_.defaults.at(to);
   return f.is_dnat() || policy_.nodes.contains(from) || inbound == pb::TRAFFIC_ALLOW ||
          has_rule(f, false, false) ||
-         (inbound == pb::TRAFFIC_TENANT && policy_.sets.at(neighbours).contains(from));
+         (inbound == pb::TRAFFIC_TENANT && policy_.sets.members.at(neighbours).contains(from));
 }
 
 }  // namespace blixard::network

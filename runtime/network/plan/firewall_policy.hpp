@@ -15,6 +15,7 @@
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/network/plan/desired_state.hpp"
 #include "runtime/network/plan/flows.hpp"
+#include "runtime/network/plan/vm_selectors.hpp"
 
 namespace blixard::network {
 
@@ -55,12 +56,12 @@ struct firewall_policy {
   std::map<std::string, std::string> slots;  // address -> tap, for the VMs on this host
   std::map<int, std::set<std::string>>
       sharing;  // The taps of local VMs that have several NICs, keyed by the number of NICs.
-  std::map<std::string, default_policy> defaults;     // for each local VM address
-  std::map<std::string, std::set<std::string>> sets;  // VM addresses on all hosts, by set name
+  std::map<std::string, default_policy> defaults;  // for each local VM address
+  vm_sets sets;  // those of the rules, and `entered` with the VMs on LANs that have a firewall
   std::vector<policy_rule> rules;  // those of local VMs, and the deny rules of `entered`
   bool filters_outbound = false;
-  /// The VMs on any host that traffic reaches with this host's address: by a published port, by a
-  /// service, or on a LAN.
+  /// The routed VMs on any host that traffic reaches with this host's address, by a published port
+  /// or a service.
   std::set<std::string> entered;
   /// The other nodes apply those deny rules to the client's own address, so they do not apply to a
   /// node's address again. Earlier releases do not.
@@ -75,6 +76,9 @@ struct firewall_policy {
   std::set<std::uint16_t> own_ports;  // the node's TCP ports, which are never mapped to a VM
 };
 
+/// Returns the LANs that have a firewall and are available on this host.
+[[nodiscard]] std::set<std::string> filtered_lans(const desired_state& all, const host& here);
+/// Considers only the nearby VMs. planner.hpp fills the sets.
 [[nodiscard]] firewall_policy firewall_policy_of(const desired_state& all, const host& here,
                                                  bool ipv6);
 

@@ -1,8 +1,7 @@
-// Reads the host's IPv4 routes from the JSON output of `ip route`.
+// Reads the IPv4 routes that the kernel and other programs have added to this host.
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace blixard::network {
@@ -13,14 +12,12 @@ struct host_route {
   std::string gateway = {};  // empty if there is none
   std::string link = {};     // the interface's name
   bool is_default = false;   // a default route in the main table
-  bool is_ours = false;      // a node has added it
   friend bool operator==(const host_route&, const host_route&) = default;
 };
 using host_routes = std::vector<host_route>;
 
-/// Parses the output of `ip -json -Numeric route`. Omits routes that discard their packets. Pure.
-[[nodiscard]] host_routes parse_routes(std::string_view json);
-/// Returns the routes of all tables, which includes the host's own addresses. Blocks.
+/// Returns the routes of all tables, which includes the host's own addresses. Omits our routes, and
+/// those that discard their packets.
 [[nodiscard]] host_routes routes_of_host();
 
 }  // namespace blixard::network

@@ -1,5 +1,6 @@
 #include "runtime/network/plan/plan.hpp"
 
+#include <array>
 #include <optional>
 
 #include "messages/domain/identity.hpp"
@@ -22,39 +23,15 @@ constexpr const char* last_metric = " metric 4294967295";
 
 std::string mac_text(ipv4 address) { return hex_encode(state::mac_of(address), ":"); }
 
-/// Serialises the fields of a VM that affect networking. Returns an empty string if the VM has no
-/// NICs or does not exist. Whether a VM runs matters only to services.
-std::string network_fields(const state::vm_item* item, bool has_services) {
-  if (item == nullptr || item->vm->nics().empty()) return {};
-  const pb::Vm& vm = *item->vm;
-  pb::Vm out;
-  out.set_node(vm.node());
-  if (may_be_handed_over(vm)) out.set_move_to(vm.move_to());
-  *out.mutable_nics() = vm.nics();
-  auto& spec = *out.mutable_spec();
-  spec.set_name(vm.spec().name());
-  spec.set_tenant(vm.spec().tenant());
-  *spec.mutable_labels() = vm.spec().labels();
-  *spec.mutable_ports() = vm.outgrown() ? vm.runs_as().ports() : vm.spec().ports();
-  *spec.mutable_publish() = vm.spec().publish();
-  spec.set_allows_dhcp_server(vm.spec().allows_dhcp_server());
-  spec.set_allows_router(vm.spec().allows_router());
-  if (!receives_traffic(vm)) out.set_health(pb::HEALTH_UNWELL);
-  if (has_services && !spec.labels().empty() && state::is_ready_to_serve(vm))
-    out.set_phase(state::is_migrating(vm) ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
-  return out.SerializeAsString();
+void add_sets(const vm_sets& sets, ruleset& to) {
+  constexpr std::array tables{"ip blixard ", "ip6 blixard ", "bridge blixard "};
+  for (const auto& [name, members] : sets.members)
+    to.sets[tables.at(static_cast<std::size_t>(sets.of)) + name] = members;
 }
 
-/// The next hop to another node, as the part of an `ip route` command that follows the destination.
-struct peer {
-  std::string next_hop;
-  std::string next_hop6;             // empty if the node is not reachable by IPv6
-  std::string* addresses = nullptr;  // its WireGuard AllowedIPs; null if it uses VXLAN
-};
-
-class planner {
+class layout_builder {
  public:
-  planner(const desired_state& all, const host& here) : all_(all), here_(here) {
+  layout_builder(const desired_state& all, const host& here) : all_(all), here_(here) {
     for (const auto& n : all.networks) {
       if (n->name() != default_network) continue;
       nodes_ = node_addresses(*all.nodes, *state::address_plan::of(*n));
@@ -69,6 +46,7 @@ class planner {
     if (here_.has_ipv6 && !range6_.empty())
       out_.policies.push_back(firewall_policy_of(all_, here_, true));
     for (const auto& side : out_.policies) out_.filter += filter_for(side, here_);
+    describe_context();
     own_address_ = to_text(self->second);
     if (here_.has_ipv6) own_address6_ = ipv6_for(range6_, self->second);
     out_.has_ipv6 = !own_address6_.empty();
@@ -96,10 +74,10 @@ class planner {
                                         .link = overlay});
     for (const auto& n : all_.networks)
       if (!is_lan(*n) && is_available(n->name())) add_unreachable(n->subnet());
-    all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
+    all_.each_nearby_vm([this](const pb::Vm& vm) { add_vm(vm); });
     for (const auto& service : all_.services()) add_service(service);
     out_.forwards = out_.forwards || !out_.taps.empty();
-    out_.bridge_filter = bridge_filter_for(all_, here_, on_vlans_);
+    out_.bridge_filter = bridge_filter_for(all_, here_, on_vlans_, out_.bridge_sets);
     return std::move(out_);
   }
 
@@ -108,12 +86,16 @@ class planner {
   [[nodiscard]] bool is_available(std::string_view network) const {
     return !here_.unavailable_networks.contains(std::string{network});
   }
-  void route(const std::string& address, const std::string& next_hop, const std::string& link) {
-    const auto protocol = " proto " + std::to_string(route_protocol);
-    const auto& own = address.find(':') == std::string::npos ? own_address_ : own_address6_;
-    add("4 " + address, {.make = "route replace " + address + next_hop + " src " + own + protocol,
-                         .remove = "route del " + address + protocol,
-                         .link = link});
+  void route(const std::string& address, const std::string& next_hop) {
+    out_.routes.insert(out_.context.route(address, next_hop));
+  }
+  void describe_context() {
+    auto& context = out_.context;
+    context.self = here_.self;
+    context.unavailable_networks = here_.unavailable_networks;
+    context.filtered_lans = filtered_lans(all_, here_);
+    for (const auto& n : all_.nodes->nodes)
+      if (state::reach_of(*n.info).has_ipv6) context.with_ipv6.insert(n.id);
   }
   /// Returns true if the node is reachable by IPv6.
   [[nodiscard]] bool is_reachable_by_ipv6(node_id id) const {
@@ -123,9 +105,8 @@ class planner {
   /// Adds an unreachable route, so that packets for unused addresses in the subnet do not leave
   /// through the default route.
   void add_unreachable(const std::string& subnet) {
-    const auto what =
-        "unreachable " + subnet + last_metric + " proto " + std::to_string(route_protocol);
-    add("5 " + subnet, {.make = "route replace " + what, .remove = "route del " + what});
+    out_.routes.insert("route replace unreachable " + subnet + last_metric + " proto " +
+                       std::to_string(route_protocol));
     add("6 " + subnet, rule_for(subnet));
   }
 
@@ -164,21 +145,22 @@ class planner {
       add("3 " + one, {.make = "neigh replace " + one + " lladdr " + mac + dev + " nud permanent",
                        .remove = "neigh del " + one + dev,
                        .link = overlay});
-      route(one, dev, overlay);
+      route(one, dev);
     }
   }
 
   void add_tunnel_peer(node_id id, const std::string& key, ipv4 address, const std::string& at) {
     const std::string next_hop = std::string{" dev "} + tunnel_link;
     auto& end = out_.tunnel_peers[key];
-    end = {.at = to_string(endpoint{at, tunnel_port}), .addresses = to_text(address) + "/32"};
+    end.at = to_string(endpoint{at, tunnel_port});
+    end.addresses.insert(to_text(address) + "/32");
     peers_[id] = {.next_hop = next_hop,
                   .next_hop6 = is_reachable_by_ipv6(id) ? next_hop : "",
-                  .addresses = &end.addresses};
-    route(to_text(address), next_hop, tunnel_link);
+                  .tunnel_key = key};
+    route(to_text(address), next_hop);
     if (!is_reachable_by_ipv6(id)) return;
-    end.addresses += "," + ipv6_for(range6_, address) + "/128";
-    route(ipv6_for(range6_, address), next_hop, tunnel_link);
+    end.addresses.insert(ipv6_for(range6_, address) + "/128");
+    route(ipv6_for(range6_, address), next_hop);
   }
 
   void add_vm(const pb::Vm& vm) {
@@ -209,36 +191,23 @@ class planner {
     if (node_id{vm.node()} == here_.self)
       out_.from_localhost.insert(vm::tap_name(generated_mac_of(vm.nics(0))));
     else if (const auto peer = peers_.find(node_id{vm.node()}); peer != peers_.end())
-      out_.from_localhost.insert(peer->second.addresses != nullptr ? tunnel_link : overlay);
+      out_.from_localhost.insert(peer->second.tunnel_key.empty() ? overlay : tunnel_link);
   }
 
   void add_nic(const pb::Vm& vm, const pb::Nic& nic) {
     const bool runs_here = node_id{vm.node()} == here_.self;
     // For an incoming live migration, the tap is created in advance. The routes change only at the
     // handover.
-    const bool has_link = runs_here || is_migrating_to(vm, here_.self);
-    if (has_link && !runs_here) out_.incoming_taps.insert(vm::tap_name(generated_mac_of(nic)));
+    if (!runs_here && !is_migrating_to(vm, here_.self)) return;
+    if (!runs_here) out_.incoming_taps.insert(vm::tap_name(generated_mac_of(nic)));
     const auto network = all_.network_of(nic);
     if (network->name().empty()) return;
-    if (is_lan(*network)) {
-      if (has_link) add_bridged(vm, nic, *network);
-      return;
-    }
-    if (!is_available(nic.network())) {
-      if (has_link) add_disconnected(nic);
-      return;
-    }
-    if (has_link) add_tap(vm, nic, *network, runs_here);
-    if (runs_here) return;
-    const auto peer = peers_.find(node_id{vm.node()});
-    if (nic.address().empty() || peer == peers_.end()) return;
-    const auto& [next_hop, next_hop6, addresses] = peer->second;
-    const bool both = !next_hop6.empty() && !nic.address6().empty();
-    if (addresses != nullptr) *addresses += "," + nic.address() + "/32";
-    if (addresses != nullptr && both) *addresses += "," + nic.address6() + "/128";
-    const char* link = addresses != nullptr ? tunnel_link : overlay;
-    route(nic.address(), next_hop, link);
-    if (both) route(nic.address6(), next_hop6, link);
+    if (is_lan(*network))
+      add_bridged(vm, nic, *network);
+    else if (is_available(nic.network()))
+      add_tap(vm, nic, *network);
+    else
+      add_disconnected(nic);
   }
 
   /// Keeps the tap of an unavailable network, because the VM has it open, but disconnects it.
@@ -286,7 +255,7 @@ class planner {
                             .master = lan.bridge()});
   }
 
-  void add_tap(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network, bool runs_here) {
+  void add_tap(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network) {
     const auto tap = vm::tap_name(generated_mac_of(nic));
     const auto set = set_tap(tap, vm);
     const auto plan = state::address_plan::of(network);
@@ -297,21 +266,19 @@ class planner {
                              hex_encode(gateway_mac, ":") + " up",
                      .link = tap});
     add("2 " + tap, {.make = "address replace " + gateway + "/32 dev " + tap, .link = tap});
-    if (runs_here) route(nic.address(), " dev " + tap, tap);
     if (own_address6_.empty() || nic.address6().empty()) return;
     add("2 6 " + tap, {.make = "address replace fe80::1/64 dev " + tap + " nodad", .link = tap});
-    if (runs_here) route(nic.address6(), " dev " + tap, tap);
   }
 
   const desired_state& all_;
   const host& here_;
   std::map<node_id, ipv4> nodes_;
-  std::map<node_id, peer> peers_;   // nodes whose VMs are reachable
   std::set<std::string> on_vlans_;  // ports of the node's VLAN bridges
-  std::string own_address_,
-      own_address6_;    // this node's addresses; own_address6_ is empty without IPv6
-  std::string range6_;  // the cluster's IPv6 range
+  std::string range6_;              // the cluster's IPv6 range
   plan out_;
+  std::map<node_id, route_peer>& peers_ = out_.context.peers;
+  std::string& own_address_ = out_.context.own_address;
+  std::string& own_address6_ = out_.context.own_address6;
 };
 
 }  // namespace
@@ -324,9 +291,27 @@ step rule_for(const std::string& subnet) {
           .by_ipv6 = subnet.find(':') != std::string::npos};
 }
 
-plan plan_for(const desired_state& all, const host& here) {
-  if (!all.nodes || all.networks.empty()) return {};
-  return planner{all, here}.run();
+std::string vm_context::route(const std::string& address, const std::string& next_hop) const {
+  const auto& own = address.find(':') == std::string::npos ? own_address : own_address6;
+  return "route replace " + address + next_hop + " src " + own + " proto " +
+         std::to_string(route_protocol);
+}
+
+ruleset plan::routed_rules() const {
+  ruleset out{.text = filter, .sets = {}};
+  for (const auto& side : policies) add_sets(side.sets, out);
+  return out;
+}
+
+ruleset plan::bridge_rules() const {
+  ruleset out{.text = bridge_filter, .sets = {}};
+  add_sets(bridge_sets, out);
+  return out;
+}
+
+plan layout_for(const desired_state& all, const host& here) {
+  if (!all.nodes) return {};
+  return layout_builder{all, here}.run();
 }
 
 bool has_handover(const state::host_view& before, const state::host_view& now) {
@@ -338,21 +323,6 @@ bool has_handover(const state::host_view& before, const state::host_view& now) {
     return !found;
   });
   return found;
-}
-
-bool is_same_for_networks(const desired_state& a, const desired_state& b) {
-  if (!a.nodes || !b.nodes || a.tables != b.tables) return a == b;
-  bool same = true;
-  state::node_tree::compare(a.nodes->nodes, b.nodes->nodes, [&](const auto* was, const auto* is) {
-    return same = was != nullptr && is != nullptr && was->info == is->info;
-  });
-  if (!same) return false;
-  const bool has_services = !a.of<state::service_table>().empty();
-  state::vm_tree::compare(a.vms, b.vms, [&](const auto* was, const auto* is) {
-    return same = (was != nullptr && is != nullptr && was->vm == is->vm) ||
-                  network_fields(was, has_services) == network_fields(is, has_services);
-  });
-  return same;
 }
 
 }  // namespace blixard::network

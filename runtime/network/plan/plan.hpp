@@ -6,7 +6,7 @@
 //
 // The routed network has no bridge and no broadcast. Every tap on every host has the same gateway
 // address and MAC address, so a guest sees no change when it migrates. A step holds the commands
-// that create and remove one object. A step replaces an earlier step with the same name.
+// that create and remove one object other than a route. planner.hpp keeps a plan up to date.
 #pragma once
 
 #include <compare>
@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "runtime/network/plan/desired_state.hpp"
+#include "runtime/network/plan/filter_change.hpp"
 #include "runtime/network/plan/firewall_policy.hpp"
 #include "runtime/network/plan/tunnel.hpp"
 
@@ -40,7 +41,29 @@ inline constexpr std::uint32_t rule_priority = 77;
 /// Returns the routing rule that looks up `subnet` in the main table, which holds our routes.
 [[nodiscard]] step rule_for(const std::string& subnet);
 
+/// The way to another node, as the part of an `ip route` command that follows the destination.
+struct route_peer {
+  std::string next_hop;
+  std::string next_hop6;   // empty if the node is not reachable by IPv6
+  std::string tunnel_key;  // empty if it is reached over VXLAN
+  friend bool operator==(const route_peer&, const route_peer&) = default;
+};
+
+/// Everything besides the VM itself that determines a VM's routes and set elements.
+struct vm_context {
+  node_id self;
+  std::string own_address, own_address6;  // own_address6 is empty without IPv6
+  std::map<node_id, route_peer> peers;    // nodes whose VMs are reachable
+  std::set<node_id> with_ipv6;
+  std::set<std::string> unavailable_networks, filtered_lans;
+
+  /// Returns the command that creates a route.
+  [[nodiscard]] std::string route(const std::string& address, const std::string& next_hop) const;
+  friend bool operator==(const vm_context&, const vm_context&) = default;
+};
+
 struct plan {
+  vm_context context;
   std::set<std::string> taps;
   std::set<std::string> incoming_taps;   // the subset of `taps` for incoming live migrations
   std::set<std::string> guarded_taps;    // those that must not be connected without `bridge_filter`
@@ -52,21 +75,23 @@ struct plan {
   /// Some VXLAN peers need checksums computed in software (pb::Node.relayed).
   bool software_checksums = false;
   std::map<std::string, tunnel_peer> tunnel_peers;  // WireGuard peers by public key
-  /// The keys sort the steps into this order: interfaces, addresses, neighbours, routes, rules.
+  /// The keys sort the steps into this order: interfaces, addresses, neighbours, rules.
   std::map<std::string, step> steps;
+  counted_set routes;                            // commands for `ip -batch`, which follow the steps
   std::map<std::string, std::string> published;  // published port -> VM addresses and nodes
   std::vector<firewall_policy> policies;         // one for IPv4, and one for IPv6 if available
-  /// The tables for these policies, as input for `nft -f`. Empty if the cluster state is not known
-  /// yet.
+  /// The text of the tables for these policies. Empty if the cluster state is not known yet.
   std::string filter;
   std::string bridge_filter;  // The table for bridged VMs; empty if there are none.
+  vm_sets bridge_sets{.of = vm_sets::family::bridge};
+
+  /// These return the tables with their elements.
+  [[nodiscard]] ruleset routed_rules() const;
+  [[nodiscard]] ruleset bridge_rules() const;
 };
 
-[[nodiscard]] plan plan_for(const desired_state& all, const host& here);
-
-/// Returns true if both states produce the same network configuration. Most fields of a VM do not
-/// affect it. The cost is proportional to the difference between the states.
-[[nodiscard]] bool is_same_for_networks(const desired_state& a, const desired_state& b);
+/// Returns the plan without the routes and set elements of VMs. It depends only on nearby VMs.
+[[nodiscard]] plan layout_for(const desired_state& all, const host& here);
 
 /// Generates the nftables table of one address family (filter.cpp).
 [[nodiscard]] std::string filter_for(const firewall_policy& w, const host& here);

@@ -35,7 +35,7 @@ std::set<std::string> split_list(const std::string& list) {
 /// Formats a peer in the configuration syntax of `wg`.
 std::string format_peer(const std::string& key, const tunnel_peer& end) {
   return "[Peer]\nPublicKey = " + base64_encode(key) + "\nEndpoint = " + end.at +
-         "\nAllowedIPs = " + end.addresses + "\n";
+         "\nAllowedIPs = " + end.addresses.joined(",") + "\n";
 }
 
 /// Returns the name under which wireguard-go is started in this thread's network namespace. It
@@ -121,7 +121,8 @@ bool tunnel::is_intact() {
   }
   const auto is_present = [&](const auto& end) {
     const auto found = current_peers.find(end.first);
-    return found != current_peers.end() && found->second == split_list(end.second.addresses);
+    return found != current_peers.end() &&
+           found->second == split_list(end.second.addresses.joined(","));
   };
   is_in_sync_ = is_ours && current_peers.size() == applied_peers_.size() &&
                 std::ranges::all_of(applied_peers_, is_present);

@@ -14,6 +14,7 @@
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
+#include "runtime/network/plan/counted_set.hpp"
 
 namespace blixard::network {
 
@@ -22,7 +23,7 @@ inline constexpr std::size_t tunnel_key_bytes = 32;
 /// A WireGuard peer.
 struct tunnel_peer {
   std::string at;         // HOST:PORT
-  std::string addresses;  // AllowedIPs, separated by commas
+  counted_set addresses;  // AllowedIPs
   friend bool operator==(const tunnel_peer&, const tunnel_peer&) = default;
 };
 

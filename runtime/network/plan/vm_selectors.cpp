@@ -28,7 +28,8 @@ std::string vm_selectors::name_for(const std::string& tenant, const std::string&
   if (!is_new) return known->second;
   const auto hash = hash_text(selector_text);
   selector s{.target = {},
-             .name = "s" + hex_encode({reinterpret_cast<const char*>(&hash), sizeof hash})};
+             .name = "s" + hex_encode({reinterpret_cast<const char*>(&hash), sizeof hash}),
+             .text = selector_text};
   while (!used_names_.insert(s.name).second) s.name += 'x';
   known->second = s.name;
   s.target.set_to_tenant(tenant);
@@ -36,6 +37,19 @@ std::string vm_selectors::name_for(const std::string& tenant, const std::string&
   *s.target.mutable_to() = wanted;
   selectors_[{tenant, in_order.empty() ? "" : *in_order.begin()}].push_back(std::move(s));
   return known->second;
+}
+
+vm_selectors vm_selectors::except(const vm_selectors& old) const {
+  vm_selectors out;
+  for (const auto& [key, all] : selectors_)
+    for (const auto& s : all) {
+      const auto known = old.names_.find(s.text);
+      if (known != old.names_.end() && known->second == s.name) continue;
+      out.names_[s.text] = s.name;
+      out.used_names_.insert(s.name);
+      out.selectors_[key].push_back(s);
+    }
+  return out;
 }
 
 void vm_selectors::each_set_of(const pb::Vm& vm, const pb::Nic& nic,

@@ -3,6 +3,7 @@
 // element to the sets that select it. Pure.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <set>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/network/plan/counted_set.hpp"
 
 namespace blixard::network {
 
@@ -24,6 +26,8 @@ class vm_selectors {
   [[nodiscard]] std::string neighbours_of(const pb::Vm& vm, const pb::Nic& nic);
 
   [[nodiscard]] const std::set<std::string>& names() const noexcept { return used_names_; }
+  /// Returns the selectors that `old` lacks, or has under another name.
+  [[nodiscard]] vm_selectors except(const vm_selectors& old) const;
   /// Calls `f` with the name of each set that contains the NIC.
   void each_set_of(const pb::Vm& vm, const pb::Nic& nic,
                    const std::function<void(const std::string&)>& f) const;
@@ -33,6 +37,7 @@ class vm_selectors {
   struct selector {
     pb::Rule target;  // only the fields of the protected VMs are set
     std::string name;
+    std::string text;
   };
 
   std::string name_for(const std::string& tenant, const std::string& network, const labels& wanted);
@@ -41,6 +46,15 @@ class vm_selectors {
   std::set<std::string> used_names_;
   /// Keyed by tenant and the selector's first label.
   std::map<std::pair<std::string, std::string>, std::vector<selector>> selectors_;
+};
+
+/// The sets of one nftables table to which any VM of the cluster may belong. The table's text
+/// declares them without elements.
+struct vm_sets {
+  enum class family : std::uint8_t { ip, ip6, bridge };
+  family of = family::ip;
+  vm_selectors selectors;
+  std::map<std::string, counted_set> members;  // by the set's name
 };
 
 }  // namespace blixard::network

@@ -17,25 +17,18 @@ subnet6 subnet6_for(ipv6 address, const ipv4_range& subnet) {
 
 }  // namespace
 
-directory::directory(const desired_state& all, const host& here) {
-  std::map<std::string, const pb::Network*, std::less<>> networks;
-  for (const auto& n : all.networks) networks[n->name()] = n.get();
-  all.each_vm([&](const pb::Vm& vm) {
+directory::directory(const desired_state& all, const host& here)
+    : all_(all), unavailable_networks_(here.unavailable_networks) {
+  all.each_nearby_vm([&](const pb::Vm& vm) {
+    if (node_id{vm.node()} != here.self) return;
     const auto& spec = vm.spec();
-    if (!receives_traffic(vm)) unhealthy_.emplace(spec.tenant(), spec.name());
     for (const auto& nic : vm.nics()) {
-      const auto network = networks.find(nic.network());
+      const auto network = all.network_of(nic);
       const auto address = parse_ipv4(nic.address());
-      if (network == networks.end() || !address ||
-          here.unavailable_networks.contains(nic.network()))
-        continue;
-      names_[{spec.tenant(), spec.name()}].emplace_back(nic.network(), *address);
-      const auto address6 =
-          nic.has_lan() || has_ipv6(all, vm) ? parse_ipv6(nic.address6()) : std::nullopt;
-      if (address6) ipv6_by_ipv4_[*address] = *address6;
-      const auto plan = state::address_plan::of(*network->second);
-      if (node_id{vm.node()} != here.self || !plan) continue;  // no DHCP on a LAN
-      const auto& dns = network->second->dns();
+      const auto plan = state::address_plan::of(*network);  // none on a LAN, which has no DHCP
+      if (!address || !plan || unavailable_networks_.contains(nic.network())) continue;
+      const auto address6 = address6_of(vm, nic);
+      const auto& dns = network->dns();
       const bool is_first = &nic == &vm.nics(0);
       slots_[vm::tap_name(generated_mac_of(nic))] = {
           .offered = {.mac = nic.mac(),
@@ -56,31 +49,29 @@ directory::directory(const desired_state& all, const host& here) {
   });
 }
 
-std::vector<ipv6> directory::ipv6_for(const std::vector<ipv4>& addresses) const {
-  std::vector<ipv6> out;
-  for (const auto a : addresses)
-    if (const auto it = ipv6_by_ipv4_.find(a); it != ipv6_by_ipv4_.end()) out.push_back(it->second);
-  return out;
+std::optional<ipv6> directory::address6_of(const pb::Vm& vm, const pb::Nic& nic) const {
+  return nic.has_lan() || has_ipv6(all_, vm) ? parse_ipv6(nic.address6()) : std::nullopt;
 }
 
-std::optional<std::vector<ipv4>> directory::look_up(const slot& caller,
-                                                    std::string_view name) const {
+std::optional<name_addresses> directory::look_up(const slot& caller, std::string_view name) const {
   if (name != vm_domain && !name.ends_with("." + std::string{vm_domain})) return std::nullopt;
   name.remove_suffix(std::min(name.size(), vm_domain.size() + 1));
   const auto dot = name.find('.');
-  const key wanted{dot == std::string_view::npos ? caller.tenant : name.substr(dot + 1),
-                   std::string{name.substr(0, dot)}};
-  const auto found = names_.find(wanted);
-  std::vector<ipv4> same_network;
-  std::vector<ipv4> all;
-  if (found == names_.end()) return all;
-  if (unhealthy_.contains(wanted) && wanted != key{caller.tenant, caller.offered.hostname})
-    return all;
-  for (const auto& [network, address] : found->second) {
-    all.push_back(address);
-    if (network == caller.network) same_network.push_back(address);
+  const state::vm_name wanted{
+      dot == std::string_view::npos ? std::string_view{caller.tenant} : name.substr(dot + 1),
+      name.substr(0, dot)};
+  const auto* found = all_.names.find(wanted);
+  const bool is_own_name = wanted == state::vm_name{caller.tenant, caller.offered.hostname};
+  if (found == nullptr || !(receives_traffic(**found) || is_own_name)) return name_addresses{};
+  name_addresses same_network, all;
+  for (const auto& nic : (*found)->nics()) {
+    const auto address = parse_ipv4(nic.address());
+    if (!address || unavailable_networks_.contains(nic.network())) continue;
+    auto& to = nic.network() == caller.network ? same_network : all;
+    to.addresses.push_back(*address);
+    if (const auto address6 = address6_of(**found, nic)) to.addresses6.push_back(*address6);
   }
-  return same_network.empty() ? all : same_network;
+  return same_network.addresses.empty() ? all : same_network;
 }
 
 }  // namespace blixard::network

@@ -5,13 +5,11 @@
 //   db.shop.vm.internal   the VM `db` in the tenant `shop`
 #pragma once
 
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "runtime/base/text/ipv6.hpp"
@@ -31,6 +29,11 @@ struct slot {
   std::optional<subnet6> only6;  // the only subnet routed here; unset means a default route
 };
 
+struct name_addresses {
+  std::vector<ipv4> addresses;
+  std::vector<ipv6> addresses6;  // for those of `addresses` that have one
+};
+
 class directory {
  public:
   directory() = default;
@@ -41,18 +44,16 @@ class directory {
   /// Resolves `name` for the VM `caller`, preferring addresses on the caller's network. Returns
   /// nullopt if the name is outside the VM domain, and an empty list if the VM does not exist or is
   /// unhealthy.
-  [[nodiscard]] std::optional<std::vector<ipv4>> look_up(const slot& caller,
-                                                         std::string_view name) const;
-  /// Returns the IPv6 addresses that correspond to these IPv4 addresses, for VMs that have one.
-  [[nodiscard]] std::vector<ipv6> ipv6_for(const std::vector<ipv4>& addresses) const;
+  [[nodiscard]] std::optional<name_addresses> look_up(const slot& caller,
+                                                      std::string_view name) const;
 
  private:
-  using key = std::pair<std::string, std::string>;  // tenant, name
+  /// Returns nothing if the VM's node has no IPv6.
+  [[nodiscard]] std::optional<ipv6> address6_of(const pb::Vm& vm, const pb::Nic& nic) const;
+
+  state::host_view all_;
+  std::set<std::string> unavailable_networks_;
   std::map<std::string, slot> slots_;
-  /// For each VM, the network and address of each NIC.
-  std::map<key, std::vector<std::pair<std::string, ipv4>>> names_;
-  std::set<key> unhealthy_;  // an unhealthy VM's name resolves only for that VM
-  std::map<ipv4, ipv6> ipv6_by_ipv4_;
 };
 
 }  // namespace blixard::network

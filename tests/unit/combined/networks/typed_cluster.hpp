@@ -80,6 +80,11 @@ class typed_cluster {
     return answer.message();
   }
 
+  /// Creates a VM with a cloud-init seed, which may be refused.
+  pb::Answer create_on(std::uint64_t on, const std::string& arguments) {
+    next_node_ = on;
+    return type("vm create " + arguments + " --hostname guest");
+  }
   /// Creates a VM with a cloud-init seed, and lets its node report that it is running.
   pb::Vm run_vm(const std::string& name, std::uint64_t on, const std::string& flags = {}) {
     next_node_ = on;

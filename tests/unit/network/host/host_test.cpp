@@ -23,6 +23,7 @@
 #include "runtime/network/host/kernel_state.hpp"
 #include "runtime/network/plan/tools.hpp"
 #include "runtime/state/tables/machine.hpp"
+#include "tests/unit/network/plans.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::network {
@@ -114,7 +115,7 @@ class real_host : public ::testing::Test {
       ::poll(nullptr, 0, 10);
     }
   }
-  [[nodiscard]] desired_state all() const { return desired_state{f.sm.for_hosts()}; }
+  [[nodiscard]] state::host_view all() const { return f.sm.for_hosts(); }
   static bool has_route(const std::string& to) {
     return tool("ip route show proto 77").find(to) != std::string::npos;
   }
@@ -340,6 +341,7 @@ TEST_F(real_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reus
   const auto tap = *with_vm.taps.begin();
   auto without = with_vm;
   without.taps.clear();
+  without.routes.count(route_in(with_vm, "10.77.0.2"), -1);
   std::erase_if(without.steps, [&](const auto& step) { return step.second.link == tap; });
   ASSERT_EQ(ours->apply(with_vm, here), "");
   const auto index = ::if_nametoindex(tap.c_str());
@@ -370,6 +372,57 @@ TEST_F(real_host, a_sysctl_setting_that_blocks_vms_is_reported) {
   EXPECT_THAT(conflicting_settings(routes_of_host()),
               ::testing::ElementsAre(HasSubstr("`sysctl net/ipv4/conf/up0/forwarding=1`"),
                                      HasSubstr("arp_ignore")));
+}
+
+TEST_F(real_host, foreign_routes_that_conflict_with_a_vm_network_are_detected) {
+  host_net.reset();
+  tool(
+      "ip link add eth0 type veth peer name bx1; ip link set eth0 up; ip link set bx1 up;"
+      " ip address add 10.99.0.1/24 dev eth0");
+  const auto conflicts_with = [&](const std::string& object, const std::string& what) {
+    EXPECT_EQ(tool("ip " + object + " add " + what), "") << what;
+    const auto found = conflicting_networks(seen_by(node_id{1}, all()).networks, routes_of_host());
+    tool("ip " + object + " del " + what);
+    return found.size();
+  };
+  for (const char* route :
+       {"10.77.0.0/16 dev eth0", "default via 10.77.0.254 dev eth0 onlink",
+        "10.0.0.0/8 via 10.77.3.9 dev eth0 onlink", "10.77.3.0/24 dev eth0 table 52",
+        "default nexthop via 10.99.0.9 nexthop via 10.77.0.9 dev eth0 onlink"})
+    EXPECT_EQ(conflicts_with("route", route), 1U) << route;
+  for (const char* route :
+       {"default via 10.99.0.254", "0.0.0.0/1 via 10.99.0.8", "10.0.0.0/8 via 10.99.0.9",
+        "10.76.0.0/15 dev eth0", "10.77.0.2 dev eth0 proto 77", "blackhole 10.77.0.0/24",
+        "unreachable 10.77.0.0/16"})
+    EXPECT_EQ(conflicts_with("route", route), 0U) << route;
+  EXPECT_EQ(conflicts_with("address", "10.77.3.4/32 dev eth0"), 1U);
+  EXPECT_EQ(conflicts_with("address", "10.77.255.1/32 dev bx1"), 0U);
+}
+
+TEST_F(real_host, only_changes_that_may_have_removed_a_route_require_a_check_of_all_routes) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}, .has_ipv6 = true};
+  EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
+  kernel_events events;
+  const auto needs_check = [&] {
+    network_changes changes;
+    events.read_routing_events(changes, plan_for(all(), here).routes);
+    return changes.routes_changed;
+  };
+  f.create("db", 1);
+  EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
+  EXPECT_FALSE(needs_check());
+  for (const char* damage :
+       {"ip link set bxt0a4d0003 down; ip link set bxt0a4d0003 up", "ip route del 10.77.0.3",
+        "ip route replace 10.77.0.3 dev lo", "ip route replace 10.77.0.3 dev lo proto 77"}) {
+    EXPECT_EQ(tool(damage), "");
+    EXPECT_TRUE(needs_check()) << damage;
+    EXPECT_THAT(ours->find_missing(false), ::testing::Contains(component::routes)) << damage;
+    EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
+    EXPECT_TRUE(has_route("10.77.0.3 dev bxt0a4d0003")) << damage;
+    (void)needs_check();
+  }
 }
 
 TEST_F(real_host, a_failed_step_does_not_hide_other_missing_configuration) {

@@ -15,6 +15,7 @@
 #include "runtime/network/host/host_network.hpp"
 #include "tests/unit/base/temporary_directory.hpp"
 #include "tests/unit/network/namespaces.hpp"
+#include "tests/unit/network/plans.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::network {
@@ -292,7 +293,7 @@ TEST_F(hosts, one_vm_cannot_fill_the_connection_tracking_table) {
   host.host_net.reset();
   constexpr std::size_t limit = 5;
   const struct host few { .self = node_id{1}, .address = lan_address(1), .connections_max = limit };
-  const auto table = plan_for(desired_state{f.sm.for_hosts()}, few).filter;
+  const auto table = tables_of(plan_for(f.sm.for_hosts(), few));
   host.where.in([&] { EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, table).output, ""); });
   host.where.tool("conntrack -F");
   const auto delivered_from = [&](const udp_endpoint& by) {

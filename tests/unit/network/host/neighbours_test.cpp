@@ -14,6 +14,7 @@
 #include "runtime/network/plan/big_endian.hpp"
 #include "runtime/network/plan/flows.hpp"
 #include "tests/unit/network/namespaces.hpp"
+#include "tests/unit/network/plans.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::network {
@@ -314,7 +315,7 @@ TEST_F(neighbours, rejected_ipv6_connections_are_counted) {
   expect_delivery("web", "host", "fdc2:53d6:5d45::a4d:ff01");
   host_net.reset();
   here.connections_max = 10;
-  const auto table = plan_for(desired_state{f.sm.for_hosts()}, here).filter;
+  const auto table = tables_of(plan_for(f.sm.for_hosts(), here));
   at["host"].in([&] { EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, table).output, ""); });
   const udp_endpoint web{at["web"], "::"};
   for (std::uint16_t port = 6000; port < 6020; ++port)

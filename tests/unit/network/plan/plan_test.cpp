@@ -11,6 +11,7 @@
 #include "runtime/network/plan/filter_change.hpp"
 #include "runtime/network/services/directory.hpp"
 #include "runtime/state/tables/machine.hpp"
+#include "tests/unit/network/plans.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::network {
@@ -71,16 +72,14 @@ class host_plan : public ::testing::Test {
     spec.add_nics()->set_network("shop");
     f.create(spec, 1);
   }
-  [[nodiscard]] desired_state all() const { return desired_state{f.sm.for_hosts()}; }
+  [[nodiscard]] state::host_view all() const { return f.sm.for_hosts(); }
   [[nodiscard]] plan on(std::uint64_t node) const {
     return plan_for(
         all(),
         {.self = node_id{node}, .address = "10.99.0." + std::to_string(node), .own_ports = {7001}});
   }
   [[nodiscard]] std::string route_to(std::uint64_t node, const std::string& address) const {
-    const auto steps = on(node).steps;
-    const auto it = steps.find("4 " + address);
-    return it == steps.end() ? "none" : it->second.make;
+    return route_in(on(node), address);
   }
 };
 
@@ -98,7 +97,7 @@ TEST_F(host_plan, each_vm_has_a_route_to_its_node) {
 
 TEST_F(host_plan, a_live_migration_creates_the_tap_first_and_changes_the_route_at_the_handover) {
   create("web", 1);
-  const auto changed = [](desired_state from, const auto& change) {
+  const auto changed = [](state::host_view from, const auto& change) {
     auto item = *from.vms.find(vm_id{1});
     auto vm = std::make_shared<pb::Vm>(*item.vm);
     change(*vm);
@@ -114,8 +113,8 @@ TEST_F(host_plan, a_live_migration_creates_the_tap_first_and_changes_the_route_a
   const auto before = plan_for(migrating, {.self = node_id{2}, .address = "10.99.0.2"});
   EXPECT_THAT(before.taps, ::testing::ElementsAre("bxt0a4d0002"));
   EXPECT_EQ(before.incoming_taps, before.taps);
-  EXPECT_EQ(before.steps.at("4 10.77.0.2").make, route_to(2, "10.77.0.2"));
-  EXPECT_FALSE(is_same_for_networks(all(), migrating));
+  EXPECT_EQ(route_in(before, "10.77.0.2"), route_to(2, "10.77.0.2"));
+  EXPECT_EQ(seen_by(node_id{2}, all()).advance(migrating, ignore_vm), state_change::nearby);
   EXPECT_TRUE(has_handover(migrating, migrated));
   EXPECT_FALSE(has_handover(all(), migrating));
   EXPECT_FALSE(has_handover(all(), migrated)) << "a cold migration has no handover";
@@ -154,14 +153,14 @@ TEST_F(host_plan, traffic_to_a_node_with_a_tunnel_key_is_encrypted) {
   create("db", 2);
   const host here{.self = node_id{1}, .address = "10.99.0.1", .has_tunnel = true};
   const auto with = plan_for(all(), here);
-  EXPECT_EQ(with.tunnel_peers.at(key),
-            (tunnel_peer{.at = "10.99.0.2:7700", .addresses = "10.77.255.2/32,10.77.0.3/32"}));
-  EXPECT_EQ(with.steps.at("4 10.77.0.3").make,
+  EXPECT_EQ(with.tunnel_peers.at(key).at, "10.99.0.2:7700");
+  EXPECT_EQ(with.tunnel_peers.at(key).addresses.joined(","), "10.77.0.3/32,10.77.255.2/32");
+  EXPECT_EQ(route_in(with, "10.77.0.3"),
             "route replace 10.77.0.3 dev bx1 src 10.77.255.1 proto 77");
   EXPECT_FALSE(with.has_overlay) << "any machine on the LAN could inject packets into the overlay";
   const auto without = on(1);
   EXPECT_TRUE(without.tunnel_peers.empty());
-  EXPECT_THAT(without.steps.at("4 10.77.0.3").make, HasSubstr("dev bx0 onlink"));
+  EXPECT_THAT(route_in(without, "10.77.0.3"), HasSubstr("dev bx0 onlink"));
 
   second.set_id(3);  // a node without encryption support
   second.set_address("10.99.0.3:7001");
@@ -170,7 +169,7 @@ TEST_F(host_plan, traffic_to_a_node_with_a_tunnel_key_is_encrypted) {
   const auto mixed = plan_for(all(), here);
   EXPECT_TRUE(mixed.has_overlay);
   EXPECT_EQ(mixed.tunnel_peers.size(), 1U);
-  EXPECT_THAT(mixed.steps.at("4 10.77.255.3").make, HasSubstr(" dev bx0 "));
+  EXPECT_THAT(route_in(mixed, "10.77.255.3"), HasSubstr(" dev bx0 "));
 }
 
 TEST_F(host_plan, there_is_no_route_to_vms_on_a_node_with_only_local_reach) {
@@ -213,14 +212,14 @@ TEST_F(host_plan, ipv6_uses_the_same_paths_if_both_hosts_have_it) {
   EXPECT_EQ(f.vm("db").nics(0).address6(), "fdc2:53d6:5d45::a4d:3");
   const host here{.self = node_id{1}, .address = "10.99.0.1", .has_ipv6 = true};
   const auto with = plan_for(all(), here);
-  EXPECT_EQ(with.steps.at("4 fdc2:53d6:5d45::a4d:3").make,
+  EXPECT_EQ(route_in(with, "fdc2:53d6:5d45::a4d:3"),
             "route replace fdc2:53d6:5d45::a4d:3 via fdc2:53d6:5d45::a4d:ff02 dev bx0 onlink src "
             "fdc2:53d6:5d45::a4d:ff01 proto 77");
-  EXPECT_FALSE(with.steps.contains("4 fdc2:53d6:5d45::a4d:4"));
-  EXPECT_THAT(with.filter, AllOf(HasSubstr("table ip6 blixard {"),
-                                 HasSubstr("\"bxt0a4d0002\" . fdc2:53d6:5d45::a4d:2"),
-                                 HasSubstr(" { type ipv6_addr; elements = { fdc2:53d6:5d45::a4d:2, "
-                                           "fdc2:53d6:5d45::a4d:3 } }")));
+  EXPECT_EQ(route_in(with, "fdc2:53d6:5d45::a4d:4"), "none");
+  EXPECT_THAT(
+      tables_of(with),
+      AllOf(HasSubstr("table ip6 blixard {"), HasSubstr("\"bxt0a4d0002\" . fdc2:53d6:5d45::a4d:2"),
+            HasSubstr(" { fdc2:53d6:5d45::a4d:2, fdc2:53d6:5d45::a4d:3 }")));
   EXPECT_THAT(on(1).filter, Not(HasSubstr("ip6"))) << "this host has no IPv6";
   for (const bool deny : {true, false}) {
     pb::Command shut;
@@ -235,9 +234,11 @@ TEST_F(host_plan, ipv6_uses_the_same_paths_if_both_hosts_have_it) {
   EXPECT_THAT(ruled, ContainsRegex(begin + "reject"));
   EXPECT_THAT(ruled, Not(ContainsRegex(begin + "accept")))
       << "an allow rule for an IPv4 address does not open IPv6";
-  const directory d{all(), here};
-  EXPECT_EQ(d.ipv6_for({0x0a4d0003, 0x0a4d0004}),
+  const auto d = directory_for(all(), here);
+  const auto& web = d.slots().begin()->second;
+  EXPECT_EQ(d.look_up(web, "db.vm.internal")->addresses6,
             (std::vector<ipv6>{*parse_ipv6("fdc2:53d6:5d45::a4d:3")}));
+  EXPECT_EQ(d.look_up(web, "old.vm.internal")->addresses6, std::vector<ipv6>{});
 }
 
 TEST_F(host_plan, a_published_port_reaches_its_vm_from_every_node) {
@@ -266,12 +267,13 @@ TEST_F(host_plan, a_vm_with_a_health_check_has_its_name_and_ports_only_while_it_
     auto one = f.vm_report_for("web", pb::PHASE_RUNNING);
     one.set_health(health);
     f.report(1, one);
-    const directory names{all(), {.self = node_id{1}}};
+    const auto names = directory_for(all(), {.self = node_id{1}});
     auto caller = names.slots().begin()->second;
-    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->size(), 1U)
+    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->addresses.size(), 1U)
         << "a VM always resolves its own name";
     caller.offered.hostname = "db";
-    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->empty(), health != pb::HEALTH_WELL);
+    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->addresses.empty(),
+              health != pb::HEALTH_WELL);
     EXPECT_EQ(on(2).filter.find("tcp . 8080") == std::string::npos, health != pb::HEALTH_WELL);
   }
 }
@@ -288,20 +290,21 @@ TEST_F(host_plan, in_a_private_namespace_a_published_port_takes_precedence_over_
   const auto forwarded = chain.find("iifname \"tap0\" dnat ip to tcp dport map @forwarded");
   ASSERT_NE(forwarded, std::string::npos);
   EXPECT_LT(published, forwarded) << "the LAN would reach a port meant only for 127.0.0.1";
-  EXPECT_THAT(hidden_ports(all(), node_id{1}), ::testing::ElementsAre(8080));
-  EXPECT_THAT(hidden_ports(all(), node_id{2}), ::testing::IsEmpty());
+  EXPECT_THAT(hidden_ports(seen_by(node_id{1}, all()), node_id{1}), ::testing::ElementsAre(8080));
+  EXPECT_THAT(hidden_ports(seen_by(node_id{2}, all()), node_id{2}), ::testing::IsEmpty());
 }
 
 TEST_F(host_plan, the_firewall_applies_on_the_vms_node_and_rules_open_it) {
   create("web", 1);
   create("db", 2);
   create("db", 2, "shop");
-  const auto set_with = [](const std::string& filter, const std::string& members) {
-    const auto at = filter.find(" { type ipv4_addr; elements = { " + members + " } }");
-    const auto name = filter.rfind(' ', at - 1) + 1;
-    return at == std::string::npos ? "none with " + members : "@" + filter.substr(name, at - name);
+  const auto set_with = [this](const std::string& addresses) {
+    const auto plan = on(1);
+    for (const auto& [name, members] : plan.policies[0].sets.members)
+      if (members.joined(", ") == addresses) return "@" + name;
+    return "none with " + addresses;
   };
-  const auto ours = set_with(on(1).filter, "10.77.0.2, 10.77.0.3");
+  const auto ours = set_with("10.77.0.2, 10.77.0.3");
   EXPECT_THAT(on(1).filter, HasSubstr("10.77.0.2 : jump from_" + ours.substr(1)));
   pb::Command c;
   auto& rule = *c.mutable_rule_create();
@@ -310,8 +313,7 @@ TEST_F(host_plan, the_firewall_applies_on_the_vms_node_and_rules_open_it) {
   rule.add_ports()->set_first(80);
   rule.mutable_ports(0)->set_last(80);
   ASSERT_EQ(f.run(c).error(), 0U);
-  EXPECT_THAT(on(1).filter,
-              HasSubstr("ip saddr " + set_with(on(1).filter, "10.77.0.4") + " ip daddr @s"));
+  EXPECT_THAT(on(1).filter, HasSubstr("ip saddr " + set_with("10.77.0.4") + " ip daddr @s"));
   EXPECT_THAT(on(1).filter, ContainsRegex("daddr @s[0-9a-f]+ tcp dport . 80 . accept"));
   EXPECT_THAT(on(3).filter, Not(HasSubstr("dport { 80 }")))
       << "the rule applies to no VM on node 3";
@@ -331,11 +333,11 @@ TEST_F(host_plan, rules_share_their_sets_of_vms) {
   const auto without = on(1);
   for (int i = 0; i < 999; ++i) add_rule(i, i % 2 == 0);
   const auto with = on(1);
-  EXPECT_EQ(with.policies[0].sets.size(), without.policies[0].sets.size() + 1)
+  EXPECT_EQ(with.policies[0].sets.members.size(), without.policies[0].sets.members.size() + 1)
       << "one set for the tenant's VMs on one network, and one for all networks";
   EXPECT_LT(with.filter.size(), without.filter.size() + 999 * 120);
   add_rule(999, false);
-  const auto change = filter_change(with.filter, on(1).filter);
+  const auto change = ruleset_change(with.routed_rules(), on(1).routed_rules());
   EXPECT_THAT(change, HasSubstr("dport { 1000 } accept"));
   EXPECT_THAT(change, Not(HasSubstr("10.77."))) << "no VM address is sent again";
   EXPECT_THAT(change, Not(HasSubstr("delete")));
@@ -407,31 +409,9 @@ TEST_F(host_plan, existing_connections_are_evaluated_as_the_firewall_table_would
         << a.what;
 }
 
-TEST_F(host_plan, detects_foreign_routes_that_conflict_with_a_vm_network) {
-  EXPECT_EQ(on(1).steps.at("5 10.77.0.0/16").make,
+TEST_F(host_plan, unused_addresses_of_a_network_are_unreachable) {
+  EXPECT_EQ(route_in(on(1), "unreachable 10.77.0.0/16"),
             "route replace unreachable 10.77.0.0/16 metric 4294967295 proto 77");
-  const auto conflicts_with = [&](const std::string& route) {
-    return conflicting_networks(all().networks, parse_routes("[{" + route + "}]")).size();
-  };
-  for (const char* route :
-       {R"("dst":"10.77.0.0/16","dev":"eth0","protocol":"2","prefsrc":"10.77.3.4")",
-        R"("dst":"default","gateway":"10.77.0.254","dev":"eth0")",
-        R"("dst":"10.0.0.0/8","gateway":"10.77.3.9","dev":"eth0")",
-        R"("dst":"default","nexthops":[{"gateway":"10.77.0.9"},{"gateway":"10.99.0.9"}])",
-        R"("type":"2","dst":"10.77.3.4","dev":"eth0","table":"255","protocol":"2")",
-        R"("dst":"10.77.3.0/24","dev":"wg0","table":"52")"})
-    EXPECT_EQ(conflicts_with(route), 1U) << route;
-  for (const char* route :
-       {R"("dst":"default","gateway":"10.99.0.254","dev":"eth0")",
-        R"("dst":"0.0.0.0/1","gateway":"10.8.0.1","dev":"tun0")",
-        R"("dst":"10.0.0.0/8","gateway":"10.99.0.9")", R"("dst":"10.76.0.0/15","dev":"tun0")",
-        R"("dst":"10.99.0.0/24","dev":"eth0","protocol":"2")",
-        R"("dst":"10.77.0.2","dev":"eth0","protocol":"77")",
-        R"("type":"2","dst":"10.77.0.1","dev":"bxt0a4d0002","table":"255","protocol":"2")",
-        R"("type":"2","dst":"10.77.255.1","dev":"bx1","table":"255","protocol":"2")",
-        R"("type":"6","dst":"10.77.0.0/24")", R"("type":"7","dst":"10.77.0.0/16")", R"("dst":7)",
-        "not JSON"})
-    EXPECT_EQ(conflicts_with(route), 0U) << route;
 }
 
 TEST_F(host_plan, a_network_with_conflicting_addresses_is_not_configured) {
@@ -439,7 +419,7 @@ TEST_F(host_plan, a_network_with_conflicting_addresses_is_not_configured) {
   const auto here = plan_for(all(), {.self = node_id{1}, .unavailable_networks = {"default"}});
   EXPECT_THAT(here.taps, ::testing::ElementsAre("bxt0a4d0002")) << "the VM still has its tap open";
   for (const auto& [name, s] : here.steps) EXPECT_THAT(s.make, Not(HasSubstr("10.77."))) << name;
-  EXPECT_THAT(here.filter, Not(HasSubstr("10.77.")));
+  EXPECT_THAT(tables_of(here) + here.routes.joined("\n"), Not(HasSubstr("10.77.")));
 }
 
 TEST_F(host_plan, a_guest_reaches_neither_the_cluster_ports_nor_the_overlay_between_hosts) {
@@ -546,7 +526,8 @@ TEST_F(host_plan, a_vlan_on_a_host_bridge_gets_a_dedicated_bridge) {
   auto spec = fixture::spec_of("web");
   spec.add_nics()->set_network("dmz");
   f.create(spec, 1);
-  EXPECT_THAT(wanted_bridges(all(), node_id{1}), ::testing::ElementsAre("br0"));
+  EXPECT_THAT(wanted_bridges(seen_by(node_id{1}, all()), node_id{1}),
+              ::testing::ElementsAre("br0"));
   const auto here = plan_for(all(), {.self = node_id{1}, .bridges = {{"br0", 9000}}});
   const vlan lan{"br0", 20};
   EXPECT_THAT(here.vlans, ::testing::ElementsAre(lan));
@@ -562,8 +543,9 @@ TEST_F(host_plan, a_vm_can_use_a_bridge_without_a_network_definition) {
   auto spec = fixture::spec_of("web");
   spec.add_nics()->set_network("bridge:br0");
   f.create(spec, 1);
-  EXPECT_THAT(wanted_bridges(all(), node_id{1}), ::testing::ElementsAre("br0"));
-  EXPECT_THAT(wanted_bridges(all(), node_id{2}), ::testing::IsEmpty());
+  EXPECT_THAT(wanted_bridges(seen_by(node_id{1}, all()), node_id{1}),
+              ::testing::ElementsAre("br0"));
+  EXPECT_THAT(wanted_bridges(seen_by(node_id{2}, all()), node_id{2}), ::testing::IsEmpty());
   const auto with = plan_for(all(), {.self = node_id{1}, .bridges = {{"br0", 1500}}});
   ASSERT_EQ(with.taps.size(), 1U);
   EXPECT_THAT(with.steps.at("1 " + *with.taps.begin()).make, HasSubstr("master br0 up"));
@@ -577,8 +559,8 @@ TEST_F(host_plan, an_additional_nic_reaches_only_its_own_network) {
   ASSERT_EQ(vm.nics_size(), 2);
   EXPECT_THAT(vm.nics(1).address6(), HasSubstr("::a58:"));
   const host here{.self = node_id{1}, .address = "10.99.0.1", .has_ipv6 = true};
-  EXPECT_TRUE(plan_for(all(), here).steps.contains("4 " + vm.nics(1).address6()));
-  const directory d{all(), here};
+  EXPECT_NE(route_in(plan_for(all(), here), vm.nics(1).address6()), "none");
+  const auto d = directory_for(all(), here);
   EXPECT_FALSE(d.slots().at(vm::tap_name(vm.nics(0).mac())).only6);
   const auto only = d.slots().at(vm::tap_name(vm.nics(1).mac())).only6;
   ASSERT_TRUE(only);
@@ -587,11 +569,8 @@ TEST_F(host_plan, an_additional_nic_reaches_only_its_own_network) {
 
 TEST_F(host_plan, a_vm_status_report_does_not_change_the_network_state) {
   create("web", 1);
-  auto before = all();
-  const auto is_same = [&] {
-    const auto was = std::exchange(before, all());
-    return is_same_for_networks(was, before);
-  };
+  auto seen = seen_by(node_id{1}, all());
+  const auto is_same = [&] { return seen.advance(all(), ignore_vm) == state_change::none; };
   EXPECT_TRUE(is_same());
   f.observe("web", pb::PHASE_RUNNING);
   EXPECT_TRUE(is_same());
@@ -616,14 +595,14 @@ TEST_F(host_plan, names_are_resolved_in_the_callers_tenant) {
   create("web", 1);
   create("db", 2);
   create("db", 2, "shop");
-  const directory d{all(), {.self = node_id{1}}};
+  const auto d = directory_for(all(), {.self = node_id{1}});
   const auto& web = d.slots().at("bxt0a4d0002");
-  EXPECT_EQ(d.look_up(web, "db.vm.internal"), (std::vector<ipv4>{0x0a4d0003}));
-  EXPECT_EQ(d.look_up(web, "db.shop.vm.internal"), (std::vector<ipv4>{0x0a4d0004}));
-  EXPECT_EQ(d.look_up(web, "nobody.vm.internal"), std::vector<ipv4>{});
-  EXPECT_EQ(d.look_up(web, "vm.internal"), std::vector<ipv4>{});
-  EXPECT_EQ(d.look_up(web, "example.org"), std::nullopt);
-  EXPECT_EQ(d.look_up(web, "othervm.internal"), std::nullopt);
+  EXPECT_EQ(d.look_up(web, "db.vm.internal")->addresses, (std::vector<ipv4>{0x0a4d0003}));
+  EXPECT_EQ(d.look_up(web, "db.shop.vm.internal")->addresses, (std::vector<ipv4>{0x0a4d0004}));
+  EXPECT_EQ(d.look_up(web, "nobody.vm.internal")->addresses, std::vector<ipv4>{});
+  EXPECT_EQ(d.look_up(web, "vm.internal")->addresses, std::vector<ipv4>{});
+  EXPECT_FALSE(d.look_up(web, "example.org"));
+  EXPECT_FALSE(d.look_up(web, "othervm.internal"));
 }
 
 TEST_F(host_plan, the_address_of_a_removed_node_is_no_longer_trusted) {
