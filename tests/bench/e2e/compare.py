@@ -12,7 +12,8 @@ generator) and memory are also measured.
 
 Each load generator is one process that runs closed loops with one outstanding request each. All use the same keys
 and value sizes, and one connection per node, starting with the leader, so a single client talks to the leader.
-Blixard's generator tracks the leader and sends leader-only requests directly to it; etcd's cannot.
+Blixard's generator tracks the leader and sends leader-only requests directly to it; etcd's cannot. One load runs
+beside two endless loops per core, which have the servers' priority.
 
 The floor (floor.cpp) is a minimal three-process program that does only the unavoidable work of a replicated put. It
 has no reads, and its clients all connect to the leader. For a fair comparison, one load therefore connects all
@@ -24,6 +25,7 @@ or its load generator is missing.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
 import os
 import pathlib
@@ -37,7 +39,7 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
 LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "integration" / "lib"
@@ -47,10 +49,12 @@ VALUE_BYTES = 256
 OURS, ETCD, FLOOR = "blixard", "etcd", "floor"
 
 PUT, PUT_AT_LEADER, READ, STALE = "put", "put at the leader", "linearizable get", "stale get"
-FLAGS: dict[str, list[str]] = {PUT: [], PUT_AT_LEADER: [], READ: ["--reads", "1"], STALE: ["--reads", "1", "--stale"]}
-LOADS = [(PUT, 1), (PUT, 16), (PUT, 64), (PUT, 256), (PUT_AT_LEADER, 64),
+PUT_BUSY = "put on busy cores"
+FLAGS: dict[str, list[str]] = {PUT: [], PUT_AT_LEADER: [], PUT_BUSY: [], READ: ["--reads", "1"],
+                               STALE: ["--reads", "1", "--stale"]}
+LOADS = [(PUT, 1), (PUT, 16), (PUT, 64), (PUT, 256), (PUT_AT_LEADER, 64), (PUT_BUSY, 1),
          (READ, 1), (READ, 16), (READ, 64), (READ, 256), (STALE, 64)]
-QUICK = [(PUT, 1), (PUT, 64), (PUT_AT_LEADER, 64), (READ, 64), (STALE, 64)]
+QUICK = [(PUT, 1), (PUT, 64), (PUT_AT_LEADER, 64), (PUT_BUSY, 1), (READ, 64), (STALE, 64)]
 SMOKE = [(PUT, 8), (PUT_AT_LEADER, 8), (READ, 8)]
 
 RATE, P50, P99 = "ops_per_second", "p50_us", "p99_us"
@@ -59,7 +63,7 @@ METRICS = [(RATE, "operations/s", "{:.0f}"), (P50, "p50 us", "{:.0f}"), (P99, "p
            (SERVER_CPU, "server cpu us/op", "{:.1f}"), (CLIENT_CPU, "load cpu us/op", "{:.1f}")]
 # The target ratio by (load, clients, metric). A positive value is a minimum, and a negative value a maximum.
 TARGETS = {(PUT, 64, RATE): 10.0, (PUT, 256, RATE): 10.0, (PUT, 1, P50): -0.25, (READ, 64, RATE): 20.0,
-           (STALE, 64, RATE): 20.0}
+           (STALE, 64, RATE): 20.0, (PUT_BUSY, 1, RATE): 1.5}
 FLOOR_TARGETS = {(PUT, 1, P50): -1.3, (PUT_AT_LEADER, 64, RATE): 0.8}
 RSS_TARGET = 0.2
 
@@ -168,7 +172,8 @@ class Blixard:
     def start(self, nodes: int = 3) -> None:
         for _ in range(nodes):
             self.cluster.add()
-        self.cluster.wait_voters()
+        if nodes:
+            self.cluster.wait_voters()
 
     def addresses(self) -> list[str]:
         leader = self.cluster.leader()
@@ -235,19 +240,32 @@ def children_cpu() -> float:
     return used.ru_utime + used.ru_stime
 
 
+@contextlib.contextmanager
+def busy_processes(count: int) -> Iterator[None]:
+    busy = [subprocess.Popen(["sh", "-c", "while :; do :; done"]) for _ in range(count)]
+    try:
+        yield
+    finally:
+        for process in busy:
+            process.kill()
+            process.wait()
+
+
 def measure(system: System, generator: list[str], load: str, clients: int, seconds: float) -> Report:
     """Runs one load. Returns the generator's results, with the CPU time per operation in microseconds added."""
     addresses = system.addresses()[:1 if load == PUT_AT_LEADER else None]
     command = [*generator, "--connect", ",".join(addresses), "--clients", str(clients),
                "--value-bytes", str(VALUE_BYTES), "--seconds", str(seconds), *FLAGS[load]]
     servers, clients_before = cpu_seconds(system.pids()), children_cpu()
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                          timeout=seconds + 60, check=False)
+    with busy_processes(2 * len(os.sched_getaffinity(0)) if load == PUT_BUSY else 0):
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              timeout=seconds + 60, check=False)
+        clients_after = children_cpu()
     if done.returncode != 0:
         raise Failed(f"{' '.join(command)}: exit {done.returncode}: {done.stderr.strip()}")
     out = json.loads(done.stdout)
     out[SERVER_CPU] = (cpu_seconds(system.pids()) - servers) * 1e6 / out["operations"]
-    out[CLIENT_CPU] = (children_cpu() - clients_before) * 1e6 / out["operations"]
+    out[CLIENT_CPU] = (clients_after - clients_before) * 1e6 / out["operations"]
     return out
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the share of a command's instructions that a node spends on recording events.
+"""Measures a command's instructions, and the share of them that a node spends on recording events.
 
     events.py --bin BLIXARD [--smoke] [--json FILE]
 
@@ -24,7 +24,8 @@ from compare import Failed, Report, eprint
 from on_cluster import parser_of
 from permissions import BATCH, ROOT, Counted
 
-TARGETS = {"put": 0.0, "vm create": 0.02, "vm delete": 0.02, "quota set": 0.02}
+TARGETS = {"put": 0.0, "vm create": 0.02, "vm set": 0.02, "vm delete": 0.02, "quota set": 0.02}
+TOTAL_TARGETS = {"vm create": 90_000, "vm set": 150_000}
 
 
 def event_cost(counted: Counted) -> int:
@@ -47,6 +48,8 @@ def measure(directory: pathlib.Path, program: str, times: int) -> dict[str, tupl
     work = {
         "put": (wire.COMMAND, [wire.kv_put(name, b"v" * 128) for name in names]),
         "vm create": (wire.PLANNED, [field(20, field(1, field(1, name) + field(3, 1))) for name in names]),
+        "vm set": (wire.COMMAND, [field(180, field(2, name) + field(3, field(10, field(1, b"app") + field(2, b"web"))))
+                                  for name in names]),
         "vm delete": (wire.COMMAND, [field(21, field(2, name) + field(3, 5)) for name in names]),
         "quota set": (wire.COMMAND, [field(160, field(1, field(1, name) + field(2, 9))) for name in names])}
     try:
@@ -81,7 +84,9 @@ def main() -> int:
     finally:
         shutil.rmtree(directory, ignore_errors=True)
     report: Report = {"results": [(what, part, whole, part / whole, TARGETS[what])
-                                  for what, (part, whole) in results.items()]}
+                                  for what, (part, whole) in results.items()],
+                      "totals": [(f"instructions of {what}", results[what][1], f"<= {target}")
+                                 for what, target in TOTAL_TARGETS.items()]}
     for what, part, whole, share, target in report["results"]:
         print(f"{what}: {part:,.0f} of {whole:,.0f} instructions: {share:.1%} (target: <= {target:.0%})")
     if options.json:

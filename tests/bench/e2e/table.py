@@ -64,6 +64,8 @@ HOT_PATHS = [
     ("disks", "  sequential writes of 1 MiB", "", "to_two_files", "sequential_write/.*", None, ">= 0.8"),
     ("disks", "  reads of 4 KiB, vs. a plain file", "", "to_plain", "read/.*", None, ">= 0.9"),
     ("disks", "  allocations of the relay per write", "", "allocs", "relay_request/.*", None, "<= 0"),
+    ("network", "CPU of a new VM on another host, 10,000 VMs / none", "", "distant", "new_vm/.*", None, "<= 1.5"),
+    ("network", "  on one of the two hosts", "", "local", "new_vm/.*", None, "<= 1.5"),
     ("stats", "300 guests, share of a core", "%", "percent", "two_minutes/vms:300/guests:1", None, "<= 1"),
     ("stats", "  300 processes", "%", "percent", "two_minutes/vms:300/guests:0", None, "<= 1"),
     ("routing", "lanes, one frame through", "ns", NS, "lanes_hot", "lanes_ordinary", None),
@@ -229,6 +231,7 @@ def events_rows(report: Report) -> Iterator[Report]:
     for what, events, whole, share, target in report["results"]:
         yield {"group": "events", "metric": f"share of a {what}", "unit": "instructions", "ours": events,
                "ordinary": whole, "ratio": share, "target": f"<= {target:g} x", "met": share <= target}
+    yield from metric_rows("events", {"results": report["totals"]})
 
 
 def metric_rows(group: str, report: Report) -> Iterator[Report]:
@@ -247,6 +250,10 @@ def web_ui_rows(report: Report) -> Iterator[Report]:
 
 def stacks_rows(report: Report) -> Iterator[Report]:
     return metric_rows("stacks", report)
+
+
+def many_vms_rows(report: Report) -> Iterator[Report]:
+    return metric_rows("many VMs", report)
 
 
 def migrations_rows(report: Report) -> Iterator[Report]:
@@ -336,7 +343,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 
 # These may be absent: they cannot run on every host, or (the first two) take too long for scripts/bench.
 OPTIONAL = ("large_snapshot", "cluster_size", "network", "suspend", "screen", "many_viewers", "imports", "limits",
-            "warm", "web_ui", "stacks")
+            "warm", "web_ui", "stacks", "many_vms")
 
 
 def rows_of(directory: pathlib.Path) -> list[Report]:
@@ -349,7 +356,7 @@ def rows_of(directory: pathlib.Path) -> list[Report]:
                        ("suspend", (suspend_rows,)), ("warm", (warm_rows,)), ("web_ui", (web_ui_rows,)),
                        ("cluster_size", (many_nodes_rows,)), ("stacks", (stacks_rows,)),
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
-                       ("limits", (paired_rows,)),
+                       ("limits", (paired_rows,)), ("many_vms", (many_vms_rows,)),
                        ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = directory / f"{name}.json"
         if not path.exists() and name in OPTIONAL:

@@ -1,0 +1,174 @@
+#!/usr/bin/env python3
+"""Measures the CPU time of each changing command in an empty cluster, beside 1,000 VMs and beside 10,000.
+
+    many_vms.py --bin BLIXARD [--smoke] [--json FILE]
+
+One node with routed networking runs in a network namespace of its own, which requires root. It has 20 rules, 10
+services with 5 VMs each, a policy, one running VM and a notification target. The other VMs are stopped, and have
+labels that the rules select; `network_bench` covers running VMs on other hosts. A command's cost is the CPU time of the
+node from its start until 0.1 s after its end, when the host's network has been updated. `apply` is also measured with
+its client, which does half of the work. The results are medians, and the idle node's CPU use is reported beside them.
+
+Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error, and 77 if it cannot run on this host.
+"""
+from __future__ import annotations
+
+import argparse
+import collections
+import ctypes
+import http.server
+import pathlib
+import resource
+import shlex
+import statistics
+import subprocess
+import sys
+import threading
+import time
+from typing import TYPE_CHECKING
+
+from compare import Failed, Report, eprint
+from on_cluster import parser_of, run
+
+if TYPE_CHECKING:
+    from harness import Cluster, Node
+
+CLONE_NEWNET = 0x40000000
+WITH_CLIENT = "apply, with its client"
+TARGETS = {"vm create": 1.5}
+OTHER_TARGET = 2
+# Each round leaves the cluster as it found it. FILE is a stack with one VM.
+ROUND = """
+vm create one --stopped --label team=1
+vm set one --label team=2
+vm rename one two
+vm start two --wait
+vm pause two
+vm resume two
+vm stop two --force --wait
+vm delete two --now --yes
+apply FILE
+vm delete stacked --now --yes
+disk create data --size 1M
+disk set data --size 2M
+disk delete data
+network create lab --subnet 10.88.0.0/24
+network set lab --inbound deny
+network delete lab
+rule create extra --to app=web0 --from team=extra --port 22
+rule delete extra
+service create extra --select app=web0 --publish 7999:80
+service set extra --select app=web1
+service delete extra
+policy create extra --label app=web1 --do stop --at 03:00
+policy set extra --at 04:00
+policy delete extra
+quota set shop --vms 5
+quota delete shop
+node cordon 1
+node uncordon 1
+cluster set --keep-deleted 2d
+cluster set --keep-deleted 1d
+problem silence node.no_kvm --for 1h
+problem unsilence node.no_kvm
+kv put key value
+kv delete key
+""".strip().splitlines()
+
+
+class Receiver(http.server.BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(204)
+        self.end_headers()
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+def cpu_ms(node: Node) -> float:
+    return 1000 * time.clock_gettime((~node.pid << 3) | 2)  # what clock_getcpuclockid() returns
+
+
+def client_cpu_ms() -> float:
+    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return 1000 * (used.ru_utime + used.ru_stime)
+
+
+def ctl(node: Node, line: str) -> None:
+    import harness
+    code, _, errors = harness.run("ctl", "--connect", node.address, "--timeout", "120", *shlex.split(line), timeout=150)
+    if code != 0:
+        raise Failed(f"{line}: {errors}")
+
+
+def furnish(node: Node) -> None:
+    receiver = http.server.HTTPServer(("127.0.0.1", 0), Receiver)
+    threading.Thread(target=receiver.serve_forever, daemon=True).start()
+    ctl(node, f"notify create hook --webhook http://127.0.0.1:{receiver.server_port}/")
+    ctl(node, "policy create nightly --label app=web0 --do snapshot")
+    ctl(node, "vm create running --label app=web0")
+    for n in range(10):
+        ctl(node, f"vm create web{n}-{{1..5}} --stopped --label app=web{n}")
+        ctl(node, f"service create web{n} --select app=web{n} --publish {8000 + n}:80")
+    for n in range(20):
+        ctl(node, f"rule create r{n} --to app=web{n % 10} --from team={n} --port 80")
+
+
+def costs(node: Node, lines: list[str], file: pathlib.Path, rounds: int) -> dict[str, float]:
+    found: dict[str, list[float]] = collections.defaultdict(list)
+    for _ in range(rounds):
+        for line in lines:
+            name = "apply" if line.startswith("apply") else " ".join(line.split()[:2])
+            before, client_before = cpu_ms(node), client_cpu_ms()
+            ctl(node, line.replace("FILE", str(file)))
+            time.sleep(0.1)
+            found[name].append(cpu_ms(node) - before)
+            if name == "apply":
+                found[WITH_CLIENT].append(found[name][-1] + client_cpu_ms() - client_before)
+    return {name: statistics.median(all_ms) for name, all_ms in found.items()}
+
+
+def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
+    import harness
+    node = cluster.add("--network", "routed")
+    harness.eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
+    furnish(node)
+    file = node.data.parent / "stack.yaml"
+    file.write_text("stack: one\nvms:\n  stacked: {state: stopped, label: {team: 1}}\n")
+    batch, rounds = (1, 1) if options.smoke else (500, 5)
+    sizes, idle, made = {}, {}, 0
+    for batches in (0, 2, 20):
+        for team in range(made, batches):
+            ctl(node, f"vm create x{team}-{{1..{batch}}} --stopped --label team={team}")
+        made = batches
+        time.sleep(rounds / 2)
+        before = cpu_ms(node)
+        time.sleep(rounds)
+        idle[batch * batches] = (cpu_ms(node) - before) / rounds / 10
+        sizes[batch * batches] = costs(node, ROUND, file, rounds)
+    empty, *_, full = sizes.values()
+    return {"ms": sizes, "idle_percent": idle, "results": [
+        (f"CPU of {name}, {batch * made:,} VMs / none", full[name] / empty[name], f"<= {TARGETS.get(name, OTHER_TARGET)}")
+        for name in empty]}
+
+
+def print_report(report: Report) -> None:
+    sizes = report["ms"]
+    print(f"{'ms beside VMs:':24}", *(f"{size:7}" for size in sizes), "  ratio")
+    for name, (_, ratio, target) in zip(sizes[0], report["results"], strict=True):
+        print(f"{name:24}", *(f"{of[name]:7.1f}" for of in sizes.values()), f"{ratio:7.2f} (target {target})")
+    print(f"{'idle, % of a core':24}", *(f"{percent:7.1f}" for percent in report["idle_percent"].values()))
+
+
+def main() -> int:
+    options = parser_of(__doc__, "20 VMs").parse_args()
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+        eprint("many_vms: needs root, and network namespaces")
+        return 77
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    return run("many_vms", options, measure, print_report, nodes=0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
