@@ -38,6 +38,11 @@ foreach(release 343664e eb9338e)  # the other case needs a release without permi
   blixard_add_test(compat/mixed_${release}_test COMMAND ${mixed} -k states_stay_equal CASES FOLDER integration/compat
     ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})
 endforeach()
+foreach(release d13cc1e f3ebe34 343664e)  # compat/rolling_test starts from the newest release
+  blixard_add_test(compat/rolling_${release}_test CASES FULL FOLDER integration/compat TIMEOUT 1800
+    COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/rolling_test.py
+    ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})
+endforeach()
 
 if(BLIXARD_PROFILE STREQUAL release)  # the release profile has no fault points
   set_tests_properties(faults/fault_points_test PROPERTIES DISABLED ON)

@@ -7,7 +7,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, main  # noqa: E402
-from released import SHARED, needs_release  # noqa: E402
+from released import needs, program  # noqa: E402
 
 # Lets a node act as if it had KVM.
 QEMU = """#!/bin/bash
@@ -16,7 +16,7 @@ exec qemu-system-x86_64 "${words[@]}"
 """
 
 
-@needs_release
+@needs("343664e")
 class Hardware(Case):
     def machine_of_new_vm(self, node, name):
         vm = node.ok("vm", "create", name, "--memory", "128M", "--node", str(node.number))
@@ -34,7 +34,7 @@ class Hardware(Case):
         cluster = Cluster(self.directory, ["--backend", "qemu"],
                           {"BLIXARD_QEMU": str(qemu), "BLIXARD_ACCEL": "kvm", "BLIXARD_CONFINE": "off"})
         self.clusters.append(cluster)
-        cluster.program = str(SHARED / "compat/blixard-343664e")
+        cluster.program = program("343664e")
         old = cluster.add()
         cluster.program = BIN
         new = cluster.add()

@@ -5,10 +5,12 @@ The nodes' states must stay equal throughout the upgrade, whichever version is t
 new version, the feature level rises and the released version is no longer admitted.
 """
 import json
+import os
 import pathlib
 import subprocess
 import sys
 
+os.environ.setdefault("BLIXARD_RELEASED", "d13cc1e")
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from certificates import Certificates  # noqa: E402
 from harness import BIN, Case, Cluster, Exited, Node, environment, eventually, main, run  # noqa: E402

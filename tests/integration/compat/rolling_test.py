@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Tests a rolling upgrade from the released version while the cluster is in use: a partial upgrade, a rollback, and
-then a full upgrade. Every write must be acknowledged and no VM may restart.
+"""Tests a rolling upgrade from a release, by default the newest, while the cluster is in use: a partial upgrade, a
+rollback, and then a full upgrade. Every write must be acknowledged and no VM may restart.
 """
 import pathlib
 import shutil
@@ -15,6 +15,7 @@ from released import RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
 CURRENT = BIN
+NEW_COMMAND = ("vm", "set", "on-1", "--protection", "on")  # no release has it
 WRITE_EVERY = 0.1  # seconds
 BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 
@@ -107,10 +108,14 @@ class RollingUpdate(Case):
             if number != 2 and program == CURRENT and old == 0:
                 code, answer = cluster.node(number).ctl("quota", "set", "default", "--vms", "9")
                 self.assertEqual((code, answer["error"]["code"]), (1, "unsupported"))
+            if number != 2 and program == CURRENT:
+                code, answer = cluster.node(number).ctl(*NEW_COMMAND)
+                self.assertEqual((code, answer["error"]["code"]), (1, "unsupported"))
         eventually("new commands work", lambda: cluster.ctl("quota", "set", "default", "--vms", "9")[0] == 0)
         current_level = cluster.ok("node", "show", "1")["level"]
         eventually("the cluster has the current feature level",
                    lambda: cluster.ok("cluster", "status")["level"] == current_level)
+        cluster.ok(*NEW_COMMAND)
         self.assertEqual(self.vm_processes(cluster, names), before)
         writer.stop()
         self.assertEqual(writer.refused, [])

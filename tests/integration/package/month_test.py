@@ -94,7 +94,7 @@ class Site:
 
 
 @full
-@released.needs_release
+@released.needs(RELEASE)
 class Month(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -245,7 +245,7 @@ class Month(unittest.TestCase):
 
     def test_01_set_up_the_released_version(self):
         self.site.has_failed = True
-        old = repack.released(self.site.package, RELEASE, released.SHARED / f"compat/blixard-{RELEASE}",
+        old = repack.released(self.site.package, RELEASE, pathlib.Path(released.program(RELEASE)),
                               self.site.directory / "old.deb")
         for number, host in self.hosts.items():
             self.install(host, old)

@@ -11,7 +11,7 @@ from harness import Cluster, eventually, free_port, main  # noqa: E402
 from page_case import PageCase  # noqa: E402
 from rebooting_host import RebootingHost  # noqa: E402
 from receiver import Receiver, mail_server  # noqa: E402
-from released import SHARED, needs_release  # noqa: E402
+from released import needs, program  # noqa: E402
 
 SMALL = "--backend qemu --memory 32M --stop-timeout 1"
 ALL_SCREENS = ("", "vms", "vm/default/db", "nodes", "node/host-1", "activity", "storage", "storage?tab=pools",
@@ -246,7 +246,7 @@ class UpdatingCluster(DemoCluster):
     """Only node 1 has been updated, and an older node leads."""
 
     def add_node(self, *flags):
-        self.nodes.program = str(SHARED / "compat/blixard-343664e")
+        self.nodes.program = program("343664e")
         return super().add_node(*flags)
 
     def start(self):
@@ -258,7 +258,7 @@ class UpdatingCluster(DemoCluster):
         self.nodes.wait_ready().make_leader(self.nodes[1])
 
 
-@needs_release
+@needs("343664e")
 class DuringAnUpdate(PageCase):
     cluster_class = UpdatingCluster
 

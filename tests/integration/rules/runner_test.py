@@ -62,7 +62,7 @@ class Runner(unittest.TestCase):
         self.write("tests/CMakeLists.txt", "include(Tests)\nblixard_subdirectories()\nblixard_check_test_files()\n")
         self.write("tests/allowed-skips.txt", "# None.\n")
         self.write("tests/tour/CMakeLists.txt", TOUR)
-        for directory in ("unit", "actors", "scenarios", "sim", "integration"):
+        for directory in ("unit", "actors", "scenarios", "sim", "integration", "compat"):
             self.write(f"tests/{directory}/CMakeLists.txt", f"blixard_add_test({directory} COMMAND true)\n")
 
     def write(self, name, text):
@@ -139,7 +139,7 @@ sh -c 'touch begun; exec sleep 600'
     def test_integration_tests_run_only_with_their_flag(self):
         self.write("tests/integration/CMakeLists.txt", "blixard_add_test(browser COMMAND false)\n")
         self.check(PASSES, 0, "5 passed")
-        self.check(PASSES, 1, "Failed:\n  browser (dev)\n0 passed", flags=("--integration",))
+        self.check(PASSES, 1, "Failed:\n  browser (dev)\n1 passed", flags=("--integration",))
 
     def test_a_full_run_resumes_after_the_sections_that_passed_with_the_same_sources(self):
         flags = ("--full", "--section", "components", "--section", "sim", "--resume")

@@ -13,7 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
 import lan  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, fetch, full, main, run  # noqa: E402
-from released import SHARED, needs_release  # noqa: E402
+from released import needs, program  # noqa: E402
 
 BOOT_SECONDS = 400
 
@@ -138,13 +138,13 @@ class Nat(Case):
         suspend_and_resume_with("auto")
         self.check_addresses("web", 1)
 
-    @needs_release
+    @needs("343664e")
     @full
     def test_a_guest_of_the_last_release_keeps_running_and_its_false_address_is_no_longer_shown(self):
         self.nodes = Cluster(self.directory, ["--backend", "qemu"],
                              {"BLIXARD_GUEST_DIR": str(guests.directory(agent=True))})
         self.clusters.append(self.nodes)
-        self.nodes.program = str(SHARED / "compat/blixard-343664e")
+        self.nodes.program = program("343664e")
         first, second = self.nodes.add(), self.nodes.add()
         self.nodes.wait_ready().wait_voters()
         self.ok("vm", "create", "web", "--node", "1")

@@ -11,7 +11,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, main  # noqa: E402
-from released import RELEASED, needs_release  # noqa: E402
+from released import needs, program  # noqa: E402
 
 BOOT_SECONDS = 180
 
@@ -19,7 +19,7 @@ BOOT_SECONDS = 180
 @unittest.skipUnless(
     shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed"
 )
-@needs_release
+@needs("d13cc1e")
 class Takeover(Case):
     def wait_until_running(self, cluster):
         words = ("wait", "vm", "db", "--timeout", str(BOOT_SECONDS))
@@ -29,7 +29,7 @@ class Takeover(Case):
         guests.make()
         cluster = Cluster(self.directory, ["--backend", "qemu", "--backend", "process"])
         self.clusters.append(cluster)
-        cluster.program = RELEASED
+        cluster.program = program("d13cc1e")
         node = cluster.add()
         cluster.wait_ready()
         eventually("the node is registered", lambda: node.ok("node", "list")["nodes"])

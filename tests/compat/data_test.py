@@ -1,0 +1,98 @@
+#!/usr/bin/env python3
+"""The data directories of every release open, and the cluster gives the answers that the release gave (README.md).
+
+Most of the time is spent waiting: a node that starts from a copied data directory gets no VMs until its previous lease
+has expired.
+"""
+import json
+import pathlib
+import subprocess
+import sys
+import time
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration/lib"))
+from harness import Case, Cluster, Exited, Node, eventually, run  # noqa: E402
+from released import RELEASES  # noqa: E402
+from suite import main  # noqa: E402
+
+RECORDINGS = pathlib.Path(__file__).with_name("recordings")
+ADDRESSES = {1: "127.0.0.1:17901", 2: "127.0.0.1:17902", 3: "127.0.0.1:17903"}  # they are part of the recorded state
+SETTINGS = {("d13cc1e", 1): ["--label", "zone=west"]}  # a node registers its settings at each start
+ANSWER_SECONDS = 20
+
+
+def contains(found: Any, expected: Any) -> bool:
+    """Whether `found` has every member and element of `expected`. It may have more."""
+    if isinstance(expected, dict):
+        return isinstance(found, dict) and all(key in found and contains(found[key], expected[key]) for key in expected)
+    if isinstance(expected, list):
+        return isinstance(found, list) and all(any(contains(one, part) for one in found) for part in expected)
+    return found == expected
+
+
+def ask(command: str | dict[str, Any]) -> Any:
+    line = command if isinstance(command, str) else json.dumps(command)
+    return json.loads(run("ctl", "--connect", ",".join(ADDRESSES.values()), "--jsonl", stdin=line + "\n")[1] or "{}")
+
+
+def wrong_answer(question: dict[str, Any]) -> str | None:
+    """Repeats a question until it gets the recorded answer. Returns the last answer if it never does."""
+    deadline = time.monotonic() + question.get("seconds", ANSWER_SECONDS)
+    is_retry = isinstance(question["ask"], dict) and "seq" in question["ask"]  # the first answer must be the old one
+    while not contains(answer := ask(question["ask"]), question["answer"]):
+        if is_retry or time.monotonic() > deadline:
+            return f"{question['ask']}: expected {json.dumps(question['answer'])}, got {json.dumps(answer)}"
+        time.sleep(0.5)
+    return None
+
+
+class StoredData(Case):
+    def unpack(self, release: str) -> Cluster:
+        directory = self.directory / release
+        directory.mkdir()
+        subprocess.run(["tar", "--zstd", "-xf", RECORDINGS / f"data-{release}.tar.zst", "-C", directory], check=True)
+        cluster = Cluster(directory, [])
+        self.clusters.append(cluster)
+        for number, address in ADDRESSES.items():
+            node = Node(directory, number, SETTINGS.get((release, number), []))
+            node.data, node.address = directory / f"node-{number}", address
+            cluster.nodes.append(node)
+        return cluster
+
+    def start(self, cluster: Cluster) -> None:
+        for node in cluster.nodes:
+            node.start()
+        eventually("the cluster answers", lambda: ask("kv get once").get("op") == "ok")
+
+    def test_the_data_of_every_release_gives_the_recorded_answers(self) -> None:
+        for release in RELEASES:
+            with self.subTest(release):
+                questions = json.loads((RECORDINGS / f"data-{release}.json").read_text())
+                self.assertTrue(questions)
+                cluster = self.unpack(release)
+                try:
+                    self.start(cluster)
+                    self.assertEqual([wrong for wrong in map(wrong_answer, questions) if wrong], [])
+                finally:
+                    cluster.end()
+
+    def test_lost_data_is_noticed(self) -> None:
+        questions = json.loads((RECORDINGS / f"data-{RELEASES[0]}.json").read_text())
+        [listing] = [{**question, "seconds": 0} for question in questions if question["ask"] == "kv list app/"]
+        self.start(self.unpack(RELEASES[0]))
+        eventually("the keys are listed", lambda: wrong_answer(listing) is None)
+        for damage in ("kv put app/2 other", "kv delete app/2"):
+            self.assertEqual(ask(damage)["op"], "ok")
+            self.assertIn("kv list app/: expected", wrong_answer(listing) or "")
+
+    def test_a_format_that_the_program_does_not_know_is_noticed(self) -> None:
+        cluster = self.unpack(RELEASES[0])
+        owner = cluster.node(1).data / "node.json"
+        owner.write_text(json.dumps({**json.loads(owner.read_text()), "format": 99}))
+        with self.assertRaises(Exited):
+            self.start(cluster)
+
+
+if __name__ == "__main__":
+    main()
