@@ -46,9 +46,10 @@ constexpr const char* ctl_usage =
 
 constexpr const char* exit_codes =
     "\n"
-    "Exit codes: 0 success, 1 failure (nothing changed), 2 invalid usage, 3 not found,\n"
+    "Exit codes: 0 success, 1 failure, 2 invalid usage, 3 not found,\n"
     "4 not permitted, 5 no leader or no reachable node, 6 conflict, 7 outcome unknown,\n"
     "8 no node can run the VM, 9 `diff --exit-code` has found changes.\n"
+    "A command for several VMs, or with several steps, can fail partway.\n"
     "\n";
 
 constexpr std::size_t jsonl_connections_max = 8;

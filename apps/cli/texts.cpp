@@ -67,9 +67,11 @@ std::string commands_page() {
          item("~/.config/blixard/login", "the access token saved by blixard login") +
          item("/etc/blixard/node.toml",
               "for root: the certificate of the node that this file configures") +
-         ".SH EXIT STATUS\n0 success, 1 failure (nothing changed), 2 invalid usage, 3 not found, 4 "
+         ".SH EXIT STATUS\n0 success, 1 failure, 2 invalid usage, 3 not found, 4 "
          "not permitted, 5 no leader or no reachable node, 6 conflict, 7 outcome unknown, 8 no "
-         "node can run the VM.\n.SH SEE ALSO\n.BR blixard\\-node (8)\n";
+         "node can run the VM. A command for several VMs, or with several steps, can fail "
+         "partway.\n.SH SEE ALSO\n.BR blixard\\-node (8),\nand the manual in "
+         "/usr/share/doc/blixard/manual.\n";
 }
 
 std::string node_page() {

@@ -22,7 +22,7 @@ namespace {
 namespace fs = std::filesystem;
 using nlohmann::json;
 
-constexpr const char* see_manual = "see \"Devices of hosts\" in the manual";
+constexpr const char* see_manual = "see \"Pass through a USB or PCI device\" in the manual";
 
 /// Returns the path of a CD image, or an empty string if the drive has no image.
 std::string file_in_drive(const pb::Vm& vm, const std::string& image, const std::string& data_dir) {
