@@ -83,6 +83,15 @@ TEST_F(uneven_hosts, vms_that_would_restart_or_are_pinned_stay) {
   for (const auto& move : planned.moves()) EXPECT_TRUE(move.is_replica()) << move.name();
 }
 
+TEST_F(uneven_hosts, a_vm_does_not_migrate_to_a_node_that_has_a_vm_of_its_group) {
+  add_hosts(2);
+  const std::string group = "placement { anti_affinity_group: 'g' soft: true } ";
+  create_many(2, 1, group + "memory_bytes: 1073741824");
+  EXPECT_EQ(plan().moves_size(), 1);
+  create_many(1, 2, group + "memory_bytes: 67108864");
+  EXPECT_EQ(plan().moves_size(), 0) << plan().DebugString();
+}
+
 TEST_F(uneven_hosts, nothing_moves_to_a_node_that_is_cordoned_or_down) {
   add_hosts(3);
   create_many(6, 1, "memory_bytes: 1073741824");
