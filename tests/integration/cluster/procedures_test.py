@@ -15,7 +15,8 @@ import counting_disk  # noqa: E402
 from harness import BIN, TIMEOUT, Case, Cluster, Exited, environment, eventually, full, main  # noqa: E402
 from join_test import JOIN_COMMAND, ROOT, Host  # noqa: E402
 
-MANUAL = " ".join((ROOT / "apps/manual/how-to/recover.md").read_text().split())
+PAGES = ("recover.md", "replace-host.md")
+MANUAL = " ".join(word for page in PAGES for word in (ROOT / "apps/manual/how-to" / page).read_text().split())
 CORRUPT = 10
 
 
