@@ -1,4 +1,4 @@
-# Fuzz targets (libFuzzer), one per decoder; README.md lists what each one checks. They are built only in the asan
+# Fuzz targets (libFuzzer) for decoders; README.md lists what each one checks. They are built only in the asan
 # profile, because they need clang and a fuzzer finds little without sanitizers. In the other profiles, their sources
 # form a library that is not built by default, so that scripts/tidy checks them.
 set(fuzzable OFF)
