@@ -15,6 +15,8 @@ install(PROGRAMS ansible-inventory maintenance-hook DESTINATION share/blixard)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/blixard.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/blixard-node.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/node.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
+install(DIRECTORY ../manual DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(DIRECTORY ../page/pictures DESTINATION ${CMAKE_INSTALL_DOCDIR}/page)  # the manual shows them
 install(FILES completion.bash DESTINATION share/bash-completion/completions RENAME blixard)
 install(FILES completion.zsh DESTINATION share/zsh/vendor-completions RENAME _blixard)
 install(FILES sysusers.conf DESTINATION lib/sysusers.d RENAME blixard.conf)

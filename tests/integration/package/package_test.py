@@ -41,6 +41,18 @@ def pack(*flags, **env):
 
 
 class File(unittest.TestCase):
+    def test_apt_prefers_the_package_to_the_latest_build_of_earlier_versions(self):
+        version = subprocess.check_output(["dpkg-deb", "--field", package(), "Version"], text=True).strip()
+        for earlier in ("0.1.0", "0.1.0+99991231.235959.fffffff"):
+            subprocess.run(["dpkg", "--compare-versions", version, "gt", earlier], check=True)
+
+    def test_the_package_has_the_manual_with_its_pictures(self):
+        listing = subprocess.check_output(["dpkg-deb", "--contents", package()], text=True)
+        files = [*(ROOT / "apps/manual").rglob("*.*"), *(ROOT / "apps/page/pictures").iterdir()]
+        self.assertGreater(len(files), 50)
+        for file in files:
+            self.assertIn(f" ./usr/share/doc/blixard/{file.relative_to(ROOT / 'apps')}\n", listing)
+
     @full
     def test_lintian_finds_nothing(self):
         strict = ["--fail-on=error,warning", "--tag-display-limit=0", "--allow-root"]
