@@ -121,7 +121,7 @@ def shape(lines):
 
 
 class Shape(unittest.TestCase):
-    FOLLOWER = " 2  127.0.0.1:7002  follower  ready  0.1.0"
+    FOLLOWER = " 2  127.0.0.1:7002  follower  ready  0.9.0"
 
     def test_values_that_vary_between_runs_are_ignored(self):
         for one, other in (
@@ -241,6 +241,17 @@ class Run(Case):
         for line in wrong:
             self.assertIn(line, self.output)
 
+    def test_the_readme_vm_starts(self):
+        """A blank disk stands in for the vendor's image."""
+        add, create = blocks(README, "text")[0].splitlines()
+        image, key = self.directory / "blank.raw", self.directory / "key"
+        image.write_bytes(bytes(1 << 20))
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+        create = create.replace("~/.ssh/id_ed25519", str(key)).replace("2222", str(free_port()))
+        code, out = self.run_script(f"{add} {image}", create, "wait vm db --timeout 300", "vm delete db --now --wait")
+        self.assertEqual(code, 0, self.output)
+        self.assertIn("db: running", out)
+
     def test_the_picture_matches_the_session(self):
         self.assertEqual(PICTURE.read_text(), picture(), "run readme_test.py --picture")
 
@@ -336,12 +347,12 @@ class OneNodePerMachine(Case):
             self.assertEqual(self.start([*line, "--id", host], None, bind=())[1]["event"], "ready")
             return output
 
-        init, join, invite, selftest, create = shell_lines(README, "sudo", "blixard")
+        init, join, invite, selftest = shell_lines(README, "sudo", "blixard")
         token = re.compile(r"sudo blixard join (blx1\w+)")
         set_up("2", [*join[:-1], token.search(set_up("1", init))[1]])
         self.assertRegex(run_on("2", invite), token)
         self.assertIn("test every node", run_on("1", selftest, "--help"))  # vm/selftest_test.py runs it
-        self.assertIn("scheduled", run_on("1", create, "--backend", "process", "--command", "true"))
+        self.assertIn("scheduled", run_on("1", ["sudo", "blixard", "vm", "create", "web"], "--command", "true"))
 
     def test_the_example_configuration_starts_a_node(self):
         [text] = blocks(INSTALL, "toml")
