@@ -33,7 +33,7 @@ constexpr flag_spec disk_protection{
     .name = "--protection",
     .value = "on|off",
     .help =
-        "refuse every command that would destroy the disk's data; only an admin can turn it off",
+        "refuse commands that would delete or replace the disk's data; only an admin can undo it",
     .kind = completes::choice,
     .choices = "on|off",
     .level = protection_level};
