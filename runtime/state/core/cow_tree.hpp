@@ -17,6 +17,7 @@
 // On cold memory, the cost of a search is the number of cache lines it touches. If `Order` supports
 // it, leaves therefore store a one-byte tag of each key, and inner nodes store the first bytes of
 // their separators (key_heads.hpp). Both are kept apart from the pointers to items and children.
+// Nodes are neither aligned nor prefetched, because both make a put slower.
 //
 // Threads: a tree object has one owner. Copies may live on any thread, because shared nodes are
 // never written.

@@ -68,6 +68,7 @@ void key_table::put(std::string_view key, const slice& value, std::uint64_t vers
   sum_ += hash;
   bytes_ += item->stored_bytes();
   ref<const kv_item> old;
+  // A value of the same size is not overwritten in place: with many keys, that makes a put slower.
   if (tree_.put_at(where, std::move(item), &old)) return;
   sum_ -= old->hash();
   bytes_ -= old->stored_bytes();
