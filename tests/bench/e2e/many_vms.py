@@ -126,7 +126,8 @@ def costs(node: Node, lines: list[str], file: pathlib.Path, rounds: int) -> dict
             found[name].append(cpu_ms(node) - before)
             if name == "apply":
                 found[WITH_CLIENT].append(found[name][-1] + client_cpu_ms() - client_before)
-    return {name: statistics.median(all_ms) for name, all_ms in found.items()}
+    total = sum(sum(all_ms) for name, all_ms in found.items() if name != WITH_CLIENT)
+    return {name: statistics.median(all_ms) for name, all_ms in found.items()} | {"all commands": total / rounds}
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
