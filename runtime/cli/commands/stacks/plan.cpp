@@ -220,12 +220,8 @@ build::checked plan_deletion(object_plan& plan) {
                           "--delete-data deletes it anyway");
     plan.change.set_deletes_data(true);
     plan.current = plan.existing->values();
-    if (plan.context.options.deletes_first) plan.context.deleted_first.add(plan.id.label());
-    return plan_detachment(plan).and_then([&] {
-      return plan.run(plan.context.options.deletes_first ? plan_stage{plan_phase::detach, 2}
-                                                         : plan_stage{plan_phase::delete_rest},
-                      "disk delete");
-    });
+    return plan_detachment(plan).and_then(
+        [&] { return plan.run({plan_phase::delete_rest}, "disk delete"); });
   }
   if (kind == planned_kind::IMAGE && !plan.existing->values().contains("url")) {
     if (!plan.context.options.deletes_data)

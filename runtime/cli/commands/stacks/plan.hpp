@@ -24,7 +24,7 @@ struct plan_options {
   std::set<object_id> replace = {};
   // These cost the safety of deleting last, so each is used only if the dry run fails without it.
   bool makes_room = false;     // frees addresses and ports before anything takes them
-  bool deletes_first = false;  // also deletes all pruned objects, for their quota and capacity
+  bool deletes_first = false;  // also deletes all pruned VMs, for their quota and capacity
 };
 
 /// The order of a plan. What takes access away waits for no VM, the rules exist before the VMs that

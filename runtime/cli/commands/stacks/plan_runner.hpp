@@ -27,6 +27,9 @@ class plan_runner final : public procedure {
   plan_runner(const stack_plan& plan, pb::Plan& summary, failed_steps& failed,
               std::uint32_t patience_ms);
 
+  /// Records a failure. Before start(), this leaves out all steps of the object.
+  void fail(const plan_step& step, error why);
+
   task::step start(task_clock now) override;
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override;
   task::step on_timer(task_clock now) override;
@@ -37,7 +40,6 @@ class plan_runner final : public procedure {
   void send(const plan_step& step, task_clock now, task::step& out);
   [[nodiscard]] task::step forward(task::step inner, task_clock now);
   void on_result(const plan_step& step, const command_result& r, task_clock now);
-  void fail(const plan_step& step, error why);
   void leave_out(const plan_step& step, pb::Plan::Change::Outcome how);
   [[nodiscard]] const plan_step* next_step(bool is_idle, std::uint64_t now_ms);
   [[nodiscard]] task::step finish();

@@ -205,7 +205,8 @@ class stack_procedure final : public procedure {
       for (auto& step : steps)
         if (const auto why = untried_.find(step.about);
             why != untried_.end() && (step.starts_vm || cluster_.find(step.about) == nullptr)) {
-          add_plan_warning(plan_->summary, step.about, "its start will fail: " + why->second);
+          add_plan_warning(plan_->summary, step.about,
+                           "its start will fail: " + why->second.message);
         } else if (!step.trial.empty()) {
           *commands.Add() = step.trial;
           tried_.push_back(&step);
@@ -224,6 +225,41 @@ class stack_procedure final : public procedure {
     return running_.stages.empty() ? "; nothing was changed" : "; no VM was changed";
   }
 
+  [[nodiscard]] static bool lacks_room(errc why) {
+    return why == errc::unplaceable || why == errc::quota_exceeded;
+  }
+
+  [[nodiscard]] name_list changed_objects(object_kind kind, pb::Plan::Action action) const {
+    name_list out;
+    for (const auto& change : plan_->summary.changes())
+      if (const auto& object = change.object(); object.kind() == kind && change.action() == action)
+        out.add(object_id{kind, object.tenant(), object.name()}.label());
+    return out;
+  }
+
+  /// Refuses to delete a VM for good without consent, or before a new VM that may be its
+  /// replacement works. A VM that --replace names cannot wait, because the new one needs its name.
+  [[nodiscard]] build::checked check_loss_of_data(const plan_step& step) const {
+    const auto what = step.about.label() +
+                      ": deleting it would destroy its data, because the trash is off or short of "
+                      "room";
+    if (!options_.deletes_data)
+      return build::refuse(what + outcome_text(), "--delete-data deletes it anyway",
+                           errc::invalid_state);
+    const auto first = plan_->stages.find({plan_phase::delete_first});
+    if (first == plan_->stages.end() ||
+        std::ranges::count(first->second, step.about, &plan_step::about) == 0 ||
+        plan_->summary.changes(step.change).action() != pb::Plan::DELETE)
+      return {};
+    const auto created = changed_objects(pb::ObjectRef::VM, pb::Plan::CREATE);
+    if (created.empty()) return {};
+    return build::refuse(
+        what + ", and it would have to go before " + created.text() + outcome_text(),
+        "to give up its data, run `" +
+            command_about("vm delete", step.about.tenant, step.about.name) + "` first",
+        errc::invalid_state);
+  }
+
   [[nodiscard]] error dry_run_error(const command_result& got) const {
     if (!got.answer || !got.answer->has_trials()) return got.failure;
     const auto& id = tried_.at(static_cast<std::size_t>(got.answer->trials().items_size()))->about;
@@ -233,6 +269,10 @@ class stack_procedure final : public procedure {
                        "run the command again");
     why.message = cluster_.nodes().in(why.message) + outcome_text();
     if (!id.tenant.empty()) why.hint = hint_for_tenant(why.hint, id);
+    if (const auto disks = changed_objects(pb::ObjectRef::DISK, pb::Plan::DELETE);
+        !disks.empty() && lacks_room(why.code))
+      why.hint += (why.hint.empty() ? "" : "; ") + disks.text() +
+                  " cannot be undeleted, and would be deleted last: `disk delete` frees the space";
     const auto declared = std::ranges::find(stack_.objects, id, &declared_object::id);
     if (declared != stack_.objects.end()) return declared->is->locate(id, std::move(why));
     why.message.insert(0, printable(id.label()) + ": ");
@@ -249,8 +289,7 @@ class stack_procedure final : public procedure {
   [[nodiscard]] bool may_leave_untried(const plan_step& step, errc why) const {
     constexpr std::size_t untried_max = 20;
     const bool is_new = cluster_.find(step.about) == nullptr;
-    const bool lacks_room = why == errc::unplaceable || why == errc::quota_exceeded;
-    if (step.about.kind != pb::ObjectRef::VM || !(is_new ? lacks_room : step.starts_vm) ||
+    if (step.about.kind != pb::ObjectRef::VM || !(is_new ? lacks_room(why) : step.starts_vm) ||
         untried_.size() == untried_max)
       return false;
     return std::ranges::any_of(plan_->summary.changes(), [&](const pb::Plan::Change& change) {
@@ -269,7 +308,7 @@ class stack_procedure final : public procedure {
     const auto& step = *tried_.at(static_cast<std::size_t>(got.answer->trials().items_size()));
     if (options_.deletes_first) {
       if (!may_leave_untried(step, got.failure.code)) return finish_with(dry_run_error(got));
-      untried_.emplace(step.about, got.failure.message);
+      untried_.emplace(step.about, got.failure);
       options_.makes_room = options_.deletes_first = false;
     } else {
       options_.deletes_first = std::exchange(options_.makes_room, true);
@@ -284,14 +323,8 @@ class stack_procedure final : public procedure {
     for (std::size_t i = 0; const auto& result : got.answer->trials().items()) {
       const auto& step = *tried_.at(i++);
       auto& change = *plan_->summary.mutable_changes(step.change);
-      if (result.loses_data() && !options_.deletes_data)
-        return finish_with(
-            make_error(errc::invalid_state,
-                       step.about.label() +
-                           ": deleting it would destroy its data, because the trash is off "
-                           "or short of room" +
-                           outcome_text(),
-                       "--delete-data deletes it anyway"));
+      if (const auto ok = result.loses_data() ? check_loss_of_data(step) : build::checked{}; !ok)
+        return finish_with(ok.error());
       if (pb::Answer shown; shown.ParseFromString(result.answer())) {
         for (const auto& text : shown.warnings())
           add_plan_warning(plan_->summary, step.about, text);
@@ -326,6 +359,9 @@ class stack_procedure final : public procedure {
       plan_->summary.set_warnings_shown(static_cast<std::uint32_t>(plan_->summary.warnings_size()));
     }
     runner_.emplace(running_, plan_->summary, *failed_, patience_ms_);
+    // These fail before the first step, so that nothing is stopped or deleted for their sake.
+    for (auto& [vm, why] : std::exchange(untried_, {}))
+      runner_->fail({.about = vm}, std::move(why));
     return ended(runner_->start(now), now);
   }
 
@@ -379,7 +415,7 @@ class stack_procedure final : public procedure {
   stack_plan running_;                  // the stages that have been handed to the runner
   std::optional<failed_steps> failed_;  // set once the first stage has begun
   std::optional<error> failure_;
-  std::map<object_id, std::string> untried_;  // VMs that cannot start, and why
+  std::map<object_id, error> untried_;  // VMs that cannot start, and why
   std::optional<plan_runner> runner_;
   std::size_t requests_ = 0;
   std::size_t runner_offset_ = 0;  // the number of the runner's first request

@@ -65,6 +65,62 @@ TEST_F(stack_order, a_new_vm_that_fits_nowhere_holds_up_no_revocation) {
   EXPECT_THAT(exported(), Not(HasSubstr("remote")));
 }
 
+const std::string quota_for_one = "quotas: {default: {vms: 2}}, ";  // beside the VM "word"
+
+TEST_F(stack_order, a_vm_that_was_deleted_to_make_room_can_be_undeleted_with_its_data) {
+  apply(quota_for_one + "vms: {old: {disk: 1G}}");
+  const auto disk = c.f.vm("old").disks(0).id();
+  EXPECT_THAT(apply(quota_for_one + "vms: {new: {}, more: {}}"), HasSubstr("nothing was changed"));
+  EXPECT_THAT(c.stack("diff --prune", "{stack: s, " + quota_for_one + "vms: {new: {}}}"),
+              HasSubstr("deleted first, to make room: vm old"));
+  c.failing = {"new"};
+  EXPECT_THAT(apply(quota_for_one + "vms: {new: {}}"), HasSubstr("failed: vm new"));
+  c.type("vm delete new");
+  c.settle();
+  ASSERT_EQ(c.type("vm undelete old").message(), "");
+  EXPECT_EQ(c.f.vm("old").disks(0).id(), disk);
+}
+
+TEST_F(stack_order, a_vm_that_the_trash_cannot_keep_is_not_deleted_before_its_replacement) {
+  apply(quota_for_one + "vms: {old: {disk: 1G}}");
+  c.type("cluster set --keep-deleted 0");
+  const std::string line = "apply --prune --delete-data";
+  EXPECT_THAT(c.stack(line, "{stack: s, " + quota_for_one + "vms: {new: {}}}"),
+              AllOf(HasSubstr("before vm new; nothing was changed"), HasSubstr("`vm delete old`")));
+  EXPECT_TRUE(has_vm("old"));
+  EXPECT_THAT(c.stack(line, "{stack: s, quotas: {default: {vms: 3}}, vms: {new: {}}}"),
+              HasSubstr("1 deleted"));
+}
+
+TEST_F(stack_order, a_disk_is_never_deleted_to_make_room) {
+  const std::string line = "apply --prune --delete-data";
+  const std::string limits = "{stack: s, quotas: {default: {vms: 2, disk: 3G}}, ";
+  c.stack(line, limits + "vms: {old: {}}, disks: {data: {size: 2G}}}");
+  EXPECT_THAT(c.stack(line, limits + "vms: {old: {}}, disks: {next: {size: 2G}}}"),
+              AllOf(HasSubstr("nothing was changed"), HasSubstr("disk data cannot be undeleted")));
+  c.refuses = [](const pb::Command& command) { return command.has_disk_create(); };
+  EXPECT_THAT(c.stack(line, limits + "vms: {new: {}}, disks: {next: {size: 1G}}}"),
+              AllOf(HasSubstr("delete vm old"), HasSubstr("because of that: delete disk data")));
+  EXPECT_NE(c.f.sm.disk("default/data"), nullptr);
+}
+
+TEST_F(stack_order, a_revocation_does_not_delete_a_vm_whose_replacement_is_known_to_fail) {
+  const std::string rule = ", rules: {remote: {from_address: any, port: 22}}";
+  const std::string first = "vms: {a: {disk: 2G}}, disks: {d: {size: 1G, vm: a}}";
+  apply(first);
+  const auto id = c.f.vm("a").id();
+  for (const std::string next : {"vms: {a: {disk: 1G, memory: 1000G}}, disks: {d: {size: 1G}}",
+                                 "vms: {big: {memory: 1000G}}, disks: {d: {size: 1G}}"}) {
+    apply(first + rule);
+    const std::string replace = next.starts_with("vms: {a") ? " --replace a" : "";
+    EXPECT_THAT(c.stack("apply --prune" + replace, "{stack: s, " + next + "}"),
+                HasSubstr("failed: vm"));
+    EXPECT_THAT(exported(), Not(HasSubstr("remote")));
+    ASSERT_TRUE(has_vm("a")) << next;
+    EXPECT_EQ(c.f.vm("a").id(), id);
+  }
+}
+
 TEST_F(stack_order, a_declared_address_is_not_given_to_another_vm) {
   expect_change(
       "vms: {x: {}}",
