@@ -142,6 +142,8 @@ class applied_stacks : public typed_commands {
     if (query.has_whoami()) return caller(query.who());
     if (query.has_cluster_status())
       return from_text<pb::Answer>("status { level: " + std::to_string(limits::level) + " }");
+    if (query.has_job_start()) return download(query.job_start().image());
+    if (query.has_store_errand()) return from_text<pb::Answer>("store_report { ended: true }");
     if (!query.has_trials()) return f.ask(query);
     std::vector<pb::Command> all;
     for (const auto& bytes : query.trials().commands()) {
@@ -149,6 +151,24 @@ class applied_stacks : public typed_commands {
       sign(all.back());
     }
     return f.sm.scratch_copy().dry_run(all);
+  }
+
+  /// Adds the image as a node does after its download.
+  pb::Answer download(const pb::ImageImport& wanted) {
+    auto command = from_text<pb::Command>(
+        "image_add { node: 1 image { files { bytes: 1048576 disk_bytes: 1048576 format: 'raw' } } "
+        "}");
+    auto& image = *command.mutable_image_add()->mutable_image();
+    image.set_name(wanted.name());
+    image.set_tenant(wanted.tenant());
+    image.set_url(wanted.url());
+    image.set_checksum(wanted.hash());
+    if (!wanted.stack().empty()) image.mutable_meta()->set_stack(wanted.stack());
+    image.mutable_files(0)->set_hash(wanted.hash().substr(0, 32));
+    image.mutable_files(0)->set_pool(wanted.pool());
+    auto out = f.run(sent.emplace_back(command));
+    if (out.error() == 0) out.mutable_job()->set_ended(true);
+    return out;
   }
 
   static pb::Answer refusal() {

@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <random>
 #include <regex>
+#include <sstream>
 
 #include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "tests/unit/combined/model/applied_stacks.hpp"
@@ -39,7 +40,7 @@ choices vm_choices() {
       json::parse(
           R"([{"publish": "8081:80"}, {"publish": "8080:80"}, {"memory": "1G"}, {"after": "v0"},
       {"after": "v1"}, {"ip": "10.77.0.2"}, {"network": "n0"}, {"network": "n1"}, {"state": "stopped"},
-      {"state": "running"}, {"disk": "1G"}, {"tenant": "default"}])")
+      {"state": "running"}, {"disk": "1G"}, {"tenant": "default"}, {"image": "i0"}])")
           .get<choices>();
   for (const auto& key : cli::section_of(pb::ObjectRef::VM).keys)
     if (key.of_vm != nullptr) {
@@ -51,6 +52,16 @@ choices vm_choices() {
       out.push_back(std::move(one));
     }
   return out;
+}
+
+/// An image has one of the two checksums, so that key cannot be in its base.
+choices image_choices() {
+  const std::string first(64, 'c');
+  return {{{"sha256", first}},
+          {{"sha256", std::string(64, 'd')}},
+          {{"sha512", std::string(128, 'e')}, {"timeout", "10m"}},
+          {{"sha256", first}, {"tenant", "default"}},
+          {{"sha256", std::string(64, 'f')}, {"pool", "word"}}};
 }
 
 struct generated_section {
@@ -68,6 +79,11 @@ std::vector<generated_section> generated_sections() {
        {"default"},
        of(R"({"vms": 20})"),
        of(R"([{"vcpus": 30}, {"memory": "40G"}, {"disk": "500G"}, {"pool": "word=90G"}])")},
+      {"grants",
+       {"ann", "group:ops"},
+       json::object(),
+       of(R"([{"shop": "viewer"}, {"shop": "admin"}, {"default": "operator"}, {"*": "admin"}, {"*": "auditor"}])")},
+      {"images", {"i0", "i1"}, of(R"({"url": "https://example.org/disk"})"), image_choices()},
       {"networks",
        {"n0", "n1"},
        json::object(),
@@ -95,11 +111,18 @@ std::vector<generated_section> generated_sections() {
       {"policies",
        {"p0"},
        of(R"({"do": "snapshot", "all": true})"),
-       of(R"([{"keep": "3,7d"}, {"at": "04:00"}, {"on": "mon"}, {"every": "6h"}, {"zone": "UTC"}, {"freeze_timeout": "30s"}, {"tenant": "shop"}])")}};
+       of(R"([{"keep": "3,7d"}, {"at": "04:00"}, {"on": "mon"}, {"every": "6h"}, {"zone": "UTC"}, {"freeze_timeout": "30s"}, {"tenant": "shop"}])")},
+      {"policies",
+       {"p1", "p2"},
+       of(R"({"to": "/backups/a", "secrets": "RESTIC_PASSWORD=one\n"})"),
+       of(R"([{"all": true}, {"label": "zone=a"}, {"vm": "v0"}, {"all": true, "to": "/backups/b"},
+           {"all": true, "to": "/backups/c", "secrets": "RESTIC_PASSWORD=two\n"}, {"all": true, "limit_upload": "10M"},
+           {"label": "zone=b", "time_limit": "90m"}, {"all": true, "test": "off"}, {"label": "zone=a", "expect": "ready"},
+           {"all": true, "unattached_disks": "on"}, {"vm": "v1", "cluster_state": "off"}])")}};
 }
 
 constexpr const char* fixed_setting =
-    "cannot be changed|cannot be reduced|is protected|which the file omits";
+    "cannot be changed|cannot be reduced|is protected|which the file omits|another checksum";
 
 std::string flags_for(const json& stack) {
   std::string out = " --prune --restart --delete-data";
@@ -126,7 +149,11 @@ class stack_generator {
               ::testing::Value(from->stack("diff" + flags_for(next), next.dump()),
                                ContainsRegex(fixed_setting)))
             continue;
-          for (const auto& item : object.items()) used.emplace(section.name, item.key());
+          for (const auto& item : object.items()) {
+            // A grant is written as TENANT: ROLE.
+            if (section.name == "grants") used.emplace(section.name, "role");
+            used.emplace(section.name, section.name == "grants" ? "tenant" : item.key());
+          }
           stack = std::move(next);
         }
       }
@@ -182,11 +209,28 @@ std::map<std::string, cli::settings> declared_settings(applied_stacks& c, const 
   return out;
 }
 
+/// Returns the exported sections of images, grants and policies.
+std::string exported_without_vms(applied_stacks& c) {
+  std::istringstream lines{c.stack("export --stack s")};
+  std::string out;
+  bool is_kept = false;
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.starts_with(' '))
+      is_kept = line == "images:" || line == "grants:" || line == "policies:";
+    // An omitted zone stays as it is.
+    if (is_kept && !line.starts_with("    zone:")) out += line + "\n";
+  }
+  return out;
+}
+
 void expect_rebuilt_by_export(applied_stacks& c) {
   const auto text = c.stack("export --stack s");
-  if (text.starts_with("#")) return;  // it says what it lacks, such as secrets
+  // The export says what it lacks. The secrets of backup targets are added again here.
+  if (std::regex_search(text, std::regex{"# (Secrets are omitted: .*vm |Images|These)"})) return;
+  const auto with_secrets = std::regex_replace(text, std::regex{"    to: .?/backups"},
+                                               "    secrets: \"RESTIC_PASSWORD=one\\n\"\n$&");
   applied_stacks other;
-  ASSERT_THAT(other.stack("apply", text), Not(HasSubstr("error"))) << text;
+  ASSERT_THAT(other.stack("apply", with_secrets), Not(HasSubstr("error"))) << text;
   const std::regex chosen_at_start{" *backend: qemu\n"};
   EXPECT_EQ(std::regex_replace(other.stack("export --stack s"), chosen_at_start, ""),
             std::regex_replace(text, chosen_at_start, ""));
@@ -207,6 +251,7 @@ bool expect_convergence(applied_stacks& c, const json& b) {
   }
   EXPECT_THAT(c.stack("diff --prune", b.dump()), HasSubstr("no changes"));
   EXPECT_EQ(declared_settings(c, b), declared_settings(fresh, b));
+  EXPECT_EQ(exported_without_vms(c), exported_without_vms(fresh));
   expect_rebuilt_by_export(c);
   return true;
 }
@@ -229,14 +274,10 @@ TEST(stack_property, applying_a_and_then_b_gives_b) {
     if (b.size() > 1 && expect_convergence(c, b)) ++applied;
   }
   EXPECT_GT(applied, seeds / 3);
-  // Images and backup targets need a server (tests/integration/cli/stacks_test.py).
   for (const auto& section : cli::sections())
-    for (const auto& key : section.keys) {
-      if (section.name == "images" || section.name == "grants" || section.name == "policies")
-        continue;
+    for (const auto& key : section.keys)
       EXPECT_TRUE(generator.used.contains({std::string{section.name}, key.name}))
           << section.name << ": " << key.name;
-    }
 }
 
 }  // namespace
