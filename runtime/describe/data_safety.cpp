@@ -8,7 +8,7 @@ namespace blixard::describe {
 namespace {
 
 std::string blocks_text(std::uint64_t n) {
-  return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64 KiB";
+  return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64K";
 }
 
 std::string differs_text(const text_context& v, const reason& why) {

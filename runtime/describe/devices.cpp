@@ -1,5 +1,6 @@
 #include "runtime/describe/devices.hpp"
 
+#include "runtime/base/text/units.hpp"
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/text.hpp"
 
@@ -13,7 +14,7 @@ std::string disk_limits_text(const reason& why) {
   if (iops == 0 && bandwidth == 0) return disk + " no longer has its own I/O limits";
   return disk + " is limited to " + (iops == 0 ? "" : std::to_string(iops) + " operations") +
          (iops == 0 || bandwidth == 0 ? "" : " and ") +
-         (bandwidth == 0 ? "" : size_text(bandwidth)) + " per second";
+         (bandwidth == 0 ? "" : format_size(bandwidth)) + " per second";
 }
 
 }  // namespace

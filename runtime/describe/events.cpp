@@ -328,7 +328,7 @@ std::string settings_text(const reason& why) {
   return out;
 }
 
-/// Describes one change, such as "memory from 1 GiB to 2 GiB" or "labels". `field` is a field
+/// Describes one change, such as "memory from 1G to 2G" or "labels". `field` is a field
 /// number in pb::VmSpec.
 std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t to) {
   using s = pb::VmSpec;
@@ -338,7 +338,7 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
   const auto number = static_cast<int>(std::min<std::uint64_t>(field, INT32_MAX));
   switch (number) {
     case s::kMemoryBytesFieldNumber:
-      return "memory from " + size_text(from) + " to " + size_text(to);
+      return "memory from " + format_size(from) + " to " + format_size(to);
     case s::kStopTimeoutSecondsFieldNumber:
       return "stop timeout" + amounts(" s");
     case s::kCopiesFieldNumber:
@@ -402,7 +402,7 @@ std::string fill_placeholders(std::string_view text, const reason& why) {
     if (c == '$')
       out += name_text(name_of(why, 0));
     else if (c == '#')
-      out += size_text(number_of(why, 2));
+      out += format_size(number_of(why, 2));
     else if (c == '%')
       out += role_text(number_of(why, 2));
     else if (c == '&')

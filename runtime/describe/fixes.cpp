@@ -48,11 +48,16 @@ std::string amount_fix(const obstacle& o) {
   const auto need = number_of(o.why, 0);
   const auto free = number_of(o.why, 1);
   const bool fits_when_empty = need <= number_of(o.why, 2);
-  const auto free_up = [&] { return "free " + amount(o.why, need - free) + " on " + o.node; };
+  const auto free_up = [&] { return "free " + amount(o.v, o.why, need - free) + " on " + o.node; };
   if (o.has_disk)
-    return fits_when_empty ? free_up() : "give " + o.node + " at least " + amount(o.why, need);
-  std::string out = fits_when_empty ? free_up() : "add a node with at least " + amount(o.why, need);
-  if (free > 0) out += " or ask for at most " + amount(o.why, free);
+    return fits_when_empty ? free_up() : "give " + o.node + " at least " + amount(o.v, o.why, need);
+  std::string out =
+      fits_when_empty ? free_up() : "add a node with at least " + amount(o.v, o.why, need);
+  // format_size() may round up, but it is exact for up to four digits.
+  std::uint64_t unit = 1;
+  while (o.v.level >= codes_level && o.why.code() != reason::LACKS_VCPUS && free / unit >= 10'000)
+    unit *= 1024;
+  if (free > 0) out += " or ask for at most " + amount(o.v, o.why, free / unit * unit);
   return out;
 }
 
@@ -173,18 +178,18 @@ std::string wanted_label(const reason& why) {
   return (number_of(why, 1) != 0 ? "no label " : "label ") + what;
 }
 
-std::string plain_amount(const reason& why, std::uint64_t n) {
-  if (why.code() != reason::LACKS_VCPUS) return size_text(n);
+std::string plain_amount(const text_context& v, const reason& why, std::uint64_t n) {
+  if (why.code() != reason::LACKS_VCPUS) return size_text(n, v.level);
   return std::to_string(n) + (n == 1 ? " vcpu" : " vcpus");
 }
 
-std::string amount(const reason& why, std::uint64_t n) {
+std::string amount(const text_context& v, const reason& why, std::uint64_t n) {
   if (why.code() == reason::LACKS_POOL_SPACE)
-    return size_text(n) + " in pool " + quote(name_of(why, 0));
+    return size_text(n, v.level) + " in pool " + quote(name_of(why, 0));
   const auto* what = why.code() == reason::LACKS_MEMORY ? " memory"
                      : why.code() == reason::LACKS_DISK ? " disk"
                                                         : "";
-  return plain_amount(why, n) + what;
+  return plain_amount(v, why, n) + what;
 }
 
 std::string fixes_sentence(const reasons& fixes, std::uint32_t level, const namer& names) {

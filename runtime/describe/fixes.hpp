@@ -27,10 +27,9 @@ struct text_context {
 
 /// Formats the constraint of a LACKS_LABEL reason: "label zone=a", "no label zone".
 [[nodiscard]] std::string wanted_label(const reason& why);
-/// Formats an amount for LACKS_VCPUS, LACKS_MEMORY or LACKS_DISK: "2 vcpus", "512 MiB memory", "1.5
-/// GiB disk".
-[[nodiscard]] std::string amount(const reason& why, std::uint64_t n);
-/// Like amount(), without "memory" or "disk": "2 vcpus", "512 MiB".
-[[nodiscard]] std::string plain_amount(const reason& why, std::uint64_t n);
+/// Formats an amount for LACKS_VCPUS, LACKS_MEMORY or LACKS_DISK: "2 vcpus", "512M memory".
+[[nodiscard]] std::string amount(const text_context& v, const reason& why, std::uint64_t n);
+/// Like amount(), without "memory" or "disk": "2 vcpus", "512M".
+[[nodiscard]] std::string plain_amount(const text_context& v, const reason& why, std::uint64_t n);
 
 }  // namespace blixard::describe

@@ -21,8 +21,8 @@ std::string backed_up_text(const reason& why) {
   const auto seconds = std::max<std::uint64_t>(number_of(why, 2) / 1000, 1);
   return "backed up" + by_policy(why) + " in " +
          (seconds < 120 ? std::to_string(seconds) + " s" : std::to_string(seconds / 60) + " min") +
-         ": " + size_text(number_of(why, 0)) + "; the backup store grew by " +
-         size_text(number_of(why, 1)) +
+         ": " + format_size(number_of(why, 0)) + "; the backup store grew by " +
+         format_size(number_of(why, 1)) +
          (name_of(why, 1).empty() ? "" : "; all data was read, because " + name_of(why, 1)) +
          (why.said().empty() ? "" : "; " + why.said());
 }

@@ -94,8 +94,8 @@ std::string need_text(const text_context& v, const std::string& node, const reas
       return std::to_string(need) + (need == 1 ? " more vcpu on " : " more vcpus on ") + node +
              ", which has " + std::to_string(free) + " free";
     case reason::MORE_MEMORY:
-      return size_text(need) + " more memory on " + node + ", which has " + size_text(free) +
-             " free";
+      return size_text(need, v.level) + " more memory on " + node + ", which has " +
+             size_text(free, v.level) + " free";
     case reason::PORT_TAKEN:
       return "port " + std::to_string(need) + " on " + node + ", which another VM uses";
     default:
@@ -110,7 +110,8 @@ std::string shortage_text(const text_context& v, const reason& lack) {
     case reason::MORE_VCPUS:
       return std::to_string(number_of(lack, 0)) + " vcpus more, and has " + std::to_string(free);
     case reason::MORE_MEMORY:
-      return size_text(number_of(lack, 0)) + " of memory more, and has " + size_text(free);
+      return size_text(number_of(lack, 0), v.level) + " of memory more, and has " +
+             size_text(free, v.level);
     case reason::PORT_TAKEN:
       return "port " + std::to_string(number_of(lack, 0)) + ", which another VM has there";
     default:
@@ -314,7 +315,7 @@ std::string disk_sentence(const text_context& v, const reason& why) {
     case reason::IS_TO_GIVE_DISK:
       return "detaching " + disk_text(why);
     case reason::DISK_GROWS:
-      return disk_text(why) + " grows to " + size_text(number_of(why, 0)) +
+      return disk_text(why) + " grows to " + size_text(number_of(why, 0), v.level) +
              (number_of(why, 1) == 0 ? " at the next start" : "");  // otherwise immediately
     case reason::GETS_NO_DISK:
       return "a pending disk attachment was cancelled: attach the disk again";
@@ -328,7 +329,7 @@ std::string disk_sentence(const text_context& v, const reason& why) {
       return "the replica on " + node + " is in sync" +
              (number_of(why, 1) == 0
                   ? ""
-                  : "; 64 KiB blocks that had differed: " + std::to_string(number_of(why, 1)));
+                  : "; 64K blocks that had differed: " + std::to_string(number_of(why, 1)));
     default:
       return {};
   }
@@ -367,10 +368,10 @@ std::string node_sentence(const text_context& v, const reason& why) {
     case reason::LACKS_MEMORY:
     case reason::LACKS_DISK:
     case reason::LACKS_POOL_SPACE:
-      return "needs " + amount(why, first) + ", " +
+      return "needs " + amount(v, why, first) + ", " +
              (why.code() == reason::LACKS_VCPUS ? std::to_string(number_of(why, 1))
-                                                : size_text(number_of(why, 1))) +
-             " of " + plain_amount(why, number_of(why, 2)) + " free";
+                                                : size_text(number_of(why, 1), v.level)) +
+             " of " + plain_amount(v, why, number_of(why, 2)) + " free";
     case reason::GROUP_FULL:
       return "anti-affinity group " + quote(name_of(why, 0)) + " allows " +
              std::to_string(number_of(why, 1)) + " per node, " + std::to_string(first) + " here";
@@ -409,7 +410,8 @@ std::string released_disk_sentence(const text_context& v, const reason& why) {
     case reason::IS_TO_GIVE_DISK:
       return "is to give away " + disk_text(why);
     case reason::DISK_GROWS:
-      return disk_text(why) + " has " + size_text(number_of(why, 0)) + " from its next start on";
+      return disk_text(why) + " has " + size_text(number_of(why, 0), v.level) +
+             " from its next start on";
     case reason::GETS_NO_DISK:
       return "gets no disk by itself any more: attach it again";
     case reason::GOES_BACK:

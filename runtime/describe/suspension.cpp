@@ -1,5 +1,6 @@
 #include "runtime/describe/suspension.hpp"
 
+#include "runtime/base/text/units.hpp"
 #include "runtime/describe/text.hpp"
 
 namespace blixard::describe {
@@ -14,9 +15,10 @@ std::string suspension_sentence(const text_context& v, const reason& why,
     case reason::TOLD_TO_SUSPEND:
       return "told to suspend";
     case reason::SAVES_MEMORY:
-      return "its memory is being saved" + (first == 0 ? "" : ": " + size_text(first) + " so far");
+      return "its memory is being saved" +
+             (first == 0 ? "" : ": " + format_size(first) + " so far");
     case reason::SUSPENDED:
-      return "suspended: its saved memory uses " + size_text(number_of(why, 1)) + " on " +
+      return "suspended: its saved memory uses " + format_size(number_of(why, 1)) + " on " +
              v.node(first);
     case reason::NOT_SUSPENDED:
       return with_cause("its memory could not be saved");

@@ -3,6 +3,9 @@
 
 #include <array>
 
+#include "messages/domain/levels.hpp"
+#include "runtime/base/text/units.hpp"
+
 namespace blixard::describe {
 namespace {
 
@@ -14,7 +17,8 @@ std::string_view name_in(const std::array<std::string_view, N>& names, int value
 
 }  // namespace
 
-std::string size_text(std::uint64_t bytes) {
+std::string size_text(std::uint64_t bytes, std::uint32_t level) {
+  if (level >= codes_level) return format_size(bytes);
   static constexpr std::array<std::string_view, 6> units{" B",   " KiB", " MiB",
                                                          " GiB", " TiB", " PiB"};
   std::size_t unit = 0;

@@ -1,5 +1,5 @@
-// Formats names and amounts for sentences. It uses only integer arithmetic, because at feature
-// levels 0 and 1 all members must produce identical text.
+// Formats names and amounts for sentences. At feature levels 0 and 1 it uses only integer
+// arithmetic, because all members must produce identical text.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,8 @@
 
 namespace blixard::describe {
 
-/// Formats a size, such as "512 MiB", "1.5 GiB" or "0 B". Rounds down to one decimal.
-[[nodiscard]] std::string size_text(std::uint64_t bytes);
+/// Returns format_size(), or at feature levels 0 and 1 the released form, such as "1.5 GiB".
+[[nodiscard]] std::string size_text(std::uint64_t bytes, std::uint32_t level);
 /// Puts the text in single quotes. Truncates it to 64 bytes, and escapes bytes that are not
 /// printable ASCII as \xNN.
 [[nodiscard]] std::string quote(std::string_view text);

@@ -246,7 +246,7 @@ bool machine::tables::has_capacity(std::uint64_t bytes, pb::Answer& answer) cons
   if (stored_bytes() + bytes <= limits::state_max_bytes) return true;
   refuse(answer, errc::quota_exceeded,
          "the keys and VMs of the cluster would have more than " +
-             size_text(limits::state_max_bytes) + ", their limit",
+             size_text(limits::state_max_bytes, level()) + ", their limit",
          "delete keys or VMs that are not needed any more");
   return false;
 }

@@ -2,14 +2,10 @@
 
 #include <cstring>
 
-#include "messages/limits.hpp"
+#include "runtime/base/text/units.hpp"
 
 namespace blixard::vm {
 namespace {
-
-std::string mebibytes(std::uint64_t bytes) {
-  return std::to_string((bytes + limits::MiB - 1) / limits::MiB) + " MiB";
-}
 
 std::string describe_exit(const exit_observation& e) {
   if (e.signal == 0) return "exited with code " + std::to_string(e.exit_code);
@@ -34,7 +30,7 @@ std::string describe_reset(const exit_observation& e) {
   if (!e.console.empty()) return text;
   text += " before it printed anything";
   if (e.memory_bytes != 0)
-    text += "; it has " + mebibytes(e.memory_bytes) + " of memory, which may be too little";
+    text += "; it has " + format_size(e.memory_bytes) + " of memory, which may be too little";
   return text;
 }
 
@@ -49,7 +45,7 @@ std::string describe(const exit_observation& e) {
     return e.qemu || e.memory_bytes == 0
                ? "killed by the host's kernel, which had no memory left"
                : "killed by the host's kernel, since it needed more than its " +
-                     mebibytes(e.memory_bytes) + " of memory";
+                     format_size(e.memory_bytes) + " of memory";
   if (!e.qemu || e.exit_code != 0 || e.shutdown.empty()) return describe_exit(e);
   if (e.shutdown == "guest-shutdown") return "the guest powered off";
   if (e.shutdown == "guest-reset") return describe_reset(e);

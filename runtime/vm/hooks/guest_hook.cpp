@@ -49,10 +49,9 @@ tl::expected<void, error> check_command(const pb::GuestExec& order) {
   std::size_t bytes = order.input().size();
   for (const auto& word : order.argv()) bytes += word.size() + 1;
   if (bytes <= guest_limits::input_bytes) return {};
-  return request_error(
-      errc::too_large,
-      "the command and its input exceed " + describe::size_text(guest_limits::input_bytes),
-      "put it into a file: see `help vm copy`");
+  return request_error(errc::too_large,
+                       "the command and its input exceed " + format_size(guest_limits::input_bytes),
+                       "put it into a file: see `help vm copy`");
 }
 
 }  // namespace

@@ -88,6 +88,11 @@ class MixedVersions(Case):
                 ("fail", "network delete default"),
                 ("ok", f"quota set {tag} --vms 0"),
                 ("fail", f"vm create x --tenant {tag} --command true"),
+                ("ok", f"quota set {tag} --vms 5 --memory 16M"),  # these refusals have sizes
+                ("fail", f"vm create x --tenant {tag} --memory 32M --command true"),
+                ("fail", "vm create x --memory 900G --command true"),
+                ("fail", "vm create x --memory 900T --command true"),
+                ("fail", "disk create x --size 9P"),
                 ("ok", f"quota delete {tag}"),
                 ("fail", f"quota delete {tag}"),
                 ("ok", f"vm set {tag} --memory 48M --label a=b"),

@@ -128,7 +128,7 @@ class Images(Case):
         self.assertEqual(self.refused(node, "image", "add", "a", raw)["code"], "already_exists")
         node.ok("image", "add", "b", "--on-node", raw)
         small = self.refused(node, "vm", "create", "web", "--image", "a", "--disk", "512K")
-        self.assertIn("needs a disk of 1 MiB", small["message"])
+        self.assertIn("needs a disk of 1M", small["message"])
         self.assertEqual(
             self.refused(node, "vm", "create", "web", "--image", "none")["code"], "not_found"
         )

@@ -48,7 +48,7 @@ class WebUiTest(PageCase):
         b.sees("^critical VM reports is waiting for a node(?!.*no room)", ".issues")
         self.screenshot("overview")
         b.click("critical", ".issues a")
-        b.sees(r"Why this VM is waiting .*host-1.* needs label ssd=true.* needs 11 GiB memory.* Suggested fix: ",
+        b.sees(r"Why this VM is waiting .*host-1.* needs label ssd=true.* needs 11G memory.* Suggested fix: ",
                ".diagnosis")
         self.screenshot("waiting")
         b.click("Edit the VM")
@@ -83,7 +83,7 @@ class WebUiTest(PageCase):
         b.keys("ccache")
         b.fill("Memory", "64G")
         b.fill("Label", "app=shop 'note=two words'" + ENTER)
-        b.sees(r"No node can take .*needs 64 GiB memory.* Suggested fix: ", "dialog [role=alert]")
+        b.sees(r"No node can take .*needs 64G memory.* Suggested fix: ", "dialog [role=alert]")
         b.fill("Memory", "512M")
         b.sees(r"^The VM would run on host-\d\.$", ".dry-run")
         b.click("Start and stop")

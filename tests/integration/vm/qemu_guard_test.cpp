@@ -47,7 +47,7 @@ TEST_F(qemu_guard, reports_a_guest_with_too_little_memory) {
   EXPECT_EQ(end.shutdown, "guest-reset");
   EXPECT_FALSE(end.finished);
   EXPECT_EQ(end.reason,
-            "the guest reset itself before it printed anything; it has 64 MiB of memory, which may "
+            "the guest reset itself before it printed anything; it has 64M of memory, which may "
             "be too little");
 }
 

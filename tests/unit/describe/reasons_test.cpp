@@ -237,10 +237,10 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::VERIFY_ABORTED), "verification of its replicas ended without a result"},
       {make(reason::COPIES_EQUAL, {1, 2}), "the replicas on nodes 1 and 2 are identical"},
       {make(reason::COPY_DIFFERS, {2, 1, 256, 1, 1}),
-       "the replica on node 2 differs from the one on node 1 in at least 256 blocks of 64 KiB; "
+       "the replica on node 2 differs from the one on node 1 in at least 256 blocks of 64K; "
        "those blocks are overwritten with the data from node 1"},
       {make(reason::COPY_UNREADABLE, {2, 64}),
-       "node 2 cannot read parts of its replica: 64 blocks of 64 KiB could not be compared"},
+       "node 2 cannot read parts of its replica: 64 blocks of 64K could not be compared"},
       {make(reason::RENAMED, {}, {"db"}), "renamed; its previous name was 'db'"},
       {make(reason::UNDELETED, {}, {"db"}), "restored from the trash; its previous name was 'db'"},
       {make(reason::BACK_WITHOUT, {}, {"--env", "--ip"}),
@@ -251,7 +251,7 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::TRASH_DELETED), "deleted from the trash"},
       {make(reason::LACKS_POOL, {}, {"ssd"}), "has no pool 'ssd'"},
       {make(reason::LACKS_POOL_SPACE, {1U << 30U, 0, 1U << 30U}, {"ssd"}),
-       "needs 1 GiB in pool 'ssd', 0 B of 1 GiB free"},
+       "needs 1G in pool 'ssd', 0 of 1G free"},
       {make(reason::POOL_UNAVAILABLE, {}, {"ssd"}), "pool 'ssd' is not set up yet"},
       {make(reason::POOL_AVAILABLE, {}, {"ssd"}), "pool 'ssd' is available"},
       {make(reason::POOL_FILLING, {}, {"ssd"}),
@@ -272,10 +272,10 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
        "damaged: create the VM again"},
       {make(reason::DRIVE_FAILED, {3}), "its drive on node 3 has failed: "},
       {make(reason::REPLICA_DAMAGED, {3, 1}),
-       "the replica on node 3 is damaged in 1 block of 64 KiB; a verification with --repair "
+       "the replica on node 3 is damaged in 1 block of 64K; a verification with --repair "
        "repairs it"},
       {make(reason::REPLICA_REPAIRED, {3, 2}),
-       "the replica on node 3 was damaged in 2 blocks of 64 KiB, and has been repaired; check its "
+       "the replica on node 3 was damaged in 2 blocks of 64K, and has been repaired; check its "
        "drive"},
       {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
       {make(reason::TIME_IS_UP), "being deleted: its TTL has expired"},
@@ -292,20 +292,19 @@ TEST(reason_text, describes_disk_verification_the_trash_and_jobs) {
 }
 
 std::vector<row> suspend_texts() {
-  return {
-      {make(reason::TOLD_TO_SUSPEND), "told to suspend"},
-      {make(reason::SAVES_MEMORY, {3 << 20}), "its memory is being saved: 3 MiB so far"},
-      {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its saved memory uses 3 MiB on node 2"},
-      {because(make(reason::NOT_SUSPENDED), verbatim_reason("no room")),
-       "its memory could not be saved: no room"},
-      {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its saved memory is on node 2, which is down"},
-      {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
-      {make(reason::RESUMED_FROM_MEMORY), "resumed with its saved memory"},
-      {make(reason::NOT_RESUMED), "it could not be resumed, and stays suspended"},
-      {make(reason::MEMORY_DISCARDED), "its saved memory was discarded"},
-      {make(reason::MEMORY_LOST),
-       "its saved memory is lost, so its guest boots as after a power cut"},
-      {make(reason::MEMORY_NOT_THERE, {2}), "node 2 does not have the memory file"}};
+  return {{make(reason::TOLD_TO_SUSPEND), "told to suspend"},
+          {make(reason::SAVES_MEMORY, {3 << 20}), "its memory is being saved: 3M so far"},
+          {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its saved memory uses 3M on node 2"},
+          {because(make(reason::NOT_SUSPENDED), verbatim_reason("no room")),
+           "its memory could not be saved: no room"},
+          {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its saved memory is on node 2, which is down"},
+          {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
+          {make(reason::RESUMED_FROM_MEMORY), "resumed with its saved memory"},
+          {make(reason::NOT_RESUMED), "it could not be resumed, and stays suspended"},
+          {make(reason::MEMORY_DISCARDED), "its saved memory was discarded"},
+          {make(reason::MEMORY_LOST),
+           "its saved memory is lost, so its guest boots as after a power cut"},
+          {make(reason::MEMORY_NOT_THERE, {2}), "node 2 does not have the memory file"}};
 }
 
 TEST(reason_text, describes_suspend_and_resume) {
@@ -431,9 +430,9 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
        "its schedule was reset to the current date: the leader's clock was set back by more than a "
        "day"},
       {make_reason(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}, {"nightly"}),
-       "backed up by policy nightly in 3 min: 1 GiB; the backup store grew by 1 MiB"},
+       "backed up by policy nightly in 3 min: 1G; the backup store grew by 1M"},
       {make_reason(reason::BACKED_UP, {1U << 30U, 1U << 20U, 9'000}, {"nightly", "it has grown"}),
-       "backed up by policy nightly in 9 s: 1 GiB; the backup store grew by 1 MiB; all data was "
+       "backed up by policy nightly in 9 s: 1G; the backup store grew by 1M; all data was "
        "read, because it has grown"},
       {because(by(reason::BACKUP_FAILED, {4, 0}), verbatim_reason("so")),
        "its backup by policy nightly failed: so (attempt 4; the last one for this date)"},
@@ -599,6 +598,12 @@ TEST(reason_text, a_fix_suggests_commands_to_run) {
   EXPECT_EQ(text_of({fix(memory, 1), make_reason(reason::DO_WITHOUT, {}, {"db", "shop"})}),
             "give node 7 at least 3 GiB memory, or start it elsewhere without what is there: `vm "
             "start db --tenant shop --accept-loss`");
+  constexpr std::uint64_t gib = 1U << 30U;
+  const auto uneven = fix(make_reason(reason::LACKS_MEMORY, {32 * gib, 22 * gib - 4096, 24 * gib}));
+  EXPECT_EQ(text_of({uneven}),
+            "add a node with at least 32 GiB memory or ask for at most 21.9 GiB memory");
+  EXPECT_EQ(text_of({uneven}, 2),
+            "add a node with at least 32G memory or ask for at most 21G memory");
 }
 
 }  // namespace

@@ -20,11 +20,11 @@ namespace {
 constexpr std::uint64_t block_bytes = std::uint64_t{64} * 1024;
 
 std::string blocks_text(std::uint64_t n) {
-  return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64 KiB";
+  return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64K";
 }
 
 /// Describes the result for one replica, such as "node 2 is identical to node 1" or "node 2 differs
-/// from node 1 in 3 blocks of 64 KiB, ...".
+/// from node 1 in 3 blocks of 64K, ...".
 std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
                          const node_names& names) {
   const bool is_earlier = c.earlier_ms() != 0;

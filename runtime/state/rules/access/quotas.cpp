@@ -98,8 +98,8 @@ struct quota_amount {
   bool bytes;
 };
 
-std::string quota_amount_text(const quota_amount& a, std::uint64_t n) {
-  return a.bytes ? size_text(n) : std::to_string(n);
+std::string quota_amount_text(const command_context& w, const quota_amount& a, std::uint64_t n) {
+  return a.bytes ? size_text(n, w.level()) : std::to_string(n);
 }
 
 bool fits_pool_limits(const command_context& w, const pb::Quota& quota, const demand& more,
@@ -110,9 +110,10 @@ bool fits_pool_limits(const command_context& w, const pb::Quota& quota, const de
     const auto needs = more.takes.in_pool(limit.name());
     if (needs == 0 || has + needs <= limit.bytes()) continue;
     refuse(answer, errc::quota_exceeded,
-           "tenant " + quote(more.tenant) + " may have " + size_text(limit.bytes()) + " in pool " +
-               quote(shown_pool(limit.name())) + ", has " + size_text(has) + ", and this " +
-               subject + " needs " + size_text(needs),
+           "tenant " + quote(more.tenant) + " may have " + size_text(limit.bytes(), w.level()) +
+               " in pool " + quote(shown_pool(limit.name())) + ", has " +
+               size_text(has, w.level()) + ", and this " + subject + " needs " +
+               size_text(needs, w.level()),
            "see `quota show " + std::string{more.tenant} + "`");
     return false;
   }
@@ -139,14 +140,14 @@ bool fits_quota(const command_context& w, const pb::Quota& quota, const other_st
   if (over == all.end()) return true;
   auto hint = "see `quota show " + std::string{more.tenant} + "`";
   if (&*over == &all.back() && other.image_bytes != 0)
-    hint += "; " + size_text(other.image_bytes) +
+    hint += "; " + size_text(other.image_bytes, w.level()) +
             " is in images and snapshots: see `image list` and `snapshot list`";
   if (&*over == &all.back() && trash_bytes != 0)
-    hint += "; " + size_text(trash_bytes) + " is in deleted VMs: see `trash list`";
+    hint += "; " + size_text(trash_bytes, w.level()) + " is in deleted VMs: see `trash list`";
   refuse(answer, errc::quota_exceeded,
-         "tenant " + quote(more.tenant) + " may have " + quota_amount_text(*over, over->limit) +
-             " " + over->what + ", has " + quota_amount_text(*over, over->used) + ", and this " +
-             subject + " needs " + quota_amount_text(*over, over->more),
+         "tenant " + quote(more.tenant) + " may have " + quota_amount_text(w, *over, over->limit) +
+             " " + over->what + ", has " + quota_amount_text(w, *over, over->used) + ", and this " +
+             subject + " needs " + quota_amount_text(w, *over, over->more),
          std::move(hint));
   return false;
 }

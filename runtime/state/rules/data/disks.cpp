@@ -110,7 +110,7 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
   if (request.bytes() == 0 || request.bytes() > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,
                   worded("the size of a disk must be 1 byte to ", "a disk has 1 byte to ") +
-                      size_text(spec_limits::disk_max));
+                      size_text(spec_limits::disk_max, level()));
   if (request.copies() > replicas_max)
     return refuse(answer, errc::invalid_argument,
                   worded("--replicas is ", "copies is ") + std::to_string(request.copies()) +
@@ -378,8 +378,9 @@ void disk_commands::set_size_and_limits(const pb::DiskSet& request, pb::Answer& 
     return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,
-                  disk_label(request.name()) + " has " + size_text(old.bytes()) +
-                      ": it can only grow, to " + size_text(spec_limits::disk_max) + " at most");
+                  disk_label(request.name()) + " has " + size_text(old.bytes(), level()) +
+                      ": it can only grow, to " + size_text(spec_limits::disk_max, level()) +
+                      " at most");
   const auto more = request.bytes() - old.bytes();
   if (!check_disk_space(*this, old.copies(), old.pool(), more, answer) ||
       !check_quotas(*this, {tenant, 0, resources::of_disk(old.pool(), more)}, answer))

@@ -524,8 +524,8 @@ bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* 
   if (spec.disk_bytes() < own.disk_bytes())
     return reject(
         errc::invalid_argument,
-        image_label(*image) + " needs a disk of " + size_text(own.disk_bytes()) +
-            ", and this one has " + size_text(spec.disk_bytes()),
+        image_label(*image) + " needs a disk of " + size_text(own.disk_bytes(), w.level()) +
+            ", and this one has " + size_text(spec.disk_bytes(), w.level()),
         w.worded("omit --disk, or give a larger size", "leave --disk out, or give it more"));
   found = *image;
   const auto names = disk_names_for(w, found, spec);

@@ -415,9 +415,9 @@ bool check_disk_space(const command_context& w, const disk_replicas& replicas,
           "see `pool list`");
     if (size == 0 || size >= allocated + bytes || (bytes == 0 && !pool.empty())) continue;
     return refuse_pool(answer, errc::unplaceable,
-                       label + " has " + size_text(size - std::min(size, allocated)) +
+                       label + " has " + size_text(size - std::min(size, allocated), w.level()) +
                            (pool.empty() ? " of disk left" : " left in " + pool_label(pool)) +
-                           ", and " + size_text(bytes) + " are needed there");
+                           ", and " + size_text(bytes, w.level()) + " are needed there");
   }
   return true;
 }

@@ -82,8 +82,8 @@ bool disk_rollback::may_restore(const pb::Vm& vm, const pb::Image& image,
                  "its present disk would be gone: wait for one of them; see `image show ") +
               image.name() + "`");
     if (file->disk_bytes() > disk.bytes())
-      return reject(label + " needs a disk of " + size_text(file->disk_bytes()) + ", and " +
-                        vm_text + " has " + size_text(disk.bytes()),
+      return reject(label + " needs a disk of " + size_text(file->disk_bytes(), level()) +
+                        ", and " + vm_text + " has " + size_text(disk.bytes(), level()),
                     "`disk set " + (disk.name().empty() ? vm.spec().name() : disk.name()) +
                         " --size " + std::to_string(file->disk_bytes()) +
                         worded("` enlarges the disk", "` lets it grow"));

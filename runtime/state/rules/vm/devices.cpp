@@ -11,6 +11,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
@@ -188,9 +189,9 @@ tl::expected<void, error> check_limits(const pb::IoLimits& io) {
   if (io.bandwidth() == 0 || (io.bandwidth() >= device_limits::bandwidth_min &&
                               io.bandwidth() <= device_limits::bandwidth_max))
     return {};
-  return invalid_devices("--bandwidth is " + size_text(io.bandwidth()) + ", must be " +
-                             size_text(device_limits::bandwidth_min) + " to " +
-                             size_text(device_limits::bandwidth_max),
+  return invalid_devices("--bandwidth is " + format_size(io.bandwidth()) + ", must be " +
+                             format_size(device_limits::bandwidth_min) + " to " +
+                             format_size(device_limits::bandwidth_max),
                          "the value is in bytes per second, such as 100M; 0 removes the limit");
 }
 

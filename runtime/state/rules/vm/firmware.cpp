@@ -10,6 +10,7 @@
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/state/core/history.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
@@ -106,8 +107,8 @@ tl::expected<void, error> check_firmware(const pb::VmSpec& spec) {
   if (spec.backend() == pb::BACKEND_PROCESS)
     return invalid("a process has no firmware", "omit --firmware");
   if (is_uefi(spec) && spec.memory_bytes() < uefi_memory_min_bytes)
-    return invalid("memory is " + size_text(spec.memory_bytes()) + ", but UEFI needs at least " +
-                       size_text(uefi_memory_min_bytes),
+    return invalid("memory is " + format_size(spec.memory_bytes()) + ", but UEFI needs at least " +
+                       format_size(uefi_memory_min_bytes),
                    "use --memory 128M or more");
   return {};
 }
@@ -133,7 +134,7 @@ bool decide_firmware(const command_context& w, pb::VmSpec& spec, const pb::Image
   if (firmware_file != image.files().end() && firmware_file->disk_bytes() > firmware_disk_bytes)
     return refuse_firmware(answer, errc::invalid_argument,
                            "the firmware disk of " + image_label(image) + " is larger than " +
-                               size_text(firmware_disk_bytes));
+                               format_size(firmware_disk_bytes));
   if (firmware_file == image.files().end() && wants_firmware_disk(spec) &&
       image.files_size() >= vm_disks_max)
     return refuse_firmware(answer, errc::invalid_argument,

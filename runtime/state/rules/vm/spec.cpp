@@ -34,17 +34,17 @@ tl::unexpected<error> invalid(std::string message, std::string hint = {}) {
 
 using checked = tl::expected<void, error>;
 
-checked check_sizes(const pb::VmSpec& s) {
+checked check_sizes(const pb::VmSpec& s, std::uint32_t level) {
   if (s.vcpus() > spec_limits::vcpus)
     return invalid("vcpus is " + std::to_string(s.vcpus()) + ", at most " +
                    std::to_string(spec_limits::vcpus));
   if (s.memory_bytes() < spec_limits::memory_min || s.memory_bytes() > spec_limits::memory_max)
-    return invalid("memory is " + size_text(s.memory_bytes()) + ", must be " +
-                   size_text(spec_limits::memory_min) + " to " +
-                   size_text(spec_limits::memory_max));
+    return invalid("memory is " + size_text(s.memory_bytes(), level) + ", must be " +
+                   size_text(spec_limits::memory_min, level) + " to " +
+                   size_text(spec_limits::memory_max, level));
   if (s.disk_bytes() > spec_limits::disk_max)
-    return invalid("disk is " + size_text(s.disk_bytes()) + ", at most " +
-                   size_text(spec_limits::disk_max));
+    return invalid("disk is " + size_text(s.disk_bytes(), level) + ", at most " +
+                   size_text(spec_limits::disk_max, level));
   if (s.priority() > spec_limits::priority)
     return invalid("priority is " + std::to_string(s.priority()) + ", must be 0 to 1000");
   return {};
@@ -273,7 +273,7 @@ tl::expected<void, error> validate(const pb::VmSpec& s, std::uint32_t level) {
   if (!is_dns_label(s.tenant())) return invalid("tenant " + quote(s.tenant()) + name_rule);
   if (s.desired() != pb::DESIRED_RUNNING && s.desired() != pb::DESIRED_STOPPED)
     return invalid("a VM is created running or stopped");
-  return check_sizes(s)
+  return check_sizes(s, level)
       .and_then([&] { return check_spec_labels(s); })
       .and_then([&] { return check_backend(s); })
       .and_then([&] { return check_placement(s.placement()); })

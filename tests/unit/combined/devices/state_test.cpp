@@ -85,7 +85,7 @@ TEST_F(vm_devices, invalid_specs_are_rejected_with_a_reason) {
       {"watchdog: true process { argv: 'true' }", "a process has no drives"},
       {"devices: ['dongle', 'dongle']", "is given twice"},
       {"devices: 'dongle' on_host_stop: HOST_STOP_SUSPEND", "cannot be suspended"},
-      {"io { bandwidth: 100 }", "--bandwidth is 100 B"}};
+      {"io { bandwidth: 100 }", "--bandwidth is 100B"}};
   for (const auto& [spec, why] : rows) EXPECT_THAT(create("pc", spec).message(), HasSubstr(why));
 }
 
@@ -151,7 +151,7 @@ TEST_F(vm_devices, io_limits_change_individually_and_a_disk_keeps_its_limits_whe
   EXPECT_EQ(run_text("disk_attach { name: 'logs' vm: 'pc' }").vm().disks(0).io().iops(), 5U);
   run_text("disk_set { name: 'logs' io { bandwidth: 65536 } }");
   EXPECT_EQ(describe::sentence_for(f.vm("pc").events().rbegin()->why()),
-            "disk 'logs' is limited to 5 operations and 64 KiB per second");
+            "disk 'logs' is limited to 5 operations and 64K per second");
 }
 
 TEST_F(vm_devices, a_watchdog_reset_is_recorded_once_however_often_it_is_reported) {

@@ -54,9 +54,9 @@ TEST_F(storage_pools, a_vm_and_its_replicas_go_only_to_nodes_with_the_pool) {
   EXPECT_EQ(allocated(2, "ssd"), 6 * GiB);
   EXPECT_EQ(allocated(2, ""), 0U);
   EXPECT_THAT(error_of("vm create more --disk 5G --pool ssd"),
-              HasSubstr("free 1 GiB in pool 'ssd' on node 2"));
+              HasSubstr("free 1G in pool 'ssd' on node 2"));
   EXPECT_THAT(error_of("vm create pinned --disk 1G --pool ssd --node 1"), HasSubstr("no node can"));
-  EXPECT_THAT(error_of("disk set db --size 11G"), HasSubstr("has 4 GiB left in pool 'ssd'"));
+  EXPECT_THAT(error_of("disk set db --size 11G"), HasSubstr("has 4G left in pool 'ssd'"));
   EXPECT_EQ(error_of("vm create plain --disk 50G"), "");
 }
 
@@ -102,11 +102,11 @@ TEST_F(storage_pools, a_move_needs_the_pool_on_every_node_with_a_replica) {
 TEST_F(storage_pools, quotas_limit_each_pool_and_the_total) {
   ASSERT_EQ(error_of("quota set default --disk 5G --pool ssd=2G --pool default=4G"), "");
   EXPECT_THAT(error_of("vm create db --disk 3G --pool ssd"),
-              HasSubstr("may have 2 GiB in pool 'ssd', has 0"));
+              HasSubstr("may have 2G in pool 'ssd', has 0"));
   ASSERT_EQ(error_of("disk create fast --size 2G --pool ssd"), "");
   ASSERT_EQ(error_of("disk create slow --size 3G"), "");
-  EXPECT_THAT(error_of("disk create more --size 1G"), HasSubstr("may have 5 GiB disk"));
-  EXPECT_THAT(error_of("disk move slow --pool ssd"), HasSubstr("in pool 'ssd', has 2 GiB"));
+  EXPECT_THAT(error_of("disk create more --size 1G"), HasSubstr("may have 5G disk"));
+  EXPECT_THAT(error_of("disk move slow --pool ssd"), HasSubstr("in pool 'ssd', has 2G"));
   ASSERT_EQ(error_of("quota set default --pool ssd=none"), "");
   EXPECT_EQ(error_of("disk move slow --pool ssd"), "") << "the total does not change";
 }

@@ -36,7 +36,7 @@ TEST(exit_observation, each_exit_has_a_description_and_only_some_are_clean) {
       {{.signal = 11}, false, "killed by signal 11 (SIGSEGV)"},
       {{.signal = 9, .memory_bytes = 64 * limits::MiB, .out_of_memory = true},
        false,
-       "killed by the host's kernel, since it needed more than its 64 MiB of memory"},
+       "killed by the host's kernel, since it needed more than its 64M of memory"},
       {{.signal = 9, .qemu = true, .memory_bytes = 1, .out_of_memory = true},
        false,
        "killed by the host's kernel, which had no memory left"},
@@ -44,7 +44,7 @@ TEST(exit_observation, each_exit_has_a_description_and_only_some_are_clean) {
       {qemu_exit("guest-shutdown", "login: "), true, "the guest powered off"},
       {qemu_exit("guest-reset", "login: "), false, "the guest reset itself"},
       {qemu_exit("guest-reset", ""), false,
-       "the guest reset itself before it printed anything; it has 64 MiB of memory, which may be "
+       "the guest reset itself before it printed anything; it has 64M of memory, which may be "
        "too little"},
       {qemu_exit("guest-reset", panic), false,
        "the guest's kernel panicked: No working init found."},

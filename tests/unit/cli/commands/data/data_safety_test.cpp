@@ -32,7 +32,7 @@ TEST(disk_verify, reports_the_date_of_a_difference_found_by_an_earlier_run) {
   replica.set_earlier_node(2);
   replica.set_earlier_ms(1000);
   EXPECT_THAT(verify_text(disk, test::command("disk show db").names()),
-              HasSubstr("node 3 differs from node 2 in 1 block of 64 KiB, detected 1970-01-01"));
+              HasSubstr("node 3 differs from node 2 in 1 block of 64K, detected 1970-01-01"));
 }
 
 }  // namespace

@@ -58,7 +58,9 @@ TEST_F(quotas, limit_the_total_resources_of_a_tenants_vms) {
       << "a tenant without a quota is not limited";
   set([](auto& s) { s.mutable_quota()->set_memory_bytes(2 * GiB); });
   set([](auto& s) { s.add_lift(pb::Quota::kVcpusFieldNumber); });
-  EXPECT_THAT(create("c", 9).message(), HasSubstr("may have 2 GiB memory, has 2 GiB"));
+  EXPECT_THAT(
+      create("c", 9).message(),
+      HasSubstr(testing::worded("may have 2G memory, has 2G", "may have 2 GiB memory, has 2 GiB")));
 }
 
 TEST_F(quotas, lowering_a_quota_below_current_usage_stops_no_vm) {
@@ -97,11 +99,14 @@ TEST_F(storage_quotas, count_the_data_of_a_tenants_images_and_snapshots_once) {
   EXPECT_EQ(add_image("name: 'same' tenant: 'acme'", 'a', 3).message(), "");
   const std::string snapshot = "name: 'b' source { tenant: 'acme' vm: 'db' }";
   EXPECT_EQ(add_image(snapshot, 'b', 2).message(),
-            "tenant 'acme' may have 4 GiB disk, has 3 GiB, and this snapshot needs 2 GiB");
+            testing::worded(
+                "tenant 'acme' may have 4G disk, has 3G, and this snapshot needs 2G",
+                "tenant 'acme' may have 4 GiB disk, has 3 GiB, and this snapshot needs 2 GiB"));
   EXPECT_EQ(add_image(snapshot, 'b', 1).message(), "");
   EXPECT_EQ(used_gib(), 4U);
   const std::string disk = "disk_create { tenant: 'acme' name: 'd' bytes: 1073741824 }";
-  EXPECT_THAT(execute(disk).hint(), HasSubstr("4 GiB is in images and snapshots"));
+  EXPECT_THAT(execute(disk).hint(), HasSubstr(testing::worded("4G is in images and snapshots",
+                                                              "4 GiB is in images and snapshots")));
   execute("image_delete: 'b'");
   EXPECT_EQ(execute(disk).message(), "");
 }

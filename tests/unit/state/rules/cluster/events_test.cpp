@@ -135,7 +135,7 @@ TEST_F(events, describe_what_each_command_did) {
       {"node_cordon { node: 2 cordon: true }", "node.cordon node 2: cordoned"},
       {"node_cordon { node: 2 }", "node.uncordon node 2: uncordoned"},
       {"disk_create { tenant: 'shop' name: 'd' bytes: 1048576 }",
-       "disk.create disk shop/d: created with 1 MiB"},
+       "disk.create disk shop/d: created with 1M"},
       {"disk_delete { tenant: 'shop' name: 'd' }", "disk.delete disk shop/d: deleted"},
       {"quota_set { quota { tenant: 'shop' vms: 5 memory_bytes: 1073741824 } lift: 3 }",
        "quota.set quota shop: set --vms 5 --vcpus none --memory 1G"},
@@ -220,9 +220,8 @@ TEST_F(events, vm_set_records_what_changed_but_no_secrets) {
     EXPECT_EQ(run_as("alice", "vm_set { name: 'web' " + text + " }").message(), "");
     return updates();
   };
-  EXPECT_THAT(
-      set("fields: [5, 4] spec { vcpus: 2 memory_bytes: 2147483648 }"),
-      ElementsAre("alice vm.set web: changed vcpus from 1 to 2, memory from 1 GiB to 2 GiB"));
+  EXPECT_THAT(set("fields: [5, 4] spec { vcpus: 2 memory_bytes: 2147483648 }"),
+              ElementsAre("alice vm.set web: changed vcpus from 1 to 2, memory from 1G to 2G"));
   EXPECT_THAT(set("spec { process { env { key: 'A' value: 'hush' } } }"),
               ElementsAre("alice vm.set web: changed command or environment"));
   EXPECT_THAT(set("fields: [4, 10] spec { vcpus: 2 labels { key: 'a' value: 'hush' } }"),

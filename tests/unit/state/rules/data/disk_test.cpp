@@ -219,7 +219,9 @@ TEST_F(named_disks, a_disk_grows_if_there_is_free_space_and_never_shrinks) {
   EXPECT_EQ(code_of(grow("db", 49 * GiB)), errc::invalid_argument);
   const auto refused = grow("db", 101 * GiB);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
-  EXPECT_THAT(refused.message(), HasSubstr("50 GiB of disk left, and 51 GiB are needed there"));
+  EXPECT_THAT(refused.message(),
+              HasSubstr(testing::worded("50G of disk left, and 51G are needed there",
+                                        "50 GiB of disk left, and 51 GiB are needed there")));
   EXPECT_EQ(allocated(), 2 * 50 * GiB);
 }
 
@@ -231,7 +233,9 @@ TEST_F(named_disks, a_disk_counts_against_its_tenants_quota) {
   ASSERT_EQ(code_of(create_disk("data", 2 * GiB)), errc::ok);
   const auto refused = create_disk("more", 2 * GiB);
   EXPECT_EQ(code_of(refused), errc::quota_exceeded);
-  EXPECT_THAT(refused.message(), HasSubstr("has 2 GiB, and this disk needs 2 GiB"));
+  EXPECT_THAT(refused.message(),
+              HasSubstr(testing::worded("has 2G, and this disk needs 2G",
+                                        "has 2 GiB, and this disk needs 2 GiB")));
   EXPECT_EQ(code_of(grow("data", 4 * GiB)), errc::quota_exceeded);
   EXPECT_EQ(code_of(delete_disk("data")), errc::ok);
   EXPECT_EQ(code_of(create_disk("more", 3 * GiB)), errc::ok);

@@ -380,7 +380,8 @@ TEST_F(temporary_image, is_deleted_after_a_day_if_unused) {
 }
 
 TEST_F(images, are_rejected_if_missing_too_large_or_used_for_a_process) {
-  EXPECT_THAT(create("debian", GiB).message(), HasSubstr("needs a disk of 2 GiB"));
+  EXPECT_THAT(create("debian", GiB).message(),
+              HasSubstr(testing::worded("needs a disk of 2G", "needs a disk of 2 GiB")));
   EXPECT_EQ(code_of(create("none")), errc::not_found);
   auto process = fixture::spec_of("p");
   process.set_image("debian");
@@ -435,7 +436,8 @@ TEST_F(images, restoring_a_snapshot_replaces_the_disk_of_a_stopped_vm) {
   ASSERT_EQ(code_of(create("debian", 4 * GiB)), errc::ok);
   ASSERT_EQ(code_of(add("good", 'c', 4 * GiB)), errc::ok);
   ASSERT_EQ(code_of(add("large", 'd', 5 * GiB)), errc::ok);
-  EXPECT_THAT(restore("web", "large").message(), HasSubstr("needs a disk of 5 GiB"));
+  EXPECT_THAT(restore("web", "large").message(),
+              HasSubstr(testing::worded("needs a disk of 5G", "needs a disk of 5 GiB")));
   const auto before = f.sm.vm("default", "web")->disks(0);
   ASSERT_EQ(code_of(restore("web", "good")), errc::ok);
   const auto after = f.sm.vm("default", "web")->disks(0);

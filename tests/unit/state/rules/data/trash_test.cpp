@@ -390,7 +390,7 @@ TEST_F(trash, counts_against_the_disk_quota_once_it_holds_more_than_that_quota) 
     for (const std::uint64_t node : {1, 2, 3}) report_trash(node, pb::TrashedFiles::THERE, GiB);
   }
   EXPECT_THAT(create_vm("db", GiB, 'e').hint(),
-              HasSubstr("1 GiB is in deleted VMs: see `trash list`"));
+              HasSubstr("1G is in deleted VMs: see `trash list`"));
   run_text("trash_delete { name: 'db' }");
   EXPECT_EQ(create_vm("db", GiB, 'e').message(), "");
 }

@@ -75,7 +75,7 @@ TEST_F(verifying, the_result_is_stored_with_the_disk_and_changes_no_replica) {
   EXPECT_EQ(shown.verified().copies(0).differing(), 3U);
   const auto after = f.vm("db");
   EXPECT_EQ(after.events().rbegin()->text(),
-            "the replica on node 3 differs from the one on node 1 in 3 blocks of 64 KiB; nothing "
+            "the replica on node 3 differs from the one on node 1 in 3 blocks of 64K; nothing "
             "was overwritten");
   auto disk = after.disks(0);
   EXPECT_GT(disk.differed_index(), started.id());

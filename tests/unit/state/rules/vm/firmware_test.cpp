@@ -80,7 +80,7 @@ TEST_F(firmware, defaults_to_what_the_image_needs_and_unbootable_combinations_ar
       {"image: 'uefi' firmware: FIRMWARE_BIOS", "image 'uefi' boots only with UEFI"},
       {"image: 'bios' firmware: FIRMWARE_UEFI",
        "image 'bios' boots only with a BIOS: it has no EFI partition"},
-      {"image: 'uefi' memory_bytes: 33554432", "memory is 32 MiB, but UEFI needs at least 128 MiB"},
+      {"image: 'uefi' memory_bytes: 33554432", "memory is 32M, but UEFI needs at least 128M"},
       {"firmware: FIRMWARE_BOTH", "unknown firmware"},
       {"firmware: FIRMWARE_UEFI process { argv: 'true' }", "a process has no firmware"},
   };

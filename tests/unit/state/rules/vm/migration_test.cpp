@@ -265,8 +265,10 @@ TEST_F(live_migration, reserves_capacity_on_the_target_like_a_cold_migration) {
   ASSERT_EQ(code_of(migrate()), errc::ok);
   EXPECT_EQ(allocated_on(1), 6 * GiB);
   EXPECT_EQ(allocated_on(2), 7 * GiB);
-  EXPECT_EQ(migrate("to: 2", "other").message(),
-            "node 2 cannot take VM 'other': needs 3 GiB memory, 1 GiB of 8 GiB free");
+  EXPECT_EQ(
+      migrate("to: 2", "other").message(),
+      testing::worded("node 2 cannot take VM 'other': needs 3G memory, 1G of 8G free",
+                      "node 2 cannot take VM 'other': needs 3 GiB memory, 1 GiB of 8 GiB free"));
   ASSERT_EQ(code_of(migrate("to: 2 cold: true")), errc::ok)
       << "the VM can reuse its own reservation";
   f.observe("web", pb::PHASE_STOPPED);

@@ -67,7 +67,7 @@ TEST_F(suspension, a_suspended_vm_keeps_its_allocation_and_resumes_the_same_run)
   const auto taken = f.node(home).allocated().memory_bytes();
   suspend();
   EXPECT_EQ(history().back(),
-            "suspended: its saved memory uses 90 MiB on node " + std::to_string(home));
+            "suspended: its saved memory uses 90M on node " + std::to_string(home));
   EXPECT_EQ(f.node(home).allocated().memory_bytes(), taken);
   EXPECT_EQ(listed("suspended: true"), 1);
   EXPECT_EQ(listed("phases: PHASE_STOPPED"), 0);

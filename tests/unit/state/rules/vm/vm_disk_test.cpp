@@ -304,7 +304,9 @@ TEST_F(disks, a_waiting_vm_reports_why_its_node_cannot_run_it) {
   ASSERT_EQ(code_of(f.register_node(full)), errc::ok);
   EXPECT_EQ(code_of(place("db", 1)), errc::unplaceable);
   EXPECT_THAT(f.vm("db").reason(),
-              HasSubstr("its disk is on node 1, which cannot take it now: needs 256 MiB memory"));
+              HasSubstr(testing::worded(
+                  "its disk is on node 1, which cannot take it now: needs 256M memory",
+                  "its disk is on node 1, which cannot take it now: needs 256 MiB memory")));
   EXPECT_THAT(f.vm("db").fix(), ::testing::Not(HasSubstr("add a node")));
 }
 

@@ -141,7 +141,7 @@ TEST_F(vm_set, growing_a_running_vm_beyond_every_nodes_capacity_is_rejected) {
   const auto refused = set_memory(32 * GiB);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_THAT(refused.message(),
-              HasSubstr(testing::worded("31 GiB more memory on node 1, which has 3 GiB free",
+              HasSubstr(testing::worded("31G more memory on node 1, which has 3G free",
                                         "31 GiB of memory more, and has 3 GiB")));
   EXPECT_EQ(vm().spec().memory_bytes(), GiB);
 }
@@ -262,7 +262,8 @@ TEST_F(vm_set, validation_and_quotas_apply) {
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   const auto refused = set_memory(3 * GiB);
   EXPECT_EQ(code_of(refused), errc::quota_exceeded);
-  EXPECT_THAT(refused.message(), HasSubstr("this change needs 2 GiB"));
+  EXPECT_THAT(refused.message(),
+              HasSubstr(testing::worded("this change needs 2G", "this change needs 2 GiB")));
   EXPECT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
 }
 
