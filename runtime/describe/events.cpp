@@ -42,7 +42,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kVmAction, pb::VM_PAUSE, {"vm.pause", "told to pause", "pause it"}},
     {cmd::kVmAction, pb::VM_RESUME, {"vm.resume", "told to resume", "resume it"}},
     {cmd::kVmAction, pb::VM_SUSPEND, {"vm.suspend", "told to suspend", "suspend it"}},
-    {cmd::kVmAction, pb::VM_DELETE, {"vm.delete", "told to be deleted", "delete it"}},
+    {cmd::kVmAction, pb::VM_DELETE, {"vm.delete", "deletion requested", "delete it"}},
     {cmd::kVmMove, 0, {"vm.move", "told to migrate", "migrate it"}},
     {cmd::kVmMove, 1, {"vm.move", "told to abort its migration", "abort its migration"}},
     {cmd::kReplicaMove, 0, {"vm.move_replica", "told to move a replica", "move its replica"}},
@@ -523,7 +523,8 @@ std::string event_sentence(const text_context& v, const reason& why) {
 
 std::string times_sentence(const reason& why, std::uint32_t times, const namer& names) {
   auto text = sentence_for(why, limits::level, names);
-  if (times > 1) text += " [" + std::to_string(times) + " times]";
+  if (times > 1)
+    text += (why.code() == reason::RUNS ? " [started " : " [") + std::to_string(times) + " times]";
   return text;
 }
 

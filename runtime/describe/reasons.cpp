@@ -291,11 +291,11 @@ std::string command_sentence(const text_context& v, const reason& why) {
     case reason::TOLD_TO_RESUME:
       return "told to resume";
     case reason::TOLD_TO_GO:
-      return "told to be deleted";
+      return "deletion requested";
     case reason::TOLD_TO_MOVE:
       return "told to migrate to " + v.node(number_of(why, 0));
     case reason::GOT_BACK:
-      return "resumes where it was: " + v.node(number_of(why, 0)) + " is back";
+      return "stays on " + v.node(number_of(why, 0)) + ", which is back";
     case reason::GOES_BACK:
       return "reverted to " + image_text(why);
     default:
@@ -460,6 +460,8 @@ std::string released_sentence(const text_context& v, const reason& why, const st
     case reason::STANDS_STILL:
       return "stands still since " + format_utc(static_cast<std::int64_t>(number_of(why, 0))) +
              ": this host is cut off from the cluster";
+    case reason::TOLD_TO_GO:
+      return "told to be deleted";
     case reason::TOLD_TO_MOVE:
       return "told to move to " + node;
     case reason::TARGET_CANNOT:

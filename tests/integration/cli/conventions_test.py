@@ -40,6 +40,7 @@ class Conventions(Case):
             self.assertNotRegex(text, r"\bnode \d|^ok \(index", line)
         self.assertRegex(printed["pool list"], r"(?m)^ssd +alpha ")
         self.assertIn("web: set --memory 32M --node beta;", printed["vm set web --memory 32M --node beta"])
+        self.assertIn("| memory: 16M -> 32M\n", printed["event list --wide"])
         self.assertEqual(printed["network delete lan"], "network lan: deleted\n")
         self.assertIn("node gamma is drained", printed["node drain gamma"])
         self.assertRegex(printed["cluster status"], r"gamma .* drained")

@@ -43,7 +43,7 @@ function line({ events, isTruncated }, showSubject) {
 
 function changeText({ setting, old, new: changed }) {
   const text = value => !value ? '(unset)' : setting.endsWith('_bytes') && /^\d+$/.test(value) ? size(+value) : value;
-  return `${setting}: ${old === null ? 'changed' : `${text(old)} → ${text(changed)}`}`;
+  return `${setting.replace(/_bytes$/, '')}: ${old === null ? 'changed' : `${text(old)} → ${text(changed)}`}`;
 }
 
 const resourceOf = ({ kind }) => kind.split('.')[0];

@@ -282,11 +282,17 @@ std::string changed_value_text(const pb::Event::Change& change, const std::strin
   return value.empty() ? "(unset)" : value;
 }
 
+/// The value is printed with its unit.
+std::string setting_without_unit(const std::string& setting) {
+  const bool has_unit = setting.ends_with("_bytes") || setting.ends_with("_seconds");
+  return has_unit ? setting.substr(0, setting.rfind('_')) : setting;
+}
+
 /// Returns the lines to print below an event: a job's last output, and the changed settings.
 std::vector<std::string> detail_lines(const pb::Event& e) {
   auto out = job_output_lines(e);
   for (const auto& c : e.changes())
-    out.push_back(c.setting() + ": " +
+    out.push_back(setting_without_unit(c.setting()) + ": " +
                   (c.is_secret() ? "changed (not recorded)"
                                  : changed_value_text(c, c.before()) + " -> " +
                                        changed_value_text(c, c.after())));

@@ -125,6 +125,17 @@ bool keep_first_line(reason& why) {
   return end != std::string::npos || inside;
 }
 
+/// Returns true for the pause with which a guest may begin, and for its end.
+bool is_part_of_start(const reason& event, const pb::Vm& before, const pb::Vm& now,
+                      std::uint32_t level) {
+  if (level < problems_level || now.desired() != pb::DESIRED_RUNNING || now.events().empty() ||
+      now.events().rbegin()->why().code() != reason::RUNS)
+    return false;
+  return event.code() == reason::RESUMED ||
+         (event.code() == reason::PAUSED && !event.has_because() &&
+          before.phase() != pb::PHASE_RUNNING);
+}
+
 class vm_report_applier : command_context {
  public:
   explicit vm_report_applier(const command_context& w) : command_context(w) {}
@@ -268,10 +279,11 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   if (phase != pb::PHASE_RUNNING) apply_health_report(out, now(), one);
   // A guest may first be reported while it is paused, for example until its replicas answer.
   if (level() >= problems_level && phase == pb::PHASE_PAUSED && !is_saved &&
-      vm.pid() != out.pid() && !vm.has_arrival())
+      (vm.pid() != out.pid() || vm.phase() == pb::PHASE_STARTING) && !vm.has_arrival())
     emit_observation(out, now(), running_reason(out));
-  if (auto event = state::observed(vm, out);
-      event.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
+  if (auto event = state::observed(vm, out); event.code() != reason::NOTHING &&
+                                             !is_part_of_start(event, vm, out, level()) &&
+                                             (!is_saved || phase == pb::PHASE_FAILED))
     emit_observation(out, now(), std::move(event));
   if (phase == pb::PHASE_RUNNING) apply_health_report(out, now(), one);
   if (level() != 0) out.set_disks_reason(bounded(one.disks_reason(), limits::reason_max_bytes));

@@ -96,6 +96,30 @@ TEST_F(history, records_why_a_vm_is_on_another_node) {
                   "runs on node 2 as process 20, qemu"));
 }
 
+TEST_F(history, a_guest_that_begins_paused_is_recorded_as_one_start) {
+  if (testing::tested_level() < problems_level) GTEST_SKIP() << "needs feature level 4";
+  for (const std::uint64_t id : {1, 2}) {
+    auto node = f.node(id);
+    node.set_level(limits::level);
+    f.register_node(node);
+  }
+  ASSERT_EQ(f.run(testing::from_text<pb::Command>("cluster_level { level: 4 }")).message(), "");
+  for (const std::uint64_t pid_while_starting : {0, 10}) {
+    f.create("web", 1);
+    report(pb::PHASE_STARTING, "", pid_while_starting);
+    report(pb::PHASE_PAUSED, "", 10);
+    report(pb::PHASE_RUNNING, "", 10);
+    EXPECT_THAT(texts(), ElementsAre("created", "placed on node 1: most_available",
+                                     "runs on node 1 as process 10, qemu"));
+    report(pb::PHASE_PAUSED, "", 10);
+    EXPECT_EQ(texts().back(), "paused");
+    f.act("web", pb::VM_DELETE);
+    auto gone = f.vm_report_for("web", pb::PHASE_DELETING);
+    gone.set_gone(true);
+    f.report(1, gone);
+  }
+}
+
 TEST_F(history, records_user_actions) {
   f.create("web", 1);
   report(pb::PHASE_RUNNING, "", 10);

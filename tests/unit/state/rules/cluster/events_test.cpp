@@ -117,14 +117,14 @@ TEST_F(events, vm_events_match_its_history_name_the_caller_and_outlive_the_vm) {
                           StartsWith("alice vm.placed web: placed on node 2"),
                           "vm.running web: runs on node 2 as process 4711, qemu",
                           "bob vm.stop web: told to stop", "vm.stopped web: stopped",
-                          "carol vm.delete web: told to be deleted", "vm.deleted web: deleted"));
+                          "carol vm.delete web: deletion requested", "vm.deleted web: deleted"));
 }
 
 TEST_F(events, an_immediate_deletion_names_the_caller) {
   run_as("", "vm_create { spec { name: 'web' desired: DESIRED_STOPPED } }");
   run_as("bob", "vm_action { name: 'web' action: VM_DELETE now: true }");
   EXPECT_THAT(updates(),
-              ElementsAre("vm.create web: created", "bob vm.delete web: told to be deleted",
+              ElementsAre("vm.create web: created", "bob vm.delete web: deletion requested",
                           "bob vm.deleted web: deleted"));
 }
 

@@ -54,7 +54,7 @@ TEST_F(outage, a_returning_node_resumes_the_vms_that_were_not_placed_elsewhere) 
   EXPECT_EQ(vm.placed_index(), placed) << "the guard identifies the run by this index";
   EXPECT_EQ(vm.generation(), generation + 1);
   EXPECT_FALSE(vm.has_left_behind());
-  EXPECT_EQ(vm.events(vm.events_size() - 1).text(), "resumes where it was: node 1 is back");
+  EXPECT_EQ(vm.events(vm.events_size() - 1).text(), "stays on node 1, which is back");
   EXPECT_EQ(f.vm("db").node(), 1U);
   EXPECT_EQ(code_of(f.place(vm.id(), generation, 2)), errc::conflict)
       << "a placement planned before the node returned is stale";

@@ -612,7 +612,8 @@ TEST_F(disks, a_crash_loop_does_not_push_other_events_out_of_the_history) {
     all.erase(all.begin() + 2);
   }
   EXPECT_THAT(all, ElementsAre("created", "placed on node 1: most_available",
-                               "runs on node 1 as process 20, qemu [20 times]",
+                               "runs on node 1 as process 20, qemu " +
+                                   testing::worded("[started 20 times]", "[20 times]"),
                                "failed: exited with code 3 (restart 20 of 20 in 5 s) [20 times]"));
 }
 
