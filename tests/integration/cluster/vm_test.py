@@ -475,6 +475,7 @@ class Vms(Case):
         ):
             eventually("the VM's reason reports the freeze", lambda s=shown: "frozen since" in s()["reason"])
             self.assertEqual(shown()["phase"], "paused")
+            self.assertGreater(shown()["phase_ms"], vm["phase_ms"], "it is paused since the freeze, not its start")
         eventually("the node logs the expired lease", lambda: "this node's lease has expired" in node.log())
         cluster.node(2).start()
         eventually("the VM resumes", lambda: is_executing(vm["pid"]))

@@ -212,6 +212,7 @@ void show_without_lease(pb::Vm& vm, std::int64_t since_ms) {
   if (!should_be_up(vm)) return;
   if (vm.pid() != 0 && since_ms > 0) {
     vm.set_phase(pb::PHASE_PAUSED);
+    vm.set_phase_ms(since_ms);
     *vm.mutable_why() = make_reason(reason::STANDS_STILL, {static_cast<std::uint64_t>(since_ms)});
   } else {
     vm.set_phase(pb::PHASE_SCHEDULED);
