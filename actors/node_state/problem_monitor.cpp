@@ -63,6 +63,7 @@ void problem_monitor::begin_search() {
                                       .has_leader = static_cast<bool>(info_.flags->leader()),
                                       .has_tls = info_.tls != nullptr,
                                       .vms_without_room = vms_without_room_,
+                                      .replicas_after_ms = info_.replica_timeout_ms,
                                       .now_ms = unix_time_ms(),
                                       .previous = latest_});
   job_->spent_ns = used_cpu_ns() - began_ns;

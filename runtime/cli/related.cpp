@@ -86,7 +86,8 @@ bool add_node_problems(const command_result& found, const invocation& /*list*/,
   for (const auto& problem : found.answer->status().problems().items())
     if (problem.kind().starts_with("node.") && problem.node() == id)
       r.footer += (r.footer.empty() ? "\n" : "") + std::string{"since "} +
-                  format_utc(problem.since_ms()) + ": " + printable(problem.text()) + "\n";
+                  format_utc(problem.since_ms()) + ": " + printable(problem.text()) + "\n  " +
+                  printable(problem.fix()) + "\n";
   return true;
 }
 

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Tests the conventions of the command line on a cluster whose nodes have names."""
+import calendar
 import pathlib
 import re
 import shlex
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, eventually, main, run  # noqa: E402
+from harness import TIMEOUT, Case, eventually, main, run  # noqa: E402
 
 SLEEP = "--command 'sleep 999' --memory 16M"
 
@@ -45,6 +47,16 @@ class Conventions(Case):
         self.assertIn("node gamma is drained", printed["node drain gamma"])
         self.assertRegex(printed["cluster status"], r"gamma .* drained")
         self.assertEqual(printed["vm delete web --wait"], "web: deleted\n")
+
+    def test_a_dead_node_shows_when_its_replicas_are_rebuilt(self):
+        self.nodes.make_leader(self.nodes[0])
+        self.nodes[2].end()
+        found = eventually("the time is shown", lambda: re.search(
+            r"since .*: node gamma is down\n.*its replicas are rebuilt elsewhere from (.*?Z)",
+            run("ctl", "--connect", self.nodes[0].address, "node", "show", "gamma")[1]))
+        [down] = self.nodes.ok("event", "list", "--kind", "node.down")["events"]
+        due = calendar.timegm(time.strptime(found[1], "%Y-%m-%d %H:%M:%SZ"))
+        self.assertAlmostEqual(due - down["time_ms"] / 1000, 600, delta=TIMEOUT)
 
     def test_tenants_selectors_and_suggestions(self):
         for name in ("shop/app", "web"):

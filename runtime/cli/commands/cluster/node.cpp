@@ -199,9 +199,6 @@ std::string node_text(const pb::Node& n) {
   f.add("state", shown_state(n));
   if (is_draining_only_vms(n))
     f.add("replicas", "kept; not rebuilt elsewhere before " + format_utc(n.awaited_until_ms()));
-  else if (shown_state(n) == "down")
-    f.add("replicas",
-          "rebuilt elsewhere once it has been down for --replicas-after, by default 10m");
   f.add("vcpus", used_of(n.allocated().vcpus(), n.capacity().vcpus()) + " allocated");
   f.add("memory",
         size_used_of(n.allocated().memory_bytes(), n.capacity().memory_bytes()) + " allocated");

@@ -30,6 +30,20 @@ bool problem_search::is_excused(const pb::Node& node) const {
          !(m.status() == pb::Maintenance::FAILED && current_node_of(m) == node.id());
 }
 
+/// Says when the replicas of a node that is down are replaced. That repeats the leader's count
+/// (runtime/consensus/controllers/node_outages.hpp), which is not in the state.
+std::string problem_search::rebuild_text(const pb::Node& node) {
+  if (node.state() != pb::NODE_DOWN || !in_.known.has_leader) return {};
+  auto since_ms = now_ms_;
+  if (const auto& last = in_.known.previous;
+      last && last->term == in_.term && last->down_since_ms.contains(node.id()))
+    since_ms = last->down_since_ms.at(node.id());
+  out_.down_since_ms[node.id()] = since_ms;
+  out_.term = in_.term;
+  return "; its replicas are rebuilt elsewhere from " +
+         format_utc(std::max(since_ms + in_.known.replicas_after_ms, node.awaited_until_ms()));
+}
+
 void problem_search::check_cluster() {
   const auto& known = in_.known;
   const auto seen = [&](node_id id) {
@@ -81,10 +95,11 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const subject about{.node = node.id()};
   const auto state = condition_of(node, seen);
   const bool is_silent = state == condition::unreachable;
+  const auto rebuild = seen.witness ? "" : rebuild_text(node);
   if ((state == condition::down || is_silent) && !is_excused(node))
     add(alert_kinds::node_down, key + "/down", about,
         {name + (is_silent ? " does not answer" : " is down"),
-         "start its host and its service" +
+         "start its host and its service" + rebuild +
              (in_.known.has_leader ? "; if it is lost for good, run `cluster remove " + id + "`"
                                    : "")});
   if (state == condition::recovering)

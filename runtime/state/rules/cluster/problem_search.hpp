@@ -44,6 +44,8 @@ class problem_search {
   [[nodiscard]] bool is_known(const std::string& key) const;
   [[nodiscard]] bool is_excused(const pb::Node& node) const;
 
+  [[nodiscard]] std::string rebuild_text(const pb::Node& node);
+
   void check_cluster();
   void check_node(const pb::Node& node, const node_observation& seen);
   void check_host(const pb::Node& node, const best_host& best);

@@ -89,7 +89,8 @@ problem_input::problem_input(const machine::tables& t, node_knowledge k)
       silences(std::get<silence_table>(t.all)),
       full_networks(state::full_networks(t)),
       quotas(quotas_with_usage(t)),
-      notify_after_seconds(state::notify_after_seconds(settings_of(t))) {
+      notify_after_seconds(state::notify_after_seconds(settings_of(t))),
+      term(t.applied_term.value()) {
   if (const auto* last = last_maintenance(t)) maintenance = *last;
   pb::Who unlisted;
   unlisted.set_name(std::string{any_user});

@@ -24,6 +24,9 @@ struct problem_list {
   /// VM that has another one now.
   std::set<std::string> unlisted;
   std::vector<pb::Silence> silences;  // those in force
+  /// Since when each node has been down in `term`. A new leader counts from its election.
+  std::map<std::uint64_t, std::int64_t> down_since_ms;
+  std::uint64_t term = 0;
 };
 
 /// What a node knows besides the replicated state.
@@ -33,6 +36,7 @@ struct node_knowledge {
   bool has_leader = true;
   bool has_tls = false;
   std::uint64_t vms_without_room = 0;  // from the failover survey
+  std::int64_t replicas_after_ms = 0;  // this node's setting, which stands for the leader's
   std::int64_t now_ms = 0;
   std::shared_ptr<const problem_list> previous = nullptr;
 };
@@ -64,6 +68,7 @@ struct problem_input {
   std::vector<pb::Quota> quotas;  // with their usage
   bool is_anyone_admin = false;
   std::uint32_t notify_after_seconds = 0;
+  std::uint64_t term = 0;
 };
 
 /// A node that is expected back from a planned reboot is no problem, and neither are its replicas.
