@@ -58,6 +58,13 @@ class Conventions(Case):
         due = calendar.timegm(time.strptime(found[1], "%Y-%m-%d %H:%M:%SZ"))
         self.assertAlmostEqual(due - down["time_ms"] / 1000, 600, delta=TIMEOUT)
 
+    def test_a_disk_grows_by_a_relative_size(self):
+        self.text("disk create shop/data --size 1G")
+        self.text("disk set shop/data --size +100M")
+        self.assertIn("1124M", self.text("disk show shop/data"))
+        self.assertIn("is not a size", self.text("disk set shop/data --size +x", code=2))
+        self.assertIn("there is no disk", self.text("disk set data --size +1M", code=3))
+
     def test_tenants_selectors_and_suggestions(self):
         for name in ("shop/app", "web"):
             self.text(f"vm create {name} {SLEEP} --label env=prod --stopped")

@@ -37,7 +37,10 @@ constexpr flag_spec disk_protection{
     .kind = completes::choice,
     .choices = "on|off",
     .level = protection_level};
-constexpr std::array set_disk_flags{size, disk_protection, without_default(device_flag::iops),
+constexpr flag_spec new_disk_size{
+    .name = "--size", .value = "SIZE", .help = "new size, such as 50G, or +10G to add that much"};
+constexpr std::array set_disk_flags{new_disk_size, disk_protection,
+                                    without_default(device_flag::iops),
                                     without_default(device_flag::bandwidth), tenant};
 constexpr flag_spec pool_flag(std::string_view help, std::string_view by_default = {}) {
   return {.name = "--pool",
@@ -193,6 +196,52 @@ result disk_show(const invocation& i, const request_context& c) {
   if (auto ok = fill_disk_name(i, *query.mutable_disk_show()); !ok)
     return tl::unexpected(ok.error());
   return read_request(query, i, c);
+}
+
+bool has_relative_size(const invocation& i) {
+  return i.value("--size").value_or("").starts_with('+');
+}
+
+/// With `--size +N`, the first request reads the disk.
+result disk_set_request(const invocation& i, const request_context& c) {
+  if (!has_relative_size(i)) return disk_set(i, c);
+  auto plain = i;
+  plain.flags["--size"] = {i.value("--size")->substr(1)};
+  return disk_set(plain, c).and_then([&](const request&) { return disk_show(i, c); });
+}
+
+class relative_growth final : public procedure {
+ public:
+  explicit relative_growth(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
+
+  task::step start(task_clock /*now*/) override {
+    // A retry would read the new size, and so send another command.
+    if (!op_.client.empty())
+      return finish_with(make_error(errc::unsupported,
+                                    "--size +SIZE does not accept client and seq",
+                                    "give the new size itself"));
+    return send_one(disk_set_request(inv_, {.timeout_ms = timeout_ms_}));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    if (which != 0 || !got.ok() || got.answer->disks().items().empty())
+      return finish_with(std::move(got));
+    const auto more = parse_size(inv_.value("--size")->substr(1)).value_or(0);
+    inv_.flags["--size"] = {std::to_string(got.answer->disks().items(0).disk().bytes() + more) +
+                            "B"};
+    return send_one(disk_set(inv_, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_}));
+  }
+
+ private:
+  invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+};
+
+std::unique_ptr<procedure> make_relative_growth(const procedure_plan& plan) {
+  return has_relative_size(plan.inv) ? std::make_unique<relative_growth>(plan) : nullptr;
 }
 
 /// Deletes a disk by its name, or leftover files by their id.
@@ -372,7 +421,7 @@ const resource& disk_resource() {
                         "enlarge a disk, or set its I/O limits or its protection",
                         "disk set data --size 100G",
                         contract::log_entry("Disk").needs(level_of_disk_set), action::request,
-                        disk_set},
+                        disk_set_request, make_relative_growth},
            command_spec{"disk", "move", disk_arg, move_disk_flags,
                         "move a disk to another pool, when no guest uses it",
                         "disk move data --pool ssd",
