@@ -65,6 +65,13 @@ class Conventions(Case):
         self.assertIn("is not a size", self.text("disk set shop/data --size +x", code=2))
         self.assertIn("there is no disk", self.text("disk set data --size +1M", code=3))
 
+    def test_the_work_directory_that_a_migration_leaves_is_listed_only_on_request(self):
+        node = str(self.nodes.ok("vm", "create", "web", *shlex.split(SLEEP), "--wait")["node"])
+        self.text("vm migrate web --wait")
+        eventually("the old node reports the directory", lambda: self.nodes.ok("node", "show", node)["kept"])
+        self.assertNotIn("leftover", self.text("disk list") + self.text("vm show web"))
+        self.assertIn("leftover work directory", self.text("disk list --wide"))
+
     def test_tenants_selectors_and_suggestions(self):
         for name in ("shop/app", "web"):
             self.text(f"vm create {name} {SLEEP} --label env=prod --stopped")

@@ -183,6 +183,18 @@ class Hosts(Case):
         alone.setup("init")
         self.assertIn(f'name = "{own}"', alone.config.read_text())
 
+    def test_a_replacement_is_invited_by_the_name_of_the_node_that_it_replaces(self):
+        a, token = self.first_host()
+        b = self.host().join_and_start(token, "--name", "beta")
+        self.host().join_and_start(a.invite())
+        self.wait_until_ready(a, 1, 2, 3)
+        b.kill()
+        shutil.rmtree(b.data)
+        self.assertIn("node 2 of cluster", b.setup("join", invite_with_retry(a, "beta")))
+        b.start()
+        self.wait_until_ready(a, 1, 2, 3)
+        self.assertEqual(a.ok("node", "show", "beta")["id"], 2)
+
     def test_bad_tokens_and_hosts_are_rejected_without_using_the_invitation(self):
         a, token = self.first_host()
         short = a.invite("--hours", "1")

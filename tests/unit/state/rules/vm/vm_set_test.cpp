@@ -521,6 +521,7 @@ TEST_F(vm_set_with_disk, most_first_boot_settings_can_be_changed_only_before_the
   });
   EXPECT_EQ(code_of(refused), errc::invalid_state);
   EXPECT_THAT(refused.message(), HasSubstr("has already booted"));
+  EXPECT_THAT(refused.hint(), HasSubstr("`vm exec one -- COMMAND`"));
 }
 
 TEST_F(vm_set_with_disk, a_vm_that_has_run_without_a_seed_can_get_one) {
