@@ -36,6 +36,15 @@ bool is_about_keys(subject about) {
   return about == subject::key_write || about == subject::key_read;
 }
 
+/// A witness does not know the cluster's feature level. It refuses what the leader is too old to
+/// check, and the leader checks the rest.
+std::uint32_t level_supported_by(node_id leader, const shared_info& info) {
+  if (const auto view = info.links.load())
+    for (const auto& link : view->links)
+      if (link.node == leader && link.connected) return link.level;
+  return limits::level;
+}
+
 }  // namespace
 
 // ---------------------------------------------------------------- peers
@@ -54,7 +63,14 @@ bool router::is_from_member(const received_frame& a) {
                                     "if it has just joined, try again"));
     return false;
   }
-  if (!auth_.conf.is_witness(a.peer) || !auth_.are_permissions_in_force()) return true;
+  if (!auth_.conf.is_witness(a.peer)) return true;
+  if (!auth_.are_permissions_in_force()) {
+    const auto why = is_command(a.frame->header().kind) ? check_proposal(*a.frame, subject::other)
+                                                        : std::nullopt;
+    if (!why || why->code != errc::unsupported) return true;
+    refuse(origin_of(a), *why);
+    return false;
+  }
   refuse(origin_of(a),
          make_error(errc::unavailable,
                     "node " + to_string(a.peer) + " is a witness and cannot check permissions",
@@ -110,7 +126,9 @@ std::optional<error> router::check_proposal(const frame& f, subject about) const
                                            " can be replicated");
   if (about == subject::key_write && kind == frame_kind::command) return std::nullopt;
   const auto verdict =
-      state::check_client_command(kind, f.body(), info_.level.load(std::memory_order_relaxed));
+      state::check_client_command(kind, f.body(),
+                                  info_.witness ? level_supported_by(leader_, info_)
+                                                : info_.level.load(std::memory_order_relaxed));
   if (verdict == errc::ok) return std::nullopt;
   if (verdict == errc::permission_denied)
     return make_error(verdict, "only a node of the cluster may propose this command");

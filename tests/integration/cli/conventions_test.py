@@ -101,7 +101,8 @@ class Conventions(Case):
         stack.write_text("stack: shop\nnetworks: {lan: {subnet: 10.9.0.0/24}}\n")
         eventually("the witness forwards", lambda: witness.ctl("vm", "list")[0] == 0)
         self.assertEqual(len(witness.ok("diff", str(stack))["changes"]), 1)
-        self.nodes[0].ok("apply", str(stack))
+        witness.ok("apply", str(stack))
+        witness.ok("problem", "silence", "node.down", "--for", "1m")
         self.assertEqual(witness.ok("stack", "list")["stacks"], [{"name": "shop", "objects": 1}])
 
     def test_wait_returns_when_the_work_is_done_and_no_wait_when_it_has_begun(self):
