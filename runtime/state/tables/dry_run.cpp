@@ -94,7 +94,8 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
   if (!commands.empty() && phases[pb::PHASE_STOPPING] + phases[pb::PHASE_DELETING] != 0)
     vms.for_each([&](const vm_item& i) { report_guest_ended(copy, *i.vm, commands[0].time_ms()); });
   for (const auto& command : commands) {
-    const auto answer = try_command(copy, command);
+    auto answer = try_command(copy, command);
+    refuse_start_during_power_off(copy, command, answer);
     if (answer.error() != 0) {
       out.set_error(answer.error());
       out.set_message(answer.message());

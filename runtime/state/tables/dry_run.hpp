@@ -17,5 +17,8 @@ namespace blixard::state {
 /// Fills in pb::Rule.warning for the response to `rule create`.
 /// Defined in rules/network/firewall_rules.cpp.
 void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);
+/// Keeps `apply` from undoing a planned power-off. Defined in rules/vm/power_off.cpp.
+void refuse_start_during_power_off(const machine::tables& t, const pb::Command& c,
+                                   pb::Answer& answer);
 
 }  // namespace blixard::state

@@ -16,6 +16,7 @@
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/power_off.hpp"
 
 namespace blixard::state {
 namespace {
@@ -71,7 +72,8 @@ class sweeper : command_context {
         covers_(std::get<coverage_table>(w.tables.all)),
         policy_(std::move(policy)),
         sweep_(*policy_.mutable_sweep()),
-        performs_actions_(sweep_.is_due() || sweep_.asked() != 0) {}
+        performs_actions_(sweep_.is_due() || sweep_.asked() != 0),
+        is_powering_off_(is_power_off_planned(vms_and_nodes.inventory())) {}
 
   void run_batch() {
     // Attribute the changes to the policy in events and VM histories, not to the proposing node.
@@ -156,6 +158,15 @@ class sweeper : command_context {
   /// Runs `vm start` or `vm stop`. A paused VM is not started.
   void start_or_stop_vm(const pb::Vm& vm) {
     const bool starts = policy_.action() == pb::Policy::START;
+    // During a planned power-off, the policy only decides whether the VM starts at power-on.
+    if (is_powering_off_ && vm.desired() == pb::DESIRED_STOPPED) {
+      if (starts == vm.has_after_power_on()) return;
+      pb::Vm next = vm;
+      starts ? next.set_after_power_on(pb::DESIRED_RUNNING) : next.clear_after_power_on();
+      vms_and_nodes.put_vm(std::move(next));
+      ++switched_;
+      return sweep_.set_acted(sweep_.acted() + 1);
+    }
     if (starts !=
         (vm.desired() == pb::DESIRED_STOPPED ||
          (starts && vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_STOPPED)))
@@ -199,6 +210,7 @@ class sweeper : command_context {
   pb::Policy policy_;
   pb::Policy::Sweep& sweep_;     // part of policy_; valid until end()
   const bool performs_actions_;  // if false, the sweep only updates which VMs are selected
+  const bool is_powering_off_;
   std::size_t switched_ = 0;
 };
 

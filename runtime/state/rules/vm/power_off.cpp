@@ -15,6 +15,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
+#include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -182,6 +183,14 @@ bool is_power_off_planned(const inventory& in) {
     out = out || (n.info->power_off() != pb::Node::NOT_PLANNED && is_healthy(*n.info));
   });
   return out;
+}
+
+void refuse_start_during_power_off(const machine::tables& t, const pb::Command& c,
+                                   pb::Answer& answer) {
+  if ((c.has_vm_create() || c.has_vm_action()) && answer.has_vm() && is_meant_to_run(answer.vm()) &&
+      is_power_off_planned(t.vms_and_nodes.inventory()))
+    refuse(answer, errc::invalid_state, "it is not started, because a power-off is planned",
+           "try again after the power-on, or run `cluster power-off --cancel`");
 }
 
 power_on_state power_on_state_of(const inventory& in) {

@@ -121,6 +121,19 @@ TEST_F(stack_order, a_revocation_does_not_delete_a_vm_whose_replacement_is_known
   }
 }
 
+TEST_F(stack_order, no_vm_starts_during_a_planned_power_off_but_access_is_still_revoked) {
+  apply("vms: {a: {}}, grants: {contractor: admin}");
+  c.type("cluster power-off");
+  c.settle();
+  EXPECT_THAT(apply("vms: {a: {state: any}, b: {}}, grants: {contractor: admin}"),
+              HasSubstr("a power-off is planned; nothing was changed"));
+  EXPECT_THAT(apply("vms: {a: {}}"), HasSubstr("failed: vm a"));
+  EXPECT_EQ(c.f.vm("a").desired(), pb::DESIRED_STOPPED);
+  EXPECT_THAT(exported(), Not(HasSubstr("contractor")));
+  c.type("cluster power-off --cancel");
+  EXPECT_THAT(apply("vms: {a: {}, b: {}}"), HasSubstr("1 created"));
+}
+
 TEST_F(stack_order, a_declared_address_is_not_given_to_another_vm) {
   expect_change(
       "vms: {x: {}}",

@@ -473,6 +473,21 @@ TEST_F(policies, vms_start_and_stop_on_schedule_and_the_latest_missed_action_win
   EXPECT_THAT(events("policy.done"), Contains("policy evening: told 1 VM to stop"));
 }
 
+TEST_F(policies, during_a_planned_power_off_they_decide_only_what_starts_at_power_on) {
+  ASSERT_EQ(execute("cluster_level { level: 4 }").message(), "");
+  vm("desk", 1);
+  create("morning", "action: START minute: 480");
+  create("evening", "action: STOP minute: 1080");
+  ASSERT_EQ(execute("power_off {}").message(), "");
+  f.observe("desk", pb::PHASE_STOPPED);
+  at(18 * hour);
+  EXPECT_FALSE(f.vm("desk").has_after_power_on());
+  at(day + 9 * hour);
+  EXPECT_EQ(f.vm("desk").desired(), pb::DESIRED_STOPPED);
+  ASSERT_EQ(execute("power_off { cancel: true }").message(), "");
+  EXPECT_EQ(f.vm("desk").desired(), pb::DESIRED_RUNNING);
+}
+
 TEST_F(policies, a_vm_suspended_by_its_host_stays_suspended_overnight) {
   vm("desk", 1);
   create("morning", "action: START minute: 480");
