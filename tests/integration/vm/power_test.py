@@ -100,6 +100,20 @@ class PowerOff(Case):
                 eventually(f"{name} runs", lambda vm=name: nodes[0].ctl("wait", "vm", vm, "--timeout", "5")[0] == 0,
                            SECONDS)
 
+    @full
+    def test_a_paused_vm_that_was_suspended_for_a_power_off_comes_back_paused(self):
+        nodes = self.cluster(1, "--backend", "qemu", "--network", "off", "--memory", "2G")
+        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
+        nodes.ok("vm", "create", "idle", "--memory", "128M", "--on-host-stop", "suspend", "--wait", timeout=SECONDS)
+        nodes.ok("vm", "pause", "idle", "--wait")
+        nodes.ok("cluster", "power-off", timeout=SECONDS)
+        nodes[0].end()
+        nodes[0].start()
+        nodes.ok("wait", "vm", "idle", "--for", "paused", timeout=SECONDS)
+        vm = nodes.ok("vm", "show", "idle")
+        self.assertEqual(vm["desired"], "paused")
+        self.assertIn("resumed with its saved memory", [event["text"] for event in vm["events"]])
+
     def test_a_guest_shuts_down_cleanly_when_all_hosts_begin_together(self):
         self.power_off((1, 2, 3), 0)
 

@@ -130,7 +130,7 @@ void start_after_power_on(const command_context& w, const pb::Vm& vm) {
     next.set_generation(next.generation() + 1);
     emit_event(next, w.now(), reason::TOLD_TO_START);
   }
-  if (waits || (result == errc::ok && !vm.has_suspension())) next.set_desired(vm.after_power_on());
+  if (waits || result == errc::ok) next.set_desired(vm.after_power_on());
   next.clear_after_power_on();
   w.vms_and_nodes.put_vm(std::move(next));
 }
