@@ -94,6 +94,12 @@ std::string task_sentence(const text_context& v, const reason& why, const std::s
   const auto outcome = [&](const char* what) {
     return title_in(v, why) + what + (cause.empty() ? "" : ": " + cause);
   };
+  // `backup detach` cancels the task that serves the backup.
+  if ((why.code() == reason::TASK_CANCELLED || why.code() == reason::TASK_TO_STOP) &&
+      number_of(why, 1) == pb::Task::ATTACH)
+    return "backup of " + name_of(why, 1) +
+           (why.code() == reason::TASK_TO_STOP ? " is being" : " was") + " detached from " +
+           with_tenant(name_of(why, 0), name_of(why, 2)) + (cause.empty() ? "" : ": " + cause);
   switch (why.code()) {
     case reason::WAITS_FOR_VM:
       return with_tenant(name_of(why, 0), name_of(why, 1)) +

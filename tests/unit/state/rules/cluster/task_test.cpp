@@ -192,6 +192,15 @@ TEST_F(tasks, if_cancel_and_completion_race_the_first_in_the_log_wins) {
                           "image add debian is done"));
 }
 
+TEST_F(tasks, the_end_of_an_attachment_is_recorded_as_a_detachment) {
+  if (testing::tested_level() < layers_level) GTEST_SKIP() << "needs feature level 3";
+  const auto id = begin("kind: ATTACH name: 'db' vm: 'web'");
+  cancel(id);
+  EXPECT_EQ(last_task_event(), "backup of db is being detached from web");
+  end_task(id, errc::cancelled);
+  EXPECT_EQ(last_task_event(), "backup of db was detached from web");
+}
+
 TEST_F(tasks, a_cancelled_job_on_an_unreachable_node_is_shown_until_the_node_is_down) {
   const auto id = begin();
   cancel(id);
