@@ -1,4 +1,5 @@
 """The operations of the walk that export, apply and rename. See steps.py."""
+import collections
 import contextlib
 import json
 
@@ -23,6 +24,14 @@ def export_and_diff(s):
         if changes := s.attempt("diff", exported(s, *flags))["changes"]:
             raise Mismatch("an export differs from its cluster", json.dumps(changes))
     check_search(s)
+    check_stacks(s)
+
+
+def check_stacks(s):
+    """Between two steps, the stacks have only VMs."""
+    expected = collections.Counter(vm["stack"] for vm in s.rig.vms().values() if vm["stack"])
+    if (listed := {one["name"]: one["objects"] for one in s.rig.read("stack", "list")["stacks"]}) != expected:
+        raise Mismatch("`stack list` differs from `vm list`", f"{listed}; {dict(expected)}")
 
 
 def check_search(s):
@@ -66,6 +75,7 @@ def apply_label(s):
     apply(s, {"vms": {s.slot.name: {**declared, "label": label}}}, row="vm set")
     if (after := s.shown()["settings"]) != {**before, "label": label}:
         raise Mismatch("`apply` has changed other settings", f"{before} became {after}")
+    check_stacks(s)
 
 
 @operation

@@ -167,6 +167,32 @@ def suspend(s):
     s.enter("suspended", "suspending")
 
 
+def expect_phase(s, phase):
+    if (found := s.shown()["phase"]) != phase:
+        raise Mismatch("--wait has returned early", f"{s.slot.key} is {found} instead of {phase}")
+
+
+@operation
+def start_and_wait(s):
+    s.settle()
+    s.act("vm start", "--wait", may=[s.no_node()])
+    expect_phase(s, "running")
+    s.enter("running", boots=s.vm.state in ("new", "stopped"))
+
+
+@operation
+def stop_and_wait(s):
+    s.act("vm stop", "--wait")
+    expect_phase(s, "stopped")
+    s.enter("new" if s.vm.state == "new" else "stopped")
+
+
+@operation
+def suspend_without_waiting(s):
+    s.act("vm suspend", "--no-wait", may=[s.vm and s.vm.passing and "being attached or detached"])
+    s.enter("suspended", "suspending")
+
+
 def migrate_vm(s, *flags):
     stays = s.vm and s.vm.state == "stopped"
     if "--cold" in flags and s.vm and s.vm.passing:
@@ -206,6 +232,18 @@ def migrate_and_abort(s):
 @operation
 def set_label(s):
     s.act("vm set", "--label", f"n={s.random.randrange(100)}")
+
+
+@operation
+def set_selected(s):
+    """`vm set --select` changes the tenant's VMs that have the label, and no others."""
+    s.settle()
+    set_label(s)
+    mark = str(s.random.getrandbits(32))
+    s.attempt("vm", "set", "--select", "n", "--label", f"mark={mark}", *s.slot.of_tenant)
+    for (tenant, name), vm in s.rig.vms().items():
+        if (vm["labels"].get("mark") == mark) != (tenant == s.slot.tenant and "n" in vm["labels"]):
+            raise Mismatch("`vm set --select` has chosen wrongly", f"{tenant}/{name} has {vm['labels']}")
 
 
 @operation
