@@ -352,7 +352,8 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
   text_table table(std::move(titles));
   bool is_leftover = false;
   for (const auto& row : disks.rows) {
-    if (row.is_leftover && !row.disk && !with_ids) continue;  // only a small work directory
+    if (row.is_leftover && !row.disk && !inv.has("--wide"))
+      continue;  // only a small work directory
     std::string nodes;
     for (const auto& c : row.replicas) {
       nodes += (nodes.empty() ? "" : ", ") +
