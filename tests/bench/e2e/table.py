@@ -237,7 +237,7 @@ def events_rows(report: Report) -> Iterator[Report]:
 def metric_rows(group: str, report: Report) -> Iterator[Report]:
     for what, value, target in report["results"]:
         yield {"group": group, "metric": what, "unit": "", "ours": value, "target": target,
-               "met": is_met(value, target)}
+               "met": is_met(value, target) if target else None}
 
 
 def http_api_rows(report: Report) -> Iterator[Report]:
@@ -254,6 +254,10 @@ def stacks_rows(report: Report) -> Iterator[Report]:
 
 def many_vms_rows(report: Report) -> Iterator[Report]:
     return metric_rows("many VMs", report)
+
+
+def nomad_rows(report: Report) -> Iterator[Report]:
+    return metric_rows("scheduling", report)
 
 
 def migrations_rows(report: Report) -> Iterator[Report]:
@@ -343,7 +347,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 
 # These may be absent: they cannot run on every host, or (the first two) take too long for scripts/bench.
 OPTIONAL = ("large_snapshot", "cluster_size", "network", "suspend", "screen", "many_viewers", "imports", "limits",
-            "warm", "web_ui", "stacks", "many_vms")
+            "warm", "web_ui", "stacks", "many_vms", "nomad")
 
 
 def rows_of(directory: pathlib.Path) -> list[Report]:
@@ -356,7 +360,7 @@ def rows_of(directory: pathlib.Path) -> list[Report]:
                        ("suspend", (suspend_rows,)), ("warm", (warm_rows,)), ("web_ui", (web_ui_rows,)),
                        ("cluster_size", (many_nodes_rows,)), ("stacks", (stacks_rows,)),
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
-                       ("limits", (paired_rows,)), ("many_vms", (many_vms_rows,)),
+                       ("limits", (paired_rows,)), ("many_vms", (many_vms_rows,)), ("nomad", (nomad_rows,)),
                        ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = directory / f"{name}.json"
         if not path.exists() and name in OPTIONAL:
