@@ -89,6 +89,8 @@ field_path::field_path(std::string_view path) {
 bool is_set(const pb::VmSpec& spec, const field_path& path) {
   if (!path.is_nested()) return has_value(spec, path.field);
   if (!has_value(spec, path.outer)) return false;
+  if (!path.outer->is_repeated())
+    return has_value(pb::VmSpec::GetReflection()->GetMessage(spec, path.outer), path.field);
   return std::ranges::any_of(parents_of(spec, path),
                              [&](const Message* parent) { return has_value(*parent, path.field); });
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "runtime/base/text/units.hpp"
 
@@ -63,12 +64,17 @@ bool vm_setting::is_replaced_by_number() const {
 }
 
 void fill_setting_defaults(pb::VmSpec& spec, std::uint32_t level) {
-  for (const auto& setting : vm_settings()) {
-    if (setting.default_value == 0 || level < setting.level) continue;
-    const auto& path = setting.path();
+  static const auto with_defaults = [] {
+    std::vector<std::pair<const vm_setting*, field_path>> out;
+    for (const auto& setting : vm_settings())
+      if (setting.default_value != 0) out.emplace_back(&setting, setting.path());
+    return out;
+  }();
+  for (const auto& [setting, path] : with_defaults) {
     const bool is_unused =
-        path.outer->number() == pb::VmSpec::kHealthFieldNumber && !spec.has_health();
-    if (!is_unused && !is_set(spec, path)) set_number(spec, path, setting.default_value);
+        level < setting->level ||
+        (path.outer->number() == pb::VmSpec::kHealthFieldNumber && !spec.has_health());
+    if (!is_unused && !is_set(spec, path)) set_number(spec, path, setting->default_value);
   }
 }
 

@@ -138,6 +138,7 @@ std::string_view action_text(const pb::Command& c) {
 
 /// Requires the roles that the table of settings lists for this spec, the higher role first.
 void authorize_settings(const pb::VmSpec& spec, permission_check& j) {
+  if (j.has().in(everywhere) >= pb::ROLE_ADMIN) return;
   for (const auto role : {pb::ROLE_ADMIN, pb::ROLE_OPERATOR})
     for (const auto& setting : model::vm_settings()) {
       const auto& needs = setting.needs;

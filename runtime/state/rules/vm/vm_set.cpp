@@ -16,6 +16,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -68,7 +69,8 @@ std::uint64_t growth(std::uint64_t from, std::uint64_t to) noexcept {
 }
 
 bool same_bytes(const google::protobuf::MessageLite& a, const google::protobuf::MessageLite& b) {
-  return a.SerializeAsString() == b.SerializeAsString();
+  const auto size = a.ByteSizeLong();
+  return size == b.ByteSizeLong() && (size == 0 || a.SerializeAsString() == b.SerializeAsString());
 }
 
 template <class Items>
@@ -485,7 +487,10 @@ void vm_setter::set(const pb::VmSet& given, pb::Answer& answer) {
   const auto tenant = tenant_or_default(given.tenant());
   const auto old = vms_and_nodes.vm(tenant, given.name());
   if (!old) return no_such_vm(tables, answer, tenant, given.name());
-  const auto request = level() >= stacks_level ? without_known_first_boot(given, *old) : given;
+  const auto trimmed = level() >= stacks_level && !given.first_boot().empty()
+                           ? std::optional{without_known_first_boot(given, *old)}
+                           : std::nullopt;
+  const auto& request = trimmed ? *trimmed : given;
   pb::Vm next = *old;
   if (!may_change(request, *old, answer) || !change(request, *old, next, answer) ||
       !change_firmware(*this, request, *old, next, answer) || !choose_cpu(request, next, answer))
