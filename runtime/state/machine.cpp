@@ -478,7 +478,7 @@ host_view machine::for_hosts() const {
     return std::tuple{std::get<Tables>(t_->all).frozen()...};
   };
   return {inventory(), t_->vms_and_nodes.vms(), t_->vms_and_nodes.names(),
-          copy(std::type_identity<host_tables>{})};
+          t_->vms_and_nodes.by<label_index>(), copy(std::type_identity<host_tables>{})};
 }
 
 machine::sizes machine::size() const noexcept {

@@ -100,8 +100,10 @@ state_change desired_state::advance(state::host_view now, const vm_listener& on_
     return true;
   });
   if (before.of<state::service_table>() == of<state::service_table>()) return out;
-  nearby_.clear();
-  for (const auto& item : vms) add_if_nearby(item);
+  for (const auto& nearby : std::exchange(nearby_, {})) add_if_nearby(*vms.find(nearby.first));
+  for (const auto& [label, service] : services_)
+    for (const vm_id id : labels.candidates(service->tenant(), service->selector(0)))
+      add_if_nearby(*vms.find(id));
   return out;
 }
 

@@ -59,7 +59,7 @@ class desired_state : public state::host_view {
   explicit desired_state(node_id self) : self_(self) {}
 
   /// Moves to a later view, and reports each VM whose networking has changed. The cost is
-  /// proportional to the difference, except that a changed service searches all VMs.
+  /// proportional to the difference, plus the nearby VMs if a service has changed.
   state_change advance(state::host_view now, const vm_listener& on_change);
 
   /// Sorted by name. Always includes the default network, even if it has never been modified.

@@ -66,20 +66,27 @@ void carry_over(counted_set& now, counted_set old, const counted_set& old_layout
   now = std::move(old);
 }
 
-/// The same for the sets of a table. Those that `old` lacks are filled from all VMs.
+/// The same for the sets of a table. Those that `old` lacks are filled.
 void carry_over(vm_sets& now, const vm_sets& old, const vm_sets& old_layout,
-                const vm_context& context, const state::vm_tree& vms) {
+                const vm_context& context, const desired_state& all) {
   vm_sets added{.of = now.of, .selectors = now.selectors.except(old.selectors), .members = {}};
+  auto candidates = added.selectors.candidates(all.labels);
   for (auto& [name, members] : now.members) {
-    const auto selector = name.substr(0, name.find('_'));
-    if (old.members.contains(name) && !added.selectors.names().contains(selector))
+    const bool has_new_selector = added.selectors.names().contains(name.substr(0, name.find('_')));
+    if (old.members.contains(name) && !has_new_selector) {
       carry_over(members, old.members.at(name), old_layout.members.at(name));
-    else
-      added.members[name] = members;
+      continue;
+    }
+    added.members[name] = members;
+    if (!has_new_selector) candidates.reset();
   }
-  if (added.members.empty()) return;
-  for (const auto& item : vms)
+  const auto add = [&](const state::vm_item& item) {
     for (const auto& nic : item.vm->nics()) count_members(context, *item.vm, nic, added, 1);
+  };
+  if (candidates)
+    for (const vm_id id : *candidates) add(*all.vms.find(id));
+  else
+    all.vms.for_each(add);
   for (auto& [name, members] : added.members) now.members[name] = std::move(members);
 }
 
@@ -103,8 +110,8 @@ void planner::replan(const desired_state& all, const host& here) {
                old_layout.tunnel_peers.at(key).addresses);
   for (std::size_t i = 0; i < plan_.policies.size(); ++i)
     carry_over(plan_.policies[i].sets, old.policies[i].sets, old_layout.policies[i].sets,
-               plan_.context, all.vms);
-  carry_over(plan_.bridge_sets, old.bridge_sets, old_layout.bridge_sets, plan_.context, all.vms);
+               plan_.context, all);
+  carry_over(plan_.bridge_sets, old.bridge_sets, old_layout.bridge_sets, plan_.context, all);
 }
 
 }  // namespace blixard::network

@@ -52,6 +52,16 @@ vm_selectors vm_selectors::except(const vm_selectors& old) const {
   return out;
 }
 
+std::optional<std::set<vm_id>> vm_selectors::candidates(const state::label_index& index) const {
+  std::set<vm_id> out;
+  for (const auto& [key, all] : selectors_)
+    for (const auto& s : all) {
+      if (s.target.to().empty()) return std::nullopt;
+      for (const vm_id id : index.candidates(s.target.to_tenant(), s.target.to(0))) out.insert(id);
+    }
+  return out;
+}
+
 void vm_selectors::each_set_of(const pb::Vm& vm, const pb::Nic& nic,
                                const std::function<void(const std::string&)>& f) const {
   const auto visit = [&](const std::string& label) {

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -13,6 +14,7 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/network/plan/counted_set.hpp"
+#include "runtime/state/tables/vm_indexes.hpp"
 
 namespace blixard::network {
 
@@ -28,6 +30,8 @@ class vm_selectors {
   [[nodiscard]] const std::set<std::string>& names() const noexcept { return used_names_; }
   /// Returns the selectors that `old` lacks, or has under another name.
   [[nodiscard]] vm_selectors except(const vm_selectors& old) const;
+  /// Returns at least the VMs in these sets, or nothing if a set does not depend on labels.
+  [[nodiscard]] std::optional<std::set<vm_id>> candidates(const state::label_index& index) const;
   /// Calls `f` with the name of each set that contains the NIC.
   void each_set_of(const pb::Vm& vm, const pb::Nic& nic,
                    const std::function<void(const std::string&)>& f) const;

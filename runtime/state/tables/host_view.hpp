@@ -16,6 +16,7 @@ struct host_view {
   std::shared_ptr<const inventory> nodes;  // null before the first state is available
   vm_tree vms;
   vm_name_tree names;
+  label_index labels;
   copies_of<host_tables>::type tables;
 
   /// Returns the rows of one table, as in `view.of<rule_table>().for_each(...)`.

@@ -1,8 +1,10 @@
 #include "runtime/state/tables/vm_indexes.hpp"
 
+#include <algorithm>
 #include <vector>
 
 #include "messages/domain/firmware.hpp"
+#include "runtime/base/text/hash_text.hpp"
 #include "runtime/state/tables/fleet.hpp"
 
 namespace blixard::state {
@@ -30,7 +32,37 @@ std::vector<std::string> attached_disk_keys(const pb::Vm* vm) {
   return out;
 }
 
+template <class Label>
+std::uint64_t label_hash(std::string_view tenant, const Label& label) {
+  return hash_text(tenant) + 3 * hash_text(label.key()) + 5 * hash_text(label.value());
+}
+
 }  // namespace
+
+void label_index::update(const pb::Vm* old, const pb::Vm* now) {
+  const auto is_same = [](const pb::Label& a, const pb::Label& b) {
+    return a.key() == b.key() && a.value() == b.value();
+  };
+  if (old != nullptr && now != nullptr && old->spec().tenant() == now->spec().tenant() &&
+      std::ranges::equal(old->spec().labels(), now->spec().labels(), is_same))
+    return;
+  if (old != nullptr)
+    for (const auto& label : old->spec().labels())
+      by_hash_.erase(std::pair{label_hash(old->spec().tenant(), label), vm_id{old->id()}});
+  if (now != nullptr)
+    for (const auto& label : now->spec().labels())
+      by_hash_.put({label_hash(now->spec().tenant(), label), vm_id{now->id()}});
+}
+
+std::vector<vm_id> label_index::candidates(std::string_view tenant,
+                                           const pb::LabelMatch& label) const {
+  const auto hash = label_hash(tenant, label);
+  std::vector<vm_id> out;
+  for (auto it = by_hash_.lower_bound(std::pair{hash, vm_id{}});
+       it != by_hash_.end() && it->first == hash; ++it)
+    out.push_back(it->second);
+  return out;
+}
 
 pending_position pending_position::of(const pb::Vm& vm) noexcept {
   return {-std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};

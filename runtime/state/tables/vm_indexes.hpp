@@ -10,6 +10,8 @@
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <utility>
+#include <vector>
 
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -95,6 +97,21 @@ class task_index {
   cow_map<std::uint64_t, vm_id> by_task_;
 };
 
-using vm_indexes = std::tuple<node_index, disk_index, image_index, task_index, address_book>;
+/// Indexes VMs by their labels, for the selectors of services and rules.
+class label_index {
+ public:
+  void update(const pb::Vm* old, const pb::Vm* now);
+
+  /// Returns the tenant's VMs that have the label, and possibly a few others, in order of id.
+  [[nodiscard]] std::vector<vm_id> candidates(std::string_view tenant,
+                                              const pb::LabelMatch& label) const;
+  friend bool operator==(const label_index&, const label_index&) = default;
+
+ private:
+  cow_set<std::pair<std::uint64_t, vm_id>> by_hash_;  // of the tenant, key and value
+};
+
+using vm_indexes =
+    std::tuple<node_index, disk_index, image_index, task_index, label_index, address_book>;
 
 }  // namespace blixard::state

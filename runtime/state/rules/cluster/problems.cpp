@@ -75,6 +75,7 @@ problem_input::problem_input(const machine::tables& t, node_knowledge k)
     : known(std::move(k)),
       nodes(t.vms_and_nodes.publish()),
       vms(t.vms_and_nodes.names()),
+      backends(t.vms_and_nodes),
       disks(t.vms_and_nodes.detached_disks()),
       covers(std::get<coverage_table>(t.all).frozen()),
       policies(std::get<policy_table>(t.all)),
@@ -387,7 +388,7 @@ void problem_search::check_networks() {
     const pb::Service& service = *i.message;
     if (service.name().empty()) return;
     const subject about{service.tenant(), service.name()};
-    if (const auto why = why_down(nodes_, in_.vms, service); !why.empty())
+    if (const auto why = why_down(nodes_, in_.backends, service); !why.empty())
       add(alert_kinds::service_down, "service/" + service.key(), about,
           {"service " + about.text() + " is down: " + why,
            "see `service show " + about.text() + "`"});

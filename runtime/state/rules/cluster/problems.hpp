@@ -14,6 +14,7 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/condition.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -51,6 +52,7 @@ struct problem_input {
   node_knowledge known;
   std::shared_ptr<const inventory> nodes;
   vm_name_tree vms;
+  service_search backends;
   disk_table disks;
   coverage_table::copy covers;
   policy_table policies;

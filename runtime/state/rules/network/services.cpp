@@ -72,16 +72,6 @@ std::string why_not_serving(const inventory& in, const pb::Vm& vm, bool is_6) {
   return std::ranges::count(down, nic.network(), &pb::DownLink::network) != 0 ? "link down" : "";
 }
 
-template <class Names>
-std::vector<const pb::Vm*> selected_among(const Names& vms, const pb::Service& service) {
-  std::vector<const pb::Vm*> out;
-  vms.for_each_from(vm_name{service.tenant(), {}}, [&](const vm_ptr& vm) {
-    if (is_selected(service, *vm)) out.push_back(vm.get());
-    return vm->spec().tenant() == service.tenant();
-  });
-  return out;
-}
-
 pb::Service with_backends(const inventory& in, pb::Service service,
                           const std::vector<const pb::Vm*>& selected) {
   const bool is_6 = !has_ip_version(service, false);
@@ -379,11 +369,11 @@ std::unique_ptr<listing> list_services(const machine::tables& t, const pb::Query
   return std::make_unique<named_listing<service_table, pb::ServiceItems>>(
       pb::Answer::kServicesFieldNumber, services_in(t), query.service_list().limit(),
       query.service_list().after(),
-      [caller = options.caller_permissions, vms = t.vms_and_nodes.names(),
+      [caller = options.caller_permissions, vms = service_search{t.vms_and_nodes},
        in = t.vms_and_nodes.publish()](const auto& i) {
         const auto& service = *i.message;
         if (service.name().empty() || !caller.sees(service.tenant())) return std::string{};
-        return with_backends(*in, service, selected_among(vms, service)).SerializeAsString();
+        return with_backends(*in, service, vms.selected_by(service)).SerializeAsString();
       });
 }
 
@@ -412,13 +402,23 @@ std::vector<const pb::Vm*> serving_vms(const inventory& in,
   return staying.empty() ? migrating : staying;
 }
 
-std::vector<const pb::Vm*> selected_vms(const machine::tables& t, const pb::Service& service) {
-  return selected_among(t.vms_and_nodes.names(), service);
+std::vector<const pb::Vm*> service_search::selected_by(const pb::Service& service) const {
+  std::vector<const pb::Vm*> out;
+  if (service.selector().empty()) return out;  // it is deleted
+  for (const vm_id id : labels_.candidates(service.tenant(), service.selector(0)))
+    if (const auto& vm = *vms_.find(id)->vm; is_selected(service, vm)) out.push_back(&vm);
+  std::ranges::sort(
+      out, {}, [](const pb::Vm* vm) -> const auto& { return vm->spec().name(); });
+  return out;
 }
 
-std::string why_down(const inventory& in, const vm_name_tree& vms, const pb::Service& service) {
+std::vector<const pb::Vm*> selected_vms(const machine::tables& t, const pb::Service& service) {
+  return service_search{t.vms_and_nodes}.selected_by(service);
+}
+
+std::string why_down(const inventory& in, const service_search& vms, const pb::Service& service) {
   if (!service.address().empty() && service.node() == 0) return "no node can hold its address";
-  const auto selected = selected_among(vms, service);
+  const auto selected = vms.selected_by(service);
   if (selected.empty())
     return "its labels select no VM that has a network and takes part in services";
   const bool is_6 = !has_ip_version(service, false);

@@ -41,8 +41,19 @@ namespace blixard::state {
                                                      bool is_6);
 [[nodiscard]] std::vector<const pb::Vm*> selected_vms(const machine::tables& t,
                                                       const pb::Service& service);
+/// Finds the VMs of services in a copy of the fleet, which any thread may read.
+class service_search {
+ public:
+  explicit service_search(const fleet& all) : vms_(all.vms()), labels_(all.by<label_index>()) {}
+  /// Returns the VMs in order of name.
+  [[nodiscard]] std::vector<const pb::Vm*> selected_by(const pb::Service& service) const;
+
+ private:
+  vm_tree vms_;
+  label_index labels_;
+};
 /// Returns why the service gets no connections through, or an empty string.
-[[nodiscard]] std::string why_down(const inventory& in, const vm_name_tree& vms,
+[[nodiscard]] std::string why_down(const inventory& in, const service_search& vms,
                                    const pb::Service& service);
 
 /// Returns the services whose floating address is on the network. An empty name returns those that

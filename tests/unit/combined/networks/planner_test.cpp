@@ -5,7 +5,9 @@
 #include <map>
 #include <random>
 #include <string>
+#include <vector>
 
+#include "messages/domain/labels.hpp"
 #include "runtime/network/host/reconciler.hpp"
 #include "tests/unit/combined/networks/typed_cluster.hpp"
 #include "tests/unit/network/namespaces.hpp"
@@ -139,6 +141,24 @@ TEST(planner, follows_any_changes_to_the_plan_that_a_rebuild_gives) {
   }
   for (const auto change : {state_change::none, state_change::distant, state_change::nearby})
     EXPECT_GT(seen[change], 50);
+}
+
+TEST(planner, the_index_of_labels_finds_the_vms_that_a_search_finds) {
+  random_cluster cluster{7};
+  std::size_t found = 0;
+  for (int step = 0; step < 400; ++step) {
+    cluster.change_something();
+    const auto view = cluster.f.sm.for_hosts();
+    google::protobuf::RepeatedPtrField<pb::LabelMatch> wanted;
+    *wanted.Add() = from_text<pb::LabelMatch>("key: 'app' value: 'web'");
+    std::vector<vm_id> expected;
+    for (const auto& item : view.vms)
+      if (item.vm->spec().tenant() == "default" && satisfies(item.vm->spec().labels(), wanted))
+        expected.push_back(item.id);
+    ASSERT_EQ(view.labels.candidates("default", wanted[0]), expected) << "step " << step;
+    found += expected.size();
+  }
+  EXPECT_GT(found, 400U);
 }
 
 TEST(planner, a_distant_vm_changes_only_its_own_routes_and_elements) {
