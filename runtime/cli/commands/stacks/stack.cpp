@@ -271,8 +271,9 @@ class stack_procedure final : public procedure {
     if (!id.tenant.empty()) why.hint = hint_for_tenant(why.hint, id);
     if (const auto disks = changed_objects(pb::ObjectRef::DISK, pb::Plan::DELETE);
         !disks.empty() && lacks_room(why.code))
-      why.hint += (why.hint.empty() ? "" : "; ") + disks.text() +
-                  " cannot be undeleted, and would be deleted last: `disk delete` frees the space";
+      why.hint +=
+          (why.hint.empty() ? "" : "; ") + disks.text() +
+          " cannot be undeleted, and would be deleted last: `disk delete DISK` frees the space";
     const auto declared = std::ranges::find(stack_.objects, id, &declared_object::id);
     if (declared != stack_.objects.end()) return declared->is->locate(id, std::move(why));
     why.message.insert(0, printable(id.label()) + ": ");
