@@ -142,6 +142,7 @@ tl::expected<void, error> replica_server::read_and_serve() {
     if (!has_data) return tl::unexpected(has_data.error());
     if (!*has_data) return {};
     received_at_ = clock::now();
+    record_received_writes();
     for (;;) {
       const auto next = stream_->next();
       if (!next) return tl::unexpected(next.error());
@@ -152,6 +153,20 @@ tl::expected<void, error> replica_server::read_and_serve() {
     if (stream_->queued_bytes() > 0) return {};
   }
   return {};
+}
+
+/// Records all writes in the input buffer before the first is performed, so that one sync saves
+/// their intents. Each is recorded again in its turn, because a mark or checkpoint may come
+/// between.
+void replica_server::record_received_writes() {
+  for (auto bytes = stream_->unread(); bytes.size() >= header_bytes;) {
+    const auto next = decode(bytes);
+    if (!next || next->head.what != verb::write || next->head.disk >= disks_max) return;
+    const auto* file = disks_[next->head.disk].get();
+    if (!check_extent(next->head, next->body_bytes, file)) return;
+    (void)file->changes().record(next->head.offset, next->body_bytes);
+    bytes = bytes.subspan(std::min(bytes.size(), header_bytes + next->body_bytes));
+  }
 }
 
 tl::expected<void, error> replica_server::serve(const message_stream::received& m) {

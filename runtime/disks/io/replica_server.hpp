@@ -106,6 +106,7 @@ class replica_server {
   [[nodiscard]] int wait_ms(clock::time_point now) const;
   [[nodiscard]] clock::time_point silent_since() const { return std::max(received_at_, sent_at_); }
   [[nodiscard]] tl::expected<void, error> read_and_serve();
+  void record_received_writes();
   [[nodiscard]] tl::expected<void, error> serve(const message_stream::received& m);
   template <class F>
   auto with_keepalives(const F& slow_work);

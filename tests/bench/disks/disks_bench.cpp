@@ -1,13 +1,16 @@
 // Measures the cost of a replicated disk. `qemu-img bench` runs on the relay, with a replica in
 // another process on this host, and on three baselines: a plain file with direct I/O through QEMU's
 // threads, the same through io_uring, and a quorum of two local files (the storage cost of two
-// replicas). `relay_request` measures the relay alone.
+// replicas). `scattered_write` compares two patterns on the relay, and `relay_request` measures the
+// relay alone.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <map>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "tests/bench/counted.hpp"
@@ -25,7 +28,8 @@ struct request {
   std::uint64_t step;
   int count;
   int depth;
-  int flush_every = 0;  // 0 for a read benchmark
+  bool writes = false;
+  int flush_every = 0;  // 0: never
 };
 
 std::string file_options(const std::string& prefix, const std::string& path, const char* aio) {
@@ -49,7 +53,7 @@ double measure(const request& r, const std::string& image, const unique_fd& sock
                                 "-d",
                                 to_string(r.depth),
                                 image};
-  if (r.flush_every != 0)
+  if (r.writes)
     args.insert(args.end() - 1,
                 {"-w", "--pattern=1", "--flush-interval=" + to_string(r.flush_every)});
   child run{args, socket};
@@ -58,9 +62,7 @@ double measure(const request& r, const std::string& image, const unique_fd& sock
   return seconds.empty() ? -1 : std::atof(seconds.c_str());
 }
 
-double measure_replicated(const request& r, small_cluster& known, const directory& here) {
-  guarded_vm vm{known, here.path(), disk_bytes};
-  vm.start();
+double measure_replicated(const request& r, guarded_vm& vm) {
   if (!vm.await_begin() || !vm.await_in_sync(2)) return -1;
   const auto seconds = measure(
       r, "driver=raw,file.driver=nbd,file.server.type=fd,file.server.str=3", vm.take_qemu_end());
@@ -94,13 +96,17 @@ void run(benchmark::State& state, const request& r) {
       {"to_two_files", "driver=quorum,vote-threshold=2,read-pattern=fifo," +
                            file_options("children.0.", local, "threads") + "," +
                            file_options("children.1.", filled_disk(there), "threads")}};
-  if (r.flush_every == 0) baselines.erase("to_two_files");
+  if (!r.writes) baselines.erase("to_two_files");
   child node{{DISKS_TEST_NODE, there.path(), "0"}};
   small_cluster known{disk_bytes};
   known.add_copy(2, "127.0.0.1:" + node.await("\n"));
   std::map<std::string, std::vector<double>> ratios;
   for (auto _ : state) {
-    const auto seconds = measure_replicated(r, known, here);
+    const auto seconds = [&] {
+      guarded_vm vm{known, here.path(), disk_bytes};
+      vm.start();
+      return measure_replicated(r, vm);
+    }();
     state.SetIterationTime(seconds / r.count);
     for (const auto& [name, image] : baselines) {
       const auto baseline = measure(r, image);
@@ -118,15 +124,45 @@ constexpr std::uint64_t large = limits::MiB;
 void scattered_read_depth_1(benchmark::State& state) { run(state, {4096, scatter, 5'000, 1}); }
 void scattered_read_depth_16(benchmark::State& state) { run(state, {4096, scatter, 30'000, 16}); }
 void sequential_read(benchmark::State& state) { run(state, {large, large, 1'024, 8}); }
-void synced_write(benchmark::State& state) { run(state, {4096, 4096, 500, 1, 1}); }
+void synced_write(benchmark::State& state) { run(state, {4096, 4096, 500, 1, true, 1}); }
 /// Uses 257 requests, because qemu-img waits for the last flush only if another request follows it.
-void sequential_write(benchmark::State& state) { run(state, {large, large, 257, 8, 64}); }
+void sequential_write(benchmark::State& state) { run(state, {large, large, 257, 8, true, 64}); }
+
+/// Returns the seconds for 4 KiB writes to a new disk of 100 GiB, once both replicas need intents.
+double write_to_large_disk(std::uint64_t step) {
+  constexpr std::uint64_t bytes = 100 * limits::GiB;
+  const directory here, there;
+  child node{{DISKS_TEST_NODE, there.path(), "0"}};
+  small_cluster known{bytes};
+  known.add_copy(2, "127.0.0.1:" + node.await("\n"));
+  guarded_vm vm{known, here.path(), bytes};
+  vm.start();
+  const auto has_intents = [](const directory& of) {
+    return std::filesystem::exists(directory_of(of.path(), disk_uuid) + "/intents");
+  };
+  if (!vm.await([&](const auto&) { return has_intents(here) && has_intents(there); })) return -1;
+  return measure_replicated({4096, step, 1'500, 16, true}, vm);
+}
+
+/// Compares writes that each go to another region of 64 MiB with writes within two regions.
+void scattered_write(benchmark::State& state) {
+  std::vector<double> ratios;
+  for (auto _ : state) {
+    const auto far = write_to_large_disk(64 * limits::MiB);
+    const auto near = write_to_large_disk(64 * limits::KiB);
+    if (std::min(far, near) < 0) return state.SkipWithError("qemu-img bench failed");
+    state.SetIterationTime(far);
+    ratios.push_back(near / far);
+  }
+  state.counters["to_two_regions"] = median(ratios);
+}
 
 BENCHMARK(scattered_read_depth_1)->UseManualTime()->Iterations(7);
 BENCHMARK(scattered_read_depth_16)->UseManualTime()->Iterations(7);
 BENCHMARK(sequential_read)->UseManualTime()->Iterations(7);
 BENCHMARK(synced_write)->UseManualTime()->Iterations(7);
 BENCHMARK(sequential_write)->UseManualTime()->Iterations(7);
+BENCHMARK(scattered_write)->UseManualTime()->Iterations(7);
 
 /// Measures the round trip of one 4 KiB write, from the relay's socket to a replica, in one thread.
 void relay_request(benchmark::State& state) {

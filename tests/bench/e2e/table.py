@@ -62,6 +62,8 @@ HOT_PATHS = [
     ("disks", "two replicas, vs. two local files: synced write of 4 KiB", "", "to_two_files",
      "synced_write/.*", None, ">= 0.9"),
     ("disks", "  sequential writes of 1 MiB", "", "to_two_files", "sequential_write/.*", None, ">= 0.8"),
+    ("disks", "scattered writes over 100 GiB, vs. two regions", "", "to_two_regions",
+     "scattered_write/.*", None, ">= 0.7"),
     ("disks", "  reads of 4 KiB, vs. a plain file", "", "to_plain", "read/.*", None, ">= 0.9"),
     ("disks", "  allocations of the relay per write", "", "allocs", "relay_request/.*", None, "<= 0"),
     ("network", "CPU of a new VM on another host, 10,000 VMs / none", "", "distant", "new_vm/.*", None, "<= 1.5"),

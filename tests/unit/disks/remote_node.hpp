@@ -78,6 +78,14 @@ inline std::string content(const std::string& path) {
   in.read(all.data(), static_cast<std::streamsize>(all.size()));
   return all;
 }
+/// Returns one of this process's counters, such as "rchar:".
+inline std::uint64_t io_count(const std::string& wanted) {
+  std::ifstream io{"/proc/self/io"};
+  std::uint64_t count = 0;
+  for (std::string name; name != wanted && io >> name >> count;) {
+  }
+  return count;
+}
 /// Returns the path of the test disk's data file in `data_dir`.
 inline std::string data_in(const directory& data_dir) {
   return directory_of(data_dir.path(), disk_uuid) + "/data";

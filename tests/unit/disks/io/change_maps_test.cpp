@@ -22,13 +22,7 @@ namespace {
 
 using namespace test;
 
-std::uint64_t bytes_read() {
-  std::ifstream io{"/proc/self/io"};
-  std::string name;
-  std::uint64_t bytes = 0;
-  io >> name >> bytes;
-  return bytes;
-}
+std::uint64_t bytes_read() { return io_count("rchar:"); }
 
 std::int64_t resident_mib() {
   std::int64_t size = 0;

@@ -45,9 +45,13 @@ class caller {
   [[nodiscard]] const std::optional<error>& failure() const { return failure_; }
   [[nodiscard]] replication::stamp server_stamp() const { return link_.remote_stamp(); }
 
-  reply request(message m, std::string_view body = {}) {
+  /// Queues a request. The next listen() sends all queued requests together.
+  void queue(message m, std::string_view body = {}) {
     m.op = ++op_;
     link_.send(m, slice::copy_of(body));
+  }
+  reply request(const message& m, std::string_view body = {}) {
+    queue(m, body);
     return listen();
   }
   reply listen() {
@@ -128,6 +132,21 @@ TEST(replica_server, refuses_a_disk_that_is_too_large_and_keeps_running) {
   ASSERT_TRUE(huge.failure());
   EXPECT_EQ(huge.failure()->code, errc::invalid_argument) << huge.failure()->message;
   EXPECT_FALSE(caller{node}.failure());
+}
+
+TEST(replica_server, saves_the_intents_of_writes_that_arrive_together_once) {
+  constexpr std::uint64_t writes = 16;
+  constexpr std::uint64_t size = 4'000 * limits::GiB;
+  const directory data;
+  remote_node node{node_id{2}, data.path()};
+  caller a{node, 1, disk_uuid, size};
+  ASSERT_EQ(a.request({.what = verb::mark, .offset = 7}).head.result, errc::ok);
+  const auto disk = directory_of(data.path(), disk_uuid);
+  const auto before = io_count("wchar:");
+  for (std::uint64_t i = 0; i < writes; ++i) a.queue(write_at(i * limits::GiB), "x");
+  for (std::uint64_t i = 0; i < writes; ++i) ASSERT_EQ(a.listen().head.result, errc::ok);
+  EXPECT_EQ((io_count("wchar:") - before) / std::filesystem::file_size(disk + "/intents"), 1U);
+  EXPECT_EQ(change_file(disk, size).changes_since(7).value().size(), writes) << "as after a crash";
 }
 
 TEST(replica_server, writes_reads_and_compares) {
