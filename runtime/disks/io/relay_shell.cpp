@@ -1,7 +1,6 @@
 #include "runtime/disks/io/relay_shell.hpp"
 
 #include <fcntl.h>
-#include <sched.h>
 #include <sys/file.h>
 #include <unistd.h>
 
@@ -31,10 +30,6 @@ constexpr routing::buffer_classes write_classes{
      {nbd_server::request_max_bytes + page_bytes, 0, 16}}};
 constexpr routing::buffer_classes read_classes{
     {{2 * page_bytes, 0, 64}, {128 * limits::KiB + page_bytes, 0, 32}, {4 * limits::MiB, 0, 16}}};
-
-/// While events follow each other this closely, the thread polls instead of sleeping. Waking it
-/// takes about as long as a read from a fast disk.
-constexpr std::uint64_t busy_poll_ns = 150'000;
 
 constexpr std::size_t notes_max = 100;  // log lines not yet taken; more are dropped
 
@@ -233,15 +228,6 @@ int relay_shell::wait_ms() const {
   return until <= at ? 0 : static_cast<int>(std::min<std::uint64_t>(until - at, 60'000));
 }
 
-void relay_shell::poll_sockets() {
-  const auto began_ns = monotonic_ns();
-  const auto is_soon = [began_ns] { return monotonic_ns() < began_ns + busy_poll_ns; };
-  for (; is_busy_ && is_soon(); ::sched_yield())
-    if (::poll(polled_.data(), polled_.size(), 0) > 0) return;
-  (void)::poll(polled_.data(), polled_.size(), is_frozen() ? -1 : wait_ms());
-  is_busy_ = is_soon();
-}
-
 void relay_shell::wait() {
   polled_.clear();
   polled_.push_back({wake_, POLLIN, 0});
@@ -251,7 +237,7 @@ void relay_shell::wait() {
     for (const auto& s : servers_) polled_.push_back({s.nbd->fd(), s.nbd->events(), 0});
     for (const auto& w : connections_) polled_.push_back({w->to.fd(), w->to.events(), 0});
   }
-  poll_sockets();
+  (void)::poll(polled_.data(), polled_.size(), is_frozen() ? -1 : wait_ms());
   if (polled_[0].revents == 0) return;
   std::uint64_t count = 0;
   [[maybe_unused]] const auto n = ::read(wake_, &count, sizeof count);

@@ -150,7 +150,6 @@ class relay_shell {
   // relay_shell.cpp: the event loop, the relay and the guard
   [[nodiscard]] std::uint64_t now() const noexcept;
   [[nodiscard]] int wait_ms() const;
-  void poll_sockets();
   void apply_commands(commands& o);
   void report_qemu_exit();
   void run_actions();
@@ -275,8 +274,7 @@ class relay_shell {
   std::uint64_t frozen_total_ms_ = 0;  // total time spent frozen
   std::uint32_t reads_ = 0;            // reads in flight to other nodes
   std::uint64_t read_logged_ms_ = 0;   // when a failed read was last logged; 0: never
-  bool is_busy_ = false;      // the last event came so soon that polling for the next one pays
-  bool is_io_stuck_ = false;  // io_ could not submit all operations
+  bool is_io_stuck_ = false;           // io_ could not submit all operations
   bool qemu_ended_ = false;
   bool exit_reported_ = false;
   bool closing_ = false;  // from close() until reopen() creates a new relay

@@ -123,6 +123,16 @@ constexpr std::uint64_t large = limits::MiB;
 
 void scattered_read_depth_1(benchmark::State& state) { run(state, {4096, scatter, 5'000, 1}); }
 void scattered_read_depth_16(benchmark::State& state) { run(state, {4096, scatter, 30'000, 16}); }
+/// Keeps every core busy with a thread in the relay's scheduling group.
+void read_on_busy_cores(benchmark::State& state) {
+  std::vector<std::jthread> load(std::thread::hardware_concurrency());
+  for (auto& thread : load)
+    thread = std::jthread{[](const std::stop_token& stop) {
+      while (!stop.stop_requested()) {
+      }
+    }};
+  run(state, {4096, scatter, 2'000, 1});
+}
 void sequential_read(benchmark::State& state) { run(state, {large, large, 1'024, 8}); }
 void synced_write(benchmark::State& state) { run(state, {4096, 4096, 500, 1, true, 1}); }
 /// Uses 257 requests, because qemu-img waits for the last flush only if another request follows it.
@@ -159,6 +169,7 @@ void scattered_write(benchmark::State& state) {
 
 BENCHMARK(scattered_read_depth_1)->UseManualTime()->Iterations(7);
 BENCHMARK(scattered_read_depth_16)->UseManualTime()->Iterations(7);
+BENCHMARK(read_on_busy_cores)->UseManualTime()->Iterations(7);
 BENCHMARK(sequential_read)->UseManualTime()->Iterations(7);
 BENCHMARK(synced_write)->UseManualTime()->Iterations(7);
 BENCHMARK(sequential_write)->UseManualTime()->Iterations(7);
