@@ -218,7 +218,7 @@ std::uint64_t relay_shell::now() const noexcept { return monotonic_ms() - frozen
 
 int relay_shell::wait_ms() const {
   if (is_io_stuck_) return 1;
-  auto until = std::min({relay_->wake_ms(), checkpoint_ms_, watch_ms_});
+  auto until = std::min({relay_->wake_ms(), checkpoint_ms_, watch_ms_, release_ms_});
   for (const auto& w : connections_)
     if (w->to.now() != link::state::closed && w->to.now() != link::state::ready)
       until = std::min(until, w->last_activity_ms + replication::silence_ms);
@@ -279,6 +279,7 @@ void relay_shell::turn(commands& o) {
   is_io_stuck_ = !io_.flush();
   if (io_.in_flight() > 0 || !jobs_.empty()) watch_drives_soon();
   for (const auto& s : servers_) s.nbd->flush();
+  if (now_ms_ >= release_ms_) release_buffers();
   if (std::exchange(may_have_updates_, false) || closing_ || exit_reported_) refresh_updates();
 }
 

@@ -177,6 +177,7 @@ class relay_shell {
   void on_intents_saved(std::uint32_t disk, int code);
   void advance(std::uint32_t number);
   void answer(std::uint32_t number, int code);
+  void release_buffers();
 
   // relay_shell_changes.cpp: the change maps
   void schedule_checkpoint();
@@ -264,9 +265,10 @@ class relay_shell {
   bool is_holding_ = false;                          // answers to QEMU wait in held_
   std::vector<std::pair<std::uint32_t, int>> held_;  // ops and their results
   mark_id new_checksums_mark_ = 0;
-  std::uint32_t cancelled_repair_ = 0;   // to be reported after the loss of its connection
-  std::uint64_t watch_ms_ = UINT64_MAX;  // when watch_drives() is due
-  std::uint64_t slow_until_ms_ = 0;      // of the local drive
+  std::uint64_t release_ms_ = UINT64_MAX;  // when release_buffers() is due
+  std::uint32_t cancelled_repair_ = 0;     // to be reported after the loss of its connection
+  std::uint64_t watch_ms_ = UINT64_MAX;    // when watch_drives() is due
+  std::uint64_t slow_until_ms_ = 0;        // of the local drive
 
   std::vector<pollfd> polled_;         // wake_, io_, then each server, then each connection
   std::uint64_t now_ms_ = 0;           // now() at the start of the turn

@@ -10,7 +10,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <span>
 #include <utility>
+#include <vector>
 
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/system.hpp"
@@ -26,6 +28,7 @@ using transfer = io_queue::transfer;
 constexpr std::uint64_t zeroes_part_bytes = 16 * limits::MiB;
 constexpr std::size_t small_read_max_bytes = 128 * limits::KiB;
 constexpr std::size_t huge_page_bytes = 2 * limits::MiB;
+constexpr std::uint64_t keep_buffers_ms = 5'000;
 
 /// A large read goes into a huge page, so that the disk gets it as one request.
 aligned_buffer buffer_for_read(routing::buffer_pool& pool, std::size_t size) {
@@ -33,6 +36,23 @@ aligned_buffer buffer_for_read(routing::buffer_pool& pool, std::size_t size) {
   aligned_buffer large{pool.acquire(2 * huge_page_bytes), size, huge_page_bytes};
   (void)::madvise(large.bytes().data(), huge_page_bytes, MADV_HUGEPAGE);
   return large;
+}
+
+/// Returns the memory of the free buffers to the kernel, except for the smallest class. Returns
+/// false if some are in use. Freeing them instead would leave the memory to the allocator.
+bool release_free_buffers(routing::buffer_pool& pool) {
+  const auto classes = pool.stats().classes;
+  std::vector<ref<buffer>> taken;
+  bool is_all = true;
+  for (const auto& c : std::span{classes}.subspan(1)) {
+    is_all = is_all && c.in_use == 0;
+    for (auto left = c.owned - c.in_use; left > 0; --left) {
+      const aligned_buffer pages{taken.emplace_back(pool.acquire(c.capacity_bytes)),
+                                 c.capacity_bytes - page_bytes};
+      (void)::madvise(pages.bytes().data(), pages.bytes().size(), MADV_DONTNEED);
+    }
+  }
+  return is_all;
 }
 
 bool overlap(const place& a, const place& b) noexcept {
@@ -78,6 +98,7 @@ void relay_shell::begin(const server& from, nbd_request r) {
   o.from = from.nbd.get();
   o.since_ms = now_ms_;
   o.part = {from.disk, r.offset, r.length};
+  if (r.length > page_bytes) release_ms_ = std::min(release_ms_, now_ms_ + keep_buffers_ms);
   o.request = std::move(r);
   switch (o.request.what) {
     case nbd_request::kind::read:
@@ -106,6 +127,13 @@ void relay_shell::answer(std::uint32_t number, int code) {
     o.from->reply(o.request, code);
   o = {};
   free_ops_.push_back(number);
+}
+
+/// This does not wait for an idle guest, because one rare request would then keep all buffers.
+void relay_shell::release_buffers() {
+  release_ms_ = UINT64_MAX;
+  for (auto* pool : {&read_buffers_, &write_buffers_})
+    if (!release_free_buffers(*pool)) release_ms_ = now_ms_ + keep_buffers_ms;
 }
 
 // ---------------------------------------------------------------- steps

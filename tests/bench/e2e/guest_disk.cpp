@@ -3,6 +3,7 @@
 //   synced COUNT   the median of COUNT synced 4 KiB writes
 //   longest COUNT  the longest of COUNT synced 4 KiB writes
 //   read COUNT     the median of COUNT 4 KiB reads
+//   scan MIB       the time per MiB of sequential reads through the guest's cache
 //   fill MIB       the time per MiB of sequential writes through the guest's cache, with a final
 //   sync
 #include <fcntl.h>
@@ -34,6 +35,13 @@ bool fill(int disk, char* data, std::size_t mebibytes) {
         static_cast<ssize_t>(mebibyte))
       return false;
   return ::fdatasync(disk) == 0;
+}
+
+bool scan(int disk, char* data, std::size_t mebibytes) {
+  if (::posix_fadvise(disk, 0, 0, POSIX_FADV_DONTNEED) != 0) return false;
+  for (std::size_t i = 0; i < mebibytes; ++i)
+    if (::pread(disk, data, mebibyte, static_cast<off_t>(i * mebibyte % area)) < 0) return false;
+  return true;
 }
 
 /// Returns the median or the longest time of `count` requests, or a negative value on an error.
@@ -71,6 +79,8 @@ int main(int argc, char** argv) {
     long long took = -1;
     if (std::strcmp(what.data(), "fill") == 0)
       took = fill(cached, data, count) ? since(begin) / count : -1;
+    else if (std::strcmp(what.data(), "scan") == 0)
+      took = scan(cached, data, count) ? since(begin) / count : -1;
     else
       took = each(disk, data, count, std::strcmp(what.data(), "read") != 0,
                   std::strcmp(what.data(), "longest") == 0);

@@ -69,8 +69,10 @@ class nbd_client {
     if (code == 0) into = get(length);
     return code;
   }
-  /// Sends a read whose reply the test does not expect.
+  /// Sends a read without waiting for its reply.
   void begin_read(std::uint64_t offset, std::uint32_t length) { send(0, 0, offset, length, {}); }
+  /// Receives the reply to one of several reads of `length` bytes.
+  void end_read(std::uint32_t length) { get(16 + length); }
   /// Disconnects cleanly, as QEMU does on a normal exit. vanish() simulates a killed QEMU.
   void disconnect() {
     const std::scoped_lock lock{mutex_};

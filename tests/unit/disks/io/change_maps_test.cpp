@@ -1,4 +1,4 @@
-// Tests how much a relay compares after a crash, on a sparse disk of 4 TiB.
+// Tests what a relay costs: how much it reads after a crash or for a new replica, and its memory.
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -136,6 +136,29 @@ TEST_F(crashed_vm, recent_random_writes_cost_all_data_in_their_regions) {
   const auto share = recover();
   std::cout << "after random writes to 2 % of the data, " << share << " of it was compared\n";
   EXPECT_LT(share, static_cast<double>(written.size()) / pieces + 0.05);
+}
+
+TEST(relay_buffers, are_returned_to_the_kernel_after_large_reads) {
+  constexpr std::uint32_t length = limits::MiB;
+  constexpr int reads = 16;
+  const directory local;
+  const directory remote;
+  const remote_node other{node_id{2}, remote.path()};
+  small_cluster cluster{length};
+  cluster.add_copy(2, other.address());
+  guarded_vm vm{cluster, local.path(), length};
+  nbd_client client{vm.take_qemu_end()};
+  vm.start();
+  ASSERT_TRUE(vm.await_begin());
+  for (int i = 0; i < reads; ++i) client.begin_read(0, length);
+  for (int i = 0; i < reads; ++i) client.end_read(length);
+  const auto peak = resident_mib();
+  EXPECT_TRUE(vm.await([peak](const auto&) { return resident_mib() <= peak - reads / 2; }));
+  const std::string data(length, 'd');
+  std::string got;
+  EXPECT_EQ(client.write(0, data), 0);
+  EXPECT_EQ(client.read(0, length, got), 0);
+  EXPECT_TRUE(got == data);
 }
 
 TEST(sparse_disk, the_cost_of_a_new_replica_follows_the_data_and_not_the_size) {
