@@ -21,15 +21,21 @@ using checksum = std::array<std::byte, checksum_bytes>;
 /// Returns the short form of a checksum, which is stored and replicated.
 [[nodiscard]] replication::block_sum shortened(const checksum& sum) noexcept;
 [[nodiscard]] replication::block_sum block_sum_of(std::span<const std::byte> range);
+/// Precondition: `range` has at most range_bytes.
+[[nodiscard]] bool is_all_zeroes(std::span<const std::byte> range) noexcept;
 /// Returns the short checksum of a whole range of zeroes.
 [[nodiscard]] replication::block_sum block_sum_of_hole();
 
 /// Computes one checksum for each range in the `length` bytes at `offset`. `offset` must be at the
 /// start of a range; the last range may be shorter. Holes count as zeroes and are not read.
 /// `scratch` must hold range_bytes. Fails if a read fails.
+///
+/// `other` may have the checksums of another replica. Data is then not read where that replica has
+/// only zeroes, and gets a checksum that differs.
 [[nodiscard]] tl::expected<void, error> checksums_of(int fd, std::uint64_t offset,
                                                      std::uint64_t length, std::span<checksum> out,
-                                                     std::span<std::byte> scratch);
+                                                     std::span<std::byte> scratch,
+                                                     std::span<const checksum> other = {});
 
 [[nodiscard]] constexpr std::size_t ranges_in(std::uint64_t length) noexcept {
   return static_cast<std::size_t>((length + range_bytes - 1) / range_bytes);

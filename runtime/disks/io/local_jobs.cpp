@@ -13,6 +13,23 @@
 #include "runtime/disks/io/block_repair.hpp"
 
 namespace blixard::disks {
+namespace {
+
+/// Splits the data at `where` into runs of ranges with and without data.
+void add_chunks(const place& where, const slice& data, std::vector<local_result::chunk>& to) {
+  const auto is_empty_at = [&data](std::size_t at) {
+    return is_all_zeroes(data.bytes().subspan(at, std::min(range_bytes, data.size() - at)));
+  };
+  for (std::size_t begin = 0, end = 0; begin < data.size(); begin = end) {
+    const bool is_empty = is_empty_at(begin);
+    do end = std::min(end + range_bytes, data.size());
+    while (end < data.size() && is_empty_at(end) == is_empty);
+    to.push_back({{where.disk, where.offset + begin, end - begin},
+                  is_empty ? slice{} : data.sub(begin, end - begin)});
+  }
+}
+
+}  // namespace
 
 tl::expected<void, error> check_data_files(const std::vector<local_disk>& files) {
   for (const auto& f : files)
@@ -117,14 +134,16 @@ tl::expected<void, error> local_jobs::compare(const local_job& job, local_result
   to.sums.resize(job.ranges.count);
   layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t first) {
     const auto into = std::span{to.sums}.subspan(first, ranges_in(p.length));
+    const auto other = std::span{job.remote}.subspan(job.remote.empty() ? 0 : first);
     if (done)
-      done = checksums_of(files_[p.disk].data.fd.get(), p.offset, p.length, into, scratch_.bytes());
+      done = checksums_of(files_[p.disk].data.fd.get(), p.offset, p.length, into, scratch_.bytes(),
+                          other);
     to.next_data = next_data(files_[p.disk].data.fd.get(), p.offset + p.length);
   });
   return done;
 }
 
-/// Holes are sent as `zeroes` requests, so that the replica stays sparse too.
+/// Holes and ranges of zeroes are sent as `zeroes` requests, so that the replica stays sparse.
 tl::expected<void, error> local_jobs::read_extent(const place& from, local_result& to) {
   const int fd = files_[from.disk].data.fd.get();
   const auto end = from.offset + from.length;
@@ -143,7 +162,7 @@ tl::expected<void, error> local_jobs::read_extent(const place& from, local_resul
     while (until < end && next_data(fd, until) < range_end(until)) until = range_end(until);
     const aligned_buffer chunk{until - at};
     if (auto ok = read_at(fd, at, chunk.bytes()); !ok) return ok;
-    to.chunks.push_back({{from.disk, at, until - at}, chunk.share()});
+    add_chunks({from.disk, at, until - at}, chunk.share(), to.chunks);
     at = until;
   }
   return {};

@@ -46,6 +46,7 @@ struct local_job {
   slice data = {};                     // for repair
   mark_id kept_mark = 0;               // for begin_list
   std::vector<block_sum> agreed = {};  // for add_to_list: one for each of `ranges`
+  std::vector<checksum> remote = {};   // for compare: `other` of checksums_of()
   std::uint64_t holes = 0;             // for add_to_list: the ranges after those
 };
 

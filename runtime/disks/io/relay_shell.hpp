@@ -126,8 +126,9 @@ class relay_shell {
     std::uint32_t number = 0;
     action::kind what = action::kind::sync;
     node_id replica;
-    std::uint32_t left = 0;     // replies still expected from the replica
-    bool is_local_done = true;  // the helper thread has finished its share
+    std::uint32_t left = 0;      // replies still expected from the replica
+    bool is_local_done = true;   // the helper thread has finished its share
+    bool is_local_last = false;  // that share begins after the replies
     std::vector<checksum> local_sums = {}, remote_sums = {};
     replication::range_run ranges = {};
     bool saves = false;  // this and the next two: as in the action

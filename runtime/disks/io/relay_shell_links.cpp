@@ -19,8 +19,19 @@ constexpr unsigned first_shift = 32;  // position of a comparison's first checks
 /// Limits how long opening a replica may take, even if it keeps sending `alive`.
 constexpr std::uint64_t open_within_ms = 15'000;
 
+constexpr const char* no_helper_thread = "no thread is available to read the local disk";
+
 std::string text_of(std::span<const std::byte> body) {
   return {reinterpret_cast<const char*>(body.data()), body.size()};
+}
+
+/// Returns true if a comparison may take data for different, unread, where the replica has zeroes.
+/// It could be zeroes too, so this is only for a replica that has no usable content to lose.
+bool may_skip_reads(const replication::action& a, const replication::decision& decided) {
+  using condition = replication::stamp::condition;
+  return a.what == replication::action::kind::compare && decided.differences.empty() &&
+         !decided.has_more_differences &&
+         (a.mark.status == condition::none || a.mark.status == condition::inconsistent);
 }
 
 }  // namespace
@@ -256,9 +267,9 @@ void relay_shell::start_job(const action& a) {
                 .length = encode_stamp_state(a.mark)});
   }
   j.is_local_done = !is_own && j.left == 1 && !compares;
-  if (!j.is_local_done && !helper_->post(local_sums)) {
-    if (a.what != action::kind::verify)
-      return fail(a.replica, "no thread is available to read the local disk");
+  j.is_local_last = may_skip_reads(a, relay_->decided());
+  if (!j.is_local_done && !j.is_local_last && !helper_->post(local_sums)) {
+    if (a.what != action::kind::verify) return fail(a.replica, no_helper_thread);
     j.is_local_done = j.seen.unreadable_locally = true;
   }
   jobs_.push_back(std::move(j));
@@ -278,7 +289,12 @@ void relay_shell::on_job(connection& w, const message_stream::received& m) {
   if (m.head.what == verb::changes && !add_changes(*j, m))
     return fail(w.node, "its list of changes is invalid");
   if (m.head.disk == j->last.disk) j->next_data = std::min(j->next_data, m.head.offset);
-  --j->left;
+  if (--j->left == 0 && j->is_local_last &&
+      !helper_->post({.what = local_job::kind::compare,
+                      .number = j->number,
+                      .ranges = j->ranges,
+                      .remote = j->remote_sums}))
+    return fail(w.node, no_helper_thread);
   finish_if_done(*j);
 }
 

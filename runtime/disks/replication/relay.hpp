@@ -117,7 +117,7 @@ struct action {
   std::uint32_t job = 0;
   node_id replica;
   range_run ranges;
-  stamp mark;
+  stamp mark;            // for compare: the stamp that the replica has
   bool late = false;     // for forward: the replica is asynchronous
   bool saves = false;    // for copy_ranges: the replica first saves what is overwritten
   bool records = false;  // for verify: add the checksums that agree to the new list

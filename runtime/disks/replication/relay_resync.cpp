@@ -196,7 +196,8 @@ void relay::compare(peer& p, clock_ms now_ms) {
   while (!p.ranges.unknown.empty() && jobs_of(p.node) < jobs_max)
     start({.what = action::kind::compare,
            .replica = p.node,
-           .ranges = p.ranges.unknown.take_first(compare_ranges_max)},
+           .ranges = p.ranges.unknown.take_first(compare_ranges_max),
+           .mark = *p.known_stamp},
           now_ms);
 }
 

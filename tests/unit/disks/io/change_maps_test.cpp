@@ -13,6 +13,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/disks/pools/disk_move.hpp"
+#include "tests/unit/disks/child.hpp"
 #include "tests/unit/disks/guarded_vm.hpp"
 #include "tests/unit/disks/guest.hpp"
 #include "tests/unit/tier.hpp"
@@ -165,15 +166,15 @@ TEST(sparse_disk, the_cost_of_a_new_replica_follows_the_data_and_not_the_size) {
   const auto measure = [](std::uint64_t size, std::uint64_t data) {
     const directory local;
     const directory remote;
-    const remote_node other{node_id{2}, remote.path()};
-    const std::string piece(limits::MiB, 'd');
+    child other{{DISKS_TEST_NODE, remote.path(), "0"}};  // so that only the source is counted
+    const auto piece = std::string(limits::MiB - range_bytes, 'd') + std::string(range_bytes, '\0');
     {
       const auto file = replica_file::open(local.path(), disk_uuid, size, {});
       for (std::uint64_t at = 0; at < size; at += size / (data / piece.size()))
         EXPECT_TRUE(file->write(at, std::as_bytes(std::span{piece})));
     }
     small_cluster cluster{size};
-    cluster.add_copy(2, other.address(), true);
+    cluster.add_copy(2, "127.0.0.1:" + other.await("\n"), true);
     const auto memory_before = resident_mib();
     const auto read_before = bytes_read();
     const auto began_ms = monotonic_ms();
@@ -189,8 +190,9 @@ TEST(sparse_disk, the_cost_of_a_new_replica_follows_the_data_and_not_the_size) {
               << monotonic_ms() - began_ms << " ms, " << resident_mib() - memory_before
               << " MiB more memory, read " << share << " times the data\n";
     EXPECT_GE(share, 1.0);
-    EXPECT_LT(share, 10.0) << "the holes are at least 200 times as large as the data";
-    EXPECT_GE(allocated_bytes_of(directory_of(remote.path(), disk_uuid) + "/data"), data);
+    EXPECT_LT(share, 1.1) << "the data is read once, and the holes are not";
+    EXPECT_GE(allocated_bytes_of(data_in(remote)), data / 16 * 15);
+    EXPECT_LT(allocated_bytes_of(data_in(remote)), data) << "written zeroes are not copied";
   };
   const std::uint64_t data = is_quick_tier() ? 20 * limits::MiB : 2'000 * limits::MiB;
   measure(4'000 * limits::GiB, data);
