@@ -38,6 +38,10 @@ void add_wanted(const pb::Disk& disk, node_id self, disks::wanted_replica wanted
   wanted.disk = uuid_text(disk.id());
   wanted.pool = disk.pool();
   if (own->has_move()) wanted.recorded = own->move();
+  if (own->state() != pb::Disk::COPY_IN_SYNC) {
+    wanted.base = disk.base();
+    wanted.base_format = disk.base_format();
+  }
   to.push_back(std::move(wanted));
 }
 

@@ -169,9 +169,7 @@ class node {
     receiver_.close_unreachable_replicas();
     supervisor_->rescan_files();
   })};
-  disks::receiver receiver_{disks::receiver::settings{
-      .data_dir = config_.data_dir,
-      .place = [this](const std::string& disk) { return pools_.place_replica(disk); }}};
+  disks::receiver receiver_{receiver_settings(config_, pools_)};
   actors::bridge bridge_{links_,
                          [this](node_id from, net::channel what, auto stream) {
                            // Only members may send disks or memory. Dropping the stream closes it.

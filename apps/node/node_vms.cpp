@@ -10,6 +10,7 @@
 #include "apps/node/node_registration.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/images/replica_filler.hpp"
 
 namespace blixard::apps {
 
@@ -75,6 +76,17 @@ disks::pool_manager::settings pool_settings(const node_config& config,
     out.default_capacity =
         vm::offered({.disk_bytes = config.disk_bytes}, {}, config.overcommit).disk_bytes;
   return out;
+}
+
+disks::receiver::settings receiver_settings(const node_config& config, disks::pool_manager& pools) {
+  const auto filler =
+      std::make_shared<images::replica_filler>(std::filesystem::absolute(config.data_dir).string());
+  return {.data_dir = config.data_dir,
+          .place = [&pools](const std::string& disk) { return pools.place_replica(disk); },
+          .fill =
+              [&pools, filler](const auto& disk, const auto& path, const auto& keep_going) {
+                filler->fill(pools.record_of(disk), path, keep_going);
+              }};
 }
 
 }  // namespace blixard::apps

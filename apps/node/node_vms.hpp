@@ -5,6 +5,7 @@
 #include "actors/links.hpp"
 #include "runtime/base/config/config.hpp"
 #include "runtime/disks/io/detached_replicator.hpp"
+#include "runtime/disks/io/receiver.hpp"
 #include "runtime/disks/pools/pool_manager.hpp"
 #include "runtime/vm/supervisor.hpp"
 
@@ -20,6 +21,9 @@ namespace blixard::apps {
 
 [[nodiscard]] disks::pool_manager::settings pool_settings(const node_config& config,
                                                           std::function<void()> on_files_changed);
+/// `pools` must outlive the receiver.
+[[nodiscard]] disks::receiver::settings receiver_settings(const node_config& config,
+                                                          disks::pool_manager& pools);
 
 /// Returns vm::supervisor_options::off_since_ms. Call it before the lease is opened.
 [[nodiscard]] std::int64_t off_since_ms(const std::string& lease_path);

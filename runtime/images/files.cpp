@@ -22,6 +22,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
+#include "runtime/guard/shared/files.hpp"
 
 namespace blixard::images {
 namespace {
@@ -143,6 +144,13 @@ std::string store::temporary(std::string_view kind, std::string_view id,
                              const std::string& pool) const {
   return (pool.empty() ? directory_ : directory_in(pool)) + "/" + std::string{kind} + "-" +
          std::string{id};
+}
+
+std::string store::unpacked_prefix() { return "raw-" + std::to_string(vm::boot_id_hash()) + "-"; }
+
+/// The file is not synced, so its name contains the boot id and it is not reused after a reboot.
+std::string store::unpacked_path_of(std::string_view hash) const {
+  return directory_ + "/" + unpacked_prefix() + hex_encode(hash);
 }
 
 bool store::has(std::string_view hash) const {

@@ -89,6 +89,8 @@ class store {
   [[nodiscard]] static bool is_backup_file(std::string_view hash) noexcept;
   [[nodiscard]] std::string temporary(std::string_view kind, std::string_view id,
                                       const std::string& pool = {}) const;
+  [[nodiscard]] static std::string unpacked_prefix();
+  [[nodiscard]] std::string unpacked_path_of(std::string_view hash) const;
   [[nodiscard]] bool has(std::string_view hash) const;
   /// Returns true if the file is a restored backup that a guest has written to since.
   [[nodiscard]] bool is_altered(std::string_view hash) const;

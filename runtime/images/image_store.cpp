@@ -148,7 +148,7 @@ checked image_store::start(cluster_id cluster) {
   cluster_ = cluster;
   if (auto started = store_.start(); !started) return started;
   store_.clear_unfinished([uploads = jobs::upload_prefix()](std::string_view name) {
-    return name.starts_with(uploads) || name.starts_with(unpacked_prefix());
+    return name.starts_with(uploads) || name.starts_with(store::unpacked_prefix());
   });
   (void)store_.restore_links();
   owned_ = store_.owned_by(cluster.value());
@@ -548,7 +548,7 @@ void image_store::tick() {
   for (const auto& [notify, what] : updates) notify(what);
   for (const auto& hash : expired) {  // may be slow, so the mutex is not held
     store_.remove(hash);
-    ::unlink(unpacked_path_of(hash).c_str());
+    ::unlink(store_.unpacked_path_of(hash).c_str());
   }
   report_damage();
   store_.tidy(temporary_file_ttl_s);

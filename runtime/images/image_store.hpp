@@ -190,8 +190,6 @@ class image_store {
   [[nodiscard]] checked check_unaltered(const std::string& hash) const;
   [[nodiscard]] checked write_disk_from_image(const vm::disk_base& disk, const std::string& path,
                                               const progress_fn& progress) const;
-  [[nodiscard]] static std::string unpacked_prefix();
-  [[nodiscard]] std::string unpacked_path_of(const std::string& hash) const;
   [[nodiscard]] std::string progress_text(const disk_request& o) const;
   [[nodiscard]] checked check_obtainable(const disk_request& o) const;
   // Defined in image_store_checks.cpp.

@@ -11,7 +11,6 @@
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
-#include "runtime/guard/shared/files.hpp"
 #include "runtime/images/image_store.hpp"
 #include "runtime/images/program.hpp"
 
@@ -36,15 +35,6 @@ bool link_unless_shared(const std::string& image, const std::string& path) {
 }
 
 }  // namespace
-
-std::string image_store::unpacked_prefix() {
-  return "raw-" + std::to_string(vm::boot_id_hash()) + "-";
-}
-
-/// The file is not synced, so its name contains the boot id and it is not reused after a reboot.
-std::string image_store::unpacked_path_of(const std::string& hash) const {
-  return store_.directory() + "/" + unpacked_prefix() + hex_encode(hash);
-}
 
 void image_store::make_disks(std::vector<vm::disk_base> disks,
                              std::function<void(vm::disk_progress)> notify) {
@@ -140,7 +130,7 @@ void image_store::disk_loop() {
 bool image_store::check_bases(const disk_request& o, const std::function<bool()>& is_wanted) {
   return std::ranges::all_of(o.disks, [&](const vm::disk_base& disk) {
     return !is_disk(disk) || is_checked_afterwards(disk) ||
-           size_of(unpacked_path_of(disk.hash)) != 0 ||
+           size_of(store_.unpacked_path_of(disk.hash)) != 0 ||
            check_file(disk.hash, {}, [&](std::uint64_t) { return is_wanted(); }).value_or(false);
   });
 }
@@ -202,12 +192,9 @@ checked image_store::write_disk_from_image(const vm::disk_base& disk, const std:
   const auto image = store_.path_of(disk.hash);
   const auto keep_going = [&] { return progress(0); };
   const auto copy = [&](const std::string& from) { return copy_sparse_file(from, path, progress); };
-  const auto unpack = [&](const std::string& to) {
-    return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to},
-                       keep_going);
-  };
+  const auto unpack = [&](const std::string& to) { return unpack_qcow2(image, to, keep_going); };
   if (disk.format != "qcow2") return copy(image);
-  const auto raw = unpacked_path_of(disk.hash);
+  const auto raw = store_.unpacked_path_of(disk.hash);
   const auto copy_raw = [&]() -> checked {
     auto copied = copy(raw);
     if (copied || stopping_.load()) return copied;

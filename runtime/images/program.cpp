@@ -19,4 +19,10 @@ checked run_program(const std::vector<std::string>& argv,
                  why.empty() ? argv[0] + ": " + done.reason() : why));
 }
 
+checked unpack_qcow2(const std::string& image, const std::string& to,
+                     const std::function<bool()>& should_continue) {
+  return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to},
+                     should_continue);
+}
+
 }  // namespace blixard::images

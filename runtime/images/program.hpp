@@ -14,5 +14,8 @@ namespace blixard::images {
 /// disk_full; otherwise internal, with the last line of the program's error output.
 [[nodiscard]] checked run_program(const std::vector<std::string>& argv,
                                   const std::function<bool()>& should_continue, int harmless = 0);
+/// Writes a qcow2 image as a sparse raw file, without syncing it. Errors: those of run_program.
+[[nodiscard]] checked unpack_qcow2(const std::string& image, const std::string& to,
+                                   const std::function<bool()>& should_continue);
 
 }  // namespace blixard::images

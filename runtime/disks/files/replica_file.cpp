@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdio>
 #include <utility>
 
 #include "messages/limits.hpp"
@@ -28,6 +29,20 @@ tl::expected<void, error> drop_cache(int fd, const std::string& path) {
   if (auto ok = sync_data(fd, "cannot sync " + path); !ok) return ok;
   (void)::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
   return {};
+}
+
+/// Without a stamp, the file is compared in full whatever it contains. The stamp of a lost file
+/// would make it look restored instead, so such a replica starts empty.
+void create_filled(const std::string& directory, std::uint64_t bytes,
+                   const replica_file::fill_fn& fill) {
+  if (::access((directory + "/stamp").c_str(), F_OK) == 0) return;
+  const auto path = directory + "/filling";
+  ::unlink(path.c_str());
+  fill(path);
+  if (::chmod(path.c_str(), 0600) != 0 ||
+      ::truncate(path.c_str(), static_cast<off_t>(bytes)) != 0 ||
+      ::rename(path.c_str(), (directory + "/data").c_str()) != 0)
+    ::unlink(path.c_str());
 }
 
 }  // namespace
@@ -93,7 +108,7 @@ tl::expected<void, error> check_data_file(const std::string& directory, int fd,
 
 tl::expected<replica_file, error> replica_file::open(const std::string& data_dir,
                                                      const std::string& uuid, std::uint64_t bytes,
-                                                     std::string_view owner) {
+                                                     std::string_view owner, const fill_fn& fill) {
   replica_file f;
   f.directory_ = directory_of(data_dir, uuid);
   f.bytes_ = bytes;
@@ -111,6 +126,7 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
 
   const std::string path = f.directory_ + "/data";
   const bool is_new = ::access(path.c_str(), F_OK) != 0;
+  if (is_new && fill) create_filled(f.directory_, bytes, fill);
   if (auto ok = grow_data_file(f.directory_, bytes); !ok) return tl::unexpected(ok.error());
   f.data_ = unique_fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
   if (!f.data_) return tl::unexpected(system_error("cannot open " + path));

@@ -5,6 +5,7 @@
 //   disks/UUID/changes   the change map, together with `intents` (change_file.hpp)
 //   disks/UUID/vm.json   the VM that the disk belongs to
 //   disks/UUID/rollback  names the rollback that has just been carried out (rollback.hpp)
+//   disks/UUID/filling   the data file of a new replica, while it is copied from an image
 //   disks/UUID/lock      held (flock) by the replica's writer
 //
 // This code never deletes or shrinks a file. Different threads may call different functions
@@ -13,6 +14,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -44,6 +46,9 @@ namespace blixard::disks {
 
 class replica_file {
  public:
+  /// May create the file `path` with the initial content of a new replica.
+  using fill_fn = std::function<void(const std::string& path)>;
+
   replica_file() = default;  // refers to no file
   /// Locks and opens a replica. Creates missing files and grows the data file to at least `bytes`.
   /// On return, the files are durable and the page cache holds no unwritten data. `owner` is the
@@ -51,7 +56,8 @@ class replica_file {
   [[nodiscard]] static tl::expected<replica_file, error> open(const std::string& data_dir,
                                                               const std::string& uuid,
                                                               std::uint64_t bytes,
-                                                              std::string_view owner);
+                                                              std::string_view owner,
+                                                              const fill_fn& fill = {});
 
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
   [[nodiscard]] int fd() const noexcept { return data_.get(); }

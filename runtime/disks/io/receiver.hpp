@@ -37,6 +37,10 @@ class receiver final : replica_server_owner {
     replica_server::timeout each;
     /// Prepares the directory of a replica before it is opened; called from any thread.
     std::function<tl::expected<void, error>(const std::string& uuid)> place = {};
+    /// As replica_server_owner::fill(); called from any thread.
+    std::function<void(const std::string& uuid, const std::string& path,
+                       const std::function<bool()>& keep_going)>
+        fill = {};
   };
   static constexpr std::chrono::seconds timeout{10};  // how long to wait for a writer to stop
 
@@ -71,6 +75,10 @@ class receiver final : replica_server_owner {
 
   tl::expected<void, error> claim(replica_server& by, const std::string& uuid,
                                   std::uint64_t generation) override;
+  void fill(const std::string& uuid, const std::string& path,
+            const std::function<bool()>& keep_going) override {
+    if (settings_.fill) settings_.fill(uuid, path, keep_going);
+  }
   void ended(replica_server& k, const error& why) override;
   [[nodiscard]] bool stop_writer(std::unique_lock<std::mutex>& lock, const std::string& uuid,
                                  const replica_server* new_writer);

@@ -375,7 +375,11 @@ tl::expected<void, error> replica_server::open(const worker_job& job, result& to
   if (job.what.length > replica_max_bytes) return refuse("the disk is too large");
   if (auto ok = owner_.claim(*this, job.uuid, job.what.offset); !ok) return ok;
   writer_generation_ = job.what.offset;
-  auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text);
+  const auto fill = [&](const std::string& path) {
+    owner_.fill(job.uuid, path,
+                [this] { return !ending_ && clock::now() < began_ + timeout_.fill_within; });
+  };
+  auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text, fill);
   if (!file) return tl::unexpected(file.error());
   const auto current = read_stamp(file->directory());
   to.reply.offset = current.generation;

@@ -16,6 +16,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -45,6 +46,9 @@ class replica_server_owner {
   /// conflict (the current writer has a newer generation), unavailable.
   [[nodiscard]] virtual tl::expected<void, error> claim(replica_server& by, const std::string& uuid,
                                                         std::uint64_t generation) = 0;
+  /// May create `path` with the likely content of a new replica, as far as `keep_going` allows.
+  virtual void fill(const std::string& /*uuid*/, const std::string& /*path*/,
+                    const std::function<bool()>& /*keep_going*/) {}
   /// Reports that the server has closed its files. This is its last call. The owner may then delete
   /// the server, but not from within this call.
   virtual void ended(replica_server& k, const error& why) = 0;
@@ -62,6 +66,8 @@ class replica_server {
   struct timeout {
     std::chrono::milliseconds open_within{5'000};      // from connecting to opening the first disk
     std::chrono::milliseconds message_within{10'000};  // for the rest of a partly received message
+    /// From connecting until new replicas are no longer filled. A relay waits 15 s for its disks.
+    std::chrono::milliseconds fill_within{10'000};
   };
 
   replica_server(replica_server_owner& owner, std::string data_dir, const timeout& p,

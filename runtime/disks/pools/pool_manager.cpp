@@ -33,6 +33,7 @@ constexpr int listing_page_max = 512;
 /// A replica's files may have been recreated, so its description is checked now and then.
 constexpr std::uint64_t describe_every_checks = 30;
 constexpr std::chrono::milliseconds replica_record_timeout{1'500};
+constexpr std::chrono::milliseconds optional_record_timeout{300};
 /// Below the state's limit, so that the recorded text equals the reported one.
 constexpr std::size_t problem_max_bytes = 400;
 
@@ -164,6 +165,13 @@ tl::expected<void, error> pool_manager::place_replica(const std::string& disk) {
   const auto pool = is_known() ? replicas_[disk].wanted.pool : std::string{};
   lock.unlock();
   return place_disk(settings_.data_dir, disk, pool);
+}
+
+wanted_replica pool_manager::record_of(const std::string& disk) {
+  std::unique_lock lock{mutex_};
+  const bool is_known =
+      changed_.wait_for(lock, optional_record_timeout, [&] { return replicas_.contains(disk); });
+  return is_known ? replicas_[disk].wanted : wanted_replica{};
 }
 
 std::string pool_manager::prepare_start(const std::vector<std::string>& disks, bool waits,

@@ -4,7 +4,7 @@
 //   mover thread     moves replicas to their pools, one at a time, and empties the pools' trash
 //
 // Neither thread starts before set_pools(), so that no decision rests on an outdated record. All
-// functions are thread-safe, and only place_replica() waits.
+// functions are thread-safe, and only place_replica() and record_of() wait.
 #pragma once
 
 #include <atomic>
@@ -35,6 +35,9 @@ struct wanted_replica {
   bool is_deleted = false;                    // it is in the trash, where no move is recorded
   std::optional<pb::PoolMove> recorded = {};  // pb::Disk.Copy.move
   std::string description = {};               // disk_description.hpp; empty: leave it as it is
+  // As in pb::Disk. Empty while the replica is in sync, because it is then not compared.
+  std::string base = {};
+  std::string base_format = {};
 };
 
 class pool_manager {
@@ -75,6 +78,8 @@ class pool_manager {
   /// waits briefly until the cluster's record of the replica has arrived. Errors: unavailable if it
   /// does not; those of place_disk().
   [[nodiscard]] tl::expected<void, error> place_replica(const std::string& disk);
+  /// Returns the cluster's record of a replica, or an empty one if it does not arrive in a moment.
+  [[nodiscard]] wanted_replica record_of(const std::string& disk);
 
   /// Call this before a VM's start opens its disks, until it returns an empty string. Otherwise it
   /// describes the move that the start waits for. If `waits` is set, the disks are moved first,

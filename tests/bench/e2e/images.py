@@ -6,7 +6,8 @@
 Uses two nodes. An image is added to one and fetched by the other; the time runs from the first byte until the file
 has its final name. The baseline, measured in the same round, sends the same file over one TCP connection and syncs
 it. Heartbeat gaps are recorded during the fetches, as in large_snapshot.py. Then VMs are created from a 1 GiB image
-with N MiB of data, on a node that has the image, and timed until their QEMU runs.
+with N MiB of data, on a node that has the image, and timed until their QEMU runs. Finally one such VM gets a
+replica on the other node, and one on a third node that lacks the image; its guard's bytes sent and read are counted.
 
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 FETCH_RATIO, START_SECONDS, CLONED_START_SECONDS = 0.8, 1.0, 0.1
+SENT_SHARE, READ_SHARE = 0.05, 1.1  # of the image's data, for a new replica
 MIB = 1 << 20
 
 
@@ -46,9 +48,12 @@ def wait_for(what: str, there: Callable[[], bool], seconds: float = 300) -> floa
 
 
 def make_file(path: pathlib.Path, used: int, size: int) -> None:
+    import counting_disk  # available once compare.py has set sys.path
     with open(path, "wb") as file:
         for _ in range(used // MIB):
             file.write(os.urandom(MIB))
+        file.seek(0)
+        file.write(counting_disk.image())  # so that it boots
         file.truncate(size)
 
 
@@ -107,6 +112,31 @@ def start_vm(node: Node, name: str) -> float:
     return seconds
 
 
+def new_replicas(cluster: Cluster, used: int) -> Report:
+    """Returns the bytes that the source sends and reads for a new replica, as shares of the data."""
+    from disk import bytes_sent_by, guard_of  # these are available once compare.py has set sys.path
+    from harness import eventually
+
+    def await_replicas(count: int) -> None:
+        eventually("the replicas are in sync", lambda: [
+            copy["state"] for copy in cluster.ok("disk", "show", "web")["copies"]] == ["sync"] * count, 300)
+
+    def bytes_read() -> int:
+        return int(pathlib.Path(f"/proc/{guard}/io").read_text().split()[1])
+
+    eventually("both nodes have the image", lambda: len(cluster.ok("image", "show", "disk")["files"][0]["nodes"]) == 2,
+               300)
+    vm = cluster.ok("vm", "create", "web", "--image", "disk", "--node", "1", "--replicas", "2", "--memory", "64M")
+    await_replicas(2)
+    guard = guard_of(cluster[0], vm["id"])
+    sent, read = bytes_sent_by(guard), bytes_read()
+    cluster.add()
+    cluster.wait_voters()
+    cluster.ok("vm", "set", "web", "--replicas", "3")
+    await_replicas(3)
+    return {"sent_share": sent / used, "read_share": (bytes_read() - read) / used}
+
+
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     node, other = cluster[0], cluster[1]
     file, used = node.data.parent / "image", options.mebibytes * MIB
@@ -127,7 +157,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     starts = [start_vm(node, f"vm{i}") for i in range(options.rounds)]
     cloned = can_clone(node.data)
     return {"mebibytes": options.mebibytes, "fetch_s": fetched, "tcp_s": copied, "start_s": starts, "cloned": cloned,
-            "gap_ms": p999({}, fetch_gaps)[0],
+            "gap_ms": p999({}, fetch_gaps)[0], **new_replicas(cluster, used),
             "fetch_ratio": statistics.median(c / f for c, f in zip(copied, fetched))}
 
 
@@ -142,6 +172,8 @@ def print_report(report: Report) -> None:
     print(f"heartbeat gap p99.9 meanwhile: <= {report['gap_ms']:.0f} ms (target: <= {GAP_P999_MS:g})")
     print(f"vm create to QEMU: {statistics.median(report['start_s']):.2f} s{', cloned' if report['cloned'] else ''}"
           f" (target: <= {start_seconds(report):g} s)")
+    print(f"new replica: {report['sent_share']:.3f} of the data sent if its node has the image"
+          f" (target: <= {SENT_SHARE:g}), {report['read_share']:.2f} read if not (target: <= {READ_SHARE:g})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:

@@ -18,7 +18,7 @@ from collections.abc import Iterator, Sequence
 
 from backups import RESTORE_RATIO
 from compare import ETCD, FLOOR, OURS, P50, P99, RATE, RSS_TARGET, SERVER_CPU, Report
-from images import FETCH_RATIO, start_seconds
+from images import FETCH_RATIO, READ_SHARE, SENT_SHARE, start_seconds
 from large_snapshot import GAP_P999_MS
 from network import RATIO as NETWORK_RATIO
 
@@ -312,6 +312,10 @@ def images_rows(report: Report) -> Iterator[Report]:
     seconds, wanted = statistics.median(report["start_s"]), start_seconds(report)
     yield {"group": "images", "metric": "vm create to QEMU", "unit": "s", "ours": seconds, "target": f"<= {wanted:g}",
            "met": seconds <= wanted}
+    for metric, name, most in (("new replica: share of the image sent, if its node has it", "sent_share", SENT_SHARE),
+                               ("  share of the data read on the source, if not", "read_share", READ_SHARE)):
+        yield {"group": "images", "metric": metric, "unit": "", "ours": report[name], "target": f"<= {most:g}",
+               "met": report[name] <= most}
 
 
 def backups_rows(report: Report) -> Iterator[Report]:

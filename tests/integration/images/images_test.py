@@ -17,6 +17,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
+from disk import bytes_sent_by, guard_of  # noqa: E402
 from harness import BIN, Case, environment, eventually, main, run  # noqa: E402
 from partition import Link  # noqa: E402
 
@@ -99,6 +100,27 @@ class Images(Case):
         self.assertGreater(self.wait_for_count(cluster, "web", before + 1)[-1], before)
 
         self.assertEqual(cluster.ok("image", "list")["images"], [])
+
+    def test_a_new_replica_is_made_from_the_image_on_its_node_and_then_compared(self):
+        cluster = self.start(2)
+        size = 16 << 20
+        data = counting_disk.image().ljust(1 << 20, b"\0") + self.random.randbytes(size)
+        raw = self.file("disk.raw", data)
+        subprocess.run(["qemu-img", "convert", "-O", "qcow2", raw, self.directory / "disk.qcow2"], check=True)
+        for kind in ("raw", "qcow2"):
+            with self.subTest(kind):
+                image = cluster[0].ok("image", "add", kind, str(self.directory / f"disk.{kind}"))
+                eventually("both nodes have the image", lambda kind=kind: len(self.holders(cluster, kind)) == 2)
+                with open(cluster[1].data / "images" / image["files"][0]["sha256"], "r+b") as file:
+                    file.seek(size // 2)
+                    file.write(b"damage")
+                vm = cluster.ok("vm", "create", kind, "--image", kind, "--node", "1", *SMALL)
+                eventually("both replicas are in sync", lambda kind=kind: [
+                    c["state"] for c in cluster.ok("disk", "show", kind)["copies"]] == ["sync"] * 2)
+                replica = cluster[1].data / "disks" / cluster.ok("disk", "show", kind)["id"] / "data"
+                self.assertTrue(replica.read_bytes()[1 << 20:len(data)] == data[1 << 20:])
+                self.assertEqual(replica.stat().st_mode & 0o777, 0o600)
+                self.assertTrue(0 < bytes_sent_by(guard_of(cluster[0], vm["id"])) < size / 20)
 
     def test_a_file_that_is_not_an_image_is_rejected_with_a_hint(self):
         cluster = self.start(1)

@@ -1,11 +1,24 @@
 """Simulates full and failing disks for the nodes of a test."""
 import contextlib
+import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
 LIBRARY = os.environ.get("BLIXARD_FAILING_DISK")  # built from failing_disk.cpp
+
+
+def guard_of(node, vm_id):
+    """Returns the pid of a VM's guard."""
+    return json.loads((node.data / "vms" / str(vm_id) / "state.json").read_text())["guard_pid"]
+
+
+def bytes_sent_by(pid):
+    """Returns the bytes that a process has sent on its open TCP connections."""
+    sockets = subprocess.run(["ss", "-tinpHO"], capture_output=True, text=True, check=True).stdout
+    return sum(map(int, re.findall(rf"pid={pid},.* bytes_sent:(\d+)", sockets)))
 
 
 def mount(case, size, *options):

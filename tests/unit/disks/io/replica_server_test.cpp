@@ -125,6 +125,32 @@ TEST(replica_server, creates_a_sparse_file_and_records_its_owner) {
   EXPECT_EQ(content(directory_of(data.path(), disk_uuid) + "/vm.json"), R"({"vm":5})");
 }
 
+TEST(replica_server, keeps_what_was_filled_in_time_and_fills_only_a_new_replica) {
+  const directory data;
+  receiver::settings s{.data_dir = data.path()};
+  s.each.fill_within = 1ms;
+  s.fill = [](const auto&, const std::string& path, const auto& keep_going) {
+    std::ofstream{path} << "image";
+    while (keep_going()) std::this_thread::yield();
+  };
+  remote_node node{node_id{2}, s};
+  const auto first_bytes = [](caller& c) {
+    return c.request({.what = verb::read, .length = 5}).body;
+  };
+  caller a{node};
+  EXPECT_EQ(a.server_stamp(), replication::stamp{}) << "the content proves nothing";
+  EXPECT_EQ(first_bytes(a), "image");
+  EXPECT_EQ(std::filesystem::file_size(data_in(data)), kept_disk_bytes);
+  EXPECT_EQ(a.request(write_at(0), "guest").head.result, errc::ok);
+  caller b{node};
+  EXPECT_EQ(first_bytes(b), "guest");
+  ASSERT_TRUE(write_stamp(directory_of(data.path(), disk_uuid),
+                          {3, replication::stamp::condition::complete}));
+  std::filesystem::remove(data_in(data));
+  caller c{node};
+  EXPECT_EQ(first_bytes(c), std::string(5, '\0')) << "the stamp is that of the lost file";
+}
+
 TEST(replica_server, refuses_a_disk_that_is_too_large_and_keeps_running) {
   const directory data;
   remote_node node{node_id{2}, data.path()};
