@@ -8,6 +8,8 @@ the first VM's flags. They are measured one at a time, in a different order in e
 the host: a synced 4 KiB write, a loopback round trip (floor.cpp), and writing two files in parallel, because both
 replicas are on one disk here. Each result is the median of the rounds' ratios.
 
+The memory of the second VM's guard is compared before and after the guest reads its disk sequentially.
+
 Finally, snapshots are taken of the second VM while it writes. Its longest write shows how long a snapshot stalls it.
 
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
@@ -37,6 +39,8 @@ if TYPE_CHECKING:
 MIB = 1 << 20
 BOOT_SECONDS = 120
 ONE_REPLICA, READS, SEQUENTIAL = 0.95, 0.7, 0.8  # minimum speeds relative to the baseline
+GUARD_GROWTH = 1.2  # of its memory by large reads
+BUFFER_SECONDS = 6  # the relay keeps unused buffers for less than this
 START = "clear >/dev/null; exec /measure /dev/vda\n"
 
 
@@ -152,19 +156,29 @@ def longest_us(cluster: Cluster, guest: Guest, writes: int, snapshot: str = "") 
     return took[0]
 
 
+def guard_kib(directory: pathlib.Path, wait: float) -> int:
+    """Waits, and returns the anonymous memory of the guard of the VM in `directory`."""
+    time.sleep(wait)
+    pid = json.loads((directory / "state.json").read_text())["guard_pid"]
+    return int(pathlib.Path(f"/proc/{pid}/status").read_text().split("RssAnon:")[1].split()[0])
+
+
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     directory = cluster.directory
     files = [directory / "file1", directory / "file2"]
     for file in files:
         file.write_bytes(b"x" * 64 * MIB)
     spec, one = create(cluster, options, 1)
-    _, two = create(cluster, options, 2)
+    there, two = create(cluster, options, 2)
     disk = directory / "plain.raw"
     with open(disk, "wb") as made:
         made.truncate(128 * MIB)
     qemu, plain = plain_qemu(spec / "spec.json", directory / "plain", disk)
     try:
         plain.wait_for_output("^measures")
+        memory = [guard_kib(there, options.settle)]
+        two.ask("scan", options.mebibytes)
+        memory.append(guard_kib(there, options.settle))
         guests = {"plain": plain, "one": one, "two": two}
         turns = [turn_of(guests, options, files, number) for number in range(options.rounds)]
         longest = [(longest_us(cluster, two, options.beside, f"s{number}"), longest_us(cluster, two, options.beside))
@@ -172,7 +186,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     finally:
         qemu.kill()
         qemu.wait()
-    return {"turns": turns, "results": list(summary_of(turns)), "longest_us": longest}
+    return {"turns": turns, "results": list(summary_of(turns)), "longest_us": longest, "guard_kib": memory}
 
 
 def summary_of(turns: list[Report]) -> Iterator[tuple[str, float, float, float, str]]:
@@ -199,6 +213,9 @@ def print_report(report: Report) -> None:
         print(f"{what}: {ours:.0f} us, {ratio:.2f} of {theirs:.0f} us (target: {wanted})")
     beside, alone = (statistics.median(us) / 1000 for us in zip(*report["longest_us"]))
     print(f"two replicas: longest synced write during a snapshot: {beside:.1f} ms, without one {alone:.1f} ms")
+    before, after = report["guard_kib"]
+    print(f"two replicas: the guard's memory after large reads: {after} KiB, {after / before:.2f} of {before} KiB"
+          f" (target: <= {GUARD_GROWTH})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
@@ -208,6 +225,7 @@ def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=9)
     options = parser.parse_args(arguments)
     options.synced, options.reads, options.mebibytes, options.beside = 300, 3000, 64, 3000
+    options.settle = 0 if options.smoke else BUFFER_SECONDS
     if options.quick:
         options.rounds = 3
     if options.smoke:

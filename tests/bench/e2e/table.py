@@ -18,6 +18,7 @@ from collections.abc import Iterator, Sequence
 
 from backups import RESTORE_RATIO
 from compare import ETCD, FLOOR, OURS, P50, P99, RATE, RSS_TARGET, SERVER_CPU, Report
+from disks import GUARD_GROWTH
 from images import FETCH_RATIO, READ_SHARE, SENT_SHARE, start_seconds
 from large_snapshot import GAP_P999_MS
 from network import RATIO as NETWORK_RATIO
@@ -331,6 +332,10 @@ def disks_rows(report: Report) -> Iterator[Report]:
     for what, ours, theirs, ratio, least in report["results"]:
         yield {"group": "disk of a guest", "metric": what, "unit": "us", "ours": ours, "ordinary": theirs,
                "ratio": ratio, "target": f"{least} x", "met": is_met(ratio, least)}
+    before, after = report["guard_kib"]
+    yield {"group": "disk of a guest", "metric": "a guard's memory after large reads, vs. before", "unit": "KiB",
+           "ours": after, "ordinary": before, "ratio": after / before, "target": f"<= {GUARD_GROWTH} x",
+           "met": after / before <= GUARD_GROWTH}
 
 
 def network_rows(report: Report) -> Iterator[Report]:
