@@ -115,9 +115,9 @@ std::vector<std::string> arguments(const backup_target& t, const std::string& pa
   return in_background(watched);
 }
 
-std::vector<std::string> environment_for(const restic_options& options) {
-  std::vector<std::string> out{"PATH=/usr/bin:/bin", "LC_ALL=C.UTF-8", "GOMAXPROCS=1",
-                               "RESTIC_PROGRESS_FPS=1",
+std::vector<std::string> environment_for(const restic_call& call, const restic_options& options) {
+  std::vector<std::string> out{"PATH=/usr/bin:/bin", "LC_ALL=C.UTF-8",
+                               "GOMAXPROCS=" + std::to_string(call.cpus), "RESTIC_PROGRESS_FPS=1",
                                "AWS_SHARED_CREDENTIALS_FILE=" + path_of(s3_keys)};
   for (const std::string name :
        {"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"})
@@ -365,7 +365,7 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
   (void)::fcntl(watchdog.write_end.get(), F_SETFL, O_NONBLOCK);
   if (call.sink) (void)::fcntl(output.read_end.get(), F_SETPIPE_SZ, pipe_bytes);
   const pid_t pid = start(
-      arguments(target, path, call, options), environment_for(options), call.directory,
+      arguments(target, path, call, options), environment_for(call, options), call.directory,
       {given[0].get(), output.write_end.get(), errors.write_end.get(), given[1].get(),
        given[2].get(), given[3].get(), given[4].get(), given[5].get(), watchdog.read_end.get()});
   if (pid == 0) return fail({problem::other, "restic could not be started: " + system_text()});

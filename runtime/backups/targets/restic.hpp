@@ -2,13 +2,14 @@
 //
 // Secrets are passed as inherited in-memory files, so they never appear in arguments, in the
 // environment or on disk. Of this process's environment, restic gets only the proxy variables. It
-// runs at low priority on one CPU, and is killed when the thread that started it exits. Its error
+// runs at low priority, and is killed when the thread that started it exits. Its error
 // output determines the cause of a failure (restic_errors.hpp).
 //
 // A frozen node process cannot kill restic. Work under a lease therefore has a watchdog process,
 // which regularly receives the remaining lease time and kills restic when that time expires.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -43,7 +44,14 @@ struct restic_call {
   /// If set, receives the standard output unchanged. restic is killed if it returns false.
   std::function<bool(std::string_view)> sink = {};
   std::uint64_t output_max_bytes = std::uint64_t{64} << 20U;
+  unsigned cpus = 1;
 };
+
+/// Returns the CPUs for storing a backup: half of the host's, but at least two. The upper limit
+/// bounds restic's memory.
+[[nodiscard]] constexpr unsigned cpus_for_backup(unsigned of_host) noexcept {
+  return std::clamp(of_host / 2, 2U, 8U);
+}
 
 /// Wraps `argv` so that the program runs at low priority and is killed when the calling thread
 /// exits.

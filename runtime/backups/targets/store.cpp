@@ -7,6 +7,7 @@
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <thread>
 
 #include "messages/unique_fd.hpp"
 #include "runtime/backups/layers/layer.hpp"
@@ -256,6 +257,7 @@ tl::expected<store::added, failure> store::add(const std::string& directory,
                                                const pb::StoredBackup& about,
                                                const std::string& parent, bool hides_policy) const {
   restic_call call{.words = {"backup", "--json"}, .timeout = long_timeout, .directory = directory};
+  call.cpus = cpus_for_backup(std::thread::hardware_concurrency());
   if (parent.empty())
     call.words.emplace_back("--force");
   else

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from harness import Cluster  # imported later at run time, once compare.py has set sys.path
 
 RESTORE_RATIO = 0.8
+FIRST_RATIO = 0.87  # the first backup takes at most 1.15 times as long as restic
 WRITTEN_MIB = 64  # the region of the disk that the guest writes
 PASSPHRASE = "of a benchmark"
 COMMAND_SECONDS = 1800
@@ -128,7 +129,8 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
 def print_report(report: Report) -> None:
     m = {name: statistics.median(values) for name, values in report.items() if isinstance(values, list)}
     print(f"first backup of {report['mebibytes']} MiB: {m['first_s']:.1f} s;"
-          f" restic backup: {m['restic_first_s']:.1f} s")
+          f" restic backup: {m['restic_first_s']:.1f} s;"
+          f" relative speed: {m['restic_first_s'] / m['first_s']:.2f} (target: >= {FIRST_RATIO})")
     print(f"backup after 1 % has changed: {m['next_s']:.1f} s; restic backup: {m['restic_next_s']:.1f} s;"
           f" qemu-img convert: {m['convert_s']:.1f} s")
     print(f"restore: {m['restore_s']:.1f} s; restic restore: {m['restic_restore_s']:.1f} s;"

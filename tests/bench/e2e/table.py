@@ -16,7 +16,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 
-from backups import RESTORE_RATIO
+from backups import FIRST_RATIO, RESTORE_RATIO
 from compare import ETCD, FLOOR, OURS, P50, P99, RATE, RSS_TARGET, SERVER_CPU, Report
 from disks import GUARD_GROWTH
 from images import FETCH_RATIO, READ_SHARE, SENT_SHARE, start_seconds
@@ -320,7 +320,8 @@ def images_rows(report: Report) -> Iterator[Report]:
 
 
 def backups_rows(report: Report) -> Iterator[Report]:
-    for metric, name, least in (("first backup", "first_s", None), ("backup after 1 % has changed", "next_s", None),
+    for metric, name, least in (("first backup", "first_s", FIRST_RATIO),
+                                ("backup after 1 % has changed", "next_s", None),
                                 ("restore", "restore_s", RESTORE_RATIO)):
         ours, theirs = statistics.median(report[name]), statistics.median(report[f"restic_{name}"])
         target = {"target": f">= {least} x", "met": theirs / ours >= least} if least else {}

@@ -305,6 +305,15 @@ TEST_F(runs, never_pass_secrets_in_arguments_or_the_environment) {
   EXPECT_THAT(seen, Not(HasSubstr("HOME=")));
 }
 
+TEST_F(runs, store_the_disks_with_half_of_the_cpus) {
+  restic(R"(*" backup --json"*) echo $GOMAXPROCS >cpus; fail "stop" ;;)");
+  (void)run();
+  EXPECT_EQ(read_file(directory / "cpus").value(),
+            std::to_string(cpus_for_backup(std::thread::hardware_concurrency())) + "\n");
+  EXPECT_EQ((std::array{cpus_for_backup(2), cpus_for_backup(12), cpus_for_backup(128)}),
+            (std::array{2U, 6U, 8U}));
+}
+
 TEST_F(runs, never_start_restic_for_s3_without_keys) {
   const auto result = run_restic(check_target_url("s3://127.0.0.1/b").value(), "s", {{"init"}}, {});
   EXPECT_EQ(result.error().cause, problem::keys_refused);
