@@ -1,7 +1,7 @@
 // The digests that identify and verify image files.
 //
 // SHA-256 has to process every zero in a hole, which takes minutes for a thin disk of 200 GiB. A
-// file that is mostly holes is therefore identified by a *sparse digest*:
+// file that is mostly holes, or an imported disk, is therefore identified by a *sparse digest*:
 //
 //   SHA-256 over (offset, content) of each 64 KiB block that is not all zeroes, then the size
 //     ─► the first 32 bytes of the SHA-512 of that result

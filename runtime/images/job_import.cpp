@@ -249,13 +249,15 @@ tl::expected<std::vector<std::string>, error> jobs::convert_foreign(
   foreign_vm made{
       wanted, std::move(files), uploads.front().path,
       [&](pb::Task::Step step, std::uint64_t total) { return progress_of(j, step, total); }};
+  const auto identify_converted = [this](const auto& path, const auto& progress, auto& as) {
+    return identify(path, progress, as, true);
+  };
   checked done;
   for (std::size_t i = 0; done && i < uploads.size(); ++i)
     done = made.verify_checksum(i, uploads[i].hash);
   done = done.and_then([&] { return made.make_disks(); })
              .and_then([&] { return made.make_firmware_disk(); })
-             .and_then(
-                 [&] { return made.add_files_to(image, std::bind_front(&jobs::identify, this)); });
+             .and_then([&] { return made.add_files_to(image, identify_converted); });
   if (!done) {
     for (const auto& path : made.files()) ::unlink(path.c_str());
     return tl::unexpected(done.error());

@@ -385,10 +385,10 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   return done ? add(j, image) : tl::unexpected(done.error());
 }
 
-checked jobs::identify(const std::string& path, const progress_fn& progress,
-                       pb::ImageFile& as) const {
+checked jobs::identify(const std::string& path, const progress_fn& progress, pb::ImageFile& as,
+                       bool is_converted) const {
   as.set_sparse_digest(level_ >= sparse_digest_level &&
-                       is_mostly_holes(size_of(path), allocated_bytes_of(path)));
+                       (is_converted || is_mostly_holes(size_of(path), allocated_bytes_of(path))));
   return hash_file(path, progress, as.sparse_digest() ? digest_kind::sparse : digest_kind::sha256)
       .map([&](const std::string& hash) { as.set_hash(hash); });
 }

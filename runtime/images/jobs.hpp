@@ -209,9 +209,10 @@ class jobs {
   [[nodiscard]] std::vector<incoming_file> sources_of(const job& j) const;
   void run(job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
-  /// Sets the hash of `as` from the file, as a sparse digest if that is allowed and worthwhile.
+  /// Sets the hash of `as` from the file, as a sparse digest if that is allowed and worthwhile. It
+  /// always is for a converted file, whose SHA-256 nobody knows.
   [[nodiscard]] checked identify(const std::string& path, const progress_fn& progress,
-                                 pb::ImageFile& as) const;
+                                 pb::ImageFile& as, bool is_converted = false) const;
   [[nodiscard]] checked fetch_file(job& j, incoming_file& file) const;
   [[nodiscard]] checked download(job& j, const std::string& url, const std::string& path,
                                  std::uint64_t max_bytes) const;

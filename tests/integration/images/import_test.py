@@ -112,6 +112,13 @@ class Import(SharedCluster):
                 self.assertEqual((vm["name"], vm["desired"]), (file.split(".")[0], "stopped"))
                 self.assertEqual([sha256(data) for data in self.files_of(vm)], [sha256(disk)])
 
+    def test_the_holes_of_a_small_disk_are_not_hashed(self):
+        eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
+        (self.directory / "thin.raw").write_bytes(counting_disk.image())
+        self.shell("truncate -s 64M thin.raw; qemu-img convert -f raw -O qcow2 thin.raw thin.qcow2")
+        image = self.nodes.ok("image", "show", self.imported("thin.qcow2")["base_image"])
+        self.assertEqual([file["sparse_digest"] for file in image["files"]], [True])
+
     def test_a_dmg_file_is_refused_as_by_image_add(self):
         path = self.directory / "mac.dmg"
         path.write_bytes(bytes(MIB) + b"koly" + bytes(508))
