@@ -4,6 +4,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <future>
 #include <map>
 
 #include "messages/domain/file_ids.hpp"
@@ -146,6 +149,48 @@ class transfer {
   client::client client_;
 };
 
+/// Hashes a file on a second thread while it is being written.
+class background_hash {
+ public:
+  background_hash(int fd, std::uint64_t size, digest_kind kind)
+      : result_(std::async(std::launch::async, [=, this] { return run(fd, size, kind); })) {}
+  ~background_hash() { written(cancelled); }
+  background_hash(const background_hash&) = delete;
+  background_hash& operator=(const background_hash&) = delete;
+
+  /// Reports that the file is final up to `end`.
+  void written(std::uint64_t end) {
+    written_ = end;
+    written_.notify_one();
+  }
+  /// Waits for the digest. Precondition: the whole file has been reported as written.
+  tl::expected<std::string, error> end(const progress_fn& progress) {
+    while (result_.wait_for(std::chrono::milliseconds{poll_interval_ms}) !=
+           std::future_status::ready)
+      if (!progress(written_)) return tl::unexpected(interrupted());
+    return result_.get();
+  }
+
+ private:
+  static constexpr std::uint64_t cancelled = UINT64_MAX;
+
+  tl::expected<std::string, error> run(int fd, std::uint64_t size, digest_kind kind) {
+    const progress_fn is_wanted = [this](std::uint64_t) { return written_ != cancelled; };
+    digest hash{kind};
+    for (file_extent part; part.end < size;) {
+      written_.wait(part.end);
+      part = {part.end, written_};
+      if (part.end == cancelled) return tl::unexpected(interrupted());
+      if (auto added = add_file(hash, fd, part, is_wanted); !added)
+        return tl::unexpected(added.error());
+    }
+    return hash.end();
+  }
+
+  std::atomic<std::uint64_t> written_{0};
+  std::future<tl::expected<std::string, error>> result_;  // its destructor waits for the thread
+};
+
 const std::string& checksum_of(const fetch_source& file) {
   return kind_of_file(file.hash) == file_kind::hashed ? file.hash : file.checksum;
 }
@@ -162,13 +207,14 @@ checked correct_part(int fd, file_extent part, std::uint64_t offset, std::string
 
 }  // namespace
 
-/// The file is always a valid prefix, and its digest is complete when the last chunk arrives.
+/// The file is always a valid prefix.
 checked fetch(const fetch_source& from, const std::string& path, const progress_fn& progress) {
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot create " + path));
   const auto begin = std::min(size_of(path), from.bytes) / fetch_chunk_bytes * fetch_chunk_bytes;
   const bool is_hashed = !checksum_of(from).empty();
-  digest hash{from.kind};
+  background_hash hash{fd.get(), is_hashed ? from.bytes : 0, from.kind};
+  hash.written(begin);
   write_back early{fd.get(), begin};
   const auto append = [&](file_extent part, std::uint64_t offset,
                           std::string_view data) -> checked {
@@ -180,15 +226,14 @@ checked fetch(const fetch_source& from, const std::string& path, const progress_
       (void)::fallocate(fd.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                         static_cast<off_t>(hole), static_cast<off_t>(part.end - hole));
     early.written(part.end);
-    if (!is_hashed) return {};
-    if (!hash.add_zeroes_until(offset, progress)) return tl::unexpected(interrupted());
-    hash.add(data);
-    return hash.add_zeroes_until(part.end, progress) ? checked{} : tl::unexpected(interrupted());
+    hash.written(part.end);
+    return {};
   };
-  auto got = is_hashed ? add_file(hash, fd.get(), begin, progress) : checked{};
   transfer other_nodes{from, append, progress};
-  if (got) got = other_nodes.run({begin, from.bytes});
-  return !got || !is_hashed || hash.end() == checksum_of(from) ? got : other_nodes.reject(path);
+  if (auto got = other_nodes.run({begin, from.bytes}); !got || !is_hashed) return got;
+  return hash.end(progress).and_then([&](const std::string& actual) {
+    return actual == checksum_of(from) ? checked{} : other_nodes.reject(path);
+  });
 }
 
 checked fetch_with_replica(const fetch_source& from, const std::string& directory,

@@ -56,18 +56,21 @@ std::string random_id() {
   return hex_decode(hex_digits(random_bits()) + hex_digits(random_bits()));
 }
 
-checked add_file(digest& hash, int fd, std::uint64_t size, const progress_fn& progress) {
-  std::string buffer(chunk_bytes, '\0');
-  auto done = for_each_chunk(fd, size, [&](file_extent e) -> checked {
-    if (!hash.add_zeroes_until(e.begin, progress)) return tl::unexpected(cancelled());
-    const auto chunk = std::span{buffer}.first(e.end - e.begin);
-    if (auto ok = read_at(fd, e.begin, std::as_writable_bytes(chunk), "cannot read an image"); !ok)
-      return ok;
-    hash.add({chunk.data(), chunk.size()});
-    return progress(e.end) ? checked{} : tl::unexpected(cancelled());
-  });
-  if (done && !hash.add_zeroes_until(size, progress)) return tl::unexpected(cancelled());
-  return done;
+checked add_file(digest& hash, int fd, file_extent part, const progress_fn& progress) {
+  // A larger buffer would be mapped anew for each of a fetch's many parts.
+  std::string buffer(fetch_chunk_bytes, '\0');
+  for (auto at = next_data(fd, part.begin); at < part.end; at = next_data(fd, at)) {
+    if (!hash.add_zeroes_until(at, progress)) return tl::unexpected(cancelled());
+    for (const auto end = std::max(at + 1, next_hole(fd, at, part.end)); at < end;) {
+      const auto chunk = std::span{buffer}.first(std::min(fetch_chunk_bytes, end - at));
+      if (auto ok = read_at(fd, at, std::as_writable_bytes(chunk), "cannot read an image"); !ok)
+        return ok;
+      hash.add({chunk.data(), chunk.size()});
+      at += chunk.size();
+      if (!progress(at)) return tl::unexpected(cancelled());
+    }
+  }
+  return hash.add_zeroes_until(part.end, progress) ? checked{} : tl::unexpected(cancelled());
 }
 
 tl::expected<std::string, error> hash_file(const std::string& path, const progress_fn& progress,
@@ -75,7 +78,7 @@ tl::expected<std::string, error> hash_file(const std::string& path, const progre
   digest hash{kind};
   const auto fd = open_to_read(path);
   if (!fd) return tl::unexpected(system_error("cannot read " + path));
-  return add_file(hash, fd.get(), size_of(path), progress).map([&] { return hash.end(); });
+  return add_file(hash, fd.get(), {0, size_of(path)}, progress).map([&] { return hash.end(); });
 }
 
 // ------------------------------------------------------------------ content

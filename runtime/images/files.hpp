@@ -52,10 +52,9 @@ using checked = tl::expected<void, error>;
 /// Returns 16 random bytes.
 [[nodiscard]] std::string random_id();
 
-/// Adds the first `size` bytes of the file to `hash`. Errors: those of system_error; unavailable if
-/// `progress` cancels.
-[[nodiscard]] checked add_file(digest& hash, int fd, std::uint64_t size,
-                               const progress_fn& progress);
+/// Adds a part of the file to `hash`, which has all bytes before it. Errors: those of system_error;
+/// unavailable if `progress` cancels.
+[[nodiscard]] checked add_file(digest& hash, int fd, file_extent part, const progress_fn& progress);
 /// Errors: those of add_file.
 [[nodiscard]] tl::expected<std::string, error> hash_file(const std::string& path,
                                                          const progress_fn& progress,

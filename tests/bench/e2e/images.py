@@ -4,8 +4,9 @@
     images.py --bin BLIXARD [--mebibytes N] [--rounds N] [--smoke] [--json FILE]
 
 Uses two nodes. An image is added to one and fetched by the other; the time runs from the first byte until the file
-has its final name. The baseline, measured in the same round, sends the same file over one TCP connection and syncs
-it. Heartbeat gaps are recorded during the fetches, as in large_snapshot.py. Then VMs are created from a 1 GiB image
+has its final name. The baseline, measured in the same round, is the slower of hashing the file, and of sending it over
+one TCP connection and syncing it.
+Heartbeat gaps are recorded during the fetches, as in large_snapshot.py. Then VMs are created from a 1 GiB image
 with N MiB of data, on a node that has the image, and timed until their QEMU runs. Finally one such VM gets a
 replica on the other node, and one on a third node that lacks the image; its guard's bytes sent and read are counted.
 
@@ -14,6 +15,7 @@ Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an
 from __future__ import annotations
 
 import argparse
+import hashlib
 import os
 import pathlib
 import socket
@@ -32,7 +34,7 @@ from on_cluster import parser_of, run
 if TYPE_CHECKING:
     from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
-FETCH_RATIO, START_SECONDS, CLONED_START_SECONDS = 0.8, 1.0, 0.1
+FETCH_RATIO, START_SECONDS, CLONED_START_SECONDS = 0.9, 1.0, 0.1
 SENT_SHARE, READ_SHARE = 0.05, 1.1  # of the image's data, for a new replica
 MIB = 1 << 20
 
@@ -94,6 +96,13 @@ def tcp_copy(path: pathlib.Path, to: pathlib.Path) -> float:
     return seconds
 
 
+def hash_seconds(path: pathlib.Path) -> float:
+    began = time.monotonic()
+    with open(path, "rb") as file:
+        hashlib.file_digest(file, "sha256")
+    return time.monotonic() - began
+
+
 def can_clone(directory: pathlib.Path) -> bool:
     probe = directory / "probe"
     probe.write_bytes(b"x" * 4096)
@@ -140,25 +149,28 @@ def new_replicas(cluster: Cluster, used: int) -> Report:
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     node, other = cluster[0], cluster[1]
     file, used = node.data.parent / "image", options.mebibytes * MIB
-    fetched, copied = [], []
+    fetched, copied, hashed = [], [], []
     follower = cluster.followers()[0]
     fetch_gaps: dict[float, float] = {}  # like gaps(), but only during fetches
     for number in range(options.rounds):
         make_file(file, used, used)
         copied.append(tcp_copy(file, node.data.parent / "copy"))
+        hashed.append(hash_seconds(file))
         before = gaps(follower)
         fetched.append(fetch(node, other, f"image{number}", file))
         for bound, count in gaps(follower).items():
             fetch_gaps[bound] = fetch_gaps.get(bound, 0) + count - before.get(bound, 0)
-        eprint(f"{options.mebibytes} MiB: fetched in {fetched[-1]:.2f} s, plain TCP {copied[-1]:.2f} s")
+        eprint(f"{options.mebibytes} MiB: fetched in {fetched[-1]:.2f} s, plain TCP {copied[-1]:.2f} s,"
+               f" hashed in {hashed[-1]:.2f} s")
         node.ok("image", "delete", f"image{number}")
     make_file(file, used, max(used, options.disk_mebibytes * MIB))
     node.ok("image", "add", "disk", "--on-node", str(file), timeout=300)
     starts = [start_vm(node, f"vm{i}") for i in range(options.rounds)]
     cloned = can_clone(node.data)
-    return {"mebibytes": options.mebibytes, "fetch_s": fetched, "tcp_s": copied, "start_s": starts, "cloned": cloned,
+    floor = [max(tcp, sha) for tcp, sha in zip(copied, hashed)]
+    return {"mebibytes": options.mebibytes, "fetch_s": fetched, "floor_s": floor, "start_s": starts, "cloned": cloned,
             "gap_ms": p999({}, fetch_gaps)[0], **new_replicas(cluster, used),
-            "fetch_ratio": statistics.median(c / f for c, f in zip(copied, fetched))}
+            "fetch_ratio": statistics.median(c / f for c, f in zip(floor, fetched))}
 
 
 def start_seconds(report: Report) -> float:
@@ -167,7 +179,7 @@ def start_seconds(report: Report) -> float:
 
 
 def print_report(report: Report) -> None:
-    print(f"image of {report['mebibytes']} MiB fetched: {report['fetch_ratio']:.2f} of the speed of one TCP connection"
+    print(f"image of {report['mebibytes']} MiB fetched: {report['fetch_ratio']:.2f} of the slower of TCP and hashing"
           f" (target: >= {FETCH_RATIO:g})")
     print(f"heartbeat gap p99.9 meanwhile: <= {report['gap_ms']:.0f} ms (target: <= {GAP_P999_MS:g})")
     print(f"vm create to QEMU: {statistics.median(report['start_s']):.2f} s{', cloned' if report['cloned'] else ''}"

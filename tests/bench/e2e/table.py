@@ -304,7 +304,7 @@ def paired_rows(report: Report) -> Iterator[Report]:
 
 
 def images_rows(report: Report) -> Iterator[Report]:
-    fetched, carried = statistics.median(report["fetch_s"]), statistics.median(report["tcp_s"])
+    fetched, carried = statistics.median(report["fetch_s"]), statistics.median(report["floor_s"])
     yield {"group": "images", "metric": f"{report['mebibytes']} MiB from another node", "unit": "s", "ours": fetched,
            "floor": carried, "ratio": report["fetch_ratio"], "target": f">= {FETCH_RATIO:g} x",
            "met": report["fetch_ratio"] >= FETCH_RATIO}

@@ -55,7 +55,7 @@ struct fetch_test : ::testing::Test {
       other.answer(r, a);
     }
   }
-  checked run_fetch() {
+  checked run_fetch(const progress_fn& progress = [](std::uint64_t) { return true; }) {
     checked result;
     std::atomic<bool> finished{false};
     std::thread fetches{[&] {
@@ -64,7 +64,7 @@ struct fetch_test : ::testing::Test {
                       .nodes = {other.where()},
                       .cluster = {},
                       .tls = nullptr},
-                     path.string(), [](std::uint64_t) { return true; });
+                     path.string(), progress);
       finished = true;
     }};
     while (!finished) serve();
@@ -78,6 +78,16 @@ TEST_F(fetch_test, resumes_a_partial_download) {
   ASSERT_TRUE(run_fetch());
   EXPECT_EQ(local_content(), content);
   EXPECT_EQ(*std::ranges::min_element(requested_offsets), 2 * fetch_chunk_bytes);
+}
+
+TEST_F(fetch_test, verifies_a_file_with_holes_after_a_cancelled_attempt) {
+  content.insert(fetch_chunk_bytes + 5, 3 * fetch_chunk_bytes, '\0');
+  content.append(2 * fetch_chunk_bytes, '\0');
+  expected = hash_of(content);
+  put(content.substr(0, fetch_chunk_bytes));
+  EXPECT_EQ(run_fetch([](std::uint64_t) { return false; }).error().code, errc::unavailable);
+  ASSERT_TRUE(run_fetch());
+  EXPECT_EQ(local_content(), content);
 }
 
 TEST_F(fetch_test, deletes_the_file_if_the_hash_does_not_match) {
