@@ -115,8 +115,10 @@ tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
 }
 
 void receiver::ended(replica_server& k, const error& why) {
-  settings_.log.info("node " + to_string(k.writer()) +
-                     " has stopped writing to replicas on this node: " + why.message);
+  // A writer that is refused retries every few seconds, and reports the reason itself.
+  settings_.log.write(k.has_opened_a_disk() ? log_level::info : log_level::debug,
+                      "node " + to_string(k.writer()) +
+                          " has stopped writing to replicas on this node: " + why.message);
   const std::scoped_lock lock{mutex_};
   std::erase_if(writers_, [&k](const auto& w) { return w.second.by == &k; });
   const auto at = std::ranges::find(servers_, &k, &std::unique_ptr<replica_server>::get);

@@ -81,6 +81,8 @@ class replica_server {
   /// Stops the server after its current write; it then calls the owner's ended(). Thread-safe.
   void end() noexcept;
   [[nodiscard]] bool is_ending() const noexcept { return ending_; }
+  /// For the server's own thread.
+  [[nodiscard]] bool has_opened_a_disk() const noexcept { return any_open_; }
   [[nodiscard]] node_id writer() const noexcept { return writer_; }
 
  private:

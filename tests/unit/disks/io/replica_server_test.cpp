@@ -151,6 +151,25 @@ TEST(replica_server, keeps_what_was_filled_in_time_and_fills_only_a_new_replica)
   EXPECT_EQ(first_bytes(c), std::string(5, '\0')) << "the stamp is that of the lost file";
 }
 
+TEST(replica_server, does_not_log_each_attempt_of_a_writer_that_it_refuses) {
+  const directory data;
+  std::atomic<int> lines{0};
+  std::atomic<bool> has_pool{false};
+  receiver::settings s{.data_dir = data.path()};
+  s.log = logger{[&](log_level level, const auto&) { lines += level >= log_level::info ? 1 : 0; }};
+  s.place = [&](const auto&) -> tl::expected<void, error> {
+    if (has_pool) return {};
+    return tl::unexpected(make_error(errc::unavailable, "the pool is unavailable"));
+  };
+  {
+    const remote_node node{node_id{2}, s};
+    for (int i = 0; i < 3; ++i) EXPECT_TRUE(caller{node}.failure());
+    has_pool = true;
+    EXPECT_FALSE(caller{node}.failure());
+  }
+  EXPECT_EQ(lines, 1);
+}
+
 TEST(replica_server, refuses_a_disk_that_is_too_large_and_keeps_running) {
   const directory data;
   remote_node node{node_id{2}, data.path()};
