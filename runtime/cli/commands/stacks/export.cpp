@@ -64,8 +64,9 @@ void shorten_vm_settings(const pb::Vm& vm, const node_names& nodes, settings& al
   if (boots_own_system || all.contains("command") || vm.spec().backend() == pb::BACKEND_AUTO)
     all.erase("backend");
   if (all.contains("node")) all["node"] = {nodes.of(vm.spec().placement().node())};
-  const bool is_resting =
-      vm.has_suspension() || vm.desired() == pb::DESIRED_PAUSED || vm.phase() == pb::PHASE_FAILED;
+  if (vm.has_after_power_on() && vm.after_power_on() == pb::DESIRED_RUNNING) return;
+  const bool is_resting = vm.has_after_power_on() || vm.has_suspension() ||
+                          vm.desired() == pb::DESIRED_PAUSED || vm.phase() == pb::PHASE_FAILED;
   if (is_resting || vm.desired() == pb::DESIRED_STOPPED)
     all["state"] = {is_resting ? "any" : "stopped"};
 }

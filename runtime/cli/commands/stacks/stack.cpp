@@ -205,8 +205,9 @@ class stack_procedure final : public procedure {
       for (auto& step : steps)
         if (const auto why = untried_.find(step.about);
             why != untried_.end() && (step.starts_vm || cluster_.find(step.about) == nullptr)) {
-          add_plan_warning(plan_->summary, step.about,
-                           "its start will fail: " + why->second.message);
+          add_plan_warning(
+              plan_->summary, step.about,
+              "it is left as it is, because its start would fail: " + why->second.message);
         } else if (!step.trial.empty()) {
           *commands.Add() = step.trial;
           tried_.push_back(&step);

@@ -39,8 +39,13 @@ int start_depth(plan_context& context, const object_id& vm, int calls = 0) {
   return known->second;
 }
 
+/// The state of a VM that `cluster power-off` has stopped. It counts as running for the key
+/// `state`.
+constexpr const char* until_power_on = "stopped until power-on";
+
 /// Returns the VM's state in the words of the key `state`.
 std::string declared_state_of(const pb::Vm& vm) {
+  if (vm.has_after_power_on() && vm.desired() == pb::DESIRED_STOPPED) return until_power_on;
   if (vm.has_suspension()) return "suspended";
   if (vm.desired() == pb::DESIRED_PAUSED) return "paused";
   if (vm.desired() == pb::DESIRED_STOPPED)
@@ -321,8 +326,8 @@ class vm_planner {
     const bool has_ended =
         has == "finished" || (has == "failed" && vm.spec().restart().when() == pb::RESTART_NEVER &&
                               !plan_.changes("restart"));
-    const bool needs_start =
-        state_ == "running" && has != "running" && (!has_ended || is_state_given_);
+    const bool needs_start = state_ == "running" && has != "running" && has != until_power_on &&
+                             (!has_ended || is_state_given_);
     // A guest keeps its addresses and forwarded ports until it stops.
     const bool is_in_the_way = context_.options.makes_room && vm.desired() != pb::DESIRED_STOPPED &&
                                state_ != "stopped" &&
@@ -332,8 +337,9 @@ class vm_planner {
           "it has to stop before another object can get its address, port or subnet",
           "with `state: running`, --restart stops the VM for that");
     // A failed VM is stopped first, because some changes are possible only then.
-    const bool stops = is_in_the_way || (needs_start && has == "failed" && has_changes) ||
-                       (state_ == "stopped" && vm.desired() != pb::DESIRED_STOPPED);
+    const bool stops =
+        is_in_the_way || (needs_start && has == "failed" && has_changes) ||
+        (state_ == "stopped" && (vm.desired() != pb::DESIRED_STOPPED || has == until_power_on));
     const bool starts = needs_start || (is_in_the_way && has == "running");
     const bool keeps_running = (!stops && (has == "running" || has == "paused")) ||
                                (has == "suspended" && starts && !stops);

@@ -189,7 +189,7 @@ void refuse_start_during_power_off(const machine::tables& t, const pb::Command& 
                                    pb::Answer& answer) {
   if ((c.has_vm_create() || c.has_vm_action()) && answer.has_vm() && is_meant_to_run(answer.vm()) &&
       is_power_off_planned(t.vms_and_nodes.inventory()))
-    refuse(answer, errc::invalid_state, "it is not started, because a power-off is planned",
+    refuse(answer, errc::unplaceable, "it is not started, because a power-off is planned",
            "try again after the power-on, or run `cluster power-off --cancel`");
 }
 

@@ -127,11 +127,26 @@ TEST_F(stack_order, no_vm_starts_during_a_planned_power_off_but_access_is_still_
   c.settle();
   EXPECT_THAT(apply("vms: {a: {state: any}, b: {}}, grants: {contractor: admin}"),
               HasSubstr("a power-off is planned; nothing was changed"));
-  EXPECT_THAT(apply("vms: {a: {}}"), HasSubstr("failed: vm a"));
+  EXPECT_THAT(apply("vms: {a: {}, b: {}}"), HasSubstr("failed: vm b"));
   EXPECT_EQ(c.f.vm("a").desired(), pb::DESIRED_STOPPED);
   EXPECT_THAT(exported(), Not(HasSubstr("contractor")));
   c.type("cluster power-off --cancel");
   EXPECT_THAT(apply("vms: {a: {}, b: {}}"), HasSubstr("1 created"));
+}
+
+TEST_F(stack_order, vms_that_wait_for_the_power_on_count_as_running) {
+  apply("vms: {'a{1..21}': {}, b: {}}, rules: {remote: {from_address: any, port: 22}}");
+  const auto before = exported();
+  c.type("cluster power-off");
+  c.settle();
+  EXPECT_EQ(exported(), before);
+  EXPECT_THAT(apply("vms: {'a{1..21}': {label: {x: y}}, b: {state: stopped}}"),
+              AllOf(HasSubstr("22 changed"), HasSubstr("1 deleted"), Not(HasSubstr("failed"))));
+  EXPECT_EQ(c.f.vm("a1").desired(), pb::DESIRED_STOPPED);
+  c.type("cluster power-off --cancel");
+  EXPECT_EQ(c.f.vm("a1").desired(), pb::DESIRED_RUNNING);
+  EXPECT_EQ(c.f.vm("a1").spec().labels_size(), 1);
+  EXPECT_EQ(c.f.vm("b").desired(), pb::DESIRED_STOPPED);
 }
 
 TEST_F(stack_order, a_declared_address_is_not_given_to_another_vm) {
