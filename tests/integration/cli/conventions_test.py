@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests the conventions of the command line on a cluster whose nodes have names."""
 import calendar
+import concurrent.futures
 import pathlib
 import re
 import shlex
@@ -64,6 +65,14 @@ class Conventions(Case):
         self.assertIn("1124M", self.text("disk show shop/data"))
         self.assertIn("is not a size", self.text("disk set shop/data --size +x", code=2))
         self.assertIn("there is no disk", self.text("disk set data --size +1M", code=3))
+
+    def test_concurrent_relative_sizes_add_up(self):
+        self.text("disk create data --size 1G")
+        self.text("vm create own --disk 1G --stopped")
+        for name in ("data", "own"):
+            with concurrent.futures.ThreadPoolExecutor(8) as pool:
+                list(pool.map(self.text, [f"disk set {name} --size +1M"] * 8))
+            self.assertIn("1032M", self.text(f"disk show {name}"))
 
     def test_the_work_directory_that_a_migration_leaves_is_listed_only_on_request(self):
         node = str(self.nodes.ok("vm", "create", "web", *shlex.split(SLEEP), "--wait")["node"])

@@ -225,17 +225,28 @@ class relative_growth final : public procedure {
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    constexpr std::size_t requests_max = 40;
     auto got = result_of(r);
-    if (which != 0 || !got.ok() || got.answer->disks().items().empty())
+    const bool was_read = which % 2 == 0;
+    // Another client has changed the disk since it was read.
+    if (!was_read && got.answer && got.answer->has_other_revision() && !inv_.conditions.revision &&
+        which + 1 < requests_max)
+      return start(now);
+    if (!was_read || !got.ok() || got.answer->disks().items().empty())
       return finish_with(std::move(got));
+    const auto& disk = got.answer->disks().items(0).disk();
     const auto more = parse_size(inv_.value("--size")->substr(1)).value_or(0);
-    inv_.flags["--size"] = {std::to_string(got.answer->disks().items(0).disk().bytes() + more) +
-                            "B"};
-    return send_one(disk_set(inv_, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_}));
+    auto absolute = inv_;
+    absolute.flags["--size"] = {std::to_string(disk.bytes() + more) + "B"};
+    command_conditions unchanged;
+    if (disk.meta().revision() != 0) unchanged.revision = disk.meta().revision();
+    return send_one(
+        disk_set(absolute, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_})
+            .map([&](request set) { return with_conditions(std::move(set), unchanged); }));
   }
 
  private:
-  invocation inv_;
+  const invocation inv_;
   const std::uint32_t timeout_ms_;
   const operation_id op_;
 };
