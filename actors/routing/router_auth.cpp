@@ -36,8 +36,8 @@ bool is_about_keys(subject about) {
   return about == subject::key_write || about == subject::key_read;
 }
 
-/// A witness does not know the cluster's feature level. It refuses what the leader is too old to
-/// check, and the leader checks the rest.
+/// A witness does not know the cluster's feature level. It refuses what needs a higher level than
+/// the leader's program has. A leader of level 4 or later checks the rest; an older one does not.
 std::uint32_t level_supported_by(node_id leader, const shared_info& info) {
   if (const auto view = info.links.load())
     for (const auto& link : view->links)

@@ -72,6 +72,7 @@ void carry_over(vm_sets& now, const vm_sets& old, const vm_sets& old_layout,
   vm_sets added{.of = now.of, .selectors = now.selectors.except(old.selectors), .members = {}};
   auto candidates = added.selectors.candidates(all.labels);
   for (auto& [name, members] : now.members) {
+    // The bridge table has several sets for a selector, whose names add a suffix such as "_mac".
     const bool has_new_selector = added.selectors.names().contains(name.substr(0, name.find('_')));
     if (old.members.contains(name) && !has_new_selector) {
       carry_over(members, old.members.at(name), old_layout.members.at(name));

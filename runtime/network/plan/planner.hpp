@@ -4,8 +4,7 @@
 // (desired_state.hpp), and is computed again whenever one of them changes. But any VM of the
 // cluster also has routes and set elements on this host. Those are added and removed one VM at a
 // time, and are carried over into each new layout. All VMs are visited only to fill a new set that
-// does not depend on labels, or
-// if the `vm_context` has changed, as it does when a node joins.
+// does not depend on labels, or if the `vm_context` has changed, as it does when a node joins.
 #pragma once
 
 #include "runtime/network/plan/plan.hpp"
