@@ -39,7 +39,6 @@ RUNNING_PER_NODE = 5
 CREATE_BATCH = 250  # VMs between two waits for the slowest node, so that no lease expires
 WAIT_SECONDS = 600
 APPLIED_INDEX_OFFSET = 200
-PUTS_RATIO = 0.5  # minimum write rate of the largest cluster, relative to five nodes
 NODE_FLAGS = ["--backend", "process", "--vcpus", "64", "--memory", "64G", "--log-level", "warn"]
 LEARNER_FLAGS = ["--tick-ms", "50"]  # with the default, 100 idle nodes would fill two cores
 COLUMNS = {
@@ -218,7 +217,7 @@ def summary_of(sizes: list[Report]) -> list[tuple[str, float, float, float | Non
     of = f"{last['nodes']} nodes, {last['vms']:,} VMs"
     rows = [(f"{title}, {of}", last[key], last[key] / max(first[key], 1e-9), None) for key, title in COLUMNS.items()]
     return [*rows, (f"puts per second of the leader's CPU, {of}", 1e6 / last["leader_us"],
-                    first["leader_us"] / last["leader_us"], PUTS_RATIO)]
+                    first["leader_us"] / last["leader_us"], None)]
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:

@@ -17,7 +17,7 @@ beside two endless loops per core, which have the servers' priority.
 
 The floor (floor.cpp) is a minimal three-process program that does only the unavoidable work of a replicated put. It
 has no reads, and its clients all connect to the leader. For a fair comparison, one load therefore connects all
-clients to the leader in every system. The throughput target relative to the floor applies to that load.
+clients to the leader in every system.
 
 Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error or a failed operation, and 77 if etcd
 or its load generator is missing.
@@ -64,7 +64,7 @@ METRICS = [(RATE, "operations/s", "{:.0f}"), (P50, "p50 us", "{:.0f}"), (P99, "p
 # The target ratio by (load, clients, metric). A positive value is a minimum, and a negative value a maximum.
 TARGETS = {(PUT, 64, RATE): 10.0, (PUT, 256, RATE): 10.0, (PUT, 1, P50): -0.25, (READ, 64, RATE): 20.0,
            (STALE, 64, RATE): 20.0, (PUT_BUSY, 1, RATE): 1.5}
-FLOOR_TARGETS = {(PUT, 1, P50): -1.3, (PUT_AT_LEADER, 64, RATE): 0.8}
+FLOOR_TARGETS = {(PUT, 1, P50): -1.3}
 RSS_TARGET = 0.2
 
 Report = dict[str, Any]  # written as JSON

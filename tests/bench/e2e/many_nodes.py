@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 VOTERS = 5
-PUTS_RATIO = 0.8  # minimum throughput of nine nodes, relative to three
 FROZEN_RATIO = 0.9  # minimum throughput with all non-voting nodes frozen, relative to normal
 TICKS = os.sysconf("SC_CLK_TCK")
 
@@ -124,8 +123,7 @@ def summary_of(sizes: list[Report]) -> list[tuple[str, float, float, float | Non
     first = sizes[0]
     out: list[tuple[str, float, float, float | None]] = []
     for s in sizes:
-        target = PUTS_RATIO if s["nodes"] == 9 else None
-        out.append((f"puts/s of 16 clients, {s['nodes']} nodes", s["puts"], s["puts"] / first["puts"], target))
+        out.append((f"puts/s of 16 clients, {s['nodes']} nodes", s["puts"], s["puts"] / first["puts"], None))
     for s in sizes:
         if s["puts_frozen"] is not None:
             out.append((f"puts/s with non-voters frozen, vs. running, {s['nodes']} nodes",

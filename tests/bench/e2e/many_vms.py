@@ -150,8 +150,8 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
         sizes[batch * batches] = costs(node, ROUND, file, rounds)
     empty, *_, full = sizes.values()
     return {"ms": sizes, "idle_percent": idle, "results": [
-        (f"CPU of {name}, {batch * made:,} VMs / none", full[name] / empty[name], f"<= {TARGETS.get(name, OTHER_TARGET)}")
-        for name in empty]}
+        (f"CPU of {name}, {batch * made:,} VMs / none", full[name] / empty[name],
+         f"<= {TARGETS.get(name, OTHER_TARGET)}") for name in empty]}
 
 
 def print_report(report: Report) -> None:
