@@ -89,7 +89,9 @@ class Install(unittest.TestCase):
         for file in self.prefix.rglob("*"):
             if file.is_file() and "data" not in file.parts:
                 # "../scripts" is allowed: the program looks there when it runs from a build directory.
-                hints = rb"(?<!\./)\bscripts/\w+|[\w/]{4,}\.md\b|" + str(ROOT).encode() + rb"[\w/.]*"
+                hints = str(ROOT).encode() + rb"[\w/.]*"
+                if not file.is_relative_to(self.prefix / "share/doc/blixard/manual"):  # which also describes the source
+                    hints += rb"|(?<!\./)\bscripts/\w+|[\w/]{4,}\.md\b"
                 named = re.findall(hints, file.read_bytes())
                 self.assertEqual(named, [], file)
 
