@@ -18,7 +18,8 @@ subnet6 subnet6_for(ipv6 address, const ipv4_range& subnet) {
 }  // namespace
 
 directory::directory(const desired_state& all, const host& here)
-    : all_(all), unavailable_networks_(here.unavailable_networks) {
+    : all_(static_cast<const state::host_view&>(all)),
+      unavailable_networks_(here.unavailable_networks) {
   all.each_nearby_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != here.self) return;
     const auto& spec = vm.spec();
