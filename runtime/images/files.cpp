@@ -57,7 +57,7 @@ std::string random_id() {
 }
 
 checked add_file(digest& hash, int fd, file_extent part, const progress_fn& progress) {
-  // A larger buffer would be mapped anew for each of a fetch's many parts.
+  // A larger buffer would be mapped again for each part of a fetch.
   std::string buffer(fetch_chunk_bytes, '\0');
   for (auto at = next_data(fd, part.begin); at < part.end; at = next_data(fd, at)) {
     if (!hash.add_zeroes_until(at, progress)) return tl::unexpected(cancelled());
