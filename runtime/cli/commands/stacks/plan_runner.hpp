@@ -29,6 +29,7 @@ class plan_runner final : public procedure {
 
   /// Records a failure. Before start(), this leaves out all steps of the object.
   void fail(const plan_step& step, error why);
+  void leave_out(const plan_step& step, pb::Plan::Change::Outcome how);
 
   task::step start(task_clock now) override;
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override;
@@ -40,7 +41,6 @@ class plan_runner final : public procedure {
   void send(const plan_step& step, task_clock now, task::step& out);
   [[nodiscard]] task::step forward(task::step inner, task_clock now);
   void on_result(const plan_step& step, const command_result& r, task_clock now);
-  void leave_out(const plan_step& step, pb::Plan::Change::Outcome how);
   [[nodiscard]] const plan_step* next_step(bool is_idle, std::uint64_t now_ms);
   [[nodiscard]] task::step finish();
 

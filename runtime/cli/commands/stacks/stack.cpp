@@ -205,9 +205,8 @@ class stack_procedure final : public procedure {
       for (auto& step : steps)
         if (const auto why = untried_.find(step.about);
             why != untried_.end() && (step.starts_vm || cluster_.find(step.about) == nullptr)) {
-          add_plan_warning(
-              plan_->summary, step.about,
-              "it is left as it is, because its start would fail: " + why->second.message);
+          add_plan_warning(plan_->summary, step.about,
+                           "it is left as it is: " + why->second.message);
         } else if (!step.trial.empty()) {
           *commands.Add() = step.trial;
           tried_.push_back(&step);
@@ -289,16 +288,25 @@ class stack_procedure final : public procedure {
   /// Changes of access must not wait for a VM that cannot start. A new VM only stops a plan that
   /// takes nothing away.
   [[nodiscard]] bool may_leave_untried(const plan_step& step, errc why) const {
-    constexpr std::size_t untried_max = 20;
     const bool is_new = cluster_.find(step.about) == nullptr;
-    if (step.about.kind != pb::ObjectRef::VM || !(is_new ? lacks_room(why) : step.starts_vm) ||
-        untried_.size() == untried_max)
+    if (step.about.kind != pb::ObjectRef::VM || !(is_new ? lacks_room(why) : step.starts_vm))
       return false;
     return std::ranges::any_of(plan_->summary.changes(), [&](const pb::Plan::Change& change) {
       const auto kind = change.object().kind();
       return (kind == pb::ObjectRef::RULE || kind == pb::ObjectRef::GRANT) &&
              (!is_new || change.action() != pb::Plan::CREATE);
     });
+  }
+
+  /// Each VM that fails costs three dry runs, so after many failures no VM is started or created.
+  void leave_untried(const object_id& vm, const error& why) {
+    constexpr std::size_t failures_max = 20;
+    untried_.emplace(vm, why);
+    if (untried_.size() < failures_max) return;
+    for (const auto* step : tried_)
+      if (step->about.kind == pb::ObjectRef::VM &&
+          (step->starts_vm || cluster_.find(step->about) == nullptr))
+        untried_.emplace(step->about, make_error(errc::cancelled, "too many others cannot start"));
   }
 
   /// Tries the next way of making room. If none helps, begins again without the VM that fails.
@@ -310,7 +318,7 @@ class stack_procedure final : public procedure {
     const auto& step = *tried_.at(static_cast<std::size_t>(got.answer->trials().items_size()));
     if (options_.deletes_first) {
       if (!may_leave_untried(step, got.failure.code)) return finish_with(dry_run_error(got));
-      untried_.emplace(step.about, got.failure);
+      leave_untried(step.about, got.failure);
       options_.makes_room = options_.deletes_first = false;
     } else {
       options_.deletes_first = std::exchange(options_.makes_room, true);
@@ -363,7 +371,10 @@ class stack_procedure final : public procedure {
     runner_.emplace(running_, plan_->summary, *failed_, patience_ms_);
     // These fail before the first step, so that nothing is stopped or deleted for their sake.
     for (auto& [vm, why] : std::exchange(untried_, {}))
-      runner_->fail({.about = vm}, std::move(why));
+      if (why.code == errc::cancelled)
+        runner_->leave_out({.about = vm}, pb::Plan::Change::SKIPPED);
+      else
+        runner_->fail({.about = vm}, std::move(why));
     return ended(runner_->start(now), now);
   }
 

@@ -134,6 +134,14 @@ TEST_F(stack_order, no_vm_starts_during_a_planned_power_off_but_access_is_still_
   EXPECT_THAT(apply("vms: {a: {}, b: {}}"), HasSubstr("1 created"));
 }
 
+TEST_F(stack_order, any_number_of_vms_that_cannot_start_do_not_hold_up_a_revocation) {
+  apply("vms: {'a{1..120}': {state: stopped}}, grants: {contractor: admin}");
+  for (const char* node : {"1", "2", "3"}) c.type(std::string{"node cordon "} + node);
+  EXPECT_THAT(apply("vms: {'a{1..120}': {}}"), HasSubstr("no node can take"));
+  EXPECT_THAT(exported(), Not(HasSubstr("contractor")));
+  EXPECT_EQ(c.f.vm("a120").desired(), pb::DESIRED_STOPPED);
+}
+
 TEST_F(stack_order, vms_that_wait_for_the_power_on_count_as_running) {
   apply("vms: {'a{1..21}': {}, b: {}}, rules: {remote: {from_address: any, port: 22}}");
   const auto before = exported();
