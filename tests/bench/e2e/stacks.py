@@ -5,8 +5,8 @@
 
 On three nodes, each round creates 1,000 stopped VMs with `vm create x-{1..1000}` and with `apply`, each time in an
 empty cluster. Stopped VMs are the worst case for `apply`, because its dry run then weighs most. `diff` reads a file in
-which every VM has its own line and its own label. At the end, the cluster gets 10,000 VMs, which `apply` must read
-before it creates 1,000 more, and a client lists them over HTTP. The results are medians.
+which every VM has its own line and its own label. At the end, the cluster gets 10,000 VMs, a client lists them over
+HTTP, and `apply` creates 1,000 more. The results are medians.
 
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
