@@ -41,6 +41,7 @@ void create_filled(const std::string& directory, std::uint64_t bytes,
   fill(path);
   if (::chmod(path.c_str(), 0600) != 0 ||
       ::truncate(path.c_str(), static_cast<off_t>(bytes)) != 0 ||
+      !write_file(directory + prefilled_name, {}, true) ||
       ::rename(path.c_str(), (directory + "/data").c_str()) != 0)
     ::unlink(path.c_str());
 }

@@ -119,9 +119,11 @@ tl::expected<void, error> write_stamp(const std::string& directory, const replic
   const auto text = j.dump() + "\n";
   const auto path = directory + "/" + name;
   auto replaced = write_file(path, text, true);
-  if (replaced || replaced.error().code != errc::disk_full) return replaced;
   // Overwriting needs no new block. A torn write reads as an empty stamp, which is safe.
-  return overwrite_file(path, text, true);
+  if (!replaced && replaced.error().code == errc::disk_full)
+    replaced = overwrite_file(path, text, true);
+  if (replaced) (void)::unlink((directory + prefilled_name).c_str());
+  return replaced;
 }
 
 }  // namespace blixard::disks

@@ -18,6 +18,10 @@
 
 namespace blixard::disks {
 
+/// This file marks a new replica that began as a copy of its image. Until the first stamp deletes
+/// the mark, the replica's content says nothing about the disk.
+inline constexpr const char* prefilled_name = "/prefilled";
+
 /// Reads the stamp in `directory` (disks/UUID). Returns an empty stamp if it is missing or invalid.
 [[nodiscard]] replication::stamp read_stamp(const std::string& directory);
 /// Returns the generation at which the replica was last stamped, by a VM's relay or by the node

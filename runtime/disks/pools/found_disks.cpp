@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -72,7 +73,9 @@ pb::HeldDisk held_disk(const std::string& data_dir, const std::string& disk) {
   out.set_stamp(mark.generation);
   out.set_basis(mark.basis);
   out.set_rollback(last_rollback_of(directory));
-  out.set_has_data(allocated_bytes_of(directory + "/data") != 0);
+  const bool is_only_image =
+      out.generation() == 0 && ::access((directory + prefilled_name).c_str(), F_OK) == 0;
+  out.set_has_data(!is_only_image && allocated_bytes_of(directory + "/data") != 0);
   out.set_bytes(found.bytes());
   out.set_pool(pool_of_disk(data_dir, disk));
   if (const auto vm = described_vm(found)) {

@@ -16,12 +16,13 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::disks {
 
-/// The records above, which move with a disk.
-inline constexpr std::array<const char*, 3> disk_records{"/description", "/opened", "/diverged"};
+/// The records that move with a disk: those above, and the mark of a prefilled replica.
+inline constexpr std::array disk_records{"/description", "/opened", "/diverged", prefilled_name};
 
 /// Stores the description, unless it is unchanged. Returns false if the replica has no file yet.
 [[nodiscard]] bool describe_disk(const std::string& directory, cluster_id cluster,

@@ -11,6 +11,7 @@
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/link.hpp"
+#include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/net/transport/handshake.hpp"
 #include "tests/unit/disks/remote_node.hpp"
 
@@ -168,6 +169,25 @@ TEST(replica_server, does_not_log_each_attempt_of_a_writer_that_it_refuses) {
     EXPECT_FALSE(caller{node}.failure());
   }
   EXPECT_EQ(lines, 1);
+}
+
+TEST(replica_server, a_recovery_does_not_take_a_copy_of_the_image_for_the_disk) {
+  const directory data;
+  receiver::settings s{.data_dir = data.path()};
+  s.fill = [](const auto&, const std::string& path, const auto&) {
+    std::ofstream{path} << "image";
+  };
+  remote_node node{node_id{2}, s};
+  const auto is_listed_with_data = [&] {
+    return list_disks(data.path(), {}, {}).held().at(0).has_data();
+  };
+  caller a{node};
+  ASSERT_EQ(a.server_stamp(), replication::stamp{});
+  EXPECT_FALSE(is_listed_with_data());
+  const auto replica = directory_of(data.path(), disk_uuid);
+  ASSERT_TRUE(write_stamp(replica, {3, replication::stamp::condition::complete}));
+  std::filesystem::remove(replica + "/stamp");
+  EXPECT_TRUE(is_listed_with_data()) << "a replica that has lost its stamp still counts";
 }
 
 TEST(replica_server, refuses_a_disk_that_is_too_large_and_keeps_running) {
