@@ -149,11 +149,12 @@ class transfer {
   client::client client_;
 };
 
-/// Hashes a file on a second thread while it is being written.
+/// Hashes a file on a second thread while it is being written, or at the end if no thread starts.
 class background_hash {
  public:
   background_hash(int fd, std::uint64_t size, digest_kind kind)
-      : result_(std::async(std::launch::async, [=, this] { return run(fd, size, kind); })) {}
+      : result_(std::async(std::launch::async | std::launch::deferred,
+                           [=, this] { return run(fd, size, kind); })) {}
   ~background_hash() { written(cancelled); }
   background_hash(const background_hash&) = delete;
   background_hash& operator=(const background_hash&) = delete;
@@ -165,8 +166,8 @@ class background_hash {
   }
   /// Waits for the digest. Precondition: the whole file has been reported as written.
   tl::expected<std::string, error> end(const progress_fn& progress) {
-    while (result_.wait_for(std::chrono::milliseconds{poll_interval_ms}) !=
-           std::future_status::ready)
+    while (result_.wait_for(std::chrono::milliseconds{poll_interval_ms}) ==
+           std::future_status::timeout)
       if (!progress(written_)) return tl::unexpected(interrupted());
     return result_.get();
   }
