@@ -86,6 +86,17 @@ bool is_offered(const std::vector<std::string>& names, const std::string& name) 
   return std::ranges::find(names, name) != names.end();
 }
 
+/// QEMU lists the features that a model needs with one vCPU. With several, QEMU 10 also needs
+/// `cmp-legacy` from an AMD host, which a nested host may lack.
+bool lacks_features_for_two_vcpus(const std::string& binary, const std::string& model) {
+  return run_program(
+             {binary, "-M", "q35", "-accel", "kvm", "-cpu", model + ",enforce", "-smp", "2", "-m",
+              "16", "-S", "-nodefaults", "-no-user-config", "-display", "none", "-qmp", "stdio"},
+             {.input = R"({"execute": "qmp_capabilities"} {"execute": "quit"})",
+              .limit = std::chrono::seconds{30}})
+             .output.find("doesn't support requested features") != std::string::npos;
+}
+
 /// Returns the argument after `option`, or an empty string if the option is absent.
 std::string_view value_of_option(const std::vector<std::string>& argv, std::string_view option) {
   const auto it = std::ranges::find(argv, option);
@@ -133,10 +144,15 @@ qemu_capabilities query_capabilities(const std::string& binary, const std::strin
                 "\n";
   commands += R"({"execute": "quit"})"
               "\n";
-  return parse_capabilities(run_program({binary, "-M", "none", "-accel", accelerator, "-nodefaults",
-                                         "-no-user-config", "-display", "none", "-qmp", "stdio"},
-                                        {.input = commands, .limit = std::chrono::seconds{30}})
-                                .output);
+  auto out =
+      parse_capabilities(run_program({binary, "-M", "none", "-accel", accelerator, "-nodefaults",
+                                      "-no-user-config", "-display", "none", "-qmp", "stdio"},
+                                     {.input = commands, .limit = std::chrono::seconds{30}})
+                             .output);
+  while (accelerator == "kvm" && !out.cpus.empty() &&
+         lacks_features_for_two_vcpus(binary, out.cpus.front()))
+    out.cpus.erase(out.cpus.begin());
+  return out;
 }
 
 std::string vendor_in(std::string_view cpuinfo) {

@@ -27,8 +27,8 @@ struct qemu_capabilities {
   bool has_safe_io_threads = false;
 };
 
-/// Queries a QEMU that has no machine. Blocks for about 50 ms. If QEMU does not respond, the result
-/// is empty and VMs get the host's CPU.
+/// Queries a QEMU that has no machine. Under KVM, also drops the best models until one starts with
+/// two vCPUs. Blocks for about 50 ms per run of QEMU. Without a model, VMs get the host's CPU.
 [[nodiscard]] qemu_capabilities query_capabilities(const std::string& binary,
                                                    const std::string& accelerator);
 /// Parses QEMU's responses to the queries of query_capabilities(), one per line. Pure.

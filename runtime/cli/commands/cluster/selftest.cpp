@@ -234,7 +234,11 @@ class selftest {
       return;
     }
     if (runner_.is_interrupted()) return;
-    auto created = create(node, prefix_ + node.id(), {});
+    // Some hosts fail only with several vCPUs. A node needs room for two such VMs at a time.
+    const bool has_room = std::ranges::all_of(nodes_, [](const tested_node& n) {
+      return n.info.capacity().vcpus() >= n.info.allocated().vcpus() + 4;
+    });
+    auto created = create(node, prefix_ + node.id(), has_room ? words{"--vcpus", "2"} : words{});
     if (created) {
       node.vm = prefix_ + node.id();
       return;

@@ -3,7 +3,10 @@
 #include "runtime/vm/qemu/qemu_capabilities.hpp"
 
 #include <gmock/gmock.h>
+#include <unistd.h>
 
+#include <filesystem>
+#include <fstream>
 #include <string>
 
 #include "messages/schema/cluster.pb.h"
@@ -38,6 +41,20 @@ TEST(qemu_capabilities, of_a_real_qemu_include_a_cpu_model_and_a_machine_type) {
   const auto offer = query_capabilities(detect_qemu().binary, "tcg");
   EXPECT_THAT(offer.cpus, ::testing::Contains("Westmere-v1"));
   EXPECT_THAT(offer.types, ::testing::Contains("pc-q35-6.0"));
+}
+
+TEST(qemu_capabilities, under_kvm_omit_the_best_models_that_do_not_start_with_two_vcpus) {
+  const auto qemu = std::filesystem::temp_directory_path() / ("qemu." + std::to_string(::getpid()));
+  std::ofstream{qemu} << R"(#!/bin/sh
+case "$*" in
+  *"EPYC-v3,enforce -smp 2"*) echo "qemu: Host doesn't support requested features"; exit 1 ;;
+  *EPYC-v2*) echo "qemu: cannot allocate memory"; exit 1 ;;
+esac
+printf '{"return": [{"name": "%s", "unavailable-features": []}]}\n' EPYC-v1 EPYC-v2 EPYC-v3
+)";
+  std::filesystem::permissions(qemu, std::filesystem::perms::owner_all);
+  EXPECT_THAT(query_capabilities(qemu, "kvm").cpus, ElementsAre("EPYC-v2", "EPYC-v1"));
+  std::filesystem::remove(qemu);
 }
 
 TEST(qemu_capabilities, give_an_emulated_guest_a_source_of_entropy) {

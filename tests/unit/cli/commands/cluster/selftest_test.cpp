@@ -25,11 +25,14 @@ class selftest_cluster final : public command_runner {
   int interrupt_after = INT_MAX;              // commands
   int commands = 0;
   std::set<std::string> existing;  // VMs and snapshots
+  int vms_with_two_vcpus = 0;
 
   command_result run(const invocation& command, mode how) override {
     if (how == mode::interruptible && is_interrupted())
       return result_of(make_error(errc::cancelled, "interrupted"));
     ++commands;
+    if (command.spec->name() == "vm create" && command.value("--vcpus") == "2")
+      ++vms_with_two_vcpus;
     const auto topic = topic_of(command);
     const std::string name{command.arg(0)};
     const bool is_second =
@@ -189,6 +192,18 @@ TEST(selftest, does_not_succeed_without_testing_the_node_that_was_asked_for) {
   cluster.faults["node list"] = "nodes { nodes { id: 2 incarnation: 1 state: NODE_CORDONED } }";
   EXPECT_THAT(failed_checks(cluster.test("--node 2")),
               ElementsAre("2 boot: the node accepts no new VMs"));
+}
+
+TEST(selftest, gives_its_vm_two_vcpus_if_there_is_room) {
+  for (const int allocated : {4, 5}) {
+    selftest_cluster cluster;
+    cluster.faults["node list"] =
+        "nodes { nodes { id: 2 incarnation: 1 state: NODE_READY backends: BACKEND_QEMU "
+        "capacity { vcpus: 8 } allocated { vcpus: " +
+        std::to_string(allocated) + " } } }";
+    (void)cluster.test();
+    EXPECT_EQ(cluster.vms_with_two_vcpus, allocated == 4 ? 1 : 0);
+  }
 }
 
 TEST(selftest, does_not_delete_a_vm_that_it_was_not_allowed_to_create) {
