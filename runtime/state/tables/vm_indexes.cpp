@@ -37,7 +37,45 @@ std::uint64_t label_hash(std::string_view tenant, const Label& label) {
   return hash_text(tenant) + 3 * hash_text(label.key()) + 5 * hash_text(label.value());
 }
 
+/// Returns the hashes of the names that mention_index describes.
+std::vector<std::uint64_t> mentions_of(const pb::Vm* vm) {
+  std::vector<std::uint64_t> out;
+  if (vm == nullptr) return out;
+  const auto add = [&](std::string_view name) {
+    if (!name.empty()) out.push_back(hash_text(name.substr(name.find('/') + 1)));  // TENANT/STACK
+  };
+  add(vm->spec().name());
+  add(vm->meta().stack());
+  std::ranges::for_each(vm->spec().after(), add);
+  for (const auto& disk : vm->disks()) {
+    add(disk.name());
+    add(disk.meta().stack());
+  }
+  return out;
+}
+
+std::vector<vm_id> ids_with_hash(const cow_set<std::pair<std::uint64_t, vm_id>>& all,
+                                 std::uint64_t hash) {
+  std::vector<vm_id> out;
+  for (auto it = all.lower_bound(std::pair{hash, vm_id{}}); it != all.end() && it->first == hash;
+       ++it)
+    out.push_back(it->second);
+  return out;
+}
+
 }  // namespace
+
+void mention_index::update(const pb::Vm* old, const pb::Vm* now) {
+  const auto before = mentions_of(old);
+  const auto after = mentions_of(now);
+  if (before == after) return;
+  for (const auto hash : before) by_hash_.erase(std::pair{hash, vm_id{old->id()}});
+  for (const auto hash : after) by_hash_.put({hash, vm_id{now->id()}});
+}
+
+std::vector<vm_id> mention_index::candidates(std::string_view name) const {
+  return ids_with_hash(by_hash_, hash_text(name));
+}
 
 void label_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto is_same = [](const pb::Label& a, const pb::Label& b) {
@@ -56,12 +94,7 @@ void label_index::update(const pb::Vm* old, const pb::Vm* now) {
 
 std::vector<vm_id> label_index::candidates(std::string_view tenant,
                                            const pb::LabelMatch& label) const {
-  const auto hash = label_hash(tenant, label);
-  std::vector<vm_id> out;
-  for (auto it = by_hash_.lower_bound(std::pair{hash, vm_id{}});
-       it != by_hash_.end() && it->first == hash; ++it)
-    out.push_back(it->second);
-  return out;
+  return ids_with_hash(by_hash_, label_hash(tenant, label));
 }
 
 pending_position pending_position::of(const pb::Vm& vm) noexcept {

@@ -111,7 +111,20 @@ class label_index {
   cow_set<std::pair<std::uint64_t, vm_id>> by_hash_;  // of the tenant, key and value
 };
 
-using vm_indexes =
-    std::tuple<node_index, disk_index, image_index, task_index, label_index, address_book>;
+/// Indexes VMs by the names in them, regardless of the tenant: their own, those of their disks, of
+/// the stacks that own them or their disks, and of the VMs that they start after.
+class mention_index {
+ public:
+  void update(const pb::Vm* old, const pb::Vm* now);
+
+  /// Returns the VMs that mention the name, and possibly a few others, in order of id.
+  [[nodiscard]] std::vector<vm_id> candidates(std::string_view name) const;
+
+ private:
+  cow_set<std::pair<std::uint64_t, vm_id>> by_hash_;
+};
+
+using vm_indexes = std::tuple<node_index, disk_index, image_index, task_index, label_index,
+                              mention_index, address_book>;
 
 }  // namespace blixard::state

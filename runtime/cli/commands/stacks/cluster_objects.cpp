@@ -51,6 +51,7 @@ task::step cluster_objects::start(std::uint32_t timeout_ms, const stack_definiti
     pb::Query query;
     request_in(query, field);
     if (query.has_node_list()) query.mutable_node_list()->set_names(true);
+    if (query.has_policy_list()) query.mutable_policy_list()->set_omits_count(true);
     if (query.has_vm_list() && only_for != nullptr && only_for->objects.size() <= filter_names_max)
       *query.mutable_vm_list()->mutable_stack() = vm_filter_for(*only_for);
     ask(query, out);

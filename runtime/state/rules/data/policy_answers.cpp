@@ -156,7 +156,8 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
       *one.add_covers() = presenter.shown(policy, *covers.find(key));
     }
   });
-  list.set_vms_without_backups(count_vms_without_backups(t, query.tenant(), caller));
+  if (!query.omits_count())
+    list.set_vms_without_backups(count_vms_without_backups(t, query.tenant(), caller));
   if (caller.in(everywhere) < pb::ROLE_ADMIN) return;
   std::get<target_table>(t.all).items().for_each([&](const target_table::item& i) {
     if (!used.contains(i.message->url())) list.add_idle_targets(i.message->url());

@@ -67,16 +67,14 @@ bool check_new_vm_name(const command_context& w, const pb::Vm& vm, const pb::VmS
 void rename_in_vms_and_disks(const command_context& w, const pb::VmSpec& old,
                              const std::string& name) {
   auto& all = w.vms_and_nodes;
-  const auto vms = all.names();
-  vms.for_each_from(vm_name{old.tenant(), {}}, [&](const vm_ptr& other) {
-    if (other->spec().tenant() != old.tenant()) return false;
-    if (std::ranges::count(other->spec().after(), old.name()) == 0) return true;
-    pb::Vm next = *other;
-    rename_in(*next.mutable_spec()->mutable_after(), old.name(), name);
+  for (const vm_id id : all.by<mention_index>().candidates(old.name())) {
+    pb::Vm next = *all.vm(id);
+    if (next.spec().tenant() != old.tenant() ||
+        !rename_in(*next.mutable_spec()->mutable_after(), old.name(), name))
+      continue;
     record_change(w, next);
     all.put_vm(std::move(next));
-    return true;
-  });
+  }
   all.detached_disks().frozen().items.for_each([&](const disk_table::item& i) {
     if (i.message->waits_for() != old.name() || tenant_of_disk(*i.message) != old.tenant()) return;
     auto disk = *i.message;

@@ -5,6 +5,7 @@
 #include <google/protobuf/wire_format_lite.h>
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 
 #include "messages/domain/labels.hpp"
@@ -29,11 +30,26 @@ bool should_be_up(const pb::Vm& vm) noexcept {
          vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
 }
 
+/// Returns the VMs that a list must visit. Those of a small stack are looked up.
+vm_name_tree vms_to_visit(const fleet& all, const pb::VmList& q) {
+  constexpr std::size_t looked_up_max = 1'000;
+  if (!q.has_stack()) return all.names();
+  const auto& index = all.by<mention_index>();
+  auto ids = index.candidates(q.stack().name());
+  for (const auto& name : q.stack().objects())
+    if (ids.size() <= looked_up_max)
+      std::ranges::copy(index.candidates(name), std::back_inserter(ids));
+  if (ids.size() > looked_up_max) return all.names();
+  vm_name_tree out;
+  for (const vm_id id : ids) out.put(all.vm(id));
+  return out;
+}
+
 class vm_listing final : public chunked_listing {
  public:
   vm_listing(const fleet& all, pb::VmList q, const list_options& options)
       : chunked_listing(pb::Answer::kVmsFieldNumber, page_size_for(q.limit())),
-        names_(all.names()),
+        names_(vms_to_visit(all, q)),
         presenter_(all, options),
         q_(std::move(q)) {
     tenant_ = q_.tenant();

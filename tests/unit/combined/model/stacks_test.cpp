@@ -75,6 +75,11 @@ TEST_F(stacks, a_plan_reads_only_the_vms_that_the_stack_owns_or_names) {
   EXPECT_EQ(listed("name: 'other'"), "a b ");
   EXPECT_EQ(listed("name: 'other' objects: ['web-2', 'data']"), "a b db web-2 ")
       << "db has the disk";
+  for (int i = 0; i < 1'000; ++i) (void)c.f.create("x" + std::to_string(i));
+  std::string many;
+  for (int i = 0; i < 1'000; ++i) many += " objects: 'x" + std::to_string(i) + "'";
+  EXPECT_THAT(listed("name: 'other'" + many), ::testing::StartsWith("a b x0 x1 x10 "))
+      << "too many to look up";
 }
 
 TEST_F(stacks, a_second_run_changes_nothing) {
