@@ -21,6 +21,7 @@ constexpr const char* status_path = "/var/lib/blixard-maintenance/status";
 constexpr const char* hook_request_path = "/var/lib/blixard-maintenance/requests/hook";
 constexpr const char* reboot_request_path = "/var/lib/blixard-maintenance/requests/reboot";
 constexpr const char* boot_id_path = "/proc/sys/kernel/random/boot_id";
+constexpr std::uint64_t search_interval_ns = 1'000'000'000;
 
 struct hook_status {
   std::string id;
@@ -47,19 +48,23 @@ bool write_request(const std::string& path, const std::string& id) {
   return out && std::rename(temporary.c_str(), path.c_str()) == 0;
 }
 
-}  // namespace
-
-host_agent::host_agent(node_id self, cluster_id cluster, std::string root)
-    : self_(self), cluster_(cluster), root_(std::move(root)) {}
-
-bool host_agent::has_hook() const {
+bool has_hook_in(const std::string& root) {
   struct stat file {};  // only root needs to be allowed to run it
-  return ::stat((root_ + hook_path).c_str(), &file) == 0 && S_ISREG(file.st_mode) &&
+  return ::stat((root + hook_path).c_str(), &file) == 0 && S_ISREG(file.st_mode) &&
          (file.st_mode & S_IXUSR) != 0;
 }
 
+}  // namespace
+
+host_agent::host_agent(node_id self, cluster_id cluster, std::string root)
+    : self_(self), cluster_(cluster), root_(std::move(root)), has_hook_(has_hook_in(root_)) {}
+
 std::optional<pb::MaintenanceUpdate> host_agent::tick(const pb::Maintenance* running,
                                                       std::uint64_t now_ns) {
+  if (now_ns >= next_search_ns_) {
+    has_hook_ = has_hook_in(root_);
+    next_search_ns_ = now_ns + search_interval_ns;
+  }
   if (polling_.valid())
     return polling_.wait_for(std::chrono::seconds{0}) == std::future_status::ready ? polling_.get()
                                                                                    : std::nullopt;

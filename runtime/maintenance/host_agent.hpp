@@ -33,7 +33,8 @@ class host_agent {
   /// `root` is prefixed to all paths; it is empty except in tests.
   host_agent(node_id self, cluster_id cluster, std::string root);
 
-  [[nodiscard]] bool has_hook() const;
+  /// tick() looks for the hook once a second.
+  [[nodiscard]] bool has_hook() const noexcept { return has_hook_; }
   /// Call on every tick, with the running maintenance or null. Returns a report to propose.
   [[nodiscard]] std::optional<pb::MaintenanceUpdate> tick(const pb::Maintenance* running,
                                                           std::uint64_t now_ns);
@@ -49,6 +50,8 @@ class host_agent {
   const node_id self_;
   const cluster_id cluster_;
   const std::string root_;
+  bool has_hook_;
+  std::uint64_t next_search_ns_ = 0;
   std::uint64_t step_index_ = 0;  // of the step that is being served; 0 if there is none
   std::uint64_t step_began_ns_ = 0;
   std::uint64_t next_ns_ = 0;

@@ -140,9 +140,14 @@ TEST_F(maintained_host, a_request_that_is_a_link_or_has_no_id_runs_nothing) {
 }
 
 TEST_F(maintained_host, only_an_executable_file_is_a_hook) {
-  EXPECT_TRUE(agent->has_hook());
+  const auto has_hook_at = [&](std::uint64_t ms) {
+    (void)agent->tick(nullptr, ms * 1'000'000);
+    return agent->has_hook();
+  };
+  EXPECT_TRUE(has_hook_at(0));
   fs::permissions(root / "etc/blixard/maintenance-hook", fs::perms::owner_read);
-  EXPECT_FALSE(agent->has_hook());
+  EXPECT_TRUE(has_hook_at(999)) << "not every tick looks for it";
+  EXPECT_FALSE(has_hook_at(1'000));
 }
 
 }  // namespace
