@@ -7,7 +7,9 @@ import hmac
 import json
 import pathlib
 import shlex
+import socket
 import sys
+import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, eventually, main, run  # noqa: E402
@@ -94,6 +96,24 @@ class Notify(Case):
             self.nodes.ok("notify", "delete", name)
         self.assertEqual(self.nodes.ok("cluster", "status")["failing_notifications"], [])
         self.assertEqual(self.mails(), [])
+
+    def test_a_password_is_not_sent_to_a_mail_server_without_tls(self):
+        self.start(1)
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        heard = []
+
+        def serve():
+            with listener.accept()[0] as client:
+                client.sendall(b"220 ready\r\n")
+                for line in client.makefile("rb"):
+                    heard.append(line.split()[0])
+                    client.sendall(b"250-hello\r\n250 AUTH PLAIN\r\n" if heard == [b"EHLO"] else b"221 bye\r\n")
+
+        threading.Thread(target=serve, daemon=True).start()
+        self.nodes.ok("notify", "create", "mail", "--smtp", f"smtp://127.0.0.1:{listener.getsockname()[1]}",
+                      "--to", "a@example.org", "--user", "ops", *self.secret("pass word"), *ONLY_VMS)
+        self.assertIn("TLS", self.failure_of_test("mail"))
+        self.assertEqual(set(heard) - {b"QUIT"}, {b"EHLO"})
 
     def test_a_message_survives_its_leader_and_a_lost_majority_is_reported(self):
         self.start(3)

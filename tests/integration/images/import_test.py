@@ -105,12 +105,19 @@ class Import(SharedCluster):
             make vhdx -o block_size=1M disk.raw hyperv.vhdx; make vdi disk.raw box.vdi
             make vpc -o force_size disk.raw dynamic.vhd; make vpc -o force_size,subformat=fixed disk.raw fixed.vhd
             make qcow2 -c first.raw base.qcow2; make qcow2 -B base.qcow2 -F qcow2 disk.raw chain.qcow2""")
+
+        def sources():
+            return {file.name: file.stat().st_ctime_ns for file in self.directory.glob("*.[vqr]*")}
+
+        before = sources()
         for file in ("sparse.vmdk", "stream.vmdk", "esxi.vmdk", "parts.vmdk", "hyperv.vhdx", "box.vdi", "dynamic.vhd",
                      "fixed.vhd", "chain.qcow2"):
             with self.subTest(file):
                 vm = self.imported(file)
                 self.assertEqual((vm["name"], vm["desired"]), (file.split(".")[0], "stopped"))
                 self.assertEqual([sha256(data) for data in self.files_of(vm)], [sha256(disk)])
+        self.assertIn("base.qcow2", before)
+        self.assertEqual(sources(), before, "an import only reads its source")
 
     def test_the_holes_of_a_small_disk_are_not_hashed(self):
         eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)

@@ -59,6 +59,16 @@ struct one_node : ::testing::Test {
   }
 };
 
+TEST_F(one_node, an_image_must_leave_a_twentieth_of_the_file_system_or_one_gibibyte_free) {
+  const auto space = fs::space(directory);
+  const auto reserve = std::min<std::uint64_t>(space.capacity / 20, limits::GiB);
+  if (space.available < 2 * reserve) GTEST_SKIP() << "the file system is nearly full";
+  EXPECT_TRUE(check_free_space(directory, space.available - reserve * 5 / 4));
+  const auto refused = check_free_space(directory, space.available - reserve * 3 / 4);
+  ASSERT_FALSE(refused);
+  EXPECT_EQ(refused.error().code, errc::disk_full);
+}
+
 TEST_F(one_node, the_hash_matches_sha256sum) {
   EXPECT_EQ(hex_encode(put("abc")),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");

@@ -92,6 +92,22 @@ TEST_F(uneven_hosts, a_vm_does_not_migrate_to_a_node_that_has_a_vm_of_its_group)
   EXPECT_EQ(plan().moves_size(), 0) << plan().DebugString();
 }
 
+TEST_F(uneven_hosts, a_vm_stays_in_its_zone_and_replicas_keep_their_number_of_zones) {
+  add_hosts(3);
+  const auto set_zone = [&](std::uint64_t node, const std::string& zone) {
+    join_node(node, new_host + " labels { key: 'zone' value: '" + zone + "' }");
+  };
+  for (const std::uint64_t node : {1, 2, 3}) set_zone(node, node == 2 ? "b" : "a");
+  for (const char* group : {"g", "h", "i", "j", "k", "l"})
+    create_many(1, 1,
+                std::string{"memory_bytes: 1073741824 disk_bytes: 10737418240 "} +
+                    "placement { spread: 'zone' anti_affinity_group: '" + group + "' }");
+  const auto planned = plan();
+  ASSERT_GT(planned.moves_size(), 0);
+  for (const auto& move : planned.moves())
+    EXPECT_EQ(std::pair(move.from(), move.to()), std::pair(1UL, 3UL)) << move.DebugString();
+}
+
 TEST_F(uneven_hosts, nothing_moves_to_a_node_that_is_cordoned_or_down) {
   add_hosts(3);
   create_many(6, 1, "memory_bytes: 1073741824");
