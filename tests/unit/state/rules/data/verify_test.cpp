@@ -78,8 +78,9 @@ TEST_F(verifying, the_result_is_stored_with_the_disk_and_changes_no_replica) {
             "the replica on node 3 differs from the one on node 1 in 3 blocks of 64K; nothing "
             "was overwritten");
   auto disk = after.disks(0);
-  EXPECT_GT(disk.differed_index(), started.id());
-  EXPECT_TRUE(disk.differs());
+  const bool is_recorded = testing::tested_level() >= damage_level;
+  EXPECT_EQ(disk.differed_index() > started.id(), is_recorded);
+  EXPECT_EQ(disk.differs(), is_recorded);
   disk.clear_differed_index();
   disk.clear_differs();
   EXPECT_EQ(disk.DebugString(), before.disks(0).DebugString());
