@@ -42,6 +42,7 @@ if(BLIXARD_SANITIZE)
   add_compile_options(-gline-tables-only ${BLIXARD_SANITIZE})
   add_link_options(${BLIXARD_SANITIZE})
 endif()
+add_compile_definitions(_GLIBCXX_ASSERTIONS)  # tests/bench/README.md has their cost
 if(NOT BLIXARD_PROFILE STREQUAL release)
   add_compile_definitions(BLIXARD_FAULT_POINTS=1)
 endif()

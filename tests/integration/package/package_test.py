@@ -52,6 +52,16 @@ class File(unittest.TestCase):
         self.assertGreater(len(files), 50)
         for file in files:
             self.assertIn(f" ./usr/share/doc/blixard/{file.relative_to(ROOT / 'apps')}\n", listing)
+            self.assertNotIn(b"](../../../", file.read_bytes(), f"{file} links to a file that is not installed")
+
+    @full
+    @unittest.skipUnless(PROFILE == "release", "only the release build is hardened")
+    def test_the_program_is_hardened(self):
+        headers = subprocess.check_output(["readelf", "-W", "--dynamic", "--segments", "--dyn-syms",
+                                           os.environ["BLIXARD_BIN"]], text=True)
+        for sign in ("Flags:.* PIE", "GNU_RELRO", "BIND_NOW", "__stack_chk_fail", " __[a-z]+_chk@",
+                     "__glibcxx_assert_fail"):
+            self.assertTrue(re.search(sign, headers), sign)
 
     @full
     def test_lintian_finds_nothing(self):
