@@ -66,6 +66,7 @@ def package():
 
 class HostCases:
     release = 0
+    has_second_cluster = False
 
     @classmethod
     def setUpClass(cls):
@@ -140,6 +141,9 @@ class HostCases:
         self.assertIn(records, (list(range(1, last + 1)), list(range(1, last + 2))))
         return last
 
+    def require_second_cluster(self):
+        self.assertTrue(self.has_second_cluster, "the case that starts it has failed, or was not run")
+
     def cgroup_of(self, pid):
         return "/sys/fs/cgroup" + self.sh(f"cut -d: -f3 /proc/{pid}/cgroup")
 
@@ -154,6 +158,10 @@ class HostCases:
         address = self.show()["nics"][0]["address"]
         self.assertEqual(self.sh(f"curl -sS --retry 5 --retry-all-errors http://{address}/"), "blixard guest")
         self.sh("ip link show bx1 type wireguard | grep bx1")
+
+    def test_1_the_package_raises_the_limits_of_the_kernel(self):
+        self.assertEqual(self.sh("sysctl -n fs.inotify.max_user_instances net.ipv4.neigh.default.gc_thresh3").split(),
+                         ["4096", "32768"])
 
     def test_2_the_guest_survives_a_restart_and_an_upgrade_of_the_service(self):
         boot = self.boot_id()
@@ -335,6 +343,7 @@ class HostCases:
         self.until(f"[ $({SECOND_CLUSTER} node list | grep -c ready) = 3 ]")
         self.until(f"{SECOND_CLUSTER} vm create app {WRITING_GUEST} --replicas 2")
         self.sh(f"{SECOND_CLUSTER} wait vm app --timeout 100")
+        type(self).has_second_cluster = True
         for flags in ("--max-downtime 5s", "--verify"):
             self.migrate(flags)
 
@@ -351,6 +360,7 @@ class HostCases:
         self.assertEqual(page, "blixard guest")
 
     def test_8b_a_writing_guest_migrates_live_and_loses_no_write(self):
+        self.require_second_cluster()
         self.start_writer("app", SECOND_CLUSTER)
         for flags in ("", "--verify"):
             self.migrate(flags)
@@ -359,6 +369,7 @@ class HostCases:
         self.assertGreaterEqual(self.records_on_disk("app", SECOND_CLUSTER), written)
 
     def test_8c_a_writing_guest_fails_over_and_loses_no_acknowledged_write(self):
+        self.require_second_cluster()
         if self.show("app", SECOND_CLUSTER)["node"] == 1:  # the client connects to node 1
             self.migrate("")
         boot, vm = self.boot_id("app", SECOND_CLUSTER), self.show("app", SECOND_CLUSTER)
@@ -401,6 +412,7 @@ class Debian13(HostCases, unittest.TestCase):
         self.assertEqual(self.in_guest("debian", "cat /root/note"), "kept")
 
     def test_9_the_selftest_passes(self):
+        self.require_second_cluster()
         self.sh(f"{SECOND_CLUSTER} vm delete app --now")
         report = self.host.run(f"{SECOND_CLUSTER} cluster selftest --node 1 --timeout 30 -o json").output
         checks = json.loads(report)["result"]["checks"]

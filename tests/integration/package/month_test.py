@@ -284,12 +284,10 @@ class Month(unittest.TestCase):
         with self.step(f"update from {RELEASE}"):
             for number, host in self.hosts.items():
                 self.install(host, self.site.package)
-                host.shell("systemctl restart blixard")
-                eventually("the node is ready", lambda: self.query(f"node show {number}")["state"] == "ready", SECONDS)
-            self.assertEqual({node["version"] for node in self.query("node list")["nodes"]},
-                             {repack.version_of(self.site.package)})
-            eventually("the feature level is raised",
-                       lambda: not re.search(r"(?m)^level", self.blixard("cluster status")), SECONDS)
+                eventually("the node is ready with the new version",
+                           lambda: [self.query(f"node show {number}")[key] for key in ("state", "version")] ==
+                           ["ready", repack.version_of(self.site.package)], SECONDS)
+            eventually("the feature level is raised", lambda: self.query("cluster status")["level"] >= 4, SECONDS)
 
     def test_03_apply_a_stack(self):
         with self.step("apply a stack"):
@@ -307,12 +305,15 @@ class Month(unittest.TestCase):
         with self.step("migrate live"):
             self.blixard("vm migrate db --live --until-done")
             self.assertNotEqual(self.node_of_db(), source)
-        [holder] = self.holders()
+        [holder], since = self.holders(), f"--since=@{int(time.time())}"
         with self.step("move the address" + (" and the VM" if holder == self.node_of_db() else "")):
             self.blixard(f"node drain {holder} --keep-replicas")
             eventually("another host has the address", lambda: self.holders() not in ([], [holder]), SECONDS)
             self.wait_for_commit()
             self.blixard(f"node undrain {holder}")
+            log = "".join(host.journal("--unit=blixard", since) for host in self.hosts.values())
+            self.assertIn("holds the floating address", log)
+            self.assertNotIn("cannot announce", log, "the unit must allow packet sockets")
 
     def test_05_grow_the_disk(self):
         with self.step("grow the disk"):
