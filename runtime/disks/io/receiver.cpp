@@ -1,6 +1,6 @@
 #include "runtime/disks/io/receiver.hpp"
 
-#include <unistd.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <utility>
@@ -54,7 +54,8 @@ void receiver::close_unreachable_replicas() {
   auto gone = writers_;
   lock.unlock();  // a faulty drive may block
   std::erase_if(gone, [this](const auto& writer) {
-    return ::access(directory_of(settings_.data_dir, writer.first).c_str(), F_OK) == 0;
+    struct stat unused {};  // access() succeeds on an XFS that has shut down
+    return ::stat(directory_of(settings_.data_dir, writer.first).c_str(), &unused) == 0;
   });
   lock.lock();
   for (const auto& [uuid, writer] : writers_)

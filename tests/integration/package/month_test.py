@@ -414,7 +414,10 @@ class Month(unittest.TestCase):
             self.assertEqual([problem["node"] for problem in problems if problem["kind"] == "pool.unavailable"],
                              [number])
             self.wait_for_commit()
-            host.shell(f"umount {POOL}; mkfs.xfs -q -f /drives/ssd; mount /drives/ssd {POOL}; chown blixard {POOL}")
+            host.shell(f"umount --lazy {POOL}")
+            eventually("the node has closed its files, including those of the idle VM",
+                       lambda: host.run("mkfs.xfs", "-q", "-f", "/drives/ssd", check=False).returncode == 0, 60)
+            host.shell(f"mount /drives/ssd {POOL}; chown blixard {POOL}")
             self.blixard(f"pool add ssd {POOL} --node {number} --replace")
         self.check_replicas()
 
