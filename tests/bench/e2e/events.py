@@ -4,7 +4,8 @@
     events.py --bin BLIXARD [--smoke] [--json FILE]
 
 As in permissions.py, callgrind counts the instructions of one node with TLS. The share is the inclusive cost of
-`write_events`, so it does not include storing the user's name in a VM's own history.
+`write_events`, so it does not include storing the user's name in a VM's own history. Events are not written to the
+log, because the part of a burst that a node logs depends on the host's speed.
 
 Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
@@ -53,7 +54,7 @@ def measure(directory: pathlib.Path, program: str, times: int) -> dict[str, tupl
         "vm delete": (wire.COMMAND, [field(21, field(2, name) + field(3, 5)) for name in names]),
         "quota set": (wire.COMMAND, [field(160, field(1, field(1, name) + field(2, 9))) for name in names])}
     try:
-        counted.node.start("--bootstrap")
+        counted.node.start("--bootstrap", "--log-level", "warn")
         counted.connect()
         # This command is refused until the cluster has reached the program's feature level.
         harness.eventually("permissions are supported", lambda: not counted.send(

@@ -3,7 +3,8 @@
 
     many_vms.py --bin BLIXARD [--smoke] [--json FILE]
 
-One node with routed networking runs in a network namespace of its own, which requires root. It has 20 rules, 10
+One node with TLS and routed networking runs in a network namespace of its own, which requires root. A second one serves
+migrations and drains, and is not measured. The cluster has 20 rules, 10
 services with 5 VMs each, a policy, one running VM and a notification target. The other VMs are stopped, and have
 labels that the rules select; `network_bench` covers running VMs on other hosts. A command's cost is the CPU time of the
 node from its start until 0.1 s after its end, when the host's network has been updated. `apply` is also measured with
@@ -37,21 +38,47 @@ CLONE_NEWNET = 0x40000000
 WITH_CLIENT = "apply, with its client"
 TARGETS = {"vm create": 1.5}
 OTHER_TARGET = 2
-# Each round leaves the cluster as it found it. FILE is a stack with one VM.
+# Each round leaves the cluster as it found it. DIR has a stack with one VM, an image and the directory of a pool.
 ROUND = """
-vm create one --stopped --label team=1
+vm create one --stopped --backend qemu --memory 128M --disk 16M --label team=1
 vm set one --label team=2
 vm rename one two
 vm start two --wait
 vm pause two
 vm resume two
+vm suspend two
 vm stop two --force --wait
 vm delete two --now --yes
-apply FILE
+apply DIR/stack.yaml
 vm delete stacked --now --yes
 disk create data --size 1M
 disk set data --size 2M
+disk attach data seed
+disk detach data
 disk delete data
+image add picture DIR/image.raw
+image delete picture
+snapshot create seed@now
+snapshot restore seed now
+vm start seed --wait
+vm stop seed --force --wait
+snapshot delete seed@now
+backup create seed DIR/backups/
+vm delete seed --yes
+vm undelete seed
+pool add spare DIR/pool --node 1
+disk move seed --pool spare
+disk move seed --pool default
+pool remove spare
+vm migrate roamer --to 2 --until-done
+node drain 2 --force
+node undrain 2
+access grant alice operator --tenant shop
+token create alice
+access revoke alice --tenant shop
+access delete alice
+notify create extra --webhook http://127.0.0.1:1/ --kind backup
+notify delete extra
 network create lab --subnet 10.88.0.0/24
 network set lab --inbound deny
 network delete lab
@@ -97,7 +124,8 @@ def client_cpu_ms() -> float:
 
 def ctl(node: Node, line: str) -> None:
     import harness
-    code, _, errors = harness.run("ctl", "--connect", node.address, "--timeout", "120", *shlex.split(line), timeout=150)
+    code, _, errors = harness.run("ctl", "--connect", node.address, "--timeout", "120", *shlex.split(line),
+                                  env=node.client_env, timeout=150)
     if code != 0:
         raise Failed(f"{line}: {errors}")
 
@@ -108,6 +136,9 @@ def furnish(node: Node) -> None:
     ctl(node, f"notify create hook --webhook http://127.0.0.1:{receiver.server_port}/")
     ctl(node, "policy create nightly --label app=web0 --do snapshot")
     ctl(node, "vm create running --label app=web0")
+    ctl(node, "vm create roamer --backend process --command 'sleep infinity' --memory 16M")
+    ctl(node, "vm create seed --backend qemu --memory 128M --disk 16M --replicas 1 --wait")
+    ctl(node, "vm stop seed --force --wait")
     for n in range(10):
         ctl(node, f"vm create web{n}-{{1..5}} --stopped --label app=web{n}")
         ctl(node, f"service create web{n} --select app=web{n} --publish {8000 + n}:80")
@@ -115,13 +146,13 @@ def furnish(node: Node) -> None:
         ctl(node, f"rule create r{n} --to app=web{n % 10} --from team={n} --port 80")
 
 
-def costs(node: Node, lines: list[str], file: pathlib.Path, rounds: int) -> dict[str, float]:
+def costs(node: Node, lines: list[str], directory: pathlib.Path, rounds: int) -> dict[str, float]:
     found: dict[str, list[float]] = collections.defaultdict(list)
     for _ in range(rounds):
         for line in lines:
             name = "apply" if line.startswith("apply") else " ".join(line.split()[:2])
             before, client_before = cpu_ms(node), client_cpu_ms()
-            ctl(node, line.replace("FILE", str(file)))
+            ctl(node, line.replace("DIR", str(directory)))
             time.sleep(0.1)
             found[name].append(cpu_ms(node) - before)
             if name == "apply":
@@ -132,11 +163,18 @@ def costs(node: Node, lines: list[str], file: pathlib.Path, rounds: int) -> dict
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     import harness
-    node = cluster.add("--network", "routed")
+    from certificates import Certificates
+    certs = Certificates(cluster.directory / "certs", 1, 2)
+    cluster.client_env = certs.env("client")
+    node = cluster.add("--network", "routed", *certs.flags("node-1"))
     harness.eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
     furnish(node)
-    file = node.data.parent / "stack.yaml"
-    file.write_text("stack: one\nvms:\n  stacked: {state: stopped, label: {team: 1}}\n")
+    cluster.add("--network", "off", *certs.flags("node-2"))
+    directory = cluster.directory
+    (directory / "stack.yaml").write_text("stack: one\nvms:\n  stacked: {state: stopped, label: {team: 1}}\n")
+    (directory / "image.raw").write_bytes(bytes(range(256)) * 4096)
+    for name in ("pool", "backups"):
+        (directory / name).mkdir()
     batch, rounds = (1, 1) if options.smoke else (500, 5)
     sizes, idle, made = {}, {}, 0
     for batches in (0, 2, 20):
@@ -147,7 +185,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
         before = cpu_ms(node)
         time.sleep(rounds)
         idle[batch * batches] = (cpu_ms(node) - before) / rounds / 10
-        sizes[batch * batches] = costs(node, ROUND, file, rounds)
+        sizes[batch * batches] = costs(node, ROUND, directory, rounds)
     empty, *_, full = sizes.values()
     return {"ms": sizes, "idle_percent": idle, "results": [
         (f"CPU of {name}, {batch * made:,} VMs / none", full[name] / empty[name],
