@@ -13,6 +13,12 @@ namespace {
 /// Allows time for an election, since a new leader only then starts the timeout of unreachable
 /// nodes.
 constexpr std::uint64_t election_seconds = 4;
+constexpr std::uint64_t power_on_seconds = 300;
+
+bool has_lost_its_node(const pb::Vm& vm) {
+  return vm.phase() == pb::PHASE_PENDING && vm.has_left_behind() &&
+         vm.left_behind().generation() == vm.generation();
+}
 
 /// Returns true if the VM should run, is not up yet, and has no known obstacle.
 bool is_starting_up(const pb::Vm& vm) {
@@ -35,6 +41,7 @@ std::vector<start_order::vm_ptr> start_order::begin(const state::machine& m) {
   updated_.clear();
   begun_at_ = m.applied_index();
   distrust_ticks_ = (m.failover_after_seconds() + election_seconds) * ticks_per_second;
+  power_on_ticks_ = power_on_seconds * ticks_per_second;
   for (const auto& vm : all)
     if (!vm->spec().after().empty())
       waiters_[vm_id{vm->id()}].distrusts_running = vm->phase() != pb::PHASE_SCHEDULED;
@@ -62,8 +69,10 @@ void start_order::on_state_changed(const state::machine& m, std::vector<vm_id>& 
 }
 
 bool start_order::tick() noexcept {
-  if (distrust_ticks_ == 0 || --distrust_ticks_ != 0) return false;
-  updated_.clear();
+  const auto ends = [](std::uint64_t& ticks) { return ticks != 0 && --ticks == 0; };
+  const bool distrust_ends = ends(distrust_ticks_);
+  if (!ends(power_on_ticks_) && !distrust_ends) return false;
+  if (distrust_ends) updated_.clear();
   needs_refresh_ = !waiters_.empty();
   return needs_refresh_;
 }
@@ -90,7 +99,8 @@ std::string start_order::awaited_by(const state::machine& m, const pb::Vm& vm,
     if (!other) continue;
     const bool may_be_gone = distrusts_running && other->phase() == pb::PHASE_RUNNING &&
                              !updated_.contains(vm_id{other->id()});
-    if (may_be_gone || is_starting_up(*other)) return name;
+    const bool may_come_back = power_on_ticks_ != 0 && has_lost_its_node(*other);
+    if (may_be_gone || may_come_back || is_starting_up(*other)) return name;
   }
   return {};
 }

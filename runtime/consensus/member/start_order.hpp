@@ -8,7 +8,8 @@
 //
 // After a power failure, the state still shows all VMs as running. A node that has just registered
 // therefore distrusts that status until the VM is updated, or until the VM's node would have been
-// declared down. VMs that kept running are not affected.
+// declared down. VMs that kept running are not affected. The other hosts may also come up minutes
+// later, so for five minutes it waits for a VM that has lost its node, too.
 #pragma once
 
 #include <cstdint>
@@ -57,6 +58,7 @@ class start_order {
   std::set<std::pair<std::string, std::string>> awaited_;  // tenant and name of each awaited VM
   log_index begun_at_;
   std::uint64_t distrust_ticks_ = 0;  // remaining ticks in which "running" is distrusted
+  std::uint64_t power_on_ticks_ = 0;  // remaining ticks in which other hosts may still come up
   std::set<vm_id> updated_;           // awaited VMs that were updated during that time
   bool needs_refresh_ = false;        // some `waits_for` values may be out of date
 };

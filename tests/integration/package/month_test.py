@@ -457,7 +457,8 @@ class Month(unittest.TestCase):
     def check_start_order(self):
         db, web = self.query("vm show db"), self.query("vm show web")
         due_ms = min(db["health"]["since_ms"], db["phase_ms"] + AFTER_MAX_MS)
-        self.assertGreaterEqual(web["phase_ms"], due_ms, "web has started before db was healthy")
+        self.assertGreaterEqual(web["phase_ms"], due_ms,
+                                "web has started before db was healthy\n" + self.blixard("event list -n 60"))
 
     def prepare_power_off(self):
         self.blixard("cluster power-off")

@@ -114,6 +114,25 @@ class PowerOff(Case):
         self.assertEqual(vm["desired"], "paused")
         self.assertIn("resumed with its saved memory", [event["text"] for event in vm["events"]])
 
+    def test_a_vm_waits_for_its_dependency_on_a_host_that_is_powered_on_later(self):
+        nodes = self.cluster(3)
+        for name, *flags in (("db", "--node", "3"), ("app", "--node", "1", "--after", "db")):
+            nodes.ok("vm", "create", name, "--command", "sleep 600", *flags, "--wait")
+        for node in nodes:
+            node.end()
+        for node in nodes.nodes[:2]:
+            node.start()
+        eventually("db has lost its node", lambda: nodes[0].ctl("wait", "vm", "db", "--for", "pending")[0] == 0)
+        time.sleep(6)  # by now, `app` no longer doubts what the state says about db
+        nodes[2].start()
+
+        def starts():
+            return [event["name"] for event in nodes.ok("event", "list", "--kind", "vm.running")["events"]]
+
+        nodes.wait_ready()
+        eventually("both run again", lambda: len(starts()) == 4)
+        self.assertEqual(starts(), ["db", "app"] * 2)
+
     def test_a_guest_shuts_down_cleanly_when_all_hosts_begin_together(self):
         self.power_off((1, 2, 3), 0)
 

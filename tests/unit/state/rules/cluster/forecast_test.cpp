@@ -537,7 +537,11 @@ TEST_F(start_ordering, releases_a_vm_if_its_dependency_cannot_be_placed_or_is_de
   c.node_down(2);
   EXPECT_EQ(initially_waits_for(), "db");
   c.lead();
-  EXPECT_EQ(on_updates_of(db), "");
+  EXPECT_EQ(on_updates_of(db), "-") << "its host may be the last to be powered on";
+  for (std::uint64_t i = 1; i < 300 * consensus::start_order::ticks_per_second; ++i)
+    (void)order.tick();
+  EXPECT_TRUE(order.tick());
+  EXPECT_EQ(on_updates_of(0), "");
   c.join(2, 8, {}, 2);
   c.lead();
   EXPECT_EQ(on_updates_of(db), "db");
