@@ -89,16 +89,22 @@ class Site(BackedUp):
         self.assertEqual([self.desired(site)[name] for name in ("db", "web")], ["stopped", "running"])
 
     def test_a_restored_cluster_gets_back_the_disks_of_its_vms_in_order_of_priority(self):
+        self.restore_site_as(9)
+
+    def test_so_does_a_new_host_with_the_id_of_the_node_that_had_the_disks(self):
+        self.restore_site_as(1)
+
+    def restore_site_as(self, node):
         first = self.backed_up_site()
         first.end()
         shutil.rmtree(first.directory)
         (self.directory / "again").mkdir()
-        code, out, err = run("restore", *self.source, "--data-dir", str(self.directory / "again/node9"), "--id", "9",
-                             "--others-are-off")
+        code, out, err = run("restore", *self.source, "--data-dir", str(self.directory / f"again/node{node}"),
+                             "--id", str(node), "--others-are-off")
         self.assertEqual(code, 0, out + err)
         again = Cluster(self.directory / "again", FLAGS, self.restic.env)
         self.clusters.append(again)
-        again.nodes.append(Node(again.directory, 9, FLAGS, self.restic.env).start())
+        again.nodes.append(Node(again.directory, node, FLAGS, self.restic.env).start())
         again.wait_ready()
         self.assertEqual(self.restore(again, "--all", *self.source), [])
         restored = self.restore(again, "--all", "--replace", "--accept-loss", "--others-are-off", *self.source)

@@ -223,8 +223,12 @@ class site_restore final : public procedure {
     const auto is_reachable = [this](const auto& c) {
       return is_in_sync(c) && nodes_up_.contains(c.node());
     };
+    const auto is_missing = [](const pb::Disk& d) {
+      return d.has_survey() && d.survey().held().empty();
+    };
     return !vm.disks().empty() && !vm.disks(0).copies().empty() &&
-           std::ranges::none_of(vm.disks(0).copies(), is_reachable);
+           (std::ranges::none_of(vm.disks(0).copies(), is_reachable) ||
+            std::ranges::all_of(vm.disks(), is_missing));
   }
 
   task::step on_vms(const reply& r, task_clock now) {

@@ -25,6 +25,7 @@
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/rules/vm/vm_create.hpp"
@@ -205,10 +206,15 @@ bool has_replacement(const command_context& w, const pb::BackupReturn& request) 
   return request.has_replace() && w.level() >= layers_level;
 }
 
+bool has_only_lost_replicas(const command_context& w, const pb::Vm& vm) {
+  return !locations_of(vm, w.level()).empty() &&
+         (!has_reachable_replica(w, vm) || has_found_nothing(w.vms_and_nodes, vm));
+}
+
 /// Stops a VM that no node can run, and gives up all replicas of its disks. Returns false and sets
 /// the error in `answer` unless they are lost.
 bool give_up_lost_disks(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
-  if (locations_of(vm, w.level()).empty() || has_reachable_replica(w, vm) || vm.move_to() != 0 ||
+  if (!has_only_lost_replicas(w, vm) || vm.move_to() != 0 ||
       w.vms_and_nodes.is_present(node_id{vm.node()}) || vm.desired() == pb::DESIRED_DELETED) {
     refuse(answer, errc::invalid_state, "the disks of " + vm_label(vm) + " are not lost",
            "omit --accept-loss");
@@ -237,7 +243,7 @@ bool check_replacement(const command_context& w, const pb::BackupReturn::Replace
   }
   if (wanted.accept_loss())
     return give_up_lost_disks(w, vm, answer) && check_can_restore(w, vm, image, answer);
-  if (!locations_of(vm, w.level()).empty() && !has_reachable_replica(w, vm)) {
+  if (has_only_lost_replicas(w, vm)) {
     refuse(answer, errc::invalid_state,
            "no node that has the disks of " + vm_label(vm) +
                " is up, so they cannot be kept as a snapshot",

@@ -470,6 +470,16 @@ reason survey_waits_for(const inventory& in, const pb::Vm& vm, survey_clock cloc
                                                        : reason{};
 }
 
+bool has_found_nothing(const fleet& all, const pb::Vm& vm) {
+  const auto may_list_more = [&](const auto& replica) {
+    const node_id id{replica.node()};
+    return all.is_present(id) && !has_listed_all(*all.node(id)) &&
+           !all.node(id)->survey().is_partial();
+  };
+  return is_surveyed(vm) && node_to_continue_on(all.inventory(), vm) == 0 &&
+         std::ranges::none_of(vm.disks(0).copies(), may_list_more);
+}
+
 bool end_survey(const command_context& w, pb::Vm& vm) {
   const auto& in = w.vms_and_nodes.inventory();
   const auto node = node_to_continue_on(in, vm);

@@ -39,6 +39,10 @@ struct survey_clock {
 /// Returns what the survey of the VM's disks waits for, or an empty reason if it can end.
 [[nodiscard]] reason survey_waits_for(const inventory& in, const pb::Vm& vm, survey_clock clock);
 
+/// Returns true if no file of the VM has been found, and the nodes of its replicas are down or have
+/// listed what they can read. A restored node on a new host is up, but has none of its replicas.
+[[nodiscard]] bool has_found_nothing(const fleet& all, const pb::Vm& vm);
+
 /// Ends the survey with what has been reported, as `vm start --accept-loss` does. Returns false if
 /// no file was found. Stores the nodes that it changes, but not the VM.
 bool end_survey(const command_context& w, pb::Vm& vm);
