@@ -63,6 +63,11 @@ void migrate_vms_away(const stopping_node& node) {
          clock::now() < std::min(until, leader_seen + leaderless_max);
          std::this_thread::sleep_for(20ms))
       if (info.flags->leader()) leader_seen = clock::now();
+    // The other host may have begun to shut down during a handover. Whichever host keeps the guest
+    // needs its supervisor to resume it, and a paused guest cannot shut down.
+    for (const auto limit = clock::now() + stop_max;
+         clock::now() < limit && vm::has_migrating_vms(node.data_dir);)
+      std::this_thread::sleep_for(50ms);
   }
   info.evacuates.store(false, std::memory_order_release);
 }

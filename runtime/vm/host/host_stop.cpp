@@ -47,6 +47,17 @@ std::chrono::milliseconds longest_stop_timeout(const std::string& data_dir) {
   return longest;
 }
 
+bool has_migrating_vms(const std::string& data_dir) {
+  std::error_code failed;
+  for (std::filesystem::directory_iterator vm{data_dir + "/vms", failed}, end; !failed && vm != end;
+       vm.increment(failed))
+    if (const auto state = decode_state(read_file(vm->path() / name_of::state).value_or(""));
+        state && state->phase != guard_phase::exited &&
+        (state->is_migrating_in || state->is_migrating_out))
+      return true;
+  return false;
+}
+
 stopping_vms::stopping_vms(const std::string& data_dir) : directory_(data_dir + "/vms") {
   std::error_code failed;
   for (std::filesystem::directory_iterator vm{directory_, failed}, end; !failed && vm != end;

@@ -16,6 +16,8 @@ namespace blixard::vm {
 
 /// Returns the longest stop timeout among the live VMs in this data directory.
 [[nodiscard]] std::chrono::milliseconds longest_stop_timeout(const std::string& data_dir);
+/// Returns true while a live migration to or from this host has neither finished nor been undone.
+[[nodiscard]] bool has_migrating_vms(const std::string& data_dir);
 
 /// A set of VMs that have been asked to shut down.
 class stopping_vms {

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Shuts all hosts down, with no preparation as a UPS does or with `cluster power-off`, and starts them again."""
+import json
 import os
 import pathlib
+import signal
 import sys
 import time
 
@@ -37,7 +39,7 @@ class PowerOff(Case):
         return nodes, off
 
     def expect_clean_disk(self, nodes):
-        read = ("vm", "exec", "db", "--", "head", "-n1", "/dev/vda")
+        read = ("vm", "exec", "db", "--", "head", "-c17", "/dev/vda")
         self.assertIn("unmounted-cleanly", eventually("the guest answers", lambda: nodes.ctl(*read)[1].get("result"),
                                                       SECONDS)["stdout"])
         self.assertEqual(nodes.ok("event", "list", "--kind", "vm.map_discarded")["events"], [])
@@ -48,6 +50,9 @@ class PowerOff(Case):
         for number in order:
             nodes.node(number).process.terminate()
             time.sleep(seconds_apart * (number != order[-1]))
+        self.expect_clean_shutdown(nodes, off)
+
+    def expect_clean_shutdown(self, nodes, off):
         self.assertEqual([node.process.wait(SECONDS) for node in nodes], [0, 0, 0])
         console = "".join(log.read_text(errors="replace") for log in self.directory.glob("node*/vms/*/console.log"))
         self.assertNotRegex(console, r"\[blixard\] end.*killed")
@@ -135,6 +140,30 @@ class PowerOff(Case):
 
     def test_a_guest_shuts_down_cleanly_when_all_hosts_begin_together(self):
         self.power_off((1, 2, 3), 0)
+
+    @full
+    def test_the_same_when_the_others_begin_during_the_handover_of_its_migration(self):
+        nodes, off = self.writing_guest()
+        off.touch()
+
+        def guards(*flags):
+            states = [json.loads(file.read_text()) for file in self.directory.glob("node*/vms/*/state.json")]
+            return [state["guard_pid"] for state in states if all(map(state.get, flags))]
+
+        nodes[0].process.terminate()
+        until = time.monotonic() + 60
+        while not guards("is_leaving", "wish"):  # the source proposes the handover
+            self.assertLess(time.monotonic(), until)
+            time.sleep(0.003)
+        if not (arriving := guards("is_arriving")):
+            self.skipTest("the guest resumed before its guard could be delayed")
+        os.kill(arriving[0], signal.SIGSTOP)
+        time.sleep(1)
+        for node in nodes.nodes[1:]:
+            node.process.terminate()
+        time.sleep(2)
+        os.kill(arriving[0], signal.SIGCONT)
+        self.expect_clean_shutdown(nodes, off)
 
     @full
     def test_the_same_when_its_host_begins_last(self):
