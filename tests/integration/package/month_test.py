@@ -58,8 +58,8 @@ echo 'the only copy' >/srv/contract.txt
 """
 GROW = "echo , + | sfdisk --force --no-reread -N 1 /dev/vda; partx --update /dev/vda; resize2fs /dev/vda1"
 BACKUP = "/dev/disk/by-id/virtio-backup-part1"
-# What the stack adds to the export.
-ADDED_TO_DB = f"    health: tcp:{PORT}\n    health_boot: {SECONDS}\n"
+# What the stack adds to the export. On a busy machine, the emulated guest is slow to boot and to shut down.
+ADDED_TO_DB = f"    health: tcp:{PORT}\n    health_boot: {SECONDS}\n    stop_timeout: {SECONDS // 2}\n"
 WEB = "  web: {memory: 128M, disk: 16M, pool: ssd, after: [db]}\n"
 
 
@@ -445,14 +445,20 @@ class Month(unittest.TestCase):
             host.wait_for_boot()
 
     def shut_down(self):
+        began = time.monotonic()
         for host in self.hosts.values():
             host.begin_shutdown()
         for host in self.hosts.values():
             host.wait_until_off()
+        print(f"the hosts shut down in {time.monotonic() - began:.0f} s", file=sys.stderr)
 
     def was_shut_down_cleanly(self):
         """After any other end of the guest, fsck or the kernel reports that it has recovered the journal."""
         return self.in_guest("cat /run/initramfs/fsck.log; dmesg | grep EXT4").count("recover") == 0
+
+    def check_clean_shutdown(self):
+        self.assertTrue(self.was_shut_down_cleanly(),
+                        "".join(host.journal("--unit=blixard", "--lines=150") for host in self.hosts.values()))
 
     def check_start_order(self):
         db, web = self.query("vm show db"), self.query("vm show web")
@@ -475,14 +481,14 @@ class Month(unittest.TestCase):
             self.prepare_power_off()
             self.shut_down()
             self.power_on()
-        self.assertTrue(self.was_shut_down_cleanly())
+        self.check_clean_shutdown()
         self.check_start_order()
 
     def test_13_shut_all_hosts_down_without_preparation(self):
         with self.step("shut all hosts down, as a UPS does", reboots=True):
             self.shut_down()
             self.power_on()
-        self.assertTrue(self.was_shut_down_cleanly())
+        self.check_clean_shutdown()
         self.check_start_order()
 
     def test_14_cut_the_power_of_all_hosts(self):
