@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "messages/check.hpp"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard::vm {
@@ -16,6 +17,9 @@ using nlohmann::json;
 
 constexpr const char* stream_name = R"({"fdname": "memory"})";
 constexpr const char* stream_uri = R"({"uri": "fd:memory"})";
+constexpr std::size_t dump_block_bytes = 262'144;
+/// This is short, because the guard does not check its lease meanwhile.
+constexpr timeval dump_block_wait{.tv_sec = 0, .tv_usec = 5'000};
 
 /// Without the return path, the source reports `completed` even if the target rejected the stream.
 std::string capabilities_for(bool answers, bool throttles) {
@@ -193,6 +197,7 @@ void memory_stream::make_digest() {
   }
   dump_ = unique_fd{ends[0]};
   const unique_fd qemu_end{ends[1]};
+  CHECK(::setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &dump_block_wait, sizeof(timeval)) == 0);
   digest_ = {};
   qemu_.execute_qmp("getfd", R"({"fdname": "dump"})", qemu_end.get(), [](const auto&) {});
   qemu_.execute_qmp("dump-guest-memory",
@@ -204,21 +209,17 @@ void memory_stream::make_digest() {
                     });
 }
 
-/// Reads a limited amount per call, so that the lease check is delayed by a few milliseconds at
-/// most.
+/// Waits briefly for a whole block, because QEMU writes each page by itself, and a turn of the
+/// guard costs far more than hashing one.
 void memory_stream::read() {
-  std::array<char, 65536> block{};
-  for (int blocks = 0; dump_ && blocks < 64; ++blocks) {
-    const ssize_t n = ::recv(dump_.get(), block.data(), block.size(), MSG_DONTWAIT);
-    if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
-    if (n > 0) {
-      digest_.feed({block.data(), static_cast<std::size_t>(n)});
-      continue;
-    }
-    dump_.reset();
-    state_.digest = digest_.text();
-    if (state_.digest.empty()) state_.reason = "cannot read the memory: QEMU's dump is empty";
-  }
+  if (!dump_) return;
+  std::array<char, dump_block_bytes> block{};
+  const ssize_t n = ::recv(dump_.get(), block.data(), block.size(), MSG_WAITALL);
+  if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
+  if (n > 0) return digest_.feed({block.data(), static_cast<std::size_t>(n)});
+  dump_.reset();
+  state_.digest = digest_.text();
+  if (state_.digest.empty()) state_.reason = "cannot read the memory: QEMU's dump is empty";
 }
 
 }  // namespace blixard::vm
