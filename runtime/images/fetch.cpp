@@ -13,6 +13,7 @@
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/disks/files/change_file.hpp"
@@ -232,6 +233,8 @@ checked fetch(const fetch_source& from, const std::string& path, const progress_
   };
   transfer other_nodes{from, append, progress};
   if (auto got = other_nodes.run({begin, from.bytes}); !got || !is_hashed) return got;
+  // Sync now, while the hash is still catching up.
+  if (auto synced = sync_data(fd.get(), "cannot sync " + path); !synced) return synced;
   return hash.end(progress).and_then([&](const std::string& actual) {
     return actual == checksum_of(from) ? checked{} : other_nodes.reject(path);
   });
