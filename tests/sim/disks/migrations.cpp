@@ -29,6 +29,8 @@ bool world::move_to(const host& target) {
     if (vm.node() == 0 || vm.node() == target.id.value() || v.leaving || is_leaving(vm) ||
         is_newest_replica_unknown(vm))
       return false;
+    if (has_disk && !is_in_sync_on(vm, node_id{vm.node()}) && !is_in_sync_on(vm, target.id))
+      return false;  // a VM that has lost its drive cannot copy its disks
     pb::CopyPlace place;
     place.set_generation(vm.copies_generation());
     place.set_add(target.id.value());

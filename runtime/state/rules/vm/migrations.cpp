@@ -202,7 +202,14 @@ class migration_planner {
   }
 
   [[nodiscard]] bool disk_can_reach(node_id to) const {
-    if (!must_start_to_replicate(vm_, level_) || is_in_sync_on(vm_, to)) return true;
+    if (is_in_sync_on(vm_, to)) return true;
+    const auto* own = replica_on(vm_, node_id{vm_.node()});
+    if (level_ >= damage_level && vm_.disks_open() && own != nullptr &&
+        own->state() == pb::Disk::COPY_OUT)
+      return reject("has lost its drive on " + node_text(vm_.node()) +
+                        ", so its disks cannot be copied to " + node_text(to.value()),
+                    "choose a node with an in-sync replica; `disk show " + name() + "` lists them");
+    if (!must_start_to_replicate(vm_, level_)) return true;
     return reject("is stopped, and " + node_text(to.value()) +
                       spec_wording(level_, " has no in-sync replica of its disk",
                                    " has no good copy of its disk"),

@@ -369,6 +369,22 @@ TEST_F(replica_repair, an_out_of_date_replica_is_not_overwritten_from_an_unfit_s
             pb::CopiesChange::REWRITE);
 }
 
+TEST_F(replica_repair, a_vm_that_has_lost_its_drive_migrates_only_to_an_in_sync_replica) {
+  create("db", 1);
+  settle();
+  ASSERT_THAT(replicas("db"), ElementsAre(1, 2));
+  const auto vm = f.vm("db");
+  const auto failed =
+      run_text("copies_change { what: OUT node: 1 copy: 1 diskless: true failure: 'EIO' vm: " +
+               std::to_string(vm.id()) + " generation: " + std::to_string(vm.copies_generation()) +
+               " stamped: 2 }");
+  ASSERT_EQ(failed.message(), "");
+  ASSERT_EQ(run_text("vm_move { name: 'db' to: 2 }").message(), "");
+  EXPECT_EQ(run_text("vm_move { name: 'db' to: 3 }").message(),
+            "VM 'db' has lost its drive on node 1, so its disks cannot be copied to node 3");
+  EXPECT_EQ(f.vm("db").move_to(), 2U);
+}
+
 TEST_F(replica_repair, a_node_plans_a_limited_number_of_tasks) {
   constexpr auto most = replication::idle_replicas::tasks_max;
   add_node(1, "capacity { vcpus: 100 memory_bytes: 107374182400 }");
