@@ -13,6 +13,8 @@ namespace {
 
 constexpr const char* finds_all = "verification finds all bit rot";
 constexpr const char* only_reads = "verification changes nothing";
+/// With slow reads, verifying a lagging replica of a busy guest makes progress, but can take hours.
+constexpr us slow_reads_last = 600 * second;
 
 std::uint64_t ranges_that_differ(const replica_file& a, const replica_file& b) {
   std::uint64_t count = 0;
@@ -60,7 +62,7 @@ void world::verify_to_end(bool repair) {
         if (!repair && !is_healthy_and_in_sync()) throw failure(only_reads, describe_state());
         return !state.latest().vm.has_verifying() && is_healthy_and_in_sync();
       },
-      600 * second, "verification ends");
+      (reads_slowly ? slow_reads_last : 0) + 600 * second, "verification ends");
 }
 
 void world::check_verification() {
@@ -72,6 +74,7 @@ void world::check_verification() {
   auto& writer = at(node_id{state.latest().vm.node()});
   rot(*hosts[chance.below(hosts.size())], chance.one_in(2));
   reads_slowly = chance.one_in(4);
+  after(slow_reads_last, [this] { reads_slowly = false; });
   verify_to_end(false);  // while the guest writes
 
   guest_writes = reads_slowly = false;
