@@ -196,7 +196,7 @@ TEST(sparse_disk, the_cost_of_a_new_replica_follows_the_data_and_not_the_size) {
   };
   const std::uint64_t data = is_quick_tier() ? 20 * limits::MiB : 2'000 * limits::MiB;
   measure(4'000 * limits::GiB, data);
-  measure(400 * limits::GiB, data);
+  measure(500 * limits::GiB, data);  // each size puts the pieces at the start of a range
   measure(4'000 * limits::GiB, data / 10);
 }
 
