@@ -137,8 +137,12 @@ task::step pages::ask(task_clock now, std::uint32_t timeout_ms) const {
   request_context c;
   c.now_ms = now.wall_ms;
   c.timeout_ms = timeout_ms;
-  auto r = list_.and_then([&](const invocation& inv) { return inv.spec->build(inv, c); });
-  return send_one(std::move(r));
+  if (!node_)
+    return send_one(list_.and_then([&](const invocation& inv) { return inv.spec->build(inv, c); }));
+  pb::Query q;
+  q.mutable_vm_list()->set_concerning_node(node_.value());
+  q.mutable_vm_list()->set_after(std::string{list_->value("--after").value_or("")});
+  return send_one(build::make_request(frame_kind::query, q, c));
 }
 
 bool pages::take(const reply& r) {

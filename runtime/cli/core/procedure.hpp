@@ -89,6 +89,8 @@ class pages {
  public:
   /// `list` holds the words of either command, including its flags.
   explicit pages(const std::vector<std::string>& list) : list_(parse_command(list)) {}
+  /// Lists the VMs that concern a node, and possibly others (pb::VmList.concerning_node).
+  explicit pages(node_id node) : pages(std::vector<std::string>{"vm", "list"}) { node_ = node; }
 
   /// Requests the next page, or finishes with the error if `list` is not a valid command.
   [[nodiscard]] task::step ask(task_clock now, std::uint32_t timeout_ms) const;
@@ -102,6 +104,7 @@ class pages {
 
  private:
   tl::expected<invocation, error> list_;
+  node_id node_;
   command_result page_;
   bool truncated_ = false;
 };

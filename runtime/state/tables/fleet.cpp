@@ -133,6 +133,25 @@ vm_ptr fleet::vm(std::string_view tenant, std::string_view name) const {
   return known == nullptr ? nullptr : *known;
 }
 
+bool concerns_node(const pb::Vm& vm, const pb::Node& node) {
+  return vm.node() == node.id() || replica_on(vm, node_id{node.id()}) != nullptr ||
+         std::ranges::count(vm.traces(), node.id()) != 0 ||
+         std::binary_search(node.drained().begin(), node.drained().end(), vm.id());
+}
+
+bool fleet::add_vms_concerning(const pb::Node& node, std::vector<vm_id>& out) const {
+  const auto placed = vms_on(node_id{node.id()});
+  const auto stored = by<node_index>().with_files_on(node_id{node.id()});
+  if (out.size() + placed.size() + stored.size() + static_cast<std::size_t>(node.drained_size()) >
+      looked_up_vms_max)
+    return false;
+  for (const auto* ids : {&placed, &stored})
+    for (const vm_id id : *ids) out.push_back(id);
+  for (const auto id : node.drained())
+    if (vm(vm_id{id})) out.emplace_back(id);
+  return true;
+}
+
 vm_ptr fleet::owner_of(std::string_view file_id) const {
   return vm(by<disk_index>().with_files(file_id));
 }

@@ -31,6 +31,12 @@ namespace blixard::state {
 using vm_ptr = std::shared_ptr<const pb::Vm>;
 using node_ptr = std::shared_ptr<const pb::Node>;
 
+/// A query looks up this many VMs in an index at once. For more, it visits all VMs, in steps.
+inline constexpr std::size_t looked_up_vms_max = 1'000;
+
+/// Returns true if the VM is on the node, has files there, or was drained from it.
+[[nodiscard]] bool concerns_node(const pb::Vm& vm, const pb::Node& node);
+
 struct vm_item {
   vm_id id;
   vm_ptr vm;
@@ -174,6 +180,9 @@ class fleet {
   [[nodiscard]] std::shared_ptr<const state::inventory> publish() const;
   /// Ids of the VMs assigned to the node, ascending.
   [[nodiscard]] vm_ids vms_on(node_id node) const { return by<node_index>().on(node); }
+  /// Adds at least the VMs that pass concerns_node(), some of them twice. Returns false instead if
+  /// `out` could exceed looked_up_vms_max.
+  [[nodiscard]] bool add_vms_concerning(const pb::Node& node, std::vector<vm_id>& out) const;
   /// Returns the usage of each tenant that has VMs or disks.
   [[nodiscard]] const tenant_tree& tenants() const noexcept { return tenants_; }
   /// Returns the VMs ordered by tenant and name.

@@ -32,6 +32,15 @@ std::vector<std::string> attached_disk_keys(const pb::Vm* vm) {
   return out;
 }
 
+/// Returns the nodes of the VM's replicas and traces. A node may occur several times.
+std::vector<std::uint64_t> nodes_with_files_of(const pb::Vm* vm) {
+  if (vm == nullptr) return {};
+  std::vector<std::uint64_t> out{vm->traces().begin(), vm->traces().end()};
+  for (const auto& disk : vm->disks())
+    for (const auto& copy : disk.copies()) out.push_back(copy.node());
+  return out;
+}
+
 template <class Label>
 std::uint64_t label_hash(std::string_view tenant, const Label& label) {
   return hash_text(tenant) + 3 * hash_text(label.key()) + 5 * hash_text(label.value());
@@ -107,11 +116,19 @@ void node_index::update(const pb::Vm* old, const pb::Vm* now) {
     if (before) by_node_.update(before, [&](vm_ids& ids) { ids.erase(vm_id{old->id()}); });
     if (after) by_node_.update(after, [&](vm_ids& ids) { ids.put(vm_id{now->id()}); });
   }
+  if (const auto had = nodes_with_files_of(old), has = nodes_with_files_of(now); had != has) {
+    for (const auto node : had)
+      by_files_.update(node_id{node}, [&](vm_ids& ids) { ids.erase(vm_id{old->id()}); });
+    for (const auto node : has)
+      by_files_.update(node_id{node}, [&](vm_ids& ids) { ids.put(vm_id{now->id()}); });
+  }
   if (old != nullptr && is_pending(*old)) pending_.erase(pending_position::of(*old));
   if (now != nullptr && is_pending(*now)) pending_.put(pending_position::of(*now));
 }
 
 vm_ids node_index::on(node_id node) const { return by_node_.get(node); }
+
+vm_ids node_index::with_files_on(node_id node) const { return by_files_.get(node); }
 
 /// Ids are random, so two VMs can share one only in a fabricated log. The first VM then keeps it.
 void disk_index::update(const pb::Vm* old, const pb::Vm* now) {

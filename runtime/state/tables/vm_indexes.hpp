@@ -29,7 +29,7 @@ struct pending_position {
   friend auto operator<=>(const pending_position&, const pending_position&) = default;
 };
 
-/// Indexes VMs by their node, and lists the pending VMs.
+/// Indexes VMs by their node and by the nodes that have their files, and lists the pending VMs.
 class node_index {
  public:
   /// Every index has this function. `old` is null for a new VM; `now` is null for a deleted one.
@@ -37,10 +37,13 @@ class node_index {
 
   /// Returns the ids of the VMs assigned to the node.
   [[nodiscard]] vm_ids on(node_id node) const;
+  /// Returns the ids of the VMs that have a replica or a trace (pb::Vm.traces) on the node.
+  [[nodiscard]] vm_ids with_files_on(node_id node) const;
   [[nodiscard]] const cow_set<pending_position>& pending() const noexcept { return pending_; }
 
  private:
   cow_map<node_id, vm_ids> by_node_;
+  cow_map<node_id, vm_ids> by_files_;
   cow_set<pending_position> pending_;
 };
 

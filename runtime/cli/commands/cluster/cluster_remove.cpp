@@ -25,7 +25,9 @@ using kind = task::step::kind;
 
 /// The VMs and disks on the node.
 struct node_contents {
-  pages vms{std::vector<std::string>{"vm", "list"}};
+  explicit node_contents(node_id node) : vms(node) {}
+
+  pages vms;
   detached_disks detached;
   name_list running;
   name_list suspended;
@@ -102,7 +104,7 @@ class removal final : public procedure {
     until_ = deadline(now, timeout_ms_);
     scan_until_ = deadline(now, timeout_ms_ / 2);  // leave time for the removal
     stage_ = stage::vms;
-    return contents_.emplace().vms.ask(now, scan_until_.left_ms(now));
+    return contents_.emplace(node_id{node_}).vms.ask(now, scan_until_.left_ms(now));
   }
 
   task::step on_vms(const reply& r, task_clock now) {

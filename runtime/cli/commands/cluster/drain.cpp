@@ -270,7 +270,7 @@ class drain final : public procedure {
           errc::timeout, "timed out: " + last_status_,
           task_id() != 0 ? background_hint()
                          : "the drain continues; see `node show " + inv_.args[0] + "`")));
-    vms_.emplace(std::vector<std::string>{"vm", "list"});
+    vms_.emplace(node_id{node_});
     remaining_ = stuck_ = suspended_ = replicas_ = stuck_replicas_ = unreplicated_disks_ =
         replicating_disks_ = starting_ = name_list{};
     capacity_ = capacity_check{};

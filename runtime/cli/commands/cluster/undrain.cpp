@@ -157,7 +157,7 @@ class undrain_procedure final : public procedure {
   std::string last_status_;
   std::string failing_vm_;  // the first VM that failed after returning
   deadline failing_until_;
-  pages vms_{std::vector<std::string>{"vm", "list"}};
+  pages vms_{node_id{parse_unsigned(node_).value_or(0)}};
   name_list not_returned_;
 };
 

@@ -56,10 +56,26 @@ bool validate_what_if(const inventory& in, const pb::WhatIf& q, pb::Answer& answ
   return true;
 }
 
+/// Returns the VMs that a forecast must visit. Those of a few nodes are looked up.
+vm_tree vms_for_forecast(const fleet& all, const pb::WhatIf& q) {
+  std::vector<vm_id> ids;
+  const auto look_up = [&](std::uint64_t id) {
+    const auto node = all.node(node_id{id});
+    return node && all.add_vms_concerning(*node, ids);
+  };
+  const bool are_few = q.add().empty() && (q.back() == 0 || look_up(q.back())) &&
+                       std::ranges::all_of(q.drain(), look_up) &&
+                       std::ranges::all_of(q.fail(), look_up);
+  if (!are_few) return all.vms();
+  vm_tree out;
+  for (const vm_id id : ids) out.put(*all.vms().find(id));
+  return out;
+}
+
 class forecast_listing final : public listing {
  public:
   forecast_listing(const fleet& all, pb::WhatIf question, list_options options)
-      : vms_(all.vms()),
+      : vms_(vms_for_forecast(all, question)),
         disks_(all.detached_disks().items()),
         nodes_(all.inventory()),
         query_(std::move(question)),

@@ -88,11 +88,10 @@ void cancel_drain_migration(const command_context& w, const pb::Vm& vm) {
 
 /// A disk that awaits its rollback cannot be copied, and need not be.
 void release_rolled_back_disks(const command_context& w, node_id node) {
-  std::vector<pb::Vm> bound;
-  w.vms_and_nodes.vms().for_each([&](const vm_item& i) {
-    if (awaits_rollback(*i.vm) && replica_on(*i.vm, node) != nullptr) bound.push_back(*i.vm);
-  });
-  for (auto& vm : bound) {
+  for (const vm_id id : w.vms_and_nodes.by<node_index>().with_files_on(node)) {
+    const auto old = w.vms_and_nodes.vm(id);
+    if (!awaits_rollback(*old) || replica_on(*old, node) == nullptr) continue;
+    pb::Vm vm = *old;
     request_removals(w.vms_and_nodes, recreate_disks(w, vm));
     vm.set_generation(vm.generation() + 1);
     w.vms_and_nodes.put_vm(std::move(vm));

@@ -538,10 +538,10 @@ void invalidate_replicas(const command_context& w, node_id node,
                          const std::function<bool(const pb::Disk&)>& is_lost) {
   auto& all = w.vms_and_nodes;
   std::vector<vm_ptr> there;
-  all.vms().for_each([&](const vm_item& i) {
-    if (is_in_sync_on(*i.vm, node) && std::ranges::any_of(i.vm->disks(), is_lost))
-      there.push_back(i.vm);
-  });
+  for (const vm_id id : all.by<node_index>().with_files_on(node))
+    if (const auto vm = all.vm(id);
+        is_in_sync_on(*vm, node) && std::ranges::any_of(vm->disks(), is_lost))
+      there.push_back(vm);
   for (const auto& vm : there)
     if (pb::Vm next = *vm; mark_replica_lost(next, node, w.time_ms)) all.put_vm(std::move(next));
   std::vector<pb::NamedDisk> affected;

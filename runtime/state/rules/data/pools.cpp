@@ -184,14 +184,14 @@ bool pool_commands::check_replacement(const pb::Node& node, const pb::Pool& pool
         answer, errc::invalid_state, where + " is available, and " + user + " uses it",
         "--replace does not copy its files; unmount it first if its drive is faulty; "
         "a node reports a missing pool within seconds");
-  vms_and_nodes.vms().for_each([&](const vm_item& i) {
-    const auto& vm = *i.vm;
+  for (const vm_id each : vms_and_nodes.vms_on(id)) {
+    const auto& vm = *vms_and_nodes.vm(each);
     const bool has_ended = vm.phase() == pb::PHASE_STOPPED || vm.phase() == pb::PHASE_FAILED;
-    if (answer.error() == 0 && vm.node() == node.id() && !has_ended &&
+    if (answer.error() == 0 && !has_ended &&
         std::ranges::any_of(vm.disks(), [&](auto& d) { return uses_pool(d, id, pool.name()); }))
       refuse(answer, errc::invalid_state, vm_label(vm) + " still runs from " + where,
              "stop or migrate it first");
-  });
+  }
   return answer.error() == 0;
 }
 
@@ -202,9 +202,8 @@ std::string pool_commands::user_of(node_id node, const std::string& pool) const 
     return out.empty() &&
            std::ranges::any_of(vm.disks(), [&](auto& d) { return uses_pool(d, node, pool); });
   };
-  vms_and_nodes.vms().for_each([&](const vm_item& i) {
-    if (is_user(*i.vm)) out = vm_label(*i.vm);
-  });
+  for (const vm_id id : vms_and_nodes.by<node_index>().with_files_on(node))
+    if (const auto vm = vms_and_nodes.vm(id); is_user(*vm)) out = vm_label(*vm);
   vms_and_nodes.detached_disks().items().for_each([&](const disk_table::item& i) {
     if (out.empty() && uses_pool(i.message->disk(), node, pool))
       out = "disk " + quote(i.message->disk().name());

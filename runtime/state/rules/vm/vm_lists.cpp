@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <optional>
 #include <set>
 
 #include "messages/domain/labels.hpp"
@@ -30,18 +31,34 @@ bool should_be_up(const pb::Vm& vm) noexcept {
          vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
 }
 
-/// Returns the VMs that a list must visit. Those of a small stack are looked up.
+/// Returns the VMs that may be in the list, if an index can tell.
+std::optional<std::vector<vm_id>> candidates_for_list(const fleet& all, const pb::VmList& q) {
+  std::vector<vm_id> ids;
+  if (const auto node = all.node(node_id{q.concerning_node()}))
+    return all.add_vms_concerning(*node, ids) ? std::optional{ids} : std::nullopt;
+  if (q.has_stack()) {
+    const auto& index = all.by<mention_index>();
+    ids = index.candidates(q.stack().name());
+    for (const auto& name : q.stack().objects())
+      if (ids.size() <= looked_up_vms_max)
+        std::ranges::copy(index.candidates(name), std::back_inserter(ids));
+    return ids;
+  }
+  for (const auto& wanted : q.labels()) {
+    if (q.tenant().empty() || wanted.exists() || wanted.negate()) continue;
+    pb::LabelMatch label;
+    label.set_key(wanted.key());
+    label.set_value(wanted.value());
+    return all.by<label_index>().candidates(q.tenant(), label);
+  }
+  return std::nullopt;
+}
+
 vm_name_tree vms_to_visit(const fleet& all, const pb::VmList& q) {
-  constexpr std::size_t looked_up_max = 1'000;
-  if (!q.has_stack()) return all.names();
-  const auto& index = all.by<mention_index>();
-  auto ids = index.candidates(q.stack().name());
-  for (const auto& name : q.stack().objects())
-    if (ids.size() <= looked_up_max)
-      std::ranges::copy(index.candidates(name), std::back_inserter(ids));
-  if (ids.size() > looked_up_max) return all.names();
+  const auto ids = candidates_for_list(all, q);
+  if (!ids || ids->size() > looked_up_vms_max) return all.names();
   vm_name_tree out;
-  for (const vm_id id : ids) out.put(all.vm(id));
+  for (const vm_id id : *ids) out.put(all.vm(id));
   return out;
 }
 
@@ -50,6 +67,7 @@ class vm_listing final : public chunked_listing {
   vm_listing(const fleet& all, pb::VmList q, const list_options& options)
       : chunked_listing(pb::Answer::kVmsFieldNumber, page_size_for(q.limit())),
         names_(vms_to_visit(all, q)),
+        concerned_node_(all.node(node_id{q.concerning_node()})),
         presenter_(all, options),
         q_(std::move(q)) {
     tenant_ = q_.tenant();
@@ -69,6 +87,7 @@ class vm_listing final : public chunked_listing {
         more = true;
         return false;
       }
+      if (concerned_node_ && !concerns_node(*vm, *concerned_node_)) return true;
       return !concerns_stack(*vm) || !presenter_.is_visible(*vm) || add(vm);
     });
     return more;
@@ -116,6 +135,7 @@ class vm_listing final : public chunked_listing {
   }
 
   const vm_name_tree names_;
+  const node_ptr concerned_node_;  // null if the list is not limited to one
   vm_presenter presenter_;
   const pb::VmList q_;
   std::set<std::string_view> declared_;  // views of q_

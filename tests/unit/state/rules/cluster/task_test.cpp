@@ -270,6 +270,8 @@ TEST_F(tasks, a_drain_counts_its_vms_and_ends_when_the_last_one_runs_elsewhere) 
   EXPECT_THAT(listed(), IsEmpty());
   EXPECT_TRUE(f.node(1).draining()) << "the node still gets no new VMs";
   EXPECT_THAT(task_events(), ElementsAre("drain node 1 has started", "drain node 1 is done"));
+  EXPECT_EQ(query_as("vm_list { concerning_node: 1 }").vms().vms_size(), 2)
+      << "`node drain` follows the VMs that have left";
 }
 
 TEST_F(tasks, cancelling_a_drain_leaves_no_vm_half_migrated) {
