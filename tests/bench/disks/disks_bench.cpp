@@ -22,6 +22,7 @@ namespace {
 using namespace test;
 
 constexpr std::uint64_t disk_bytes = 512 * limits::MiB;
+constexpr std::uint64_t large_disk_bytes = 100 * limits::GiB;
 
 struct request {
   std::uint64_t bytes;
@@ -140,12 +141,11 @@ void sequential_write(benchmark::State& state) { run(state, {large, large, 257, 
 
 /// Returns the seconds for 4 KiB writes to a new disk of 100 GiB, once both replicas need intents.
 double write_to_large_disk(std::uint64_t step) {
-  constexpr std::uint64_t bytes = 100 * limits::GiB;
   const directory here, there;
   child node{{DISKS_TEST_NODE, there.path(), "0"}};
-  small_cluster known{bytes};
+  small_cluster known{large_disk_bytes};
   known.add_copy(2, "127.0.0.1:" + node.await("\n"));
-  guarded_vm vm{known, here.path(), bytes};
+  guarded_vm vm{known, here.path(), large_disk_bytes};
   vm.start();
   const auto has_intents = [](const directory& of) {
     return std::filesystem::exists(directory_of(of.path(), disk_uuid) + "/intents");
@@ -154,17 +154,30 @@ double write_to_large_disk(std::uint64_t step) {
   return measure_replicated({4096, step, 1'500, 16, true}, vm);
 }
 
+/// The same for a plain file, in which the file system alone makes the difference.
+double write_to_large_file(std::uint64_t step) {
+  const directory here;
+  (void)replica_file::open(here.path(), disk_uuid, large_disk_bytes, "{}").value();
+  return measure({4096, step, 1'500, 16, true},
+                 "driver=raw," + file_options("file.", data_in(here), "threads"));
+}
+
 /// Compares writes that each go to another region of 64 MiB with writes within two regions.
 void scattered_write(benchmark::State& state) {
-  std::vector<double> ratios;
+  std::vector<double> ratios, plain_ratios;
   for (auto _ : state) {
     const auto far = write_to_large_disk(64 * limits::MiB);
     const auto near = write_to_large_disk(64 * limits::KiB);
-    if (std::min(far, near) < 0) return state.SkipWithError("qemu-img bench failed");
+    const auto plain_far = write_to_large_file(64 * limits::MiB);
+    const auto plain_near = write_to_large_file(64 * limits::KiB);
+    if (std::min({far, near, plain_far, plain_near}) < 0)
+      return state.SkipWithError("qemu-img bench failed");
     state.SetIterationTime(far);
     ratios.push_back(near / far);
+    plain_ratios.push_back(plain_near / plain_far);
   }
   state.counters["to_two_regions"] = median(ratios);
+  state.counters["plain_to_two_regions"] = median(plain_ratios);
 }
 
 BENCHMARK(scattered_read_depth_1)->UseManualTime()->Iterations(7);
