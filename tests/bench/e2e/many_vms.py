@@ -4,11 +4,12 @@
     many_vms.py --bin BLIXARD [--smoke] [--json FILE]
 
 One node with TLS and routed networking runs in a network namespace of its own, which requires root. A second one serves
-migrations and drains, and is not measured. The cluster has 20 rules, 10
-services with 5 VMs each, a policy, one running VM and a notification target. The other VMs are stopped, and have
-labels that the rules select; `network_bench` covers running VMs on other hosts. A command's cost is the CPU time of the
-node from its start until 0.1 s after its end, when the host's network has been updated. `apply` is also measured with
-its client, which does half of the work. The results are medians, and the idle node's CPU use is reported beside them.
+migrations and drains, and is not measured. The cluster has 20 rules, 10 services with 5 VMs each, two policies, one
+running VM and a notification target. The other VMs are stopped, and have labels that the rules select; `network_bench`
+covers running VMs on other hosts. All commands share one connection. A command's cost is the CPU time of the node from
+its start until 0.1 s after its end, when the host's network has been updated; `kv get` shows how much of that any
+command costs. `apply` is also measured with its client, which does half of the work. The results are medians, and the
+idle node's CPU use is reported beside them.
 
 Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error, and 77 if it cannot run on this host.
 """
@@ -19,8 +20,6 @@ import collections
 import ctypes
 import http.server
 import pathlib
-import resource
-import shlex
 import statistics
 import subprocess
 import sys
@@ -42,6 +41,7 @@ OTHER_TARGET = 2
 ROUND = """
 vm create one --stopped --backend qemu --memory 128M --disk 16M --label team=1
 vm set one --label team=2
+vm stop --label app=web2
 vm rename one two
 vm start two --wait
 vm pause two
@@ -58,12 +58,19 @@ disk detach data
 disk delete data
 image add picture DIR/image.raw
 image delete picture
+vm import DIR/image.raw imported
+vm delete imported --yes
+trash delete imported --yes
 snapshot create seed@now
 snapshot restore seed now
 vm start seed --wait
 vm stop seed --force --wait
 snapshot delete seed@now
 backup create seed DIR/backups/
+backup run seed
+backup restore --vm seed --as restored --stopped
+vm delete restored --now --yes
+backup delete seed --all --yes
 vm delete seed --yes
 vm undelete seed
 pool add spare DIR/pool --node 1
@@ -72,13 +79,16 @@ disk move seed --pool default
 pool remove spare
 vm migrate roamer --to 2 --until-done
 node drain 2 --force
-node undrain 2
+node undrain 2 --back
+vm restart roamer --wait
+vm migrate roamer --to 1 --until-done
 access grant alice operator --tenant shop
 token create alice
 access revoke alice --tenant shop
 access delete alice
 notify create extra --webhook http://127.0.0.1:1/ --kind backup
 notify delete extra
+notify test hook
 network create lab --subnet 10.88.0.0/24
 network set lab --inbound deny
 network delete lab
@@ -99,6 +109,8 @@ cluster set --keep-deleted 1d
 problem silence node.no_kvm --for 1h
 problem unsilence node.no_kvm
 kv put key value
+kv get key
+kv cas key value other
 kv delete key
 """.strip().splitlines()
 
@@ -113,50 +125,69 @@ class Receiver(http.server.BaseHTTPRequestHandler):
         pass
 
 
-def cpu_ms(node: Node) -> float:
-    return 1000 * time.clock_gettime((~node.pid << 3) | 2)  # what clock_getcpuclockid() returns
+def cpu_ms(pid: int) -> float:
+    return 1000 * time.clock_gettime((~pid << 3) | 2)  # what clock_getcpuclockid() returns
 
 
-def client_cpu_ms() -> float:
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return 1000 * (used.ru_utime + used.ru_stime)
+class Shell:
+    """A `blixard repl` that runs one command at a time. It exits at the first error."""
+
+    def __init__(self, program: str, node: Node) -> None:
+        import harness
+        self.last_line = harness.run("ctl", "help", "quit")[1].splitlines(keepends=True)[-1]
+        self.process = subprocess.Popen([program, "repl", "--connect", node.address], text=True,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                        env=harness.environment(**node.client_env))
+
+    def __call__(self, line: str) -> None:
+        assert self.process.stdin and self.process.stdout
+        print(f"{line} --timeout 120\nhelp quit", file=self.process.stdin, flush=True)  # the help marks the end
+        output = ""
+        for answer in self.process.stdout:
+            if answer == self.last_line:
+                return
+            output += answer
+        raise Failed(f"{line}: {output}")
 
 
-def ctl(node: Node, line: str) -> None:
-    import harness
-    code, _, errors = harness.run("ctl", "--connect", node.address, "--timeout", "120", *shlex.split(line),
-                                  env=node.client_env, timeout=150)
-    if code != 0:
-        raise Failed(f"{line}: {errors}")
-
-
-def furnish(node: Node) -> None:
+def furnish(ctl: Shell, directory: pathlib.Path) -> None:
     receiver = http.server.HTTPServer(("127.0.0.1", 0), Receiver)
     threading.Thread(target=receiver.serve_forever, daemon=True).start()
-    ctl(node, f"notify create hook --webhook http://127.0.0.1:{receiver.server_port}/")
-    ctl(node, "policy create nightly --label app=web0 --do snapshot")
-    ctl(node, "vm create running --label app=web0")
-    ctl(node, "vm create roamer --backend process --command 'sleep infinity' --memory 16M")
-    ctl(node, "vm create seed --backend qemu --memory 128M --disk 16M --replicas 1 --wait")
-    ctl(node, "vm stop seed --force --wait")
+    ctl(f"notify create hook --webhook http://127.0.0.1:{receiver.server_port}/")
+    ctl("policy create nightly --label app=web0 --do snapshot")
+    ctl("vm create running --label app=web0")
+    ctl("vm create roamer --backend process --command 'sleep infinity' --memory 16M")
+    ctl("vm create seed --backend qemu --memory 128M --disk 16M --replicas 1 --wait")
+    ctl("vm stop seed --force --wait")
+    (directory / "secrets").write_text("RESTIC_PASSWORD=of a benchmark\n")
+    ctl(f"policy create offsite --vm seed --to {directory}/target --secrets {directory}/secrets --test off "
+        f"--cluster-state off --at {time.strftime('%H:%M', time.gmtime(time.time() + 12 * 3600))} --zone UTC")
+    ctl("backup run seed")
     for n in range(10):
-        ctl(node, f"vm create web{n}-{{1..5}} --stopped --label app=web{n}")
-        ctl(node, f"service create web{n} --select app=web{n} --publish {8000 + n}:80")
+        ctl(f"vm create web{n}-{{1..5}} --stopped --label app=web{n}")
+        ctl(f"service create web{n} --select app=web{n} --publish {8000 + n}:80")
     for n in range(20):
-        ctl(node, f"rule create r{n} --to app=web{n % 10} --from team={n} --port 80")
+        ctl(f"rule create r{n} --to app=web{n % 10} --from team={n} --port 80")
 
 
-def costs(node: Node, lines: list[str], directory: pathlib.Path, rounds: int) -> dict[str, float]:
+def name_of(line: str) -> str:
+    """Returns the command's name. If the round has it several times, the later ones are numbered."""
+    name = "apply" if line.startswith("apply") else " ".join(line.split()[:2])
+    number = sum(other.startswith(name + " ") for other in ROUND[:ROUND.index(line)])
+    return f"{name} ({number + 1})" if number else name
+
+
+def costs(node: Node, ctl: Shell, directory: pathlib.Path, rounds: int) -> dict[str, float]:
     found: dict[str, list[float]] = collections.defaultdict(list)
     for _ in range(rounds):
-        for line in lines:
-            name = "apply" if line.startswith("apply") else " ".join(line.split()[:2])
-            before, client_before = cpu_ms(node), client_cpu_ms()
-            ctl(node, line.replace("DIR", str(directory)))
+        for line in ROUND:
+            name = name_of(line)
+            before, client_before = cpu_ms(node.pid), cpu_ms(ctl.process.pid)
+            ctl(line.replace("DIR", str(directory)))
             time.sleep(0.1)
-            found[name].append(cpu_ms(node) - before)
+            found[name].append(cpu_ms(node.pid) - before)
             if name == "apply":
-                found[WITH_CLIENT].append(found[name][-1] + client_cpu_ms() - client_before)
+                found[WITH_CLIENT].append(found[name][-1] + cpu_ms(ctl.process.pid) - client_before)
     total = sum(sum(all_ms) for name, all_ms in found.items() if name != WITH_CLIENT)
     return {name: statistics.median(all_ms) for name, all_ms in found.items()} | {"all commands": total / rounds}
 
@@ -168,24 +199,26 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     cluster.client_env = certs.env("client")
     node = cluster.add("--network", "routed", *certs.flags("node-1"))
     harness.eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
-    furnish(node)
-    cluster.add("--network", "off", *certs.flags("node-2"))
     directory = cluster.directory
     (directory / "stack.yaml").write_text("stack: one\nvms:\n  stacked: {state: stopped, label: {team: 1}}\n")
     (directory / "image.raw").write_bytes(bytes(range(256)) * 4096)
-    for name in ("pool", "backups"):
+    for name in ("pool", "backups", "target"):
         (directory / name).mkdir()
+    ctl = Shell(options.bin, node)
+    furnish(ctl, directory)
+    cluster.add("--network", "off", *certs.flags("node-2"))
     batch, rounds = (1, 1) if options.smoke else (500, 5)
     sizes, idle, made = {}, {}, 0
     for batches in (0, 2, 20):
         for team in range(made, batches):
-            ctl(node, f"vm create x{team}-{{1..{batch}}} --stopped --label team={team}")
+            ctl(f"vm create x{team}-{{1..{batch}}} --stopped --label team={team}")
         made = batches
         time.sleep(rounds / 2)
-        before = cpu_ms(node)
+        before = cpu_ms(node.pid)
         time.sleep(rounds)
-        idle[batch * batches] = (cpu_ms(node) - before) / rounds / 10
-        sizes[batch * batches] = costs(node, ROUND, directory, rounds)
+        idle[batch * batches] = (cpu_ms(node.pid) - before) / rounds / 10
+        sizes[batch * batches] = costs(node, ctl, directory, rounds)
+    ctl.process.communicate()
     empty, *_, full = sizes.values()
     return {"ms": sizes, "idle_percent": idle, "results": [
         (f"CPU of {name}, {batch * made:,} VMs / none", full[name] / empty[name],
