@@ -41,9 +41,13 @@ std::vector<std::uint64_t> nodes_with_files_of(const pb::Vm* vm) {
   return out;
 }
 
+/// The tenant has the low bits of a label's hash, so that all tenants' entries are adjacent.
+constexpr std::uint64_t label_tenant_bits = 0xff'ffff;
+
 template <class Label>
 std::uint64_t label_hash(std::string_view tenant, const Label& label) {
-  return hash_text(tenant) + 3 * hash_text(label.key()) + 5 * hash_text(label.value());
+  const auto of_label = 3 * hash_text(label.key()) + 5 * hash_text(label.value());
+  return of_label * (label_tenant_bits + 1) + (hash_text(tenant) & label_tenant_bits);
 }
 
 /// Returns the hashes of the names that mention_index describes.
@@ -64,10 +68,10 @@ std::vector<std::uint64_t> mentions_of(const pb::Vm* vm) {
 }
 
 std::vector<vm_id> ids_with_hash(const cow_set<std::pair<std::uint64_t, vm_id>>& all,
-                                 std::uint64_t hash) {
+                                 std::uint64_t hash, std::uint64_t ignored_low_bits = 0) {
   std::vector<vm_id> out;
-  for (auto it = all.lower_bound(std::pair{hash, vm_id{}}); it != all.end() && it->first == hash;
-       ++it)
+  for (auto it = all.lower_bound(std::pair{hash & ~ignored_low_bits, vm_id{}});
+       it != all.end() && it->first <= (hash | ignored_low_bits); ++it)
     out.push_back(it->second);
   return out;
 }
@@ -103,7 +107,7 @@ void label_index::update(const pb::Vm* old, const pb::Vm* now) {
 
 std::vector<vm_id> label_index::candidates(std::string_view tenant,
                                            const pb::LabelMatch& label) const {
-  return ids_with_hash(by_hash_, label_hash(tenant, label));
+  return ids_with_hash(by_hash_, label_hash(tenant, label), tenant.empty() ? label_tenant_bits : 0);
 }
 
 pending_position pending_position::of(const pb::Vm& vm) noexcept {

@@ -100,12 +100,12 @@ class task_index {
   cow_map<std::uint64_t, vm_id> by_task_;
 };
 
-/// Indexes VMs by their labels, for the selectors of services and rules.
+/// Indexes VMs by their labels, for selectors. An empty tenant stands for all tenants.
 class label_index {
  public:
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// Returns the tenant's VMs that have the label, and possibly a few others, in order of id.
+  /// Returns the tenant's VMs that have the label, and possibly a few others, by tenant and id.
   [[nodiscard]] std::vector<vm_id> candidates(std::string_view tenant,
                                               const pb::LabelMatch& label) const;
   friend bool operator==(const label_index&, const label_index&) = default;

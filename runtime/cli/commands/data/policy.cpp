@@ -464,7 +464,7 @@ class target_check final : public preparing_procedure {
     if (!made) return finish_with(made.error());
     command_ = std::move(*made);
     pb::Query query;
-    query.mutable_policy_list();
+    query.mutable_policy_list()->set_omits_count(true);
     return send_one(read_request(query, inv_, context(now)));
   }
 

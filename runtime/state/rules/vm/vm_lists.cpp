@@ -45,7 +45,7 @@ std::optional<std::vector<vm_id>> candidates_for_list(const fleet& all, const pb
     return ids;
   }
   for (const auto& wanted : q.labels()) {
-    if (q.tenant().empty() || wanted.exists() || wanted.negate()) continue;
+    if (wanted.exists() || wanted.negate()) continue;
     pb::LabelMatch label;
     label.set_key(wanted.key());
     label.set_value(wanted.value());

@@ -26,6 +26,12 @@ pb::Vm random_indexed_vm(std::uint64_t id, std::mt19937_64& random) {
   pb::Vm vm;
   vm.set_id(id);
   vm.mutable_spec()->set_name(name());
+  vm.mutable_spec()->set_tenant(random() % 2 == 0 ? "t1" : "t2");
+  if (random() % 3 != 0) {
+    auto& label = *vm.mutable_spec()->add_labels();
+    label.set_key("key");
+    label.set_value(random() % 2 == 0 ? "v1" : "v2");
+  }
   if (random() % 2 == 0) vm.mutable_meta()->set_stack(stack());
   while (random() % 3 == 0) vm.mutable_spec()->add_after(name());
   while (random() % 3 == 0) vm.add_traces(1 + random() % indexed_nodes);
@@ -53,13 +59,19 @@ TEST(vm_indexes, find_the_vms_that_a_search_finds) {
   std::array<std::optional<pb::Vm>, 6> vms;
   mention_index mentions;
   node_index nodes;
+  label_index labels;
+  const auto label = testing::from_text<pb::LabelMatch>("key: 'key' value: 'v1'");
   for (int step = 0; step < 500; ++step) {
     const auto at = random() % vms.size();
     auto& old = vms.at(at);
     auto now = random() % 4 == 0 ? std::nullopt : std::optional{random_indexed_vm(at + 1, random)};
     mentions.update(old ? &*old : nullptr, now ? &*now : nullptr);
     nodes.update(old ? &*old : nullptr, now ? &*now : nullptr);
+    labels.update(old ? &*old : nullptr, now ? &*now : nullptr);
     old = std::move(now);
+    ASSERT_EQ(labels.candidates("t1", label), vms_with_text(vms, "t1.*v1")) << "step " << step;
+    ASSERT_THAT(labels.candidates("", label),
+                ::testing::UnorderedElementsAreArray(vms_with_text(vms, "v1")));
     for (const std::string name : mentioned_names)
       ASSERT_EQ(mentions.candidates(name), vms_with_text(vms, name + '"')) << "step " << step;
     for (std::uint64_t node = 1; node <= indexed_nodes; ++node) {
@@ -90,6 +102,8 @@ TEST(vm_indexes, queries_find_the_same_vms_below_and_above_the_limit_of_lookups)
     EXPECT_EQ(listed("concerning_node: 1"), count);
     EXPECT_EQ(listed("concerning_node: 2"), 2);
     EXPECT_EQ(listed("labels { key: 'side' value: '1' }"), count);
+    EXPECT_EQ(ask("vm_list { limit: 2000 labels { key: 'side' value: '1' } }").vms().vms_size(),
+              count);
     EXPECT_EQ(listed("labels { key: 'side' value: '1' negate: true }"), 2);
     EXPECT_EQ(listed("labels { key: 'side' exists: true }"), count + 2);
     const auto plan = ask("cluster_plan { fail: 1 }").forecast();
