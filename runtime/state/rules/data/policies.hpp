@@ -1,6 +1,6 @@
 // Policies: scheduled backups, snapshots, starts and stops of VMs (apps/manual/how-to/backups.md).
 //
-// A *sweep* visits all VMs, a batch per log entry, to find those that a policy selects. A *coverage
+// A *sweep* visits the VMs, a batch per log entry, to find those that a policy selects. A *coverage
 // row* (pb::Cover) tracks one policy for one VM, or for the cluster state. A *run* is one attempt
 // at a backup, a snapshot or a restore test.
 //

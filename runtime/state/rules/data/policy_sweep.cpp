@@ -1,8 +1,10 @@
 // Applies a policy's due dates, and sweeps over the VMs to find those that it selects. See
 // policies.hpp.
 #include <algorithm>
+#include <iterator>
 #include <limits>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -65,6 +67,25 @@ void add_disks_after(const fleet& all, std::uint64_t after, std::vector<vm_ptr>&
   for (const auto& [id, disk] : disks) batch.push_back(std::make_shared<pb::Vm>(disk_as_vm(*disk)));
 }
 
+/// Returns the VMs that the policy may select, if an index can tell.
+std::optional<std::vector<vm_id>> candidates_for_policy(const fleet& all,
+                                                        const pb::Policy& policy) {
+  if (!policy.vms().empty()) {
+    std::vector<vm_id> ids;
+    for (const auto& name : policy.vms())
+      std::ranges::copy(all.by<mention_index>().candidates(name), std::back_inserter(ids));
+    return ids;
+  }
+  for (const auto& wanted : policy.labels()) {
+    if (wanted.exists() || wanted.negate()) continue;
+    pb::LabelMatch label;
+    label.set_key(wanted.key());
+    label.set_value(wanted.value());
+    return all.by<label_index>().candidates(tenant_of(policy), label);
+  }
+  return std::nullopt;
+}
+
 class sweeper : command_context {
  public:
   sweeper(const command_context& w, pb::Policy policy)
@@ -81,11 +102,7 @@ class sweeper : command_context {
     tables.who.set_name("policy " + policy_.name());
     if (sweep_.after() == 0 && !is_power_policy(policy_)) update_row(nullptr, policy_.with_state());
     std::vector<vm_ptr> batch;
-    if (performs_actions_ || !is_power_policy(policy_))
-      vms_and_nodes.vms().for_each_from(vm_id{sweep_.after() + 1}, [&](const vm_item& i) {
-        batch.push_back(i.vm);
-        return batch.size() < vms_of_a_sweep_max;
-      });
+    if (performs_actions_ || !is_power_policy(policy_)) batch = next_vms();
     if (batch.size() < vms_of_a_sweep_max && policy_.action() == pb::Policy::BACKUP &&
         level() >= backup_coverage_level)
       add_disks_after(vms_and_nodes, sweep_.after(), batch);
@@ -106,6 +123,38 @@ class sweeper : command_context {
   }
 
  private:
+  /// Returns the next batch, in order of id. If an index finds the VMs that the policy selects, the
+  /// batch has only those, and the ones that still have a row.
+  [[nodiscard]] std::vector<vm_ptr> next_vms() const {
+    std::vector<vm_ptr> batch;
+    const vm_id first{sweep_.after() + 1};
+    auto ids = level() >= backup_coverage_level ? candidates_for_policy(vms_and_nodes, policy_)
+                                                : std::nullopt;
+    if (!ids) {
+      vms_and_nodes.vms().for_each_from(first, [&](const vm_item& i) {
+        batch.push_back(i.vm);
+        return batch.size() < vms_of_a_sweep_max;
+      });
+      return batch;
+    }
+    const auto enough = ids->size() + vms_of_a_sweep_max;
+    covers_.items().for_each_from(std::string_view{cover_key(policy_.name(), first.value())},
+                                  [&](const coverage_table::rows::item& i) {
+                                    if (i.message->policy() != policy_.name()) return false;
+                                    ids->emplace_back(i.message->vm_id());
+                                    return ids->size() < enough;
+                                  });
+    std::ranges::sort(*ids);
+    for (auto id = std::ranges::lower_bound(*ids, first);
+         id != ids->end() && batch.size() < vms_of_a_sweep_max;
+         id = std::upper_bound(id, ids->end(), *id))
+      if (auto vm = vms_and_nodes.vm(*id);
+          vm && (policy_selects(policy_, *vm) ||
+                 covers_.find(cover_key(policy_.name(), id->value())) != nullptr))
+        batch.push_back(std::move(vm));
+    return batch;
+  }
+
   void update_row(const pb::Vm* vm, bool is_selected) {
     if (!is_selected) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
     auto row = coverage_row_for(*this, policy_, vm);

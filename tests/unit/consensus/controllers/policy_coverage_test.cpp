@@ -78,6 +78,36 @@ TEST_F(policy_coverage, a_sweep_reaches_every_disk_of_the_tenant_in_several_batc
   EXPECT_THAT(covered(), ElementsAre("web"));
 }
 
+TEST_F(policy_coverage, a_sweep_visits_only_the_vms_that_are_or_were_selected) {
+  // Returns the number of log entries that the sweep takes.
+  const auto select = [&](const std::string& selection) {
+    auto change =
+        from_text<pb::Command>("policy_set { policy { name: 'nightly' " + selection + " } }");
+    for (const int field : {pb::Policy::kLabelsFieldNumber, pb::Policy::kVmsFieldNumber})
+      change.mutable_policy_set()->add_fields(static_cast<std::uint32_t>(field));
+    EXPECT_EQ(f.run(change).message(), "");
+    int entries = 0;
+    for (; listed().items(0).has_sweep() && entries < 10; ++entries)
+      execute("policy_sweep { name: 'nightly' after: " +
+              std::to_string(listed().items(0).sweep().after()) + " }");
+    return entries;
+  };
+  constexpr std::size_t count = 2 * state::vms_of_a_sweep_max + 10;
+  for (std::size_t i = 0; i < count; ++i)
+    vm("v" + std::to_string(i), 1,
+       "labels { key: 'app' value: 'a" + std::to_string(i % 260) + "' }");
+  nightly();
+  EXPECT_THAT(covered(), SizeIs(count));
+  EXPECT_EQ(select("labels { key: 'app' value: 'a1' }"), 3) << "it removes the other rows";
+  EXPECT_THAT(covered(), ElementsAre("v1", "v261", "v521"));
+  EXPECT_EQ(select("labels { key: 'app' value: 'a2' }"), 1);
+  EXPECT_THAT(covered(), ElementsAre("v2", "v262"));
+  EXPECT_EQ(select("vms: 'v520' vms: 'v2' vms: 'missing'"), 1);
+  EXPECT_THAT(covered(), ElementsAre("v2", "v520"));
+  EXPECT_EQ(select("labels { key: 'app' value: 'a2' negate: true }"), 3);
+  EXPECT_THAT(covered(), SizeIs(count - 2));
+}
+
 TEST_F(policy_coverage, only_backup_policies_take_disks_and_options) {
   const std::string snapshots = "action: SNAPSHOT keep { last: 1 } ";
   EXPECT_THAT(create("a", snapshots + "unattached_disks: true").message(),
