@@ -21,6 +21,7 @@
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 
@@ -317,7 +318,7 @@ class task_listing final : public chunked_listing {
     const pb::NamedDisk& disk = *item.message;
     for (const auto& copy : disk.disk().copies()) {
       if (auto* drain = drain_on(node_id{copy.node()})) drain->add_present(disk);
-      if (is_in_sync(copy)) continue;
+      if (is_in_sync(copy) || has_no_file_yet(disk)) continue;
       auto task = replica_task_of(tenant_of_disk(disk), disk.disk().name(), copy);
       task.set_name(disk.disk().name());
       task.set_node(disk.node());

@@ -164,6 +164,13 @@ pb::Vm as_vm(const pb::NamedDisk& disk) {
   return vm;
 }
 
+bool has_no_file_yet(const pb::NamedDisk& named) {
+  const auto& disk = named.disk();
+  const auto is_stamped = [](const disk_replica& c) { return c.stamp() != 0; };
+  return !disk.base().empty() && disk.format().empty() && !disk.has_rollback() &&
+         std::ranges::none_of(disk.copies(), is_stamped);
+}
+
 bool can_add_detached_replica(const inventory& in, const pb::NamedDisk& disk) {
   return !disk.doubted() && node_for_replica(in, as_vm(disk));
 }
@@ -174,7 +181,7 @@ std::optional<pb::CopyPlace> next_detached_replica_change(const inventory& in,
                                                           const patience& limits) {
   const auto& all = disk.disk().copies();
   if (all.empty()) return std::nullopt;  // never used, so it is empty on any node
-  if (disk.doubted()) return std::nullopt;
+  if (disk.doubted() || has_no_file_yet(disk)) return std::nullopt;
   const auto source = source_of(in, disk);
   if (source == 0) return std::nullopt;
   auto request = request_for(disk);

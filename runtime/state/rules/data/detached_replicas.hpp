@@ -23,6 +23,10 @@ namespace blixard::state {
 /// Wraps the disk in an otherwise empty, unnamed VM, for the rules that work on VMs.
 [[nodiscard]] pb::Vm as_vm(const pb::NamedDisk& disk);
 
+/// Returns true if the disk has yet to be created from its image, which a VM's start does. Until
+/// then it cannot be copied. Its replicas are kept: a guest that was stopped at once may have run.
+[[nodiscard]] bool has_no_file_yet(const pb::NamedDisk& named);
+
 /// Returns true if some node could take another replica of the disk.
 [[nodiscard]] bool can_add_detached_replica(const inventory& in, const pb::NamedDisk& disk);
 

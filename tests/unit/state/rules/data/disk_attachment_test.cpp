@@ -108,6 +108,24 @@ struct disk_hotplug : testing::named_disks {
     c.mutable_copy_place()->set_drop(drop);
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
+  void create_vm_from_image(const std::string& name) {
+    pb::Command add;
+    add.mutable_image_add()->set_node(1);
+    auto& image = *add.mutable_image_add()->mutable_image();
+    image.set_name("base");
+    image.add_files()->set_hash(std::string(32, 'h'));
+    image.mutable_files(0)->set_disk_bytes(GiB);
+    image.mutable_files(0)->set_format("raw");
+    ASSERT_EQ(code_of(f.run(add)), errc::ok);
+    auto spec = fixture::spec_of(name);
+    spec.set_backend(pb::BACKEND_QEMU);
+    spec.set_desired(pb::DESIRED_STOPPED);
+    spec.set_image("base");
+    auto create = fixture::create_command(spec, 0);
+    create.mutable_vm_create()->set_uuid(std::string(16, 'x'));
+    create.mutable_vm_create()->set_disk_id(std::string(16, 'y'));
+    ASSERT_EQ(code_of(f.run(create)), errc::ok);
+  }
   /// Creates an unattached disk that has data and replicas on two nodes.
   void create_used_disk(const std::string& name) {
     ASSERT_EQ(code_of(create_vm(name, GiB, 'e')), errc::ok);
@@ -244,26 +262,25 @@ TEST_F(disk_hotplug, a_disk_being_detached_is_not_deleted_with_its_vm) {
 }
 
 TEST_F(disk_hotplug, a_disk_not_yet_created_from_its_image_can_be_attached_only_to_a_stopped_vm) {
-  pb::Command add;
-  add.mutable_image_add()->set_node(1);
-  auto& image = *add.mutable_image_add()->mutable_image();
-  image.set_name("base");
-  image.add_files()->set_hash(std::string(32, 'h'));
-  image.mutable_files(0)->set_disk_bytes(GiB);
-  image.mutable_files(0)->set_format("raw");
-  ASSERT_EQ(code_of(f.run(add)), errc::ok);
-  auto spec = fixture::spec_of("copy");
-  spec.set_backend(pb::BACKEND_QEMU);
-  spec.set_desired(pb::DESIRED_STOPPED);
-  spec.set_image("base");
-  auto create = fixture::create_command(spec, 0);
-  create.mutable_vm_create()->set_uuid(std::string(16, 'x'));
-  create.mutable_vm_create()->set_disk_id(std::string(16, 'y'));
-  ASSERT_EQ(code_of(f.run(create)), errc::ok);
+  create_vm_from_image("copy");
   ASSERT_EQ(code_of(act("copy", pb::VM_DELETE, true)), errc::ok);
   EXPECT_EQ(code_of(attach("copy", "db")), errc::invalid_state);
   stop("db");
   EXPECT_EQ(code_of(attach("copy", "db")), errc::ok);
+}
+
+TEST_F(disk_hotplug, a_disk_that_is_detached_before_it_was_created_is_not_copied) {
+  create_vm_from_image("copy");
+  ASSERT_EQ(code_of(act("copy", pb::VM_START)), errc::ok);
+  ASSERT_EQ(code_of(act("copy", pb::VM_STOP)), errc::ok);
+  f.observe("copy", pb::PHASE_STOPPED);
+  ASSERT_EQ(code_of(detach("copy")), errc::ok);
+  ASSERT_EQ(disk("copy").copies_size(), 2);
+  EXPECT_THAT(run_leader(), IsEmpty()) << "no node has a file to copy";
+  EXPECT_THAT(f.ask(testing::from_text<pb::Query>("task_list {}")).tasks().items(), IsEmpty());
+  ASSERT_EQ(code_of(attach("copy", "copy")), errc::ok);
+  run_in_sync("copy");
+  EXPECT_EQ(in_sync_nodes(disk("copy")).size(), 2U);
 }
 
 TEST_F(disk_hotplug, a_disk_cannot_be_detached_from_a_vm_that_is_being_deleted) {
