@@ -175,6 +175,11 @@ checked store::place(const std::string& temporary, std::string_view hash) const 
   if (kind_of_file(hash) == file_kind::restored)
     ::utimensat(AT_FDCWD, temporary.c_str(), std::array{unaltered_time, unaltered_time}.data(), 0);
   if (auto synced = sync(temporary); !synced) return synced;
+  // If the process crashed before the next save_owned(), nobody would delete the file.
+  const auto owner = directory_ + "/" + owner_name;
+  if (const unique_fd list{::open(owner.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC)};
+      list && !is_backup_file(hash))
+    (void)write_at(list.get(), 0, hex_encode(hash) + "\n", owner);  // O_APPEND ignores the offset
   if (::rename(temporary.c_str(), path.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename " + temporary));
   if (directory == directory_) return sync(directory);

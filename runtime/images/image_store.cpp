@@ -152,6 +152,7 @@ checked image_store::start(cluster_id cluster) {
   });
   (void)store_.restore_links();
   owned_ = store_.owned_by(cluster.value());
+  if (owned_.empty()) (void)store_.save_owned(cluster.value(), {});  // store::place() appends to it
   for (auto& hash : store_.hashes())
     if (!owned_.contains(hash)) unclaimed_files_.insert(std::move(hash));
   const auto run = [this](const char* name, void (image_store::*work)()) {

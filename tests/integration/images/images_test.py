@@ -323,7 +323,7 @@ class Images(Case):
         for words in ((large,), ("--on-node", large)):
             refused = self.refused(cluster, "image", "add", "large", *words)
             self.assertEqual(refused["code"], "disk_full", refused)
-            self.assertEqual([p for p in images.iterdir() if p.is_file()], [])
+            self.assertEqual([p for p in images.iterdir() if p.is_file() and p.name != "owner"], [])
         cluster.ok("image", "add", "fits", self.file("fits.raw", counting_disk.image()))
 
 

@@ -125,6 +125,18 @@ TEST_F(one_node, after_a_restart_a_deleted_images_file_is_removed_only_in_the_sa
   }
 }
 
+TEST_F(one_node, a_file_that_was_stored_just_before_a_crash_belongs_to_the_cluster) {
+  start(std::chrono::seconds{0});
+  const std::string hash(sha256::bytes, 'h');
+  const auto fetched = directory / "images" / "job-1";
+  std::ofstream(fetched) << "fetched";
+  ASSERT_TRUE(store{directory.string()}.place(fetched, hash));
+  start(std::chrono::seconds{0});
+  refresh("another");
+  node_store->tick();
+  EXPECT_FALSE(has(hash));
+}
+
 TEST_F(one_node, temporary_files_that_cannot_be_resumed_are_deleted_at_startup) {
   const auto upload = jobs::upload_prefix() + "0000000000000007";
   const std::vector<std::string> useless{"making-D", "job-1", "saved-1", "upload-0011-7",
@@ -271,7 +283,8 @@ struct unplaced_vm : one_node {
     const auto job = run_backup();
     EXPECT_EQ(static_cast<errc>(job.error()), code);
     EXPECT_NE(job.message().find(expected), std::string::npos) << job.message();
-    EXPECT_TRUE(fs::is_empty(directory / "images"));
+    for (const auto& file : fs::directory_iterator{directory / "images"})
+      EXPECT_EQ(file.path().filename(), "owner");
   }
 };
 
