@@ -141,7 +141,8 @@ std::string task_sentence(const text_context& v, const reason& why, const std::s
     case reason::NODE_BEGAN_ANEW:
       return node() + " was restarted";
     case reason::MOVE_CANCELLED:
-      return "its migration was cancelled: it stays on " + node();
+      return "its migration was cancelled: it stays on " + node() +
+             (number_of(why, 1) != 0 ? ", and may restart" : "");
     case reason::CLUSTER_IS_NEW:
       return "the cluster was recovered or restored";
     default:

@@ -381,6 +381,8 @@ std::vector<std::pair<reason, std::string>> task_texts() {
           {drain_reason(reason::TASK_TO_STOP), "drain node 2 is being cancelled"},
           {make(reason::NODE_BEGAN_ANEW, {2}), "node 2 was restarted"},
           {make(reason::MOVE_CANCELLED, {2}), "its migration was cancelled: it stays on node 2"},
+          {make(reason::MOVE_CANCELLED, {2, 1}),
+           "its migration was cancelled: it stays on node 2, and may restart"},
           {make(reason::CLUSTER_IS_NEW), "the cluster was recovered or restored"}};
 }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/placement/placement.hpp"
 #include "tests/unit/notifications/notified_cluster.hpp"
 
@@ -70,6 +71,53 @@ TEST_F(problems, a_failover_is_one_message_even_if_the_node_is_back_at_once) {
       ElementsAre(::testing::MatchesRegex("warning: VM web was down for 1.s: node 1 is down")));
   EXPECT_EQ(receivers["ops"].messages[0]["alerts"][0]["key"], "");
   EXPECT_THAT(outages(), SizeIs(1));
+}
+
+TEST_F(problems, a_planned_reboot_hides_nothing_once_the_node_is_undrained) {
+  create_running("web", 1);
+  run_text("node_drain { node: 1 drain: true keep_replicas_seconds: 300 }");
+  run_text("node_drain { node: 1 }");
+  crash_and_restart("web");
+  EXPECT_THAT(outages(), SizeIs(1));
+  f.node_down(1);
+  EXPECT_THAT(kinds(), ::testing::Contains("node.down"));
+}
+
+TEST_F(problems, a_replica_has_a_minute_to_catch_up_after_a_planned_reboot) {
+  create_running("db", 1, "backend: BACKEND_QEMU disk_bytes: 1048576 copies: 2");
+  const auto change = [this](const std::string& what) {
+    return run_text("copies_change { node: 1 stamped: 1 what: " + what +
+                    " vm: " + std::to_string(f.vm("db").id()) +
+                    " generation: " + std::to_string(f.vm("db").copies_generation()) + " }");
+  };
+  const auto other = std::to_string(f.vm("db").disks(0).copies(1).node());
+  ASSERT_EQ(change("OPEN").message(), "");
+  ASSERT_EQ(change("IN_SYNC copy: " + other + " stamped: " + other).message(), "");
+  run_text("node_drain { node: " + other + " drain: true keep_replicas_seconds: 300 }");
+  ASSERT_EQ(change("OUT copy: " + other).message(), "");
+  run_text("node_drain { node: " + other + " }");
+  EXPECT_THAT(kinds(), IsEmpty());
+  run_for(61);
+  EXPECT_THAT(kinds(), ElementsAre("disk.redundancy_lost"));
+}
+
+TEST_F(problems, the_restart_after_a_cancelled_cold_migration_is_no_incident) {
+  create_running("web", 1);
+  const auto migrate_and_cancel = [this] {
+    run_text("vm_move { name: 'web' to: 2 cold: true }");
+    ASSERT_TRUE(is_leaving(f.vm("web")));
+    run_text("vm_move { name: 'web' }");
+  };
+  migrate_and_cancel();
+  f.observe("web", pb::PHASE_STOPPING);
+  report_running("web");
+  EXPECT_THAT(outages(), IsEmpty());
+  crash_and_restart("web");
+  EXPECT_THAT(outages(), SizeIs(1));
+  migrate_and_cancel();  // this time before the node has stopped the guest
+  run_for(60);
+  crash_and_restart("web");
+  EXPECT_THAT(outages(), SizeIs(2));
 }
 
 TEST_F(problems, a_long_title_ends_with_a_whole_word) {

@@ -96,7 +96,8 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const auto state = condition_of(node, seen);
   const bool is_silent = state == condition::unreachable;
   const auto rebuild = seen.witness ? "" : rebuild_text(node);
-  if ((state == condition::down || is_silent) && !is_excused(node))
+  // After the drain, only the node's replicas are still excused, while they catch up.
+  if ((state == condition::down || is_silent) && !(node.draining() && is_excused(node)))
     add(alert_kinds::node_down, key + "/down", about,
         {name + (is_silent ? " does not answer" : " is down"),
          "start its host and its service" + rebuild +

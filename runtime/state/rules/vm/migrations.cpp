@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
@@ -387,8 +388,10 @@ void migrate_vm(const command_context& w, const pb::VmMove& request, pb::Answer&
       return refuse(answer, errc::invalid_state,
                     vm_label(*old) + " cannot stay on node " + std::to_string(old->node()) +
                         ", which no longer has its disk");
+    auto event = make_reason(reason::MOVE_CANCELLED, {next.node()});
+    if (w.level() >= problems_level && is_leaving(*old) && needs_its_host(*old)) event.add_n(1);
     if (next.move_to() != 0 && w.level() >= tasks_level)
-      emit_event(next, w.now(), make_reason(reason::MOVE_CANCELLED, {next.node()}));
+      emit_event(next, w.now(), std::move(event));
     next.clear_move_to();
   } else if (!start_vm_migration(w, request, next, answer)) {
     return;

@@ -136,6 +136,19 @@ bool is_part_of_start(const reason& event, const pb::Vm& before, const pb::Vm& n
           before.phase() != pb::PHASE_RUNNING);
 }
 
+/// A cold migration may be cancelled after the node has begun to stop the guest. The node then
+/// reports that at once.
+bool follows_late_cancellation(const pb::Vm& vm, std::int64_t now_ms) {
+  constexpr std::int64_t report_delay_max_ms = 10'000;
+  for (int i = vm.events_size(); i-- > 0;) {
+    const auto& event = vm.events(i);
+    if (event.why().code() == reason::RUNS) break;
+    if (event.why().code() == reason::MOVE_CANCELLED && event.why().n_size() > 1)
+      return now_ms - event.time_ms() <= report_delay_max_ms;
+  }
+  return false;
+}
+
 class vm_report_applier : command_context {
  public:
   explicit vm_report_applier(const command_context& w) : command_context(w) {}
@@ -169,8 +182,12 @@ void vm_report_applier::note_outages(pb::Vm& vm, const pb::VmReport::One& one) c
                           vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_RUNNING;
   const bool has_guest = one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED;
   const bool is_same_guest = has_guest && (vm.pid() == 0 || one.pid() == vm.pid());
+  // After a planned reboot, the node may be undrained before it has reported its VMs.
+  const auto node = vms_and_nodes.node(node_id{vm.node()});
+  const bool is_planned =
+      is_expected_back(*node, time_ms) && (node->draining() || one.off_since_ms() != 0);
   if ((is_same_guest && !is_stalled) || why.code() == reason::FINISHED || was_told_to_end(vm) ||
-      is_expected_back(*vms_and_nodes.node(node_id{vm.node()}), time_ms))
+      is_planned || follows_late_cancellation(vm, time_ms))
     return;
   if (one.off_since_ms() == 0) return begin_outage(vm, now(), why, time_ms);
   begin_outage(vm, now(), make_reason(reason::NODE_DOWN, {vm.node()}),
