@@ -177,6 +177,8 @@ checked image_store::create_disk(const vm::disk_base& disk,
       ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
     done = tl::unexpected(system_error("cannot set the size of " + path));
   if (done) done = sync_path(path);
+  // Its VM may have been deleted during the sync, and then nobody would pick the file up.
+  if (done && !is_wanted()) done = tl::unexpected(make_error(errc::cancelled, "it was cancelled"));
   if (auto space = check_free_space(directory, 0); !done && !space) done = space;
   if (done && ::rename(path.c_str(), made.c_str()) != 0)
     done = tl::unexpected(system_error("cannot rename " + path));

@@ -23,7 +23,6 @@
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/replica_file.hpp"
-#include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
@@ -379,19 +378,6 @@ tl::expected<void, error> vm_store::grow(const std::string& disk, std::uint64_t 
   return disks::grow_data_file(data_dir_ + "/disks/" + disk, bytes);
 }
 
-std::vector<disk_base> vm_store::disks_to_create(const vm_files& files) const {
-  std::vector<disk_base> out;
-  const auto is_here = [this](const std::string& disk) {
-    return stat_of(data_dir_ + "/disks/" + disk + "/" + data_name).has_value() ||
-           stat_of(path_of_created_disk(data_dir_, disk)).has_value();
-  };
-  std::ranges::copy_if(files.bases, std::back_inserter(out), [&](const disk_base& b) {
-    return !is_here(b.disk) || (b.rollback != 0 && disks::last_rollback_of(data_dir_ + "/disks/" +
-                                                                           b.disk) != b.rollback);
-  });
-  return out;
-}
-
 /// Moves a disk that was created from its image into place. Other disks start empty.
 tl::expected<void, error> vm_store::install_created_disk(const vm_files& files,
                                                          const std::string& disk,
@@ -487,10 +473,13 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
     return named->name == firmware_disk_name ? files.moves_to_trash
                                              : files.keeps_disks || named->leaves;
   };
-  for (const auto& disk : files.disks)
+  for (const auto& disk : files.disks) {
+    if (disks::pool_of_disk(data_dir_, disk).empty())  // otherwise it is in the disk's directory
+      paths.push_back(path_of_created_disk(data_dir_, disk));
     // A disk in an unavailable pool is set aside when the pool is back.
     if (!stays(disk) && disks::check_disk_reachable(data_dir_, disk))
       paths.push_back(data_dir_ + "/disks/" + disk);
+  }
   bool moved = false;
   for (const auto& path : paths) {
     if (!stat_of(path)) continue;

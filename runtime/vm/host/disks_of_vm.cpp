@@ -1,9 +1,15 @@
 // Derives the list of a VM's files on this node, and their pools, from the VM's replicated state.
+// Also finds the disks that have yet to be created.
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
+#include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/vm/host/disks.hpp"
 
@@ -52,6 +58,21 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
 std::string path_of_created_disk(const std::string& data_dir, const std::string& disk) {
   return disks::pool_of_disk(data_dir, disk).empty() ? data_dir + "/images/disk-" + disk
                                                      : data_dir + "/disks/" + disk + "/created";
+}
+
+std::vector<disk_base> vm_store::disks_to_create(const vm_files& files) const {
+  const auto exists = [](const std::string& path) {
+    struct stat info {};
+    return ::lstat(path.c_str(), &info) == 0;
+  };
+  std::vector<disk_base> out;
+  std::ranges::copy_if(files.bases, std::back_inserter(out), [&](const disk_base& b) {
+    const auto directory = data_dir_ + "/disks/" + b.disk;
+    const bool is_here =
+        exists(directory + "/data") || exists(path_of_created_disk(data_dir_, b.disk));
+    return !is_here || (b.rollback != 0 && disks::last_rollback_of(directory) != b.rollback);
+  });
+  return out;
 }
 
 tl::expected<void, error> vm_store::place_disks(const vm_files& files) const {

@@ -297,6 +297,16 @@ TEST_F(vm_disks, a_disk_that_a_cancelled_start_has_left_unfinished_is_removed_on
   EXPECT_TRUE(kept().empty());
 }
 
+TEST_F(vm_disks, deleting_a_vm_removes_a_disk_that_was_created_but_never_opened) {
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
+  const fs::path created = path_of_created_disk(dir_.path(), files.own_disk);
+  write_disk(created.parent_path(), 1, created.filename().c_str());
+  ASSERT_TRUE(fs::exists(created));
+  ASSERT_TRUE(store_->remove(files));
+  EXPECT_FALSE(fs::exists(created));
+  EXPECT_TRUE(eventually([&] { return fs::is_empty(dir_ / "trash"); }));
+}
+
 TEST_F(vm_disks, deleting_a_vm_removes_its_files_but_not_those_of_an_earlier_vm) {
   old_disk(5, "older", "rows");
   const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
