@@ -68,6 +68,13 @@ vm stop seed --force --wait
 snapshot delete seed@now
 backup create seed DIR/backups/
 backup run seed
+policy run offsite --wait
+backup protect seed
+backup unprotect seed
+vm start seed --wait
+backup attach seed
+backup detach seed
+vm stop seed --force --wait
 backup restore --vm seed --as restored --stopped
 vm delete restored --now --yes
 backup delete seed --all --yes
@@ -76,7 +83,9 @@ vm undelete seed
 pool add spare DIR/pool --node 1
 disk move seed --pool spare
 disk move seed --pool default
+pool add spare DIR/pool --node 1 --replace
 pool remove spare
+disk verify pair
 vm migrate roamer --to 2 --until-done
 node drain 2 --force
 node undrain 2 --back
@@ -84,8 +93,11 @@ vm restart roamer --wait
 vm migrate roamer --to 1 --until-done
 access grant alice operator --tenant shop
 token create alice
+token revoke ID
 access revoke alice --tenant shop
 access delete alice
+sso set --issuer https://127.0.0.1:1 --client-id blixard --no-check
+sso delete
 notify create extra --webhook http://127.0.0.1:1/ --kind backup
 notify delete extra
 notify test hook
@@ -100,12 +112,18 @@ service delete extra
 policy create extra --label app=web1 --do stop --at 03:00
 policy set extra --at 04:00
 policy delete extra
+policy create second --label app=web1 --to DIR/second --secrets DIR/secrets --cluster-state off
+policy delete second
+policy forget DIR/second --yes
 quota set shop --vms 5
 quota delete shop
 node cordon 1
 node uncordon 1
 cluster set --keep-deleted 2d
 cluster set --keep-deleted 1d
+cluster rebalance --apply
+cluster transfer 2
+cluster transfer 1
 problem silence node.no_kvm --for 1h
 problem unsilence node.no_kvm
 kv put key value
@@ -182,6 +200,8 @@ def costs(node: Node, ctl: Shell, directory: pathlib.Path, rounds: int) -> dict[
     for _ in range(rounds):
         for line in ROUND:
             name = name_of(line)
+            if line.endswith(" ID"):
+                line = line.replace("ID", node.ok("token", "list")["tokens"][0]["id"])
             before, client_before = cpu_ms(node.pid), cpu_ms(ctl.process.pid)
             ctl(line.replace("DIR", str(directory)))
             time.sleep(0.1)
@@ -202,11 +222,13 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     directory = cluster.directory
     (directory / "stack.yaml").write_text("stack: one\nvms:\n  stacked: {state: stopped, label: {team: 1}}\n")
     (directory / "image.raw").write_bytes(bytes(range(256)) * 4096)
-    for name in ("pool", "backups", "target"):
+    for name in ("pool", "backups", "target", "second"):
         (directory / name).mkdir()
     ctl = Shell(options.bin, node)
     furnish(ctl, directory)
     cluster.add("--network", "off", *certs.flags("node-2"))
+    ctl("vm create pair --backend qemu --memory 128M --disk 16M --replicas 2 --wait")
+    ctl("vm stop pair --force --wait")
     batch, rounds = (1, 1) if options.smoke else (500, 5)
     sizes, idle, made = {}, {}, 0
     for batches in (0, 2, 20):

@@ -262,6 +262,10 @@ def many_vms_rows(report: Report) -> Iterator[Report]:
     return metric_rows("many VMs", report)
 
 
+def against_release_rows(report: Report) -> Iterator[Report]:
+    return metric_rows("newest release", report)
+
+
 def nomad_rows(report: Report) -> Iterator[Report]:
     return metric_rows("scheduling", report)
 
@@ -362,7 +366,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 
 # These may be absent: they cannot run on every host, or (the first two) take too long for scripts/bench.
 OPTIONAL = ("large_snapshot", "cluster_size", "network", "suspend", "screen", "many_viewers", "imports", "limits",
-            "warm", "web_ui", "stacks", "many_vms", "nomad")
+            "warm", "web_ui", "stacks", "many_vms", "nomad", "against_release")
 
 
 def rows_of(directory: pathlib.Path) -> list[Report]:
@@ -376,7 +380,8 @@ def rows_of(directory: pathlib.Path) -> list[Report]:
                        ("cluster_size", (many_nodes_rows,)), ("stacks", (stacks_rows,)),
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
                        ("limits", (paired_rows,)), ("many_vms", (many_vms_rows,)), ("nomad", (nomad_rows,)),
-                       ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,))):
+                       ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,)),
+                       ("against_release", (against_release_rows,))):
         path = directory / f"{name}.json"
         if not path.exists() and name in OPTIONAL:
             rows.append({"group": name.replace("_", " "), "metric": f"not run: tests/bench/e2e/{name}.py", "unit": "",
