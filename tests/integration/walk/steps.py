@@ -407,7 +407,8 @@ def verify_disk(s, *flags):
         revive_all(s)
     has_one = s.vm and len(s.shown()["disks"][0]["copies"]) < 2
     disk = s.attempt("disk", "verify", *s.slot.words, *flags, row=s.vm and " ".join(("disk verify", *flags)),
-                     must=[not s.vm and "there is no disk", has_one and "nothing to compare"])
+                     must=[not s.vm and "there is no disk", has_one and "nothing to compare"],
+                     may=[s.vm and checks.must_start_to_replicate(s.shown()) and "before its next start"])
 
     def differences():
         shown = s.rig.read("disk", "show", *s.slot.words)
