@@ -229,14 +229,17 @@ void pool_commands::remove(const pb::PoolRemove& request, pb::Answer& answer) {
                     user + " uses " + pool_label(name) + " on node " + std::to_string(node->id()),
                     "move or delete its disks: see `disk list` and `trash list`");
   std::get<image_table>(tables.all).items().for_each([&](const image_table::item& i) {
+    const bool is_snapshot = i.message->has_source();
+    if (!is_snapshot && !(i.message->passing() && level() >= damage_level)) return;
     for (const auto& file : i.message->files())
       for (const auto& node : nodes)
-        if (answer.error() == 0 && file.pool() == name && i.message->has_source() &&
+        if (answer.error() == 0 && file.pool() == name &&
             std::ranges::count(file.nodes(), node->id()) != 0)
           refuse(answer, errc::invalid_state,
                  image_label(*i.message) + " uses " + pool_label(name) + " on node " +
                      std::to_string(node->id()),
-                 "delete it first: see `snapshot list`");
+                 is_snapshot ? "delete it first: see `snapshot list`"
+                             : "it holds an imported or restored VM: start or delete that VM");
   });
   if (answer.error() != 0) return;
   for (const auto& node : nodes) {
