@@ -225,11 +225,14 @@ def of_problems(rig, world, shown):
     for (_, name), vm in shown.items():
         if vm["phase"] == "pending":
             must.add(("vm.pending", name, 0))
-        if any(in_sync(disk) & rig.down() and len(disk["copies"]) > 1 for disk in vm["disks"]):
+        if vm["copies"] != 1 and any(in_sync(disk) & rig.down() and len(disk["copies"]) > 1 for disk in vm["disks"]):
             must.add(("disk.redundancy_lost", name, 0))
         if rig.down() or must_start_to_replicate(vm):
             may.add(("disk.redundancy_lost", name, 0))
     may |= {("disk.redundancy_lost", name, 0) for name in world.detached if rig.down()}
+    # A restored copy joins the anti-affinity group of its original, and three members need all nodes.
+    if sum(bool(vm["placement"]["anti_affinity"]) for vm in shown.values()) >= 3:
+        may.add(("cluster.no_reserve", "", 0))
     listed = {(p["kind"], p["name"], 0 if p["name"] else p["node"]): p["text"]
               for p in rig.read("problem", "list")["problems"] if p["kind"] not in world.excused}
     if missing := must - set(listed):

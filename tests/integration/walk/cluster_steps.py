@@ -1,6 +1,7 @@
 """The operations of the walk that concern the whole cluster. See steps.py."""
 import contextlib
 
+import checks
 from marker_guest import NO_MARKER
 from rig import Mismatch
 from step import Refused
@@ -48,3 +49,6 @@ def restore_all(s):
     s.rig.run("backup", "restore", "--all", "--tenant", s.slot.tenant)
     if (after := {key: vm["id"] for key, vm in s.rig.vms().items()}) != before:
         raise Mismatch("`backup restore --all` has changed existing VMs", f"{before} became {after}")
+    for disk in checks.detached_disks(s.rig):
+        if disk["name"] not in s.world.detached:  # it was deleted after its backup
+            s.rig.ok("disk", "delete", disk["name"], "--tenant", disk["tenant"])

@@ -4,12 +4,13 @@ An operation must work in every situation: if the VM, disk or snapshot does not 
 subsequence of a walk is a valid walk, which shrinking relies on. It raises Refused if it was rightly refused.
 """
 import contextlib
+import hashlib
 import signal
 import time
 
 import checks
+import marker_guest
 from expected import UNKNOWN, Disk, Vm
-from marker_guest import NO_MARKER
 from rig import Mismatch
 from step import Refused
 
@@ -99,7 +100,7 @@ def undelete_to(s, slot, *flags):
     s.world.vms[slot] = s.world.trash.pop(s.slot)
     for name in vm.attached:
         del s.world.detached[name]
-    vm.state, vm.memory, vm.passing = "stopped", NO_MARKER, ()
+    vm.state, vm.memory, vm.passing = "stopped", marker_guest.NO_MARKER, ()
     if not any(disk["copies"] for disk in s.shown(slot)["disks"]):
         vm.state = "new"
 
@@ -205,7 +206,7 @@ def migrate_vm(s, *flags):
     if stays:
         return
     if "--cold" in flags:
-        s.vm.memory = NO_MARKER
+        s.vm.memory = marker_guest.NO_MARKER
     elif s.vm.passing or s.vm.replicas == 1 or answer["next_start"]:
         s.vm.memory = UNKNOWN
     s.vm.passing = (*s.vm.passing, "migrating", "starting")
@@ -568,7 +569,14 @@ def pool_remove_and_add(s):
     is_used = any(disk.get("pool") == "ssd" and disk["format"] and node in checks.in_sync(disk)
                   for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies"))
     s.attempt("pool", "remove", "ssd", "--node", str(node), must=[is_used and "uses pool"], may=["uses pool"])
-    checks.wait_until_equal(lambda: iter([("a removed pool remains", root)] * root.exists()))
+
+    def remains():
+        """A snapshot of a VM that never ran can bring the image into the pool, where it stays."""
+        files = [file.name for file in root.glob("*/*")]
+        if root.exists() and files != [hashlib.sha256(marker_guest.image()).hexdigest()]:
+            yield "a removed pool remains", f"{root} has {files}"
+
+    checks.wait_until_equal(remains)
     s.rig.ok(*add)
 
 
@@ -589,7 +597,7 @@ def kill_host(s, node):
     s.hurry_guest()
     checks.wait_until_equal(lambda: checks.of_world(s.rig, s.world))  # lagging replicas get what the model has
     forecast, before = s.rig.read("cluster", "plan", "--fail", str(node)), s.rig.vms()
-    lose_memory_on(s, node, NO_MARKER)
+    lose_memory_on(s, node, marker_guest.NO_MARKER)
     s.rig.kill_host(node)
     # Without a lag, a failover keeps every write that had completed when the host died.
     checks.note_flushed(s.rig, s.world,
