@@ -20,6 +20,7 @@
 #include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/restores.hpp"
@@ -434,8 +435,13 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
         "an admin of its tenant can run `disk set " + request.name() + " --protection off`");
   removal_lists lists;
   for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
+  const std::string base = found->disk().base();
   vms_and_nodes.remove_disk(key);
   request_removals(vms_and_nodes, lists);
+  if (level() >= disk_backups_level && !base.empty())  // the disk may have been restored
+    std::get<image_table>(tables.all).frozen().items.for_each([&](const image_table::item& i) {
+      if (i.message->files(0).hash() == base) delete_temporary_image(*this, i.message->name());
+    });
   answer.mutable_done();
 }
 

@@ -108,11 +108,12 @@ struct disk_hotplug : testing::named_disks {
     c.mutable_copy_place()->set_drop(drop);
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  void create_vm_from_image(const std::string& name) {
+  void create_vm_from_image(const std::string& name, bool is_temporary = false) {
     pb::Command add;
     add.mutable_image_add()->set_node(1);
     auto& image = *add.mutable_image_add()->mutable_image();
     image.set_name("base");
+    image.set_passing(is_temporary);
     image.add_files()->set_hash(std::string(32, 'h'));
     image.mutable_files(0)->set_disk_bytes(GiB);
     image.mutable_files(0)->set_format("raw");
@@ -281,6 +282,18 @@ TEST_F(disk_hotplug, a_disk_that_is_detached_before_it_was_created_is_not_copied
   ASSERT_EQ(code_of(attach("copy", "copy")), errc::ok);
   run_in_sync("copy");
   EXPECT_EQ(in_sync_nodes(disk("copy")).size(), 2U);
+}
+
+TEST_F(disk_hotplug, deleting_a_restored_disk_deletes_its_temporary_image) {
+  if (testing::tested_level() < disk_backups_level) GTEST_SKIP() << "needs feature level 4";
+  const auto images = [this] {
+    return f.ask(testing::from_text<pb::Query>("image_list {}")).images().items_size();
+  };
+  create_vm_from_image("copy", true);
+  ASSERT_EQ(code_of(detach("copy")), errc::ok);
+  ASSERT_EQ(images(), 1);
+  ASSERT_EQ(code_of(delete_disk("copy")), errc::ok);
+  EXPECT_EQ(images(), 0);
 }
 
 TEST_F(disk_hotplug, a_disk_cannot_be_detached_from_a_vm_that_is_being_deleted) {
