@@ -32,7 +32,8 @@ NAMES = list(steps.OPERATIONS)
 SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
         "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2}
 AFTERMATH = {"fail_host": {"vm.interrupted"}, "replace_host": {"vm.interrupted"}, "rot_block": {"disk.damaged"},
-             "fail_drive": {"vm.interrupted", "disk.damaged"}}
+             "fail_drive": {"vm.interrupted", "disk.damaged"},
+             "drain_keeping_replicas": {"cluster.no_reserve"}}  # misplaced replicas stay on that node for a minute
 
 
 class Move(typing.NamedTuple):
