@@ -43,7 +43,8 @@ class Walk(unittest.TestCase):
         def lose_marker(s):
             disk = s.shown()["disks"][0]
             path = s.rig.cluster.node(disk["copies"][-1]["node"]).data / "disks" / disk["id"] / "data"
-            path.write_bytes(marker_guest.image())
+            with path.open("r+b") as file:  # a truncated replica could drop out of sync
+                file.write(marker_guest.image())
             s.settle(seconds=0)
 
         with unittest.mock.patch.dict(steps.OPERATIONS, lose_marker=lose_marker):
