@@ -4,7 +4,7 @@
     against_release.py --bin BLIXARD [--quick] [--smoke] [--json FILE]
 
 Two clusters of three nodes take turns for a second each, under the same client. Two clusters of the same program can
-differ by a few per cent for as long as they run, so both are created anew several times, in alternating order. The
+differ by a few percent for as long as they run, so both are recreated several times, in alternating order. The
 result is the median of all pairs. The release's program must be provided (tests/compat/README.md), because
 tests/compat/build-release does not optimise it.
 
