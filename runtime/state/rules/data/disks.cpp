@@ -435,10 +435,11 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
         "an admin of its tenant can run `disk set " + request.name() + " --protection off`");
   removal_lists lists;
   for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
-  const std::string base = found->disk().base();
+  // A restored disk that was never used still has its temporary image.
+  const auto base = found->disk().format().empty() ? found->disk().base() : std::string{};
   vms_and_nodes.remove_disk(key);
   request_removals(vms_and_nodes, lists);
-  if (level() >= disk_backups_level && !base.empty())  // the disk may have been restored
+  if (level() >= disk_backups_level && !base.empty())
     std::get<image_table>(tables.all).frozen().items.for_each([&](const image_table::item& i) {
       if (i.message->files(0).hash() == base) delete_temporary_image(*this, i.message->name());
     });
