@@ -5,8 +5,11 @@ import shutil
 import checks
 import pattern
 from expected import UNKNOWN
+from rig import SECONDS
 from step import Refused
 from steps import operation, resume, revive_all, start, verify_disk
+
+RETRY_SECONDS_MAX = 60  # until a replica is tried again, if it has failed often, or its node was down just before
 
 
 def replicated_vm(s):
@@ -54,6 +57,7 @@ def fail_drive(s):
             (resume if s.vm.state == "paused" else start)(s)
         checks.wait_until_equal(uses_drive)
     s.rig.script.append("# the drive works again")
+    s.settle(RETRY_SECONDS_MAX + SECONDS)
 
 
 @operation
