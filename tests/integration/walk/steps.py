@@ -4,6 +4,7 @@ An operation must work in every situation: if the VM, disk or snapshot does not 
 subsequence of a walk is a valid walk, which shrinking relies on. It raises Refused if it was rightly refused.
 """
 import contextlib
+import glob
 import hashlib
 import signal
 import time
@@ -572,7 +573,7 @@ def pool_remove_and_add(s):
 
     def remains():
         """A snapshot of a VM that never ran can bring the image into the pool, where it stays."""
-        files = [file.name for file in root.glob("*/*")]
+        files = [path.split("/")[1] for path in glob.glob("*/*", root_dir=root, include_hidden=True)]
         if root.exists() and files != [hashlib.sha256(marker_guest.image()).hexdigest()]:
             yield "a removed pool remains", f"{root} has {files}"
 
