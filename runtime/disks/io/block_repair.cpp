@@ -1,8 +1,10 @@
 #include "runtime/disks/io/block_repair.hpp"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <algorithm>
+#include <array>
 #include <vector>
 
 #include "runtime/base/files/sparse.hpp"
@@ -63,8 +65,11 @@ tl::expected<bool, error> repair_block(const repair_target& to, std::uint64_t of
   while (!to.changes.record(offset, data.size()))
     if (auto ok = to.changes.save_intents(); !ok) return tl::unexpected(ok.error());
   const auto what = "cannot repair " + to.directory + "/data";
-  const auto done =
-      write_at(to.fd, offset, content, what).and_then([&] { return sync_data(to.fd, what); });
+  struct stat before {};
+  if (::fstat(to.fd, &before) != 0) return tl::unexpected(system_error(what));
+  const auto written = write_at(to.fd, offset, content, what);
+  (void)::futimens(to.fd, std::array{before.st_atim, before.st_mtim}.data());
+  const auto done = written.and_then([&] { return sync_data(to.fd, what); });
   to.changes.completed(done.has_value());
   to.changes.touch();
   return done.map([] { return true; });

@@ -29,9 +29,9 @@ struct repair_target {
 };
 
 /// Makes the range at `offset` equal to `data`, durably, and returns true. Returns false and
-/// changes nothing if the range is not what `damaged` says (replication::repair). No other write to
-/// the range may be in flight. Errors: disk_full if the old content cannot be saved; those of a
-/// write.
+/// changes nothing if the range is not what `damaged` says (replication::repair). No other write
+/// may be in flight. The file keeps its modification time, because a suspended guest is not resumed
+/// if that has changed. Errors: disk_full if the old content cannot be saved; those of a write.
 [[nodiscard]] tl::expected<bool, error> repair_block(const repair_target& to, std::uint64_t offset,
                                                      std::span<const std::byte> data,
                                                      replication::block_sum damaged);

@@ -79,6 +79,20 @@ class Corruption(ModelledVm):
         self.check_repair(self.own, 9 * RANGE)
         self.check_repair(self.other, 10 * RANGE)
 
+    def test_a_suspended_guest_resumes_after_its_replicas_were_repaired(self):
+        self.begin()
+        self.shell("echo remembered >/tmp/note")
+        self.nodes.ok("vm", "suspend", "web")
+        self.assertEqual(self.verify()[0], 0)
+        for number, file in enumerate((self.own, self.other), 5):
+            modified = file.stat().st_mtime_ns
+            self.check_repair(file, number * RANGE)
+            self.assertEqual(file.stat().st_mtime_ns, modified)
+        self.nodes.ok("vm", "resume", "web")
+        self.wait_for_guest()
+        self.assertEqual(self.shell("cat /tmp/note"), "remembered\n")
+        self.assertEqual(self.nodes.ok("event", "list", "--kind", "vm.map_discarded")["events"], [])
+
     def test_a_block_that_was_written_since_or_has_lost_its_checksum_is_only_reported(self):
         self.begin(nodes=3)
         self.assertEqual(self.verify()[0], 0)
