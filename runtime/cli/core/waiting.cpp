@@ -4,8 +4,10 @@
 #include <optional>
 #include <utility>
 
+#include "messages/domain/vm_suspension.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/suspension.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
@@ -27,6 +29,11 @@ class vm_follower final : public procedure {
     return wait_for_next(now);
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    // A failed suspend or resume is not tried again, so waiting longer is useless.
+    const auto got = result_of(r);
+    if (got.answer && (phase_ == suspended_phase || should_be_suspended(got.answer->vm())))
+      if (const auto failure = suspension_failure(got.answer->vm(), vms_[next_].index))
+        return forward_step(finish_with(*failure), now);
     return forward_step(wait_->on_reply(r, now), now);
   }
   task::step on_timer(task_clock now) override { return forward_step(wait_->on_timer(now), now); }

@@ -16,6 +16,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, eventually, fetch, is_alive, main  # noqa: E402
+from session import Session  # noqa: E402
 
 BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 
@@ -43,8 +44,8 @@ class Suspend(Case):
     def vm(self, verb, *flags):
         return self.nodes.ok("vm", verb, "db", *flags, timeout=BOOT_SECONDS)
 
-    def refusal(self, verb):
-        return self.nodes.ctl("vm", verb, "db", timeout=BOOT_SECONDS)[1]["error"]
+    def refusal(self, verb, *flags):
+        return self.nodes.ctl("vm", verb, "db", *flags, timeout=BOOT_SECONDS)[1]["error"]
 
     def wait_for_phase(self, phase):
         return self.nodes.ok("wait", "vm", "db", f"--for={phase}", "--timeout", str(BOOT_SECONDS))
@@ -82,6 +83,9 @@ class Suspend(Case):
         before = resource.prlimit(guard, resource.RLIMIT_FSIZE)
         resource.prlimit(guard, resource.RLIMIT_FSIZE, (20 << 20, before[1]))
         self.assertIn("its memory could not be saved: cannot write", self.refusal("suspend")["message"])
+        self.wait_for_phase("running")
+        with Session(self.nodes) as program:
+            self.assertIn("its memory could not be saved", program.ask("vm suspend db --wait")["error"]["message"])
         resource.prlimit(guard, resource.RLIMIT_FSIZE, before)
         self.wait_for_phase("running")
         eventually("the partial memory file is deleted", lambda: not any(self.files.glob("memory*")))
@@ -120,9 +124,10 @@ class Suspend(Case):
         self.assertIn("stays suspended: its memory file is damaged", self.refusal("resume")["message"])
         self.flip(10 << 20)
         os.utime(self.files / "disk.raw")
-        refused = self.refusal("resume")
-        self.assertIn("was changed after its memory was saved", refused["message"])
-        self.assertIn("`vm start db --discard-memory`", refused["hint"])
+        for refused in (self.refusal("resume"), self.refusal("start", "--wait")):
+            self.assertEqual(refused["code"], "invalid_state")
+            self.assertIn("was changed after its memory was saved", refused["message"])
+            self.assertIn("`vm start db --discard-memory`", refused["hint"])
         self.assertEqual(self.vm("show")["phase"], "suspended")
         self.vm("start", "--discard-memory")
         self.wait_for_phase("running")
