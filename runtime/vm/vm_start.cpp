@@ -58,11 +58,13 @@ void vm_start::wait(const std::string& reason) {
   vm_.lifecycle_state.preparing(reason, vm_.now_ms);
 }
 
-/// A restart after a crash must be quick, so it does not wait for `disk move`.
+/// A restart after a crash must be quick, so it does not wait for `disk move`. Nor does a resume,
+/// because saved memory is valid only with the same files.
 std::string vm_start::pool_move_blocker() const {
   auto* const pools = vm_.environment.options().pools;
   if (pools == nullptr) return {};
-  const bool waits = moves_disks_at_start(*vm_.wanted) && vm_.lifecycle_state.failures() == 0;
+  const bool waits = moves_disks_at_start(*vm_.wanted) && vm_.lifecycle_state.failures() == 0 &&
+                     !suspension_.resumes();
   auto blocker = pools->prepare_start(vm_.files.disks, waits, began_ms_);
   if (blocker.empty() && waits && vm_.wanted->waits_for_pool_move())
     blocker = "waiting for the other replicas of its disk to move to their pool";

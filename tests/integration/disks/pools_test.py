@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Tests storage pools on real nodes, with a guest that writes all the time and checks what it has written."""
+import os
 import pathlib
 import shutil
 import subprocess
@@ -20,10 +21,10 @@ def setUpModule():
 
 
 class Pools(Case):
-    def start(self, size, pool_size="256m"):
+    def start(self, size, pool_size="256m", env=None):
         """All nodes get the same directory, on another file system than their data directories."""
         self.ssd = mount(self, pool_size)
-        self.nodes = self.cluster(size, "--backend", "qemu")
+        self.nodes = self.cluster(size, "--backend", "qemu", env=env)
         (self.directory / "disk.raw").write_bytes(recording_disk.image())
         self.nodes.ok("image", "add", "records", str(self.directory / "disk.raw"))
         eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
@@ -241,6 +242,30 @@ class Pools(Case):
         self.wait_for_writes()
         data = self.nodes.node(1).data
         eventually("the old file is deleted", lambda: not [*data.glob("trash/*"), *data.glob("vms/*/disk.raw")])
+
+    @full
+    def test_a_failed_move_is_not_tried_again_before_a_guest_resumes_with_its_host(self):
+        systemctl = self.directory / "systemctl"  # makes the node treat SIGTERM as a host shutdown
+        systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
+        systemctl.chmod(0o755)
+        self.start(2, "64m", {"PATH": f"{self.directory}:{os.environ['PATH']}"})
+        self.nodes.ok("pool", "add", "ssd", str(self.ssd))
+        self.create("--replicas", "1", "--stop-timeout", "1", "--on-host-stop", "suspend", "--node", "1")
+        self.nodes.ok("disk", "move", "db", "--pool", "ssd")
+        ballast = fill(self.ssd)
+        self.nodes.ok("vm", "restart", "db")
+        eventually("the move fails", lambda: "disk.move_failed" in self.kinds())
+        self.wait_for_writes()
+        self.nodes.node(2).end()  # without a majority, the cluster does not learn of the shutdown
+        self.nodes.node(1).terminate()
+        self.assertTrue(any(self.nodes.node(1).data.glob("vms/*/memory")))
+        ballast.unlink()
+        for node in self.nodes:
+            node.start()
+        self.nodes.wait_ready()
+        self.wait_for_writes()
+        self.nodes.ok("wait", "vm", "db")
+        self.assertEqual({"vm.memory_lost", "disk.moved"} & set(self.kinds()), set())
 
     @full
     def test_snapshots_the_trash_and_a_failover_keep_the_pool(self):
