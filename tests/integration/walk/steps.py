@@ -203,7 +203,8 @@ def migrate_vm(s, *flags):
     s.hurry_guest()
     answer = s.act("vm migrate", "--no-wait", *flags,
                    may=[s.has_partner() and "no other node can", stays and "is not on a node",
-                        lacks_file and "no in-sync replica", lacks_file and "only on node"])
+                        lacks_file and "no in-sync replica", lacks_file and "only on node",
+                        lacks_file and "has no node yet"])  # a drain releases a rolled-back VM from its node
     if stays:
         return
     if "--cold" in flags:
