@@ -266,10 +266,18 @@ void world::advance_transfers() {
     auto& to = at(c.task.to.value());
     const auto generation = c.task.generation;
     if (!from.up || !to.up) return true;
+    // A frozen sender continues without noticing that its transfer was cancelled.
+    if (!is_healed_ && c.stalled_until == 0 && chance_.one_in(8))
+      c.stalled_until = step_ + chance_.between(1, 2 * timeout);
+    if (step_ < c.stalled_until) return false;
     // Cancelling a transfer takes a moment.
     if (std::ranges::count(from.tasks, c.task) == 0 && chance_.one_in(2)) return true;
     const bool is_first = !std::exchange(c.marked, true);
     if (to.writer > generation && o_.environment_bug != mutant::old_writer_stays) return true;
+    if (std::ranges::count(proven_replicas(), to.id) != 0)
+      throw failure("in-sync replicas are left alone",
+                    "host " + std::to_string(c.from) + " overwrites the replica on host " +
+                        std::to_string(to.id) + describe_state());
     to.writer = std::max(to.writer, generation);
     to.now.there = true;
     if (is_first) {

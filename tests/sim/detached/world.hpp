@@ -87,6 +87,7 @@ class world {
     std::size_t next = 0;  // the next cell to copy
     bool marked = false;   // the target is stamped as partly rewritten
     replication::stamp mark;
+    std::uint64_t stalled_until = 0;  // a step
   };
 
   void step();
