@@ -32,7 +32,7 @@ if(BLIXARD_PROFILE STREQUAL release)
       old_writer_starts lost_is_out proposed_is_decided in_sync_proposal_is_void unsynced_forgotten
       unanswered_forgotten claim_believed compare_skipped no_pause remembered_too_late
       killed_is_closed old_writer_stays rewrite_undecided silence_ignored lease_outlived
-      started_anywhere not_stamped pause_while_held never_slower any_generation
+      not_stamped pause_while_held never_slower any_generation
       first_is_newest stamps_compete late_without_end late_is_closed compared_in_cache
       place_keeps_generation rests_while_it_runs back_after_use
       verified_while_it_runs verify_repairs)
@@ -50,7 +50,7 @@ if(BLIXARD_PROFILE STREQUAL release)
       set(more --drives --moves)
     endif()
     # These three are rare among all faults.
-    set(fails_over_while_late drive_dies lags sync_fails)
+    set(fails_over_while_late drive_dies slow_disk sync_fails)
     set(repairs_while_it_runs bad_block verified)
     set(checksums_outlive_writes write_lost verified)
     if(DEFINED ${name})

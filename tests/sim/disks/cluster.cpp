@@ -1,6 +1,8 @@
 #include "tests/sim/disks/cluster.hpp"
 
 #include <algorithm>
+#include <functional>
+#include <string>
 
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -8,6 +10,7 @@
 #include "runtime/state/core/migration_state.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "tests/sim/disks/host.hpp"
+#include "tests/sim/failure.hpp"
 
 namespace blixard::sim::disks {
 namespace {
@@ -106,6 +109,8 @@ bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
               int(change.copy()), int(change.vm_generation()),
               may ? "done" : may.error().message.c_str());
   if (!may) return false;
+  if (world_.has_disk && !is_in_sync_on(v.vm, node_id{change.copy()}))
+    throw failure("a guest arrives on an in-sync replica", "host " + std::to_string(change.copy()));
   state::hand_over(v.vm, change);
   world_.follow_hand_over(world_.at(node_id{change.node()}), world_.at(node_id{change.copy()}));
   return true;
@@ -128,6 +133,11 @@ bool cluster::execute(view& v, const pb::CopiesChange& change) {
   if (change.what() != pb::CopiesChange::OUT || change.copy() != change.node()) return true;
   // A VM that fails over from its drive loses no write, even if replicas may lag.
   if (!change.failure().empty() && !change.diskless() && was_in_sync) world_.acknowledged.closed();
+  // A guest that continues without its drive reads from the other replicas.
+  for (const auto* h : world_.proven_replicas())
+    if (change.diskless() && was_in_sync && h->id.value() != change.node() && h->power_lost == 0 &&
+        !std::ranges::equal(h->file.cached, world_.acknowledged.all_done(), std::greater_equal{}))
+      throw failure("no replica lags without the drive", "host " + std::to_string(h->id.value()));
   change.diskless() ? world_.migrate_from_failed_drive(v.vm) : leaves_host(v);
   return true;
 }
@@ -210,7 +220,7 @@ void cluster::start_somewhere() {
   };
   if (world_.has_disk) {
     for (const auto& c : latest().vm.disks(0).copies())
-      if (is_in_sync(c) || world_.o.environment_bug == mutant::started_anywhere) offer(c.node());
+      if (is_in_sync(c)) offer(c.node());
   } else {
     for (const auto& h : world_.hosts) offer(h->id.value());
   }

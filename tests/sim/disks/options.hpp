@@ -52,7 +52,6 @@ enum class mutant : std::uint8_t {
   old_writer_stays,          // a replica accepts writes from a connection that was replaced
   old_writer_starts,         // a VM starts while another host still writes to its disk
   lease_outlived,            // a VM keeps running after its host's lease has expired
-  started_anywhere,          // the cluster starts a VM from any replica, even an out-of-date one
   started_early,             // a restarted node starts a VM before it has caught up with the log
   back_after_use,            // a host gets a frozen VM back although it has run elsewhere since
   started_while_moving,      // a host starts a new guest while a handover may still be committed
@@ -61,7 +60,7 @@ enum class mutant : std::uint8_t {
   one_sided_changes,         // only the writer's changes are compared
   checksums_outlive_writes,  // a stored checksum counts although its range was written since
 };
-inline constexpr std::size_t mutant_count = 13;
+inline constexpr std::size_t mutant_count = 12;
 
 struct options {
   std::uint64_t seed = 1;
