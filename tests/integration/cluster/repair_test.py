@@ -265,12 +265,10 @@ class Repair(Case):
         with self.assertRaises(Exited) as exited:
             node.start()
         self.assertEqual((exited.exception.code, exited.exception.fatal["code"]), (10, 10))
-        self.assertIn("join again with an empty data directory", exited.exception.fatal["error"])
+        self.assertIn("--join HOST:PORT --rejoin", exited.exception.fatal["error"])
         # Follow the advice in the error message while the other nodes keep serving.
-        cluster.ok("cluster", "remove", str(node.number))
         cluster.ok("kv", "put", "meanwhile", "served")
-        shutil.rmtree(node.data)
-        node.start("--join", ",".join(n.address for n in cluster.running()))
+        node.start("--join", ",".join(n.address for n in cluster.running()), "--rejoin")
         cluster.wait_ready()
         cluster.wait_voters()
         self.assertEqual(len(set(cluster.digests())), 1)
