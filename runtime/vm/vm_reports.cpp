@@ -146,12 +146,15 @@ describe::reason vm_reports::current_reason(bool host_stops) const {
     why = describe::make_reason(vm_.state.problem == boot_problem::loader_refused
                                     ? describe::reason::LOADER_REFUSED
                                     : describe::reason::NOTHING_TO_BOOT);
-  if (why.code() == describe::reason::NOTHING && vm_.is_alive())
-    why = describe::verbatim_reason(vm_.state.replicas);
-  if (why.code() == describe::reason::NOTHING && vm_.is_alive())
-    why = describe::verbatim_reason(vm_.state.tpm_problem);
-  const bool has_no_reason = why.code() == describe::reason::NOTHING && vm_.is_alive();
-  if (has_no_reason && vm_.wanted && is_placeholder(*vm_.wanted, vm_.context()))
+  // The cluster would take a mere note for the cause of the pause (is_paused_by_node()).
+  const bool is_about_to_resume = vm_.lifecycle_state.now() == condition::paused &&
+                                  vm_.lifecycle_state.desired().state == want::running;
+  const auto takes_note = [&] {
+    return why.code() == describe::reason::NOTHING && vm_.is_alive() && !is_about_to_resume;
+  };
+  if (takes_note()) why = describe::verbatim_reason(vm_.state.replicas);
+  if (takes_note()) why = describe::verbatim_reason(vm_.state.tpm_problem);
+  if (takes_note() && vm_.wanted && is_placeholder(*vm_.wanted, vm_.context()))
     why = placeholder_reason();
   clean(why);
   return why;

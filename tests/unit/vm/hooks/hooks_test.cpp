@@ -133,6 +133,26 @@ TEST_F(hook_fixture, only_changes_are_reported_and_a_report_over_the_budget_is_d
   EXPECT_FALSE(reports.deadline());
 }
 
+TEST_F(hook_fixture, a_guest_that_is_about_to_resume_has_no_reason_that_looks_like_a_stall) {
+  job_hook job{vm_};
+  vm_reports reports{vm_, suspension_, job};
+  const auto reported_reason = [&] {
+    reports.reconcile();
+    return environment_.reports.back().why().said();
+  };
+  vm_.state.replicas = "the replica on node 2: Connection refused";
+  vm_.lifecycle_state.paused(vm_.now_ms);
+  EXPECT_EQ(reported_reason(), "");
+  EXPECT_EQ(environment_.reports.back().phase(), pb::PHASE_PAUSED);
+  vm_.lifecycle_state.resumed(vm_.now_ms);
+  EXPECT_EQ(reported_reason(), vm_.state.replicas);
+  vm_.lifecycle_state.stalled("host disk full", vm_.now_ms);
+  EXPECT_EQ(reported_reason(), "host disk full");
+  change().set_desired(pb::DESIRED_PAUSED);
+  vm_.lifecycle_state.set_desired(desired_of(*vm_.wanted), vm_.now_ms);
+  EXPECT_EQ(reported_reason(), vm_.state.replicas);
+}
+
 TEST_F(hook_fixture, a_migration_attempt_waits_for_other_work_only_until_a_timeout) {
   migration_source_hook source{vm_, guard_, qemu_, [] { return true; }};
   change().set_node(1);
