@@ -74,7 +74,7 @@ class Disks(Case):
         unmounted = host.data.rename(self.directory / "unmounted")
         host.start("--join", ",".join(others))
         eventually("the node has rejoined with an empty directory",
-                   lambda: "this node has a lease" in host.log()[-500:])
+                   lambda: "this node has a lease" in host.log().rpartition("starting node 3")[2])
         host.end()
         shutil.rmtree(host.data)
         unmounted.rename(host.data)
@@ -82,11 +82,8 @@ class Disks(Case):
         with self.assertRaises(Exited) as refused:
             host.start()
         self.assertEqual(refused.exception.code, 13)
-        self.assertIn("in the subdirectories disks and vms of its data directory", str(refused.exception))
-        for path in host.data.iterdir():
-            if path.name not in ("disks", "vms"):
-                shutil.rmtree(path) if path.is_dir() else path.unlink()
-        host.start("--join", ",".join(others))
+        self.assertIn("start this node once with --join HOST:PORT --rejoin", str(refused.exception))
+        host.start("--join", ",".join(others), "--rejoin")
         self.wait_for_vm(cluster, "db", phase="running", node=3)
         eventually("the VM finds its data", lambda: self.written(host, "db") == 2)
 

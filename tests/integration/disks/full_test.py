@@ -86,7 +86,8 @@ class Full(Case):
         source = self.show()["node"]
         fill(self.nodes.node(source).data)
         self.wait_until("the VM is paused", lambda: self.show()["phase"] == "paused")
-        self.assertIn("did not shut down, and was killed", str(self.nodes.ctl("vm", "migrate", "db", "--cold")[1]))
+        _, migrated = self.nodes.ctl("vm", "migrate", "db", "--cold", "--until-done")
+        self.assertIn("did not shut down, and was killed", str(migrated))
         self.wait_until("the VM runs elsewhere", lambda: (vm := self.show())["node"] != source and vm["pid"])
         self.assertIn("could not shut down: host disk full", str(self.show()["events"]))
         self.wait_for_writes()

@@ -185,7 +185,7 @@ class Replicas(Case):
         first.start()
         eventually(
             lambda: f"the VM is waiting: {first.ok('vm', 'show', 'db')}",
-            lambda: "may be the newest" in first.ok("vm", "show", "db")["reason"],
+            lambda: f"node {newer.number}, which may have the newest" in first.ok("vm", "show", "db")["reason"],
         )
         for path in newer.data.iterdir():
             if path.name not in ("disks", "vms"):

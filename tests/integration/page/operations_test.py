@@ -147,7 +147,7 @@ class Operations(PageCase):
         b.fill("Heartbeat", receiver.url + "/alive")
         self.submit("Add")
         eventually("a heartbeat arrives", lambda: receiver.got("/alive"))
-        b.sees("alive heartbeat .* every 1 ?m", "main")
+        b.sees("alive heartbeat .* every 60s", "main")
         for name in ("mail", "alive"):
             self.blixard("notify delete " + name)
 
