@@ -6,6 +6,7 @@ guest may see an I/O error, and in-sync replicas must be identical.
 FAULTS sets the number of faults (4 in the test suite; `scripts/soak storm` runs more).
 """
 import collections
+import contextlib
 import os
 import pathlib
 import shutil
@@ -32,6 +33,11 @@ def setUpModule():
         raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
+def send(process, number):
+    with contextlib.suppress(ProcessLookupError):  # an overlapping fault has ended it
+        os.kill(process, number)
+
+
 class Storm(Case):
     def setUp(self):
         super().setUp()
@@ -50,12 +56,12 @@ class Storm(Case):
     def suspend(self, processes):
         alive = [(p, start_ticks(p)) for p in processes]
         for process, _ in alive:
-            os.kill(process, signal.SIGSTOP)
+            send(process, signal.SIGSTOP)
 
         def resume():
             for process, began in alive:
                 if began is not None and start_ticks(process) == began:
-                    os.kill(process, signal.SIGCONT)
+                    send(process, signal.SIGCONT)
 
         return resume
 
@@ -66,7 +72,7 @@ class Storm(Case):
 
     def kill_one(self, what):
         if process := self.process_of(what):
-            os.kill(process, signal.SIGKILL)
+            send(process, signal.SIGKILL)
         return lambda: None
 
     def suspend_one(self, what):
