@@ -30,6 +30,7 @@ from suite import SEED, Timeout, full, main  # noqa: F401 (the tests import them
 
 BIN = os.environ["BLIXARD_BIN"]
 TIMEOUT = 60  # seconds for anything that should happen soon
+BACKGROUND_TIMEOUT = 10 * TIMEOUT  # for imports and backups: at nice 10 they get a tenth of what another test gets
 LOG_TAIL_LINES = 60
 STEADY = ("--election-min-ms", "4000", "--election-max-ms", "5000")  # longer than a busy machine delays a process
 CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}

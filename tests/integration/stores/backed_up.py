@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import restic  # noqa: E402
-from harness import TIMEOUT, Case, Cluster, eventually  # noqa: E402
+from harness import BACKGROUND_TIMEOUT, TIMEOUT, Case, Cluster, eventually  # noqa: E402
 
 
 class BackedUp(Case):
@@ -53,7 +53,7 @@ class BackedUp(Case):
                 "--to", str(to or self.target), "--secrets", str(secrets or self.restic.secrets), *flags)
 
     def back_up(self, cluster):
-        (run,) = cluster.ok("backup", "run", "web")["runs"]
+        (run,) = cluster.ok("backup", "run", "web", timeout=BACKGROUND_TIMEOUT)["runs"]
         return run
 
     def wait_for_state_backup(self, cluster):

@@ -7,7 +7,7 @@ import sys
 import time
 
 from modelled_vm import BLOCK, MIB, ModelledVm, disk, restic
-from harness import eventually, full, main
+from harness import BACKGROUND_TIMEOUT, eventually, full, main
 
 
 def used_bytes(path):
@@ -222,7 +222,14 @@ class RandomHistory(ModelledVm):
 
     def take_snapshot(self):
         name = f"web@s{len(self.snapshot_models)}"
-        self.nodes.ok("snapshot", "create", name)
+
+        def is_taken():
+            code, answer = self.nodes.ctl("snapshot", "create", name, timeout=BACKGROUND_TIMEOUT)
+            if code != 0:  # only a restore that is still being written may refuse it
+                self.assertIn("still being created from its image", answer["error"]["message"])
+            return code == 0
+
+        eventually(f"{name} is taken", is_taken, BACKGROUND_TIMEOUT)
         self.snapshot_models[name] = dict(self.model)
 
     def while_stopped(self):

@@ -5,7 +5,7 @@ from backed_up import BackedUp  # adds lib/ to sys.path
 import disk
 import guests
 import restic
-from harness import TIMEOUT, Cluster, eventually
+from harness import BACKGROUND_TIMEOUT, TIMEOUT, Cluster, eventually
 
 BLOCK = 4096
 MIB = 1 << 20
@@ -67,7 +67,7 @@ class ModelledVm(BackedUp):
                 file.writelines(self.random.randbytes(min(MIB, size - at)) for at in range(0, size, MIB))
             file.truncate(self.disk_mib * MIB)
         self.model = blocks_of(image)
-        self.nodes.ok("image", "add", "data", str(image))
+        self.nodes.ok("image", "add", "data", str(image), timeout=BACKGROUND_TIMEOUT)
         self.nodes.ok("vm", "create", "web", "--image", "data", "--memory", "192M", "--stop-timeout", "1",
                       *self.pool, *flags, *guests.with_agent())
         self.wait_for_guest()
@@ -143,7 +143,7 @@ class ModelledVm(BackedUp):
             file = self.nodes.ok("image", "show", name)["files"][0]
             return len(file["nodes"]) >= min(2, len(self.nodes.nodes)) and file
 
-        file = eventually("the snapshot is on two nodes", file_on_two_nodes)
+        file = eventually("the snapshot is on two nodes", file_on_two_nodes, BACKGROUND_TIMEOUT)
         return [self.nodes.node(number).data / "images" / file["sha256"] for number in file["nodes"]]
 
     def assert_content(self, path, model, what):
