@@ -179,7 +179,6 @@ class Drives(Case):
             subprocess.run(["fsfreeze", "--unfreeze", self.drives[self.own]], check=True)
         self.assert_nothing_is_lost(self.wait_for_replicas(2), acknowledged)
 
-    @full
     def test_a_slow_drive_is_reported_and_stays_in_sync(self):
         self.start()
         if not self.nodes[0].ready["fault_points"]:
