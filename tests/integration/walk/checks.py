@@ -229,7 +229,9 @@ def of_problems(rig, world, shown):
             must.add(("disk.redundancy_lost", name, 0))
         if rig.down() or must_start_to_replicate(vm):
             may.add(("disk.redundancy_lost", name, 0))
-    may |= {("disk.redundancy_lost", name, 0) for name in world.detached if rig.down()}
+    # A disk has no format, and no file to copy, if its VM was deleted during the first start.
+    may |= {("disk.redundancy_lost", disk["name"], 0) for disk in detached_disks(rig)
+            if rig.down() or (disk["copies"] and not disk["format"])}
     # A restored copy joins the anti-affinity group of its original, and three members need all nodes.
     if sum(bool(vm["placement"]["anti_affinity"]) for vm in shown.values()) >= 3:
         may.add(("cluster.no_reserve", "", 0))
