@@ -35,11 +35,14 @@ endforeach()
 set(mixed ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/mixed_test.py)
 blixard_add_test(compat/mixed_f3ebe34_test COMMAND ${mixed} CASES FULL FOLDER integration/compat
   ENVIRONMENT ${environment} BLIXARD_RELEASED=f3ebe34)
-foreach(release 343664e eb9338e)  # the other case needs a release without permissions
-  blixard_add_test(compat/mixed_${release}_test COMMAND ${mixed} -k states_stay_equal CASES FOLDER integration/compat
+list(APPEND mixed -k states_stay_equal)  # the other case needs a release without permissions
+foreach(release 343664e eb9338e)
+  blixard_add_test(compat/mixed_${release}_test COMMAND ${mixed} CASES FULL FOLDER integration/compat
     ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})
 endforeach()
-foreach(release d13cc1e f3ebe34 343664e)  # compat/rolling_test starts from the newest release
+blixard_add_test(compat/mixed_69aca02_test COMMAND ${mixed} CASES FOLDER integration/compat
+  ENVIRONMENT ${environment} BLIXARD_RELEASED=69aca02)
+foreach(release d13cc1e f3ebe34 343664e eb9338e)  # compat/rolling_test starts from the newest release
   blixard_add_test(compat/rolling_${release}_test CASES FULL FOLDER integration/compat TIMEOUT 1800
     COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/rolling_test.py
     ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})

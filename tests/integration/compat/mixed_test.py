@@ -14,7 +14,7 @@ os.environ.setdefault("BLIXARD_RELEASED", "d13cc1e")
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from certificates import Certificates  # noqa: E402
 from harness import BIN, Case, Cluster, Exited, Node, environment, eventually, main, run  # noqa: E402
-from released import RELEASED, needs_release  # noqa: E402
+from released import RELEASED, RELEASES, WANTED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -202,6 +202,10 @@ class MixedVersions(Case):
         self.update(cluster, 1, CURRENT)
         old, behind = self.level(cluster)
         current_level = cluster.node(1).ok("node", "show", "1")["level"]
+        if WANTED == RELEASES[-1] and old == current_level:  # no feature level was added since that release
+            self.assertEqual(behind, [])
+            self.assert_same_state(cluster)
+            return
         self.assertLess(old, current_level)
         self.assertEqual(behind, [3])
         cluster.node(3).terminate()

@@ -15,7 +15,8 @@ from released import RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
 CURRENT = BIN
-NEW_COMMAND = ("vm", "set", "on-1", "--protection", "on")  # no release has it
+NEW_COMMAND = ("vm", "set", "on-1", "--protection", "on")
+NEW_COMMAND_LEVEL = 4
 WRITE_EVERY = 0.1  # seconds
 BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 
@@ -94,6 +95,7 @@ class RollingUpdate(Case):
         cluster = self.start()
         names = self.run_vms(cluster)
         before = self.vm_processes(cluster, names)
+        released_level = cluster.ok("cluster", "status").get("level", 0)
         writer = Writer(cluster)
         for number, program in (
             *((1, CURRENT), (2, CURRENT)),
@@ -108,7 +110,7 @@ class RollingUpdate(Case):
             if number != 2 and program == CURRENT and old == 0:
                 code, answer = cluster.node(number).ctl("quota", "set", "default", "--vms", "9")
                 self.assertEqual((code, answer["error"]["code"]), (1, "unsupported"))
-            if number != 2 and program == CURRENT:
+            if number != 2 and program == CURRENT and released_level < NEW_COMMAND_LEVEL:
                 code, answer = cluster.node(number).ctl(*NEW_COMMAND)
                 self.assertEqual((code, answer["error"]["code"]), (1, "unsupported"))
         eventually("new commands work", lambda: cluster.ctl("quota", "set", "default", "--vms", "9")[0] == 0)

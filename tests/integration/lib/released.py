@@ -4,7 +4,7 @@ import pathlib
 import subprocess
 import unittest
 
-RELEASES = ("d13cc1e", "f3ebe34", "343664e", "eb9338e")  # oldest first
+RELEASES = ("d13cc1e", "f3ebe34", "343664e", "eb9338e", "69aca02")  # oldest first
 BESIDE_CHECKOUT = pathlib.Path(__file__).resolve().parents[4] / "shared/compat"
 BUILT = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "blixard/releases"
 DIRECTORY = pathlib.Path(os.environ.get("BLIXARD_RELEASES") or (BESIDE_CHECKOUT if BESIDE_CHECKOUT.exists() else BUILT))
