@@ -123,8 +123,8 @@ class RulesTest(unittest.TestCase):
         self.assertIn("comment", violations("runtime/vm/a.cpp", "int a;\n"))
         self.assertEqual(violations("runtime/vm/a.cpp", '#include "runtime/vm/a.hpp"\n'), "")
 
-    def test_a_directory_has_at_most_40_source_files(self):
-        for count, expected in ((40, ""), (41, "runtime/vm/: 41 source files; the limit is 40\n")):
+    def test_a_directory_has_at_most_50_source_files(self):
+        for count, expected in ((50, ""), (51, "runtime/vm/: 51 source files; the limit is 50\n")):
             others = {f"runtime/vm/{number}.cpp": "// Idea.\n" for number in range(count - 1)}
             self.assertEqual(violations("runtime/vm/a.cpp", "// Idea.\n", others=others), expected)
 
