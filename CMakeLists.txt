@@ -12,12 +12,16 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 list(PREPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
 
-option(BLIXARD_TESTS "include tests and benchmarks in the default target, as scripts/build does" OFF)
+option(BUILD_TESTING "build the quick tests, which need no root" ON)
+option(BLIXARD_ALL_TESTS "also declare the long and end-to-end tests and the benchmarks, for scripts/test" OFF)
+option(BLIXARD_WERROR "treat warnings as errors" OFF)
 set(BLIXARD_PROFILE release CACHE STRING "release, dev, debug, asan or tsan; scripts/build describes them")
 set(BLIXARD_UNITS ON)
 if(BLIXARD_PROFILE STREQUAL release)
-  # with the hardening of Debian's packages; some compilers predefine _FORTIFY_SOURCE
-  add_compile_options(-O2 -g1 -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+  add_compile_options("$<$<CONFIG:>:-O2;-g1>")  # a CMAKE_BUILD_TYPE brings its own options
+  # The hardening of Debian's packages. _FORTIFY_SOURCE needs optimisation, and some compilers predefine it.
+  add_compile_options(-fstack-protector-strong -fstack-clash-protection
+    "$<$<NOT:$<CONFIG:Debug>>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=2>")
   add_link_options(-Wl,-z,relro,-z,now)
 elseif(BLIXARD_PROFILE STREQUAL debug)
   add_compile_options(-O1 -g)
@@ -63,11 +67,18 @@ if(MOLD)
   add_link_options(-fuse-ld=mold)
 endif()
 
-add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Werror
+if(BLIXARD_WERROR)
+  set(BLIXARD_WERROR_OPTION -Werror)
+endif()
+add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual ${BLIXARD_WERROR_OPTION}
   -fno-omit-frame-pointer -Wno-missing-field-initializers)  # designated initializers omit fields that have defaults
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # ccache needs this to hash a precompiled header identically in every build directory.
   add_compile_options(-fpch-preprocess)
+  if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
+    # It reports every function that returns a reference and is passed a temporary, such as a lookup by name.
+    add_compile_options(-Wno-dangling-reference)
+  endif()
 else()
   add_compile_options(-Xclang -fno-pch-timestamp)
 endif()
@@ -80,15 +91,12 @@ find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(prometheus-cpp CONFIG REQUIRED)
-find_package(GTest REQUIRED)
-find_package(benchmark REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(URING REQUIRED IMPORTED_TARGET liburing)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 
-enable_testing()
 include(Targets)
 
 add_subdirectory(messages)
@@ -96,8 +104,7 @@ add_subdirectory(runtime)
 add_subdirectory(metrics)
 add_subdirectory(actors)
 add_subdirectory(apps)
-if(BLIXARD_TESTS)
+if(BUILD_TESTING)
+  enable_testing()
   add_subdirectory(tests)
-else()
-  add_subdirectory(tests EXCLUDE_FROM_ALL)  # not needed for installing; the target `tests/all` builds them
 endif()

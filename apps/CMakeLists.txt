@@ -1,6 +1,6 @@
 add_custom_target(blixard_version_source BYPRODUCTS version.cpp COMMENT "Checking the version" VERBATIM
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=version.cpp -DRELEASE=${PROJECT_VERSION} -DPROFILE=${BLIXARD_PROFILE}
-    -P ${CMAKE_CURRENT_SOURCE_DIR}/version.cmake)
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=version.cpp -DRELEASE=${PROJECT_VERSION}
+    -DPROFILE=$<IF:$<CONFIG:Debug>,Debug,${BLIXARD_PROFILE}> -P ${CMAKE_CURRENT_SOURCE_DIR}/version.cmake)
 add_library(blixard_version STATIC ${CMAKE_CURRENT_BINARY_DIR}/version.cpp)
 add_dependencies(blixard_version blixard_version_source)
 

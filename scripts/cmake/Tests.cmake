@@ -1,6 +1,7 @@
 # Functions that declare tests. scripts/test runs them.
 #
 # A test's first label is its directory below tests/. The label `full` excludes a test from the quick tier.
+# Without BLIXARD_ALL_TESTS only the quick tier is declared, so that plain ctest runs it.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(BLIXARD_TEST_REPORTS ${CMAKE_BINARY_DIR}/test-reports)
 
@@ -10,6 +11,12 @@ set(BLIXARD_TEST_REPORTS ${CMAKE_BINARY_DIR}/test-reports)
 # missing report is a failure. Without CASES, the command can skip the test by printing a reason and exiting with 77.
 function(blixard_add_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "FULL;CASES" "TIMEOUT;FOLDER" "COMMAND;ENVIRONMENT")
+  if(NOT BLIXARD_ALL_TESTS)
+    if(arg_FULL)
+      return()
+    endif()
+    list(APPEND arg_ENVIRONMENT TEST_TIER=quick)
+  endif()
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 600)
   endif()

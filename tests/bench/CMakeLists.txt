@@ -3,9 +3,6 @@
 # blixard_bench(NAME SOURCES ... LINK ... [SMOKE FILTER]) declares the program NAME, which counts allocations and mutex
 # locks (counted.hpp). It also declares a smoke test that runs each benchmark briefly, to keep them working. FILTER
 # restricts the smoke test, to leave out benchmarks with a slow setup.
-add_library(blixard_bench_support STATIC allocations.cpp locks.cpp)
-target_link_libraries(blixard_bench_support PUBLIC benchmark::benchmark ${CMAKE_DL_LIBS})
-
 function(blixard_bench name)
   cmake_parse_arguments(arg "" "SMOKE" "SOURCES;LINK" ${ARGN})
   if(NOT arg_SMOKE)

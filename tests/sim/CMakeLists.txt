@@ -42,7 +42,7 @@ function(blixard_with_injected_bugs name)
   blixard_use_precompiled(${name})
 endfunction()
 
-if(BLIXARD_PROFILE STREQUAL release)
+if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   foreach(first RANGE 1001 5000 1000)
     blixard_add_test(sim_seeds_from_${first} COMMAND blixard-sim --seed ${first} --seeds 1000 --ops 500 --quiet FULL)
   endforeach()

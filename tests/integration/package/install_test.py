@@ -56,7 +56,8 @@ class GitAddress(unittest.TestCase):
         # ccache gets hits.
         build = clone / "build/release"
         for words in (["git", "clone", "--quiet", "--depth=1", f"file://{ROOT}", clone],
-                      ["cmake", "-S", clone, "-B", build, "-G", "Ninja", "-DCMAKE_CXX_COMPILER=g++"],
+                      ["cmake", "-S", clone, "-B", build, "-G", "Ninja", "-DCMAKE_CXX_COMPILER=g++",
+                       "-DBUILD_TESTING=OFF"],
                       ["cmake", "--build", build, "--parallel", str(os.cpu_count())],
                       ["cmake", "--install", build, "--prefix", prefix, "--strip"]):
             done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,

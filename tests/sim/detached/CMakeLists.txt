@@ -4,7 +4,7 @@ add_executable(blixard-detached-sim ${BLIXARD_EMPTY_SOURCE})
 target_link_libraries(blixard-detached-sim PRIVATE blixard_detached_sim)
 blixard_sim_test(detached_sim_smoke 60 300 blixard-detached-sim)
 
-if(BLIXARD_PROFILE STREQUAL release)
+if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   blixard_with_injected_bugs(injected_detached_sim blixard_detached_sim)
   add_executable(blixard-detached-sim-mutants ${BLIXARD_EMPTY_SOURCE})
   target_link_libraries(blixard-detached-sim-mutants PRIVATE injected_detached_sim injected_cluster)

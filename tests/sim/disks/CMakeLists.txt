@@ -12,7 +12,7 @@ blixard_sim_test(disks_sim_all 5 100 blixard-disks-sim --marks --moves --verify)
 blixard_sim_test(disks_sim_drives 10 200 blixard-disks-sim --drives)
 blixard_sim_test(disks_sim_drives_moves 5 100 blixard-disks-sim --drives --moves)
 
-if(BLIXARD_PROFILE STREQUAL release)
+if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   blixard_with_injected_bugs(injected_disks_sim blixard_disks_sim)
   add_executable(blixard-disks-sim-mutants ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
   target_link_libraries(blixard-disks-sim-mutants PRIVATE injected_disks_sim injected_cluster)
