@@ -473,15 +473,22 @@ checked jobs::download(job& j, const std::string& url, const std::string& path,
                            "--url",
                            url},
                           keep_going);
+  const bool has_answered = size_of(headers) != 0;
   ::unlink(headers.c_str());
   if (max_bytes != 0 && size_of(path) > max_bytes)
     return tl::unexpected(
         make_error(errc::too_large, url + " is too large for a list of checksums"));
   if (done) return done;
   if (auto space = check_free_space(directory, 0); !space) return space;
-  return tl::unexpected(
-      make_error(done.error().code == errc::internal ? errc::unavailable : done.error().code,
-                 url + ": " + done.error().message, done.error().hint));
+  auto why = done.error();
+  why.message = url + ": " + why.message;
+  if (why.code != errc::internal) return tl::unexpected(why);
+  why.code = errc::unavailable;
+  if (!has_answered)
+    why.hint =
+        "the node cannot reach that server: add a local file with `image add NAME FILE`, or try "
+        "`vm create web`, which needs no image";
+  return tl::unexpected(why);
 }
 
 /// Detects the firmware that the image needs. If the first sectors are compressed, qemu-img unpacks

@@ -257,9 +257,12 @@ class Images(Case):
         self.assertIn("--sha256", self.refused(cluster, "image", "add", "web", url)["message"])
         missing = self.refused(cluster, "image", "add", "web", url + "x", *checksum)
         self.assertIn("404", missing["message"])
+        self.assertNotIn("cannot reach", missing.get("hint", ""))
         silent = socket.socket()  # bound but not listening
         silent.bind(("127.0.0.1", 0))
         self.addCleanup(silent.close)
+        offline = self.refused(cluster, "image", "add", "web", "http://%s:%d/d" % silent.getsockname(), *checksum)
+        self.assertRegex(offline["hint"], "image add NAME FILE.*vm create web")
         dead_url = f"http://127.0.0.1:{silent.getsockname()[1]}/disk.raw"
         self.assertEqual(
             self.refused(cluster, "image", "add", "web", dead_url, *checksum)["code"], "unavailable"
