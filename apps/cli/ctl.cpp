@@ -26,6 +26,7 @@
 #include "runtime/cli/shell/guest_input.hpp"
 #include "runtime/cli/shell/interruption.hpp"
 #include "runtime/cli/shell/jsonl.hpp"
+#include "runtime/cli/shell/password.hpp"
 #include "runtime/cli/shell/viewer.hpp"
 #include "runtime/client/client.hpp"
 
@@ -146,7 +147,9 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   inv = cli::adapt_to_output({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
                              std::move(inv));
   const bool refreshes = inv.spec->act != act;
-  const auto input = shell::read_guest_input(inv, STDIN_FILENO);  // while Ctrl-C still exits
+  const auto input = shell::resolve_password(inv).and_then([&] {
+    return shell::read_guest_input(inv, STDIN_FILENO);  // while Ctrl-C still exits
+  });
   const shell::interruption interrupted;
   if (const auto ok = input.and_then([&] { return shell::resolve_nodes(client, inv); }); !ok)
     return print_result(cli::result_of(ok.error()), &inv,

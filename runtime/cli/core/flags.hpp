@@ -47,6 +47,10 @@ inline constexpr flag_spec wide{.name = "--wide",
                                 .offered = offered_in::terminals};
 inline constexpr flag_spec yes{
     .name = "--yes", .help = "do not ask for confirmation", .offered = offered_in::terminals};
+/// The shell replaces this flag with --password-hash (runtime/cli/shell/password.hpp).
+inline constexpr flag_spec ask_password{.name = "--password",
+                                        .help = "ask for the user's password on the terminal",
+                                        .offered = offered_in::terminals};
 
 /// A `set` command keeps the current value of an omitted flag, so the default does not apply there.
 constexpr flag_spec without_default(flag_spec flag) {

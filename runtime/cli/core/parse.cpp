@@ -11,6 +11,7 @@
 #include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/braces.hpp"
 #include "runtime/cli/core/commands.hpp"
+#include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 
@@ -217,6 +218,12 @@ class invocation_parser {
       return parse_error(name + " is given more than " + std::to_string(flag_values_max) + " times",
                          "see help " + spec().name());
     if (flag->value.empty()) {
+      // Otherwise a password after the flag could become the name of a VM.
+      const bool has_word =
+          position_ + 1 < words_.size() && !looks_like_flag(words_[position_ + 1]);
+      if (name == ask_password.name && (has_word || equals != std::string::npos))
+        return parse_error("--password takes no value, because other users could see it",
+                           "put --password last, and type the password when you are asked");
       if (equals != std::string::npos)
         return parse_error(name + " takes no value", "see help " + spec().name());
       values.emplace_back();

@@ -33,6 +33,7 @@
 #include "runtime/cli/core/task.hpp"
 #include "runtime/cli/shell/console.hpp"
 #include "runtime/cli/shell/driver.hpp"
+#include "runtime/cli/shell/password.hpp"
 #include "runtime/cli/shell/script_lines.hpp"
 #include "runtime/cli/shell/terminal.hpp"
 
@@ -327,6 +328,7 @@ class shell {
   }
 
   line_result run_command(invocation inv) {
+    if (const auto ok = resolve_password(inv); !ok) return report_error(ok.error());
     const auto begin = std::chrono::steady_clock::now();
     inv = cli::adapt_to_output({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
     if (const auto ok = resolve_nodes(port_, inv); !ok) return report_error(ok.error());

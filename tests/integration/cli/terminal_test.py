@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 import stat
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -55,6 +56,39 @@ class Terminal(unittest.TestCase):
         shell.expect(pexpect.EOF)
         shell.close()
         self.assertEqual((shell.exitstatus, shell.signalstatus), (0, None))
+
+    def type_passwords(self, terminal, *passwords):
+        for password in passwords:
+            terminal.expect(r"password( \(hidden\))?: ")
+            self.assertNotIn("sésame", terminal.before)
+            terminal.send(password + "\r")
+
+    def test_a_password_is_asked_for_and_only_its_hash_is_stored(self):
+        create = "vm create pw --backend qemu --stopped --user me --password"
+        shell = self.shell()
+        for passwords, answer in ((["open sésame", "other"], "do not match"), ([""], "1 to 511 bytes"),
+                                  (["x" * 512], "1 to 511 bytes"), (["first"] * 2, "pw: ")):
+            shell.sendline(create)
+            self.type_passwords(shell, *passwords)
+            shell.expect(answer)
+            expect_prompt(shell)
+        ctl = ["ctl", "--connect", self.node.address]
+        self.addCleanup(run, *ctl, "vm", "delete", "pw", "--now")
+        self.shells.append(pexpect.spawn(BIN, [*ctl, *"vm set pw --password".split()], timeout=TIMEOUT,
+                                         encoding="utf-8"))
+        self.type_passwords(self.shells[-1], *["open sésame"] * 2)
+        self.assertNotIn("sésame", self.shells[-1].read())
+        log = b"".join(file.read_bytes() for file in sorted(pathlib.Path(self.node.directory).glob("data/wal/*.wal")))
+        self.assertFalse("sésame".encode() in log)
+        stored, salt = re.findall(rb"(\$6\$([./\w]+)\$[./\w]{86})", log)[-1]
+        expected = subprocess.check_output(["openssl", "passwd", "-6", "-salt", salt, "open sésame"])
+        self.assertEqual(stored, expected.strip())
+
+    def test_login_flags_that_cannot_work_say_what_to_do(self):
+        for flags, advice in (("--password", "--password-hash"), ("--password sesame", "when you are asked"),
+                              ("--password=sesame", "when you are asked"), ("--ssh-key /none.pub", "ssh-keygen")):
+            code, _, err = run("ctl", "--connect", self.node.address, "vm", "create", "a", *flags.split(), stdin="")
+            self.assertEqual((code, advice in err, "sesame" in err), (2, True, False), err)
 
     def test_commands_run_and_the_prompt_comes_back(self):
         shell = self.shell()

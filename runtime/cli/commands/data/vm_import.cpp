@@ -72,7 +72,7 @@ std::span<const flag_spec> import_flags() {
       else if (!imports::is_one_of(
                    flag.name,
                    "--cpu --replicas --os --hardware --tpm --no-tpm --ip "
-                   "--node --require --label --tenant --pool --protection --hostname "
+                   "--node --require --label --tenant --pool --protection --hostname --password "
                    "--user --ssh-key --password-hash --ssh-password --user-data --network-config"))
         continue;
       flag.level = 0;  // the import checks the level of the whole VM

@@ -233,7 +233,10 @@ checked put_ssh_keys(const invocation& i, pb::FirstBoot& to) {
   for (const auto& value : i.values("--ssh-key")) {
     // Users often paste the key itself instead of a file name, so accept both.
     const bool is_key = value.find(' ') != std::string::npos && has_complete_key(value);
-    const auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
+    auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
+    if (!text && text.error().hint.empty())
+      text.error().hint =
+          "if you have no key, create one with `ssh-keygen -t ed25519`, or use --password";
     if (!text) return tl::unexpected(text.error());
     auto keys = public_keys(*text);
     if (!keys) {

@@ -52,7 +52,7 @@ std::vector<std::string> vm_change_warnings(const pb::Vm& vm, const invocation& 
                          inv.has("--password-hash") || !login.ssh_keys().empty();
   if (is_new_from_cloud_image(vm, inv) && !has_login)
     return {
-        "nobody can log in to a cloud image without --ssh-key, --password-hash or --user-data; "
+        "nobody can log in to a cloud image without --ssh-key, --password or --user-data; "
         "it reads them only at its first boot"};
   if (inv.spec->verb == "set" && !vm.meta().stack().empty())
     return {"the VM belongs to stack " + vm.meta().stack() +

@@ -66,6 +66,8 @@ class flag_list {
          .effect = is_delayed ? model::effect_text(setting.change) : "",
          .group = setting.group,
          .level = level_to_check(setting, what)});
+    if (setting.parser == syntax::password_hash)
+      flags_.emplace_back(ask_password).group = setting.group;
   }
 
   void add(const model::undo_flag& undo, std::string_view group, std::uint32_t level) {
@@ -184,6 +186,11 @@ checked check_flags_of(const invocation& i, const vm_setting& setting) {
 }
 
 checked check_other_conflicts(const invocation& i) {
+  if (i.has(ask_password.name))
+    return i.has("--password-hash")
+               ? flags_conflict("--password", "--password-hash")
+               : refuse("--password needs a terminal",
+                        "in a script, use --password-hash with a hash from `openssl passwd -6`");
   if (i.has("--image") && i.has("--disk-image")) return flags_conflict("--image", "--disk-image");
   if (i.has("--new-tpm") && i.has("--no-tpm")) return flags_conflict("--new-tpm", "--no-tpm");
   return {};
