@@ -12,13 +12,13 @@ import time
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration/lib"))
-from harness import Case, Cluster, Exited, Node, eventually, run  # noqa: E402
+from harness import BIN, Case, Cluster, Exited, Node, eventually, run  # noqa: E402
 from released import RELEASES  # noqa: E402
-from suite import main  # noqa: E402
+from suite import full, main  # noqa: E402
 
 RECORDINGS = pathlib.Path(__file__).with_name("recordings")
 ADDRESSES = {1: "127.0.0.1:17901", 2: "127.0.0.1:17902", 3: "127.0.0.1:17903"}  # they are part of the recorded state
-SETTINGS = {("d13cc1e", 1): ["--label", "zone=west"]}  # a node registers its settings at each start
+SETTINGS = {1: ["--label", "zone=west"]}  # a node registers its settings at each start
 ANSWER_SECONDS = 20
 
 
@@ -47,23 +47,32 @@ def wrong_answer(question: dict[str, Any]) -> str | None:
     return None
 
 
+def cluster_in(directory: pathlib.Path) -> Cluster:
+    """Returns the three nodes of a recording, without starting them."""
+    cluster = Cluster(directory, [])
+    for number, address in ADDRESSES.items():
+        node = Node(directory, number, SETTINGS.get(number, []))
+        node.data, node.address = directory / f"node-{number}", address
+        cluster.nodes.append(node)
+    return cluster
+
+
+def unpack(archive: pathlib.Path, directory: pathlib.Path) -> Cluster:
+    directory.mkdir()
+    subprocess.run(["tar", "--zstd", "-xf", archive, "-C", directory], check=True)
+    return cluster_in(directory)
+
+
+def start(cluster: Cluster) -> None:
+    for node in cluster.nodes:
+        node.start()
+    eventually("the cluster answers", lambda: ask("kv get once").get("op") == "ok")
+
+
 class StoredData(Case):
     def unpack(self, release: str) -> Cluster:
-        directory = self.directory / release
-        directory.mkdir()
-        subprocess.run(["tar", "--zstd", "-xf", RECORDINGS / f"data-{release}.tar.zst", "-C", directory], check=True)
-        cluster = Cluster(directory, [])
-        self.clusters.append(cluster)
-        for number, address in ADDRESSES.items():
-            node = Node(directory, number, SETTINGS.get((release, number), []))
-            node.data, node.address = directory / f"node-{number}", address
-            cluster.nodes.append(node)
-        return cluster
-
-    def start(self, cluster: Cluster) -> None:
-        for node in cluster.nodes:
-            node.start()
-        eventually("the cluster answers", lambda: ask("kv get once").get("op") == "ok")
+        self.clusters.append(unpack(RECORDINGS / f"data-{release}.tar.zst", self.directory / release))
+        return self.clusters[-1]
 
     def test_the_data_of_every_release_gives_the_recorded_answers(self) -> None:
         for release in RELEASES:
@@ -72,7 +81,7 @@ class StoredData(Case):
                 self.assertTrue(questions)
                 cluster = self.unpack(release)
                 try:
-                    self.start(cluster)
+                    start(cluster)
                     self.assertEqual([wrong for wrong in map(wrong_answer, questions) if wrong], [])
                 finally:
                     cluster.end()
@@ -80,7 +89,7 @@ class StoredData(Case):
     def test_lost_data_is_noticed(self) -> None:
         questions = json.loads((RECORDINGS / f"data-{RELEASES[0]}.json").read_text())
         [listing] = [{**question, "seconds": 0} for question in questions if question["ask"] == "kv list app/"]
-        self.start(self.unpack(RELEASES[0]))
+        start(self.unpack(RELEASES[0]))
         eventually("the keys are listed", lambda: wrong_answer(listing) is None)
         for damage in ("kv put app/2 other", "kv delete app/2"):
             self.assertEqual(ask(damage)["op"], "ok")
@@ -91,7 +100,17 @@ class StoredData(Case):
         owner = cluster.node(1).data / "node.json"
         owner.write_text(json.dumps({**json.loads(owner.read_text()), "format": 99}))
         with self.assertRaises(Exited):
-            self.start(cluster)
+            start(cluster)
+
+
+@full
+class Recording(Case):
+    def test_the_current_program_can_be_recorded_once(self) -> None:
+        record = [str(RECORDINGS.with_name("record")), "next", BIN, str(self.directory)]
+        subprocess.run(record, check=True)
+        self.assertIn("payroll", (self.directory / "data-next.json").read_text())
+        self.assertIn("vm create", json.loads((self.directory / "interface-next.json").read_text())["commands"])
+        self.assertIn("must not change", subprocess.run(record, capture_output=True, text=True, check=False).stderr)
 
 
 if __name__ == "__main__":

@@ -1,13 +1,9 @@
 #!/usr/bin/env python3
-"""The program still has the commands, flags, JSON keys, metrics and routes of every release (README.md).
-
-`interface_test.py --record` prints the interface of the program, for a new release.
-"""
+"""The program still has the commands, flags, JSON keys, metrics and routes of every release (README.md)."""
 import json
 import pathlib
 import re
 import sys
-import tempfile
 from collections.abc import Iterable
 from typing import Any
 
@@ -117,8 +113,4 @@ class Interfaces(Case):
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] == ["--record"]:
-        with tempfile.TemporaryDirectory() as scratch:
-            print(json.dumps(offered(pathlib.Path(scratch)), indent=0))
-    else:
-        main()
+    main()
