@@ -17,3 +17,5 @@ function(blixard_bench name)
 endfunction()
 
 blixard_subdirectories()
+blixard_add_test(bench_hotpaths_smoke FULL
+  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/hotpaths.py ${CMAKE_BINARY_DIR} --smoke)
