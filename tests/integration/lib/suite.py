@@ -2,11 +2,14 @@
 scripts/test.
 
     TEST_TIER=quick   skips the cases marked `@full`; scripts/test sets it unless it is given --full
+    TEST_TIER=list    runs nothing, and prints for each case whether it is in the quick tier, as JSON
+    TEST_SLICE=FILE   runs only the cases that this JSON file lists for the test (scripts/slices.py)
     TEST_SEED=N       the seed for all randomness; by default a random seed is chosen and printed
 
 A failed case is retried once, with the same seed, only if it timed out and its `may_retry` is true. harness.Case
 sets that if no node has crashed. After any other failure, nothing in the file is retried.
 """
+import json
 import os
 import pathlib
 import random
@@ -18,6 +21,7 @@ from xml.etree import ElementTree
 
 SEED = int(os.environ.get("TEST_SEED") or random.SystemRandom().randrange(1, 1 << 31))
 IS_QUICK = os.environ.get("TEST_TIER") == "quick"
+IS_LISTING = os.environ.get("TEST_TIER") == "list"
 
 
 class Timeout(AssertionError):
@@ -31,11 +35,20 @@ def full(case_or_class):
 
 
 class Loader(unittest.TestLoader):
+    def __init__(self, chosen):
+        super().__init__()
+        self.chosen = chosen
+        self.is_quick = {}  # for each case that was found
+
     def getTestCaseNames(self, cases):
-        names = super().getTestCaseNames(cases)
-        if not IS_QUICK:
-            return names
-        return [name for name in names if not any(hasattr(x, "is_full") for x in (cases, getattr(cases, name)))]
+        return [method for method in super().getTestCaseNames(cases) if self.wants(cases, method)]
+
+    def wants(self, cases, method):
+        name = name_of(cases(method))
+        self.is_quick[name] = not any(hasattr(x, "is_full") for x in (cases, getattr(cases, method)))
+        if self.chosen:
+            return name in self.chosen
+        return not IS_LISTING and (self.is_quick[name] or not IS_QUICK)
 
 
 def name_of(case):
@@ -112,12 +125,23 @@ def passes_again(name):
     return again.returncode == 0
 
 
+def cases_in_slice(report):
+    """Returns the cases to run; none means all. The report's path ends with the test's name."""
+    file = os.environ.pop("TEST_SLICE", None)
+    chosen = json.loads(pathlib.Path(file).read_text()) if file else {}
+    return set(chosen.get(report.rpartition("/test-reports/")[2].removesuffix(".xml"), [])) - {""}
+
+
 def main():
     report = os.environ.pop("GTEST_OUTPUT", "").removeprefix("xml:")
     is_retry = os.environ.pop("TEST_IS_RETRY", None)
     print(f"seed {SEED}", file=sys.stderr)
     runner = unittest.TextTestRunner(verbosity=2, resultclass=Result, warnings="default")
-    result = unittest.main(testRunner=runner, testLoader=Loader(), exit=False).result
+    loader = Loader(cases_in_slice(report))
+    result = unittest.main(testRunner=runner, testLoader=loader, exit=False).result
+    if IS_LISTING:
+        print(json.dumps(loader.is_quick))
+        return
     if is_retry:
         sys.exit(0 if result.wasSuccessful() and not result.skipped else 1)
     retried = result.to_retry()

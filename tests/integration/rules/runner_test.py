@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Tests that scripts/test never hides a failure. Each case runs it on a small project with one defect."""
+import json
 import os
 import pathlib
 import shutil
@@ -83,8 +84,8 @@ class Runner(unittest.TestCase):
         self.write("tests/tour/one_test.py", CASES.format(textwrap.indent(cases, "    ")))
         clean = {name: value for name, value in os.environ.items() if name != "CI" and not name.startswith("TEST_")}
         return subprocess.Popen(["env", "--default-signal=INT", self.root / "scripts/test", *flags], text=True,
-                                env={**clean, **variables}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                process_group=0)
+                                env={**clean, "XDG_CACHE_HOME": self.root / ".cache", **variables},
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, process_group=0)
 
     def tries(self):
         return (self.root / "tests/tour/tries").read_text().split()
@@ -149,6 +150,33 @@ sh -c 'touch begun; exec sleep 600'
         (self.root / "build/release/tests/sim/made").rmdir()
         self.check(PASSES, 0, "components: passed before", "1 passed, 0 failed", flags=flags)
         self.check(PASSES + "# changed\n", 1, "3 passed, 1 failed", flags=flags)
+
+    def run_slice(self, seed="1", failing=""):
+        """Runs a slice that has time for one of the cases a to d, of which only a is quick. Returns what ran."""
+        history = self.root / ".cache/blixard/test-history.json"
+        if history.exists():  # pretend that each case has taken the 30 s which are assumed at first
+            history.write_text(json.dumps({key: [at, 30] for key, (at, *_) in json.loads(history.read_text()).items()}))
+        ran = self.write("ran", "")
+        cases = "@full\n".join(f"def test_{name}(self):\n    with open('{ran}', 'a') as f: f.write('{name}')\n"
+                               f"    assert {name != failing}\n" for name in "abcd")
+        self.check(cases, 1 if failing else 0, "The slice had 1 of 4 cases", TEST_SEED=seed,
+                   flags=("--full", "--section", "integration", "--slice", "0.5", "-R", "one"))
+        return ran.read_text()
+
+    def test_slices_run_the_case_that_has_gone_longest_without_passing(self):
+        order = [self.run_slice() for _ in range(4)]
+        self.assertEqual((sorted(order[:3]), order[3]), (["b", "c", "d"], "a"))
+        self.assertEqual([self.run_slice(failing=order[0]), self.run_slice(), self.run_slice()], [order[0], *order[:2]])
+
+    @full
+    def test_without_a_history_the_seed_chooses_the_slice(self):
+        def first_case(seed):
+            shutil.rmtree(self.root / ".cache", ignore_errors=True)
+            return self.run_slice(seed)
+
+        chosen = list(map(first_case, "12345"))
+        self.assertGreater(len(set(chosen)), 1)
+        self.assertEqual(list(map(first_case, "12345")), chosen)
 
     def test_a_timeout_is_retried_once_with_the_same_seed(self):
         self.check(IS_SLOW_ONCE, 0, "Retried after a timeout:\n  one (dev) One.test_slow: not within 0 s: a leader")

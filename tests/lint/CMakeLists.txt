@@ -1,0 +1,2 @@
+# CI's clang-tidy checks only the files of recent commits. The full tier checks all of them.
+blixard_add_test(tidy_all COMMAND ${CMAKE_SOURCE_DIR}/scripts/tidy FULL TIMEOUT 10800)
