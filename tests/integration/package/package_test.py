@@ -178,6 +178,7 @@ class Service(unittest.TestCase):
         self.run_inside("blixard", "wait", "vm", "db", "--for", "deleted", "--timeout", DEADLINE_SECONDS)
         self.assertRegex(output, "is good: .* in /srv/backups/default/db")
 
+    @full
     def test_3_apt_accepts_the_signed_repository_but_not_a_changed_one(self):
         home = self.enterContext(tempfile.TemporaryDirectory(prefix="blixard-gpg."))
         self.addCleanup(subprocess.run, ["gpgconf", "--homedir", home, "--kill", "gpg-agent"], check=False)
@@ -214,6 +215,7 @@ class Service(unittest.TestCase):
         self.wait_for_output(r"web +running", "blixard", "vm", "list")
         self.assertEqual(self.vm_pids(), vms)
 
+    @full
     def test_5_invalid_settings_leave_the_node_running(self):
         node = self.main_pid()
         settings = self.root / SETTINGS
@@ -231,6 +233,7 @@ class Service(unittest.TestCase):
             self.assertNotEqual(reload.returncode, 0)
             self.assertEqual(self.main_pid(), node)
 
+    @full
     def test_6_changed_settings_are_applied_by_a_reload(self):
         node, vms = self.main_pid(), self.vm_pids()
         (self.root / SETTINGS).write_text("id = 1\nname = 'other'\n")
@@ -244,6 +247,7 @@ class Service(unittest.TestCase):
         output = self.run_inside("sh", "-ec", "systemctl reload blixard; blixard node list")
         self.assertRegex(output, r"(?m)^ *1 +reloaded +\S+ +ready ")
 
+    @full
     def test_6_without_a_guest_the_node_starts_and_finds_it_later(self):
         cached, aside = (self.root / "var/cache/blixard" / name for name in ("guest", "aside"))
         cached.rename(aside)  # there is no mirror, so the guest cannot be rebuilt

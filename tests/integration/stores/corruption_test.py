@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 from modelled_vm import BLOCK, MIB, ModelledVm, blocks_of, damage
-from harness import TIMEOUT, eventually, main
+from harness import TIMEOUT, eventually, full, main
 from receiver import Receiver
 
 CONFLICT = 6
@@ -79,6 +79,7 @@ class Corruption(ModelledVm):
         self.check_repair(self.own, 9 * RANGE)
         self.check_repair(self.other, 10 * RANGE)
 
+    @full
     def test_a_suspended_guest_resumes_after_its_replicas_were_repaired(self):
         self.begin()
         self.shell("echo remembered >/tmp/note")
@@ -93,6 +94,7 @@ class Corruption(ModelledVm):
         self.assertEqual(self.shell("cat /tmp/note"), "remembered\n")
         self.assertEqual(self.nodes.ok("event", "list", "--kind", "vm.map_discarded")["events"], [])
 
+    @full
     def test_a_block_that_was_written_since_or_has_lost_its_checksum_is_only_reported(self):
         self.begin(nodes=3)
         self.assertEqual(self.verify()[0], 0)
@@ -116,6 +118,7 @@ class Corruption(ModelledVm):
         eventually("the replicas are in sync", lambda: [
             c["state"] for c in self.nodes.ok("disk", "show", "web")["copies"]].count("sync") == in_sync, 2 * TIMEOUT)
 
+    @full
     def test_copies_of_a_damaged_replica_never_outvote_the_good_one_that_was_away(self):
         self.begin(nodes=3)
         self.assertEqual(self.verify()[0], 0)
@@ -137,6 +140,7 @@ class Corruption(ModelledVm):
         for file in self.replica_files():
             self.assert_content(file, self.model, "a replica")
 
+    @full
     def test_a_stopped_vm_is_neither_copied_nor_started_from_its_damaged_replica(self):
         self.begin(nodes=3)
         self.stop()
@@ -149,6 +153,7 @@ class Corruption(ModelledVm):
         self.assert_content(self.replica_files()[2], self.model, "the new replica")
         self.assertNotEqual(self.nodes.ok("vm", "start", "web")["node"], self.node_of(self.own))
 
+    @full
     def test_the_verification_of_a_stopped_vm_finds_and_replaces_a_lost_file(self):
         self.begin()
         self.stop()
@@ -157,6 +162,7 @@ class Corruption(ModelledVm):
         self.assertEqual(self.verify()[0], 0)
         self.assert_intact()
 
+    @full
     def test_the_schedule_repairs_replicas_and_snapshots_and_notifies(self):
         self.begin()
         self.nodes.ok("snapshot", "create", "web@good")
@@ -195,6 +201,7 @@ class Corruption(ModelledVm):
         self.nodes.ok("wait", "vm", "web", timeout=TIMEOUT)
         self.assert_content(*self.replica_files(), self.model, "the remaining replica")
 
+    @full
     def test_a_shortened_file_is_used_only_if_its_loss_is_accepted(self):
         self.begin()
         self.stop()

@@ -29,6 +29,7 @@ class Snapshots(Damage):
     EXTENTS_MIB = (0, 20)
     DISK_MIB = 64
 
+    @full
     def test_a_clone_and_a_rollback_use_the_intact_copy_which_restores_the_other(self):
         self.start_on("ext4", 2, 4)
         self.nodes.ok("snapshot", "create", "web@good")
@@ -74,6 +75,7 @@ class Snapshots(Damage):
         for file in self.replica_files():
             self.assert_content(file, self.model, "after the cancelled rollback")
 
+    @full
     def test_a_rollback_by_reflink_is_checked_first(self):
         self.start_on("xfs", 1, 4)
         self.nodes.ok("snapshot", "create", "web@good")
@@ -95,6 +97,7 @@ class Snapshots(Damage):
         self.stop()
         self.assertIn("is damaged on every node", self.refusal(self.nodes, "snapshot", "restore", "web@good"))
 
+    @full
     def test_a_node_that_sends_a_damaged_copy_restores_its_own(self):
         self.start_on("ext4", 3, 4)
         self.write((3, 1))  # otherwise the third node may have the same file, from the image
@@ -107,6 +110,7 @@ class Snapshots(Damage):
         self.wait_until_intact(first, second)
         self.assert_content(first, self.model, "the first copy")
 
+    @full
     def test_a_reflink_clone_is_checked_afterwards(self):
         self.start_on("xfs", 2, 4)
         self.nodes.ok("snapshot", "create", "web@good")
@@ -129,6 +133,7 @@ class Replicas(Damage):
         own = self.nodes.ok("vm", "show", "web")["node"]
         return sorted(self.replica_files(), key=lambda file: self.node_of(file) != own)
 
+    @full
     def test_nothing_skips_the_blocks_in_which_the_replicas_have_differed(self):
         self.start_on("ext4", 2, 4)
         self.nodes.ok(*self.policy("--cluster-state", "off"))
@@ -159,6 +164,7 @@ class Replicas(Damage):
         for file in self.replica_files():
             self.assert_content(file, self.model, "after the rollback")
 
+    @full
     def test_a_backup_of_replicas_that_differ_is_suspect_and_does_not_expire_a_good_one(self):
         self.start_on("ext4", 2, 4)
         self.nodes.ok(*self.policy("--cluster-state", "off", "--keep", "1", "--unattached-disks", "on"))
@@ -175,6 +181,7 @@ class Replicas(Damage):
         self.nodes.ok("wait", "vm", "web", "--for=deleted", timeout=TIMEOUT)
         self.assertIn("may include damaged blocks", self.back_up(self.nodes)["warning"])
 
+    @full
     def test_a_stopped_vm_is_backed_up_from_the_replica_that_can_be_read(self):
         self.start_on("ext4", 2, 4)
         self.nodes.ok(*self.policy("--cluster-state", "off"))
@@ -229,6 +236,7 @@ class Backups(Damage):
         self.assertEqual(self.states(cluster), [(False, False), (True, False), (True, False)])
         self.assertEqual(self.back_up(cluster)["why_full"], "")
 
+    @full
     def test_an_operator_can_force_a_full_backup_and_a_full_check(self):
         cluster, pack, _ = self.start_with_two_backups()
         damage(pack)
