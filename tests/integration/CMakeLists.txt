@@ -54,7 +54,7 @@ else()
   set_tests_properties(faults/release_test PROPERTIES DISABLED ON)
 endif()
 # These run build scripts, and only one build may use a build directory at a time.
-set_tests_properties(readme/readme_test package/package_test package/distribution_test host/kvm_test
+set_tests_properties(readme/demo_test readme/readme_test package/package_test package/distribution_test host/kvm_test
   host/maintenance_test package/first_vm_test package/month_test PROPERTIES RESOURCE_LOCK build_folder)
 set_tests_properties(host/kernel_test host/kvm_test host/maintenance_test package/month_test
   PROPERTIES TIMEOUT 14400 COST 2000)

@@ -4,6 +4,7 @@ both kinds of restore. The guest is Linux, and writes all the time. The test nee
 never skipped.
 """
 import pathlib
+import shlex
 import sys
 import time
 
@@ -12,10 +13,10 @@ import guests  # noqa: E402
 import restic  # noqa: E402
 from api import Api  # noqa: E402
 from harness import Case, Cluster, eventually, fetch, main, run  # noqa: E402
+from ledger import SLOW, Ledger  # noqa: E402
 
-SLOW = 300  # seconds for a step that boots or copies the guest, on a busy machine
-PARTS = 4  # of 1 MiB each, at the start of the disk
-CHECKSUM = "dd if=/dev/vda bs=1M skip=$part count=1 iflag=direct 2>/dev/null | md5sum"
+PARTS = 4  # of 1 MiB each, after the ledger's 4 MiB
+CHECKSUM = "dd if=/dev/vda bs=1M skip=$((4 + part)) count=1 iflag=direct 2>/dev/null | md5sum"
 EMPTY = "b6d81b360a5672d80c27430f39153e2c"  # the checksum of a part that was never written
 KEEP_WRITING = ("while dd if=/dev/urandom of=/dev/vda bs=4k seek=$((2048 + RANDOM % 2048)) count=1 oflag=direct; "
                 "do usleep 50000; done </dev/null >/dev/null 2>&1 &")
@@ -47,21 +48,14 @@ class Tour(Case):
 
     def write_next_part(self):
         self.written.append(self.in_guest(
-            f"part={len(self.written)}; dd if=/dev/urandom of=/dev/vda bs=1M seek=$part count=1 iflag=fullblock "
-            f"conv=fsync 2>/dev/null && {CHECKSUM}").split()[0])
+            f"part={len(self.written)}; dd if=/dev/urandom of=/dev/vda bs=1M seek=$((4 + part)) count=1 "
+            f"iflag=fullblock conv=fsync 2>/dev/null && {CHECKSUM}").split()[0])
         self.assertNotEqual(self.written[-1], EMPTY)
 
     def assert_has_parts(self, count, vm="web"):
         self.nodes.ok("wait", "vm", vm, timeout=SLOW)
         found = self.in_guest(f"for part in $(seq 0 {PARTS - 1}); do {CHECKSUM}; done", vm).split()[::2]
         self.assertEqual(found, self.written[:count] + [EMPTY] * (PARTS - count))
-
-    def vm(self):
-        return self.api.ok("vm/show", name="web")
-
-    def wait_for_replicas(self):
-        eventually("two replicas are in sync",
-                   lambda: [replica["state"] for replica in self.vm()["disks"][0]["copies"]] == ["sync"] * 2, SLOW)
 
     def test_a_vm_keeps_its_data(self):
         nodes, boot_id = self.nodes, "cat /proc/sys/kernel/random/boot_id"
@@ -80,17 +74,17 @@ class Tour(Case):
         nodes.ok("backup", "run", "web", timeout=SLOW)
         self.write_next_part()
 
-        self.wait_for_replicas()
-        nodes.ok("vm", "migrate", "web", "--to", "3", "--live", "--until-done", timeout=SLOW)
-        self.assertEqual((self.vm()["node"], self.in_guest(boot_id)), (3, first_boot))
-        self.write_next_part()
-
-        self.wait_for_replicas()
-        nodes.node(3).end()
-        eventually("the VM runs on another node",
-                   lambda: (vm := self.vm())["phase"] == "running" and vm["node"] != 3, SLOW)
+        with Ledger(nodes, "web", lambda *words: self.shell(shlex.join(words))) as ledger:
+            ledger.wait_for_replicas(2)
+            ledger.wait_for_records(2)
+            ledger.migrate(nodes.node(3))
+            self.write_next_part()
+            ledger.wait_for_replicas(2)
+            ledger.fail_over(nodes.node(3))
+        self.assertEqual(ledger.missing(), [])
         self.assert_has_parts(4)
         self.assertNotEqual(self.in_guest(boot_id), first_boot)
+        self.assertIn(self.api.ok("vm/show", name="web")["node"], (1, 2))
 
         self.assertEqual(self.api.ok("vm/stop", name="web", force=True)["name"], "web")
         nodes.ok("backup", "restore", "--vm", "web", "--as", "restored", timeout=SLOW)

@@ -305,6 +305,12 @@ class Node:
             self.process.kill()
         if self.process is not None:
             self.process.wait(TIMEOUT)
+        for pid in self.guards():
+            with contextlib.suppress(ProcessLookupError):  # the guard has exited in the meantime
+                os.kill(pid, signal.SIGKILL)
+
+    def guards(self):
+        """Yields the pid of each VM's guard."""
         for path in self.data.glob("vms/*/state.json"):
             try:
                 state = json.loads(path.read_text())
@@ -312,8 +318,7 @@ class Node:
                 continue
             pid = state.get("guard_pid", 0)
             if pid > 1 and state.get("guard_start") == start_ticks(pid):
-                with contextlib.suppress(ProcessLookupError):  # the guard has exited in the meantime
-                    os.kill(pid, signal.SIGKILL)
+                yield pid
 
 
 def ctl(nodes, *words, timeout=None):

@@ -5,15 +5,20 @@ are below the kernel's ephemeral range, and a lock keeps test processes that run
 """
 import contextlib
 import fcntl
+import functools
 import os
 import random
 import socket
 import tempfile
 
 PORTS = range(20_000, 32_000)
-# This process locks one byte for each of its ports, until it exits.
-_locks = os.open(f"{tempfile.gettempdir()}/blixard-test-ports.{os.getuid()}", os.O_RDWR | os.O_CREAT, 0o600)
 _candidates = random.SystemRandom().sample(PORTS, len(PORTS))
+
+
+@functools.cache
+def _locks():
+    """Opens the file in which this process locks one byte for each of its ports, until it exits."""
+    return os.open(f"{tempfile.gettempdir()}/blixard-test-ports.{os.getuid()}", os.O_RDWR | os.O_CREAT, 0o600)
 
 
 def free_port():
@@ -21,7 +26,7 @@ def free_port():
     while _candidates:
         port = _candidates.pop()
         with contextlib.suppress(OSError):
-            fcntl.lockf(_locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+            fcntl.lockf(_locks(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
             with socket.socket() as probe:
                 probe.bind(("", port))
             return port
