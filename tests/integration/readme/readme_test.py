@@ -17,11 +17,14 @@ import re
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
 import time
 import unittest
+
+import pexpect
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from ports import free_port  # noqa: E402
@@ -241,9 +244,54 @@ class Run(Case):
         for line in wrong:
             self.assertIn(line, self.output)
 
+    def test_the_greeting_names_addresses_that_answer_and_a_second_run_names_the_taken_port(self):
+        shell = pexpect.spawn(str(ROOT / "scripts/run"), timeout=SECONDS, encoding="utf-8",
+                              env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.directory), "BLIXARD_HISTORY": ""})
+        self.addCleanup(shell.close, force=True)
+        shell.expect(r"t\d+.*> ")
+        greeting = re.search(r"Three nodes are up.*\n(  .*\n)+", TUTORIAL.read_text())[0]
+        self.assertIn(greeting, (shell.before + shell.after).replace("\r", ""))
+        for url, expected in zip(re.findall(r"http://[^\s,]+", greeting), (b"<html", b"blixard_raft"), strict=True):
+            self.assertIn(expected, subprocess.check_output(["curl", "-sSfL", "--noproxy", "*", url]))
+        self.assertEqual(self.run_script()[0], 1)
+        self.assertIn("port 7001 is in use", self.output)
+        shell.sendline("quit")
+        shell.expect(pexpect.EOF)
+        with socket.create_server(("127.0.0.1", 9465)):
+            self.assertEqual(self.run_script()[0], 1)
+        self.assertIn("port 9465 is in use, and a node needs it for its metrics", self.output)
+
+    def test_the_readme_node_has_a_shell_and_metrics(self):
+        [node], [curl] = shell_lines(README, "blixard", "node"), shell_lines(README, "curl")
+        shell = pexpect.spawn(BIN, node[1:], cwd=self.directory, timeout=SECONDS,
+                              env={**{k: v for k, v in ENVIRONMENT.items() if "_RUN_" not in k}, "BLIXARD_HISTORY": ""})
+        self.addCleanup(shell.close, force=True)
+        shell.expect("blixard.*> ")
+        self.assertIn(b"blixard_raft_is_leader", subprocess.check_output([*curl, "-sS", "--noproxy", "*"]))
+
+    def test_the_readme_is_short(self):
+        self.assertLessEqual(len(README.read_text().split()), 1100)
+
+    @full
+    def test_the_first_vm_of_the_readme_runs_and_migrates(self):
+        code, out = self.run_script(*blocks(README, "text")[0].splitlines(), "vm delete first --now --wait")
+        self.assertEqual(code, 0, self.output)
+        self.assertRegex(out, r"(?s)running on node (\d).*Linux first .*running on node (?!\1)")
+
+    @full
+    def test_the_failover_of_the_tutorial_keeps_the_data(self):
+        [steps] = [block for block in blocks(TUTORIAL, "sh") if "pkill" in block]
+        with self.script({"BLIXARD_RUN_DIR": str(self.directory / ".data")}, stdout=subprocess.PIPE) as shell:
+            print("kv put k v", file=shell.stdin, flush=True)
+            self.assertIn("ok", shell.stdout.readline())
+            out = subprocess.check_output(["bash", "-ec", steps], cwd=self.directory, text=True, timeout=SECONDS,
+                                          env={**ENVIRONMENT, "PATH": f"{os.path.dirname(BIN)}:{os.environ['PATH']}"})
+        self.assertRegex(out, r"notes: running on node [13].*\nstill here\n$")
+
+    @full
     def test_the_readme_vm_starts(self):
         """A blank disk stands in for the vendor's image."""
-        add, create = blocks(README, "text")[0].splitlines()
+        add, create = blocks(README, "text")[1].splitlines()
         image, key = self.directory / "blank.raw", self.directory / "key"
         image.write_bytes(bytes(1 << 20))
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
