@@ -35,6 +35,8 @@ inline constexpr std::uint32_t tick_ms = 10;
 inline constexpr std::uint32_t heartbeat_ms = 50;
 inline constexpr std::uint32_t election_min_ms = 150;
 inline constexpr std::uint32_t election_max_ms = 300;
+/// How long a leader waits for a quorum before it steps down. TCP needs 200 ms to resend a packet.
+inline constexpr std::uint32_t quorum_loss_ms = 1000;
 inline constexpr std::uint32_t election_rank_max = 15;
 /// The longest time for which a node promises not to vote (lease reads), and therefore how long it
 /// waits after a restart. Never reduce it: an earlier incarnation may have made that promise.
@@ -82,7 +84,7 @@ inline constexpr std::size_t kept_files_max = 100;   // leftover files listed pe
 inline constexpr std::size_t removals_max = 10'000;  // pending file deletions per node
 
 /// The highest feature level that this program supports (runtime/state/README.md, "Versions side by
-/// side"). Release d13cc1e supports 0, f3ebe34 1, 343664e 2, and eb9338e 3.
+/// side"). Release d13cc1e supports 0, f3ebe34 1, 343664e 2, eb9338e 3, and 69aca02 4.
 inline constexpr std::uint32_t level = 4;
 
 /// The default and maximum number of voters, regardless of cluster size. Each write waits for a

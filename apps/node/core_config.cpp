@@ -26,6 +26,8 @@ raft::config core_config(const node_config& c, const node_disk& disk) {
   out.election_min_ticks = ticks(c.election_min_ms);
   out.election_max_ticks = ticks(c.election_max_ms);
   out.heartbeat_ticks = ticks(c.heartbeat_ms);
+  out.quorum_loss_ticks = ticks(limits::quorum_loss_ms);
+  out.awaits_syncs = true;
   out.election_rank = c.election_rank;
   out.seed = seed_of(c);
   out.max_inflight_msgs = limits::inflight_max_messages;

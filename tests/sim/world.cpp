@@ -51,6 +51,8 @@ void world::choose_parameters() {
   c.max_uncommitted_bytes = dice_.one_in(8) ? 500 : 0;
   // These depend on the seed's value instead of a random draw, so that adding one leaves the
   // histories of all other seeds unchanged.
+  c.awaits_syncs = options_.seed % 5 != 0;  // as in the product; raftlab runs without it
+  c.quorum_loss_ticks = options_.seed % 3 == 0 ? 0 : 45;
   if (options_.seed % 16 == 10) c.max_unsynced_bytes = 200;
   if (options_.seed % 16 == 11) settings_.snapshot_log_bytes = 1'000;
   choose_snapshot_settings();

@@ -186,7 +186,9 @@ void core::tick() {
   if (election_elapsed_ < election_timeout_) return;
   // A node that cannot campaign keeps counting, so that its promise to the leader (in_lease)
   // expires.
-  if (may_campaign())
+  if (may_campaign() && is_waiting_for_disk())
+    lead_ = {};
+  else if (may_campaign())
     (void)campaign();
   else if (recovering())
     poll_for_damage();
@@ -214,7 +216,9 @@ void core::tick_leader() {
     election_elapsed_ = 0;
     // A transfer that takes longer than an election timeout has failed. Accept proposals again.
     transferee_ = {};
-    if (config_.check_quorum && !has_active_quorum()) {
+    const bool lacks_quorum = config_.check_quorum && !has_active_quorum();
+    ticks_without_quorum_ = lacks_quorum ? ticks_without_quorum_ + config_.election_min_ticks : 0;
+    if (lacks_quorum && ticks_without_quorum_ >= config_.quorum_loss_ticks) {
       become_follower(term_, {});
       return;
     }

@@ -63,6 +63,10 @@ class core {
   /// in-flight windows stay at the limits in `config`.
   void set_clock_us(std::uint64_t us) noexcept { clock_us_ = us; }
 
+  /// Keeps this node out of an election for so many further ticks after it has lost its leader, so
+  /// that nodes with faster disks can decide it. The node still answers real vote requests.
+  void set_election_delay(std::uint32_t ticks) noexcept { election_delay_ = ticks; }
+
   /// Starts an election immediately, with a pre-vote if enabled. A leader ignores the call. Errors:
   /// not_promotable.
   tl::expected<void, refusal> campaign();
@@ -211,6 +215,7 @@ class core {
   [[nodiscard]] std::uint32_t draw_timeout();
   void learn_commit_from_log();
   [[nodiscard]] bool may_campaign() const;
+  [[nodiscard]] bool is_waiting_for_disk() const noexcept;
   [[nodiscard]] bool uses_leases() const noexcept {
     return config_.reads == read_mode::lease && config_.check_quorum;
   }
@@ -349,6 +354,8 @@ class core {
   std::uint32_t election_elapsed_ = 0;
   std::uint32_t heartbeat_elapsed_ = 0;
   std::uint32_t election_timeout_ = 0;
+  std::uint32_t election_delay_ = 0;
+  std::uint64_t leader_seen_at_ = 0;  // the tick of the last message from a leader
 
   std::uint64_t repair_ = 0;                // ID of the current repair; 0 if the log is intact
   log_index matched_;                       // the log matches the current leader's up to this index
@@ -360,11 +367,14 @@ class core {
   bool diverged_ = false;
 
   std::vector<vote_record> votes_;
+  /// While a candidate holds a pre-vote for the next term: its votes in the current term.
+  std::vector<vote_record> open_votes_;
   /// This node's own vote counts once this write is durable; 0 if there is no vote to count.
   persist_seq self_vote_after_;
 
   // Leader state.
   log_index term_start_;  // index of the empty entry that starts this leader's term
+  std::uint32_t ticks_without_quorum_ = 0;
   node_id transferee_;
   bool timeout_now_sent_ =
       false;           // a transferee may force an election, so the lease is void for this term

@@ -1,5 +1,16 @@
 // Elections (Raft section 5.2, thesis chapter 3 and section 9.6) and leader transfer (thesis 3.10).
+//
+// An election takes two syncs in a row, the candidate's and then a voter's. If they take longer
+// than the election timeout, plain Raft starts new terms forever. With config::awaits_syncs, the
+// timeout covers only the network, and an election lasts as long as its syncs do:
+//
+//   1. While a node syncs its term or vote, it neither campaigns nor answers pre-votes. It could
+//      not vote in another term before that sync ends anyway. Its timer restarts afterwards.
+//   2. A candidate that times out holds a pre-vote, which fails by rule 1 while its voters are
+//      syncing. It has not left its term, so their votes still count when they arrive.
+//   3. Of two simultaneous pre-votes the lower id continues, because a split vote costs a sync.
 #include <algorithm>
+#include <utility>
 
 #include "messages/check.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -29,6 +40,12 @@ bool core::may_campaign() const {
   return (!recovering() || restored_may_vote()) && tracker_.is_voter(config_.id) &&
          (!is_witness() || injected(bug::witness_leads)) &&
          (log_.confs(applied_, commit_).empty() || injected(bug::campaign_guard));
+}
+
+bool core::is_waiting_for_disk() const noexcept {
+  if (election_delay_ != 0 && now_ < leader_seen_at_ + config_.election_max_ticks + election_delay_)
+    return true;
+  return config_.awaits_syncs && gate_.for_vote();
 }
 
 std::uint32_t core::promise_ticks() const noexcept {
@@ -75,6 +92,8 @@ term core::next_term() const {
 }
 
 void core::start_prevote() {
+  if (config_.awaits_syncs && role_ == raft::role::candidate && !self_vote_after_)
+    open_votes_ = votes_;
   role_ = raft::role::precandidate;
   lead_ = {};
   votes_.clear();
@@ -146,6 +165,7 @@ void core::record_vote(node_id from, bool granted) {
 
 void core::on_vote_request(const message& m) {
   const bool pre = m.type == message_type::prevote;
+  if (pre && is_waiting_for_disk()) return;
   const bool free = vote_ == m.from || (!vote_ && !lead_) || (pre && m.term > term_) ||
                     injected(bug::two_votes_per_term);
   const bool promised = !m.force && now_ < promised_until_;
@@ -159,6 +179,8 @@ void core::on_vote_request(const message& m) {
     vote_ = m.from;
     if (m.copy) note_restored_vote();
   }
+  const bool is_rival = pre && role_ == raft::role::precandidate && open_votes_.empty();
+  if (config_.awaits_syncs && grant && is_rival && m.from < config_.id) become_follower(term_, {});
   message& r = send(pre ? message_type::prevote_resp : message_type::vote_resp, m.from);
   r.commit = commit_;
   r.log_term = log_.term_at(commit_);
@@ -199,6 +221,10 @@ void core::report_committed_change(const message& m) {
 
 void core::on_vote_response(const message& m) {
   const bool pre = m.type == message_type::prevote_resp;
+  if (!pre && !m.reject && !open_votes_.empty()) {
+    role_ = raft::role::candidate;
+    votes_ = std::exchange(open_votes_, {});
+  }
   const bool expected = role_ == (pre ? raft::role::precandidate : raft::role::candidate);
   // A grant from an older pre-vote carries a term other than the one that this node would campaign
   // for.
@@ -227,6 +253,7 @@ void core::enter_term(blixard::term t) {
   election_elapsed_ = 0;
   election_timeout_ = draw_timeout();
   votes_.clear();
+  open_votes_.clear();
   self_vote_after_ = {};
   forwarded_reads_.clear();
   clear_leadership();
@@ -235,6 +262,7 @@ void core::enter_term(blixard::term t) {
 void core::clear_leadership() {
   heartbeat_elapsed_ = 0;
   term_start_ = {};
+  ticks_without_quorum_ = 0;
   transferee_ = {};
   timeout_now_sent_ = false;
   removal_ = {};
@@ -259,6 +287,7 @@ void core::become_follower(blixard::term t, node_id lead) {
 void core::accept_leader(node_id lead) {
   if (role_ != raft::role::follower) become_follower(term_, lead);
   lead_ = lead;
+  leader_seen_at_ = now_;
   disk_reports_.clear();
   if (is_restored()) wait_for_intact_members();
   election_elapsed_ = 0;

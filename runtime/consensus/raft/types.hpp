@@ -57,6 +57,11 @@ struct config {
   std::uint64_t seed = 1;           // for election timeouts; must differ per node and start
   bool prevote = true;              // thesis section 9.6
   bool check_quorum = true;         // thesis section 6.2: a leader without acks steps down
+  /// With check_quorum, a leader steps down once it has had no quorum for this long, rounded up to
+  /// whole intervals of election_min_ticks.
+  std::uint32_t quorum_loss_ticks = 0;
+  /// If true, an election lasts as long as the voters' syncs take (core_election.cpp).
+  bool awaits_syncs = false;
   read_mode reads = read_mode::safe;
   /// For lease reads: the maximum difference between the nodes' clock rates, in percent.
   std::uint32_t clock_drift_percent = 10;
