@@ -49,11 +49,13 @@ class local_lease {
   [[nodiscard]] bool has_stale_vms() const noexcept { return has_stale_vms_; }
   void stale_vms_stopped() noexcept { has_stale_vms_ = false; }
 
-  /// Returns true if a lease request should be sent to `leader` now, and records that request.
+  /// Returns true if a lease request should be sent to `leader` now, and records that request. A
+  /// new leader is asked at once. While the lease lasts, an unanswered request is repeated five
+  /// times per renewal interval.
   [[nodiscard]] bool should_request(node_id leader, std::uint64_t now_ns);
   /// Returns the time until which VMs may run. Returns nothing if the grant is for another
   /// incarnation or matches no request.
-  [[nodiscard]] std::optional<std::uint64_t> granted(const grant& g, std::uint64_t now_ns) const;
+  [[nodiscard]] std::optional<std::uint64_t> granted(const grant& g, std::uint64_t now_ns);
   /// Call before a short stop of the node. From then on, it accepts the full duration of each
   /// grant.
   void accept_longer_lease() noexcept;
@@ -74,6 +76,7 @@ class local_lease {
   bool has_stale_vms_ = true;
   bool stopping_ = false;
   std::uint64_t renewed_ns_ = 0;
+  std::uint64_t answered_ns_ = 0;  // when the newest request that was granted was sent
   std::deque<sent_request> requests_;
 };
 

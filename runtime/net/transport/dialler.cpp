@@ -147,7 +147,9 @@ void dialler::dial(peer& p, channel c) {
   l.via = &open_(
       {.role = peer_role::peer, .chan = c, .node = p.id, .outgoing = true, .remote = p.where()},
       std::move(*fd));
-  if (!l.via->start(config_.connect_timeout_ms)) l.via->close(close_reason::io_error);
+  const bool is_urgent = shared_.io.now_ns() < l.redial_until_ns;
+  if (!l.via->start(is_urgent ? l.redial_ms : config_.connect_timeout_ms))
+    l.via->close(close_reason::io_error);
 }
 
 void dialler::on_established(const session& s) {
@@ -164,6 +166,12 @@ void dialler::lost(const session& s) {
   if (why == close_reason::idle) return;
   if (why == close_reason::refused || why == close_reason::tls_failed)
     l.failures = std::max(l.failures, failures_when_refused);
+  const auto now = shared_.io.now_ns();
+  // A ping may have been sent well after the outage began. A crashed peer resets at once instead.
+  if (why == close_reason::io_error && s.silent_for_ns(now) > config_.outage_ms * ns_per_ms / 4) {
+    l.redial_until_ns = now + config_.redial_for_ms * ns_per_ms;
+    l.redial_ms = config_.redial_ms + static_cast<std::uint32_t>(3 * s.rtt_ns() / ns_per_ms);
+  }
   if (!s.announced()) report_unreachable(p, c);
   retry_later(p, c);
 }
@@ -188,6 +196,9 @@ void dialler::retry_later(peer& p, channel c) {
   l.waiting = true;
   if (stopped_) return;
   ++l.failures;
+  // An attempt can also fail at once, if this host's own link is down.
+  if (shared_.io.now_ns() < l.redial_until_ns && l.failures < failures_when_refused)
+    l.failures = std::min(l.failures, 2U);
   const auto wait_ms =
       backoff_ms({config_.backoff_min_ms, config_.backoff_max_ms}, l.failures, random_);
   l.retry = shared_.io.after(wait_ms * ns_per_ms, [this, &p, c] { stop_waiting(p, c); });

@@ -70,6 +70,8 @@ class dialler {
     std::uint32_t failures = 0;  // consecutive failed attempts
     std::string refusal;         // the refusal last reported
     std::uint64_t refusal_ns = 0;
+    std::uint64_t redial_until_ns = 0;  // see transport_config::outage_ms
+    std::uint32_t redial_ms = 0;
   };
   struct peer {
     node_id id;

@@ -122,7 +122,8 @@ void transport::pause_accepting() {
 // ---------------------------------------------------------------- sessions
 
 session& transport::open(connection_info about, unique_fd fd) {
-  tune_stream_socket(fd.get(), config_.ping_timeout_ms);
+  const bool carries_leases = about.outgoing && about.chan == channel::main;
+  tune_stream_socket(fd.get(), carries_leases ? config_.outage_ms : config_.ping_timeout_ms);
   std::size_t at = table_.size();
   if (free_slots_.empty()) {
     CHECK_LE(at, slot_mask);

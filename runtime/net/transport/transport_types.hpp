@@ -116,6 +116,13 @@ struct transport_config {
   std::uint32_t backoff_max_ms = 1'000;
   std::uint32_t ping_interval_ms = 1'000;
   std::uint32_t ping_timeout_ms = 5'000;  // an unanswered ping closes the connection after this
+  /// After an outage of some seconds, TCP's backoff would keep a connection silent for as long
+  /// again, and leases would expire. So a peer's main connection is closed once its host has
+  /// acknowledged nothing for `outage_ms`. For `redial_for_ms`, a new attempt then starts every
+  /// `redial_ms` plus a few round trips.
+  std::uint32_t outage_ms = 2'000;
+  std::uint32_t redial_for_ms = 5'000;
+  std::uint32_t redial_ms = 200;
   std::uint32_t bulk_idle_ms = 30'000;
   std::uint32_t frame_timeout_ms = 20'000;  // to receive or send one frame of a client
 
