@@ -145,7 +145,10 @@ void abandon_vms() {
 
 void prepare_vms_for_stop(const stopping_node& node) {
   if (node.signals.signal() != SIGTERM) return;
-  if (vm::host_shuts_down()) {
+  node.signals.allow(vm::shutdown_query_max + stop_max);
+  const bool shuts_down = vm::host_shuts_down();  // the lease is still renewed meanwhile
+  node.signals.allow(stop_max);
+  if (shuts_down) {
     migrate_vms_away(node);
     return shut_down_vms(node);
   }

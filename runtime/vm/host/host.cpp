@@ -23,6 +23,7 @@
 #include <fstream>
 #include <sstream>
 #include <system_error>
+#include <thread>
 
 #include "messages/check.hpp"
 #include "runtime/base/os/home.hpp"
@@ -273,10 +274,17 @@ capacity offered(const capacity& host, const capacity& given, std::string_view p
 bool host_shuts_down() {
   if (::access("/run/blixard-is-removed", F_OK) == 0) return true;  // set by apps/package/prerm
   const auto systemctl = find_program("systemctl");
-  if (!systemctl.empty() &&
-      run_program({systemctl, "is-system-running"}, {.limit = std::chrono::seconds{1}})
-          .output.starts_with("stopping"))
-    return true;
+  using clock = std::chrono::steady_clock;
+  constexpr std::chrono::milliseconds pause{200};
+  const auto until = clock::now() + shutdown_query_max;
+  for (auto now = clock::now(); !systemctl.empty() && now < until; now = clock::now()) {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - now);
+    const auto state = run_program({systemctl, "is-system-running"}, {.limit = left}).last_line();
+    if (state == "stopping") return true;
+    // A state is one word, and an error a sentence. Without systemd, the state is `offline`.
+    if (!state.empty() && state != "unknown" && state.find(' ') == std::string::npos) break;
+    std::this_thread::sleep_for(pause);
+  }
   const char level = runlevel();
   return level == '0' || level == '6';
 }

@@ -2,6 +2,7 @@
 // default guest.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -43,8 +44,11 @@ struct capacity {
 [[nodiscard]] capacity offered(const capacity& host, const capacity& given,
                                std::string_view preset);
 
+/// systemd can be slow to answer while it stops everything on a busy host.
+inline constexpr std::chrono::seconds shutdown_query_max{10};
 /// Returns true if the host is shutting down: systemd reports `stopping`, or the runlevel is 0 or
-/// 6. Takes up to a second. `systemctl` is looked up in PATH.
+/// 6. Returns false if that is still unknown after shutdown_query_max. `systemctl` is looked up in
+/// PATH.
 [[nodiscard]] bool host_shuts_down();
 
 /// Returns the name of a clock source that shows this host to be a VM itself (such as "kvm-clock"),

@@ -65,7 +65,9 @@ class Drain(Case):
     @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed")
     def test_a_guest_migrates_live_for_a_drain_an_undrain_and_a_host_shutdown(self):
         systemctl = self.directory / "systemctl"
-        systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
+        # A busy systemd fails to answer at first, and then answers slowly.
+        systemctl.write_text('#!/bin/sh\nmkdir "$0.asked" && exec echo Connection timed out\n'
+                             "sleep 2\necho stopping\nexit 1\n")
         systemctl.chmod(0o755)
         cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G",
                                env={"PATH": f"{self.directory}:{os.environ['PATH']}"})
