@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "runtime/base/text/text_table.hpp"
+#include "runtime/base/text/units.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -43,6 +44,13 @@ constexpr std::array waits = {name{"blixard_raft_persist_waits_total"}};
 constexpr std::array rounds = {name{"blixard_raft_read_rounds_total"}};
 constexpr std::array index_reads = {name{"blixard_raft_reads_total{kind=\"read_index\"}"}};
 
+constexpr std::array sync_seconds = {name{"blixard_wal_fsync_duration_seconds_sum"}};
+constexpr std::array sync_count = {name{"blixard_wal_fsync_duration_seconds_count"}};
+constexpr std::array commit_seconds = {name{"blixard_raft_commit_duration_seconds_sum"}};
+constexpr std::array commit_count = {name{"blixard_raft_commit_duration_seconds_count"}};
+constexpr std::array apply_seconds = {name{"blixard_state_apply_duration_seconds_sum"}};
+constexpr std::array apply_count = {name{"blixard_state_apply_duration_seconds_count"}};
+
 constexpr std::array handles = {name{"blixard_metrics_handles_total"}};
 constexpr std::array counting = {name{"blixard_metrics_counting_threads"}};
 constexpr std::array page_writes = {name{"blixard_status_writes_total"}};
@@ -65,6 +73,7 @@ constexpr std::array cache_waits = {name{"blixard_cache_waits_total"}};
 constexpr std::array evicted = {name{"blixard_cache_evictions_total"}};
 constexpr std::array cache_invalidations = {name{"blixard_cache_invalidations_total"}};
 
+constexpr std::string_view latency_area = "latency";  // its values are seconds
 constexpr std::array measured_paths = {
     hotpath_row{
         "metrics", "handles resolved (events add none)", handles, {}, "metric handles resolved"},
@@ -111,6 +120,10 @@ constexpr std::array measured_paths = {
                 "lookups that waited for a running computation"},
     hotpath_row{"caches", "evictions", evicted, {}},
     hotpath_row{"caches", "invalidations", cache_invalidations, {}},
+    hotpath_row{latency_area, "mean time of a sync of this node's log", sync_seconds, sync_count},
+    hotpath_row{latency_area, "mean time to commit on a majority, while leading", commit_seconds,
+                commit_count},
+    hotpath_row{latency_area, "mean time to apply a batch", apply_seconds, apply_count},
 };
 
 double sum_of(const samples& values, metric_list which) {
@@ -157,7 +170,10 @@ std::string hotpaths_text(const samples& values) {
   for (const auto& f : hotpath_stats(values))
     table.add({std::string(f.row->area),
                std::string(f.row->label.empty() ? f.row->what : f.row->label),
-               f.value ? number(*f.value) : "-"});
+               !f.value ? "-"
+               : f.row->area == latency_area
+                   ? format_duration_ns(static_cast<std::uint64_t>(*f.value * 1e9))
+                   : number(*f.value)});
   return table.str();
 }
 

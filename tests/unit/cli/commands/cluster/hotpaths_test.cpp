@@ -58,9 +58,18 @@ TEST(hotpaths, every_row_uses_metrics_from_the_catalogue) {
       for (const auto series : list) {
         const auto name = series.substr(0, series.find('{'));
         EXPECT_TRUE(std::ranges::any_of(metrics::catalogue, [&](const auto& m) {
-          return m.name == name;
+          const std::string whole{m.name};
+          return name == whole || (m.kind == metrics::kind::durations &&
+                                   (name == whole + "_sum" || name == whole + "_count"));
         })) << name;
       }
+}
+
+TEST(hotpaths, latencies_are_means_and_are_shown_with_a_unit) {
+  const samples s{{"blixard_wal_fsync_duration_seconds_sum", 1.0},
+                  {"blixard_wal_fsync_duration_seconds_count", 4}};
+  EXPECT_EQ(value_of(s, "mean time of a sync of this node's log"), 0.25);
+  EXPECT_NE(hotpaths_text(s).find(" 250ms\n"), std::string::npos);
 }
 
 }  // namespace
