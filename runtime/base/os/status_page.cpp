@@ -7,12 +7,12 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <new>
 #include <thread>
 #include <utility>
 
 #include "messages/unique_fd.hpp"
-#include "runtime/base/os/pinned_page.hpp"
+#include "runtime/base/os/background_writer.hpp"
+#include "runtime/base/os/page_file.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 
@@ -21,7 +21,7 @@ namespace {
 
 constexpr std::uint64_t page_magic = 0x3154415453584C42;  // "BLXSTAT1"
 constexpr std::uint32_t page_version = 1;
-constexpr std::size_t file_bytes = 4096;
+constexpr std::size_t file_bytes = page_file_bytes;
 static_assert(sizeof(detail::status_page_layout) <= file_bytes);
 
 // A write takes tens of nanoseconds. A reader that overlaps one spins this many times before it
@@ -73,76 +73,110 @@ std::optional<status_snapshot> detail::read_status(const status_page_layout& pag
 
 // ---------------------------------------------------------------- this process
 
-status_page::status_page()
-    : own_(std::make_unique<detail::status_page_layout>()), page_(own_.get()) {}
+/// The copy of the page that other processes map.
+class status_page::published_file {
+ public:
+  published_file(unique_fd fd, const detail::status_page_layout& page)
+      : fd_(std::move(fd)), page_(page) {
+    // Readers may still have the previous process's page mapped, so its sequence numbers continue.
+    if (::read(fd_.get(), &written_, sizeof written_) != sizeof written_ ||
+        written_.header[0] != page_magic)
+      written_ = {};
+    write();
+    writer_.emplace(
+        "blixard-status", [this] { write(); }, std::chrono::milliseconds{50});
+  }
 
-status_page::status_page(detail::status_page_layout* mapped) noexcept
-    : mapped_(mapped), page_(mapped) {}
+  void write_soon() { writer_->request(); }
+  [[nodiscard]] int fd() const noexcept { return fd_.get(); }
 
-status_page::~status_page() {
-  if (mapped_ == nullptr) return;
-  unpin_page(mapped_);
-  ::munmap(mapped_, file_bytes);
-}
+ private:
+  /// detail::status_page_layout without the atomics.
+  struct image {
+    std::array<std::uint64_t, 8> header{};
+    std::array<std::uint64_t, 8> flags{};
+    std::uint64_t raft_sequence = 0;
+    raft_status raft;
+    std::uint64_t state_sequence = 0;
+    state_status state;
+    friend bool operator==(const image&, const image&) = default;
+  };
+  static_assert(sizeof(image) == sizeof(detail::status_page_layout));
+
+  /// Takes the three steps of the sequence lock. A failed write is repeated at the next call.
+  void write() {
+    const auto now = detail::read_status(page_, external_reader_attempts);
+    if (!now) return;
+    const auto& [state, raft] = *now;
+    const auto& h = page_.header;
+    image next = written_;
+    next.header = {page_magic, std::uint64_t{h.pid} << 32U | page_version, h.start_ticks, h.node,
+                   h.cluster};
+    next.flags = {raft.role == status_role::leader, state.initialized, raft.leader.value(),
+                  raft.term.value(), raft.cluster_size};
+    next.raft = raft;
+    next.state = state;
+    if (next == written_ && (next.raft_sequence & 1) == 0) return;
+    next.raft_sequence = written_.raft_sequence |= 1;
+    next.state_sequence = written_.state_sequence |= 1;
+    if (!write_to_page(fd(), 0, written_) || !write_to_page(fd(), 0, next)) return;
+    ++next.raft_sequence;
+    ++next.state_sequence;
+    if (write_to_page(fd(), 0, next)) written_ = next;
+  }
+
+  const unique_fd fd_;
+  const detail::status_page_layout& page_;
+  image written_;
+  std::optional<background_writer> writer_;
+};
+
+status_page::status_page() : page_(std::make_unique<detail::status_page_layout>()) {}
+
+status_page::~status_page() = default;
 
 tl::expected<std::unique_ptr<status_page>, error> status_page::create(const std::string& path,
                                                                       node_id node,
                                                                       cluster_id cluster) {
-  const unique_fd fd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0644));
-  if (fd.get() < 0) return tl::unexpected(system_error(path + ": open", errno));
-  // Allocate the space up front, so that a full disk causes an error here and not during a write.
-  write_in_place(fd.get());
-  if (const int failed = ::posix_fallocate(fd.get(), 0, file_bytes); failed != 0)
-    return tl::unexpected(system_error(path + ": allocate", failed));
-  void* memory = ::mmap(nullptr, file_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd.get(), 0);
-  if (memory == MAP_FAILED) return tl::unexpected(system_error(path + ": map", errno));
-  pin_page(memory);
-
-  // Keep the previous process's contents until they are overwritten. Readers may still have the
-  // page mapped, so the sequence numbers must never decrease.
-  auto* page = static_cast<detail::status_page_layout*>(memory);
-  auto& header = page->header;
-  const bool is_fresh = header.magic.load(std::memory_order_relaxed) != page_magic ||
-                        header.version.load(std::memory_order_relaxed) != page_version;
-  if (is_fresh) new (page) detail::status_page_layout;
-  const auto pid = static_cast<std::uint32_t>(::getpid());
-  header.version.store(page_version, std::memory_order_relaxed);
-  header.pid.store(pid, std::memory_order_relaxed);
-  header.start_ticks.store(process_start_time(static_cast<pid_t>(pid)).value_or(0),
-                           std::memory_order_relaxed);
-  header.node.store(node.value(), std::memory_order_relaxed);
-  header.cluster.store(cluster.value(), std::memory_order_relaxed);
-  std::unique_ptr<status_page> out(new status_page(page));
-  out->writes_before_ = page->raft.writes() + page->state.writes();
-  out->set_state({});
-  out->set_raft({});
-  // release: a reader that sees the magic number sees a fully initialised page.
-  header.magic.store(page_magic, std::memory_order_release);
+  auto fd = open_page_file(path, 0644);
+  if (!fd) return tl::unexpected(fd.error());
+  auto out = std::make_unique<status_page>();
+  auto& header = out->page_->header;
+  header.pid = static_cast<std::uint32_t>(::getpid());
+  header.start_ticks = process_start_time(::getpid()).value_or(0);
+  header.node = node.value();
+  header.cluster = cluster.value();
+  out->file_ = std::make_unique<published_file>(*std::move(fd), *out->page_);
   return out;
+}
+
+void status_page::probe_drive() const noexcept {
+  if (file_) sync_page(file_->fd());
 }
 
 void status_page::set_cluster(cluster_id cluster) noexcept {
   page_->header.cluster.store(cluster.value(), std::memory_order_relaxed);
 }
 
+// Skips an unchanged flag, so that readers keep the line in their caches. This is safe because each
+// flag has only one writer.
+void status_page::set_flag(std::atomic<std::uint64_t>& flag, std::uint64_t now) noexcept {
+  if (flag.load(std::memory_order_relaxed) == now) return;
+  flag.store(now, std::memory_order_relaxed);
+  if (file_) file_->write_soon();
+}
+
 void status_page::set_raft(const raft_status& value) noexcept {
   page_->raft.write(value);
-  // Skip unchanged flags, so that readers keep the line in their caches. This is safe because there
-  // is only one writer.
-  auto set = [](std::atomic<std::uint64_t>& flag, std::uint64_t now) {
-    if (flag.load(std::memory_order_relaxed) != now) flag.store(now, std::memory_order_relaxed);
-  };
-  set(page_->flags.is_leader, value.role == status_role::leader ? 1 : 0);
-  set(page_->flags.leader, value.leader.value());
-  set(page_->flags.term, value.term.value());
-  set(page_->flags.cluster_size, value.cluster_size);
+  set_flag(page_->flags.is_leader, value.role == status_role::leader ? 1 : 0);
+  set_flag(page_->flags.leader, value.leader.value());
+  set_flag(page_->flags.term, value.term.value());
+  set_flag(page_->flags.cluster_size, value.cluster_size);
 }
 
 void status_page::set_state(const state_status& value) noexcept {
   page_->state.write(value);
-  auto& flag = page_->flags.initialized;
-  if (flag.load(std::memory_order_relaxed) != value.initialized)
-    flag.store(value.initialized, std::memory_order_relaxed);
+  set_flag(page_->flags.initialized, value.initialized);
 }
 
 raft_status status_page::raft() const noexcept { return read_group(page_->raft, rereads_); }

@@ -22,6 +22,9 @@
 //
 // `read()` reads the state group first and the raft group second. Because `commit` is published
 // before the state machine receives the entries, a reader never sees applied > commit.
+//
+// The node's threads use a page in memory, so that they never wait for a drive. A thread copies it
+// to the file that other processes map: at once when a flag changes, and otherwise every 50 ms.
 #pragma once
 
 #include <array>
@@ -131,7 +134,7 @@ class alignas(64) seqlocked {
 };
 
 struct alignas(64) status_page_header {
-  std::atomic<std::uint64_t> magic{0};  // stored last (release) when the page is created
+  std::atomic<std::uint64_t> magic{0};
   std::atomic<std::uint32_t> version{0};
   std::atomic<std::uint32_t> pid{0};
   std::atomic<std::uint64_t> start_ticks{
@@ -174,7 +177,7 @@ class status_page {
  public:
   /// Creates a page in memory only, for tests, the simulator and nodes without a data directory.
   status_page();
-  /// Creates or reuses the file `path` (4 KiB, mode 0644) and maps it shared. The file is never
+  /// Creates or reuses the file `path` (4 KiB, mode 0644). The file is never
   /// replaced, so a monitor's mapping stays valid when the node restarts. Errors: disk_full;
   /// internal, with the path and the reason.
   [[nodiscard]] static tl::expected<std::unique_ptr<status_page>, error> create(
@@ -191,6 +194,9 @@ class status_page {
   void set_raft(const raft_status& value) noexcept;
   /// Only the node-state actor may call this.
   void set_state(const state_status& value) noexcept;
+
+  /// Writes to the file and syncs it, to see how long the drive takes. Thread-safe.
+  void probe_drive() const noexcept;
 
   // --- Single values. Each is one relaxed load, from any thread. The value was true at some recent
   // moment and implies nothing about other values; use read() to get values that belong together.
@@ -221,7 +227,7 @@ class status_page {
 
   /// Returns the number of group writes by this process.
   [[nodiscard]] std::uint64_t writes() const noexcept {
-    return page_->raft.writes() + page_->state.writes() - writes_before_;
+    return page_->raft.writes() + page_->state.writes();
   }
   /// Returns the number of reads through this object that overlapped a write and were retried.
   [[nodiscard]] std::uint64_t rereads() const noexcept {
@@ -229,11 +235,11 @@ class status_page {
   }
 
  private:
-  explicit status_page(detail::status_page_layout* mapped) noexcept;
-  std::unique_ptr<detail::status_page_layout> own_;  // set if the page is in memory only
-  detail::status_page_layout* mapped_ = nullptr;     // set if the page is mapped from a file
-  detail::status_page_layout* page_;
-  std::uint64_t writes_before_ = 0;  // writes by earlier processes
+  class published_file;
+  void set_flag(std::atomic<std::uint64_t>& flag, std::uint64_t now) noexcept;
+
+  const std::unique_ptr<detail::status_page_layout> page_;
+  std::unique_ptr<published_file> file_;  // null if the page is in memory only
   // Updated only on the slow path. It has its own cache line, away from `page_`, which every reader
   // loads.
   alignas(64) mutable std::atomic<std::uint64_t> rereads_{0};

@@ -11,12 +11,12 @@
 #include <atomic>
 #include <cerrno>
 #include <cstdio>
-#include <cstring>
+#include <mutex>
 #include <utility>
 
-#include "messages/check.hpp"
+#include "runtime/base/os/background_writer.hpp"
 #include "runtime/base/os/clocks.hpp"
-#include "runtime/base/os/pinned_page.hpp"
+#include "runtime/base/os/page_file.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/guard/shared/files.hpp"
@@ -25,7 +25,6 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::uint64_t magic = 0x31455341454c5842ULL;  // "BXLEASE1"
-constexpr std::size_t page_bytes = 4096;
 
 struct slot {
   std::uint64_t incarnation;
@@ -48,9 +47,6 @@ static_assert(sizeof(page) == 120);
 std::uint64_t load(const std::uint64_t& word) noexcept {
   // The mapping may be read-only, but atomic_ref needs a non-const reference.
   return std::atomic_ref(const_cast<std::uint64_t&>(word)).load(std::memory_order_acquire);
-}
-void store(std::uint64_t& word, std::uint64_t v) noexcept {
-  std::atomic_ref(word).store(v, std::memory_order_release);
 }
 
 std::uint64_t checksum(const slot& s) noexcept {
@@ -90,113 +86,157 @@ std::string spare_path(std::uint64_t disk) {
   return path.data();
 }
 
-/// Maps the file, which must be at least `page_bytes` long.
-tl::expected<void*, error> map_page(int fd, const std::string& path, bool writable) {
-  const int protection = writable ? PROT_READ | PROT_WRITE : PROT_READ;
-  void* memory = ::mmap(nullptr, page_bytes, protection, MAP_SHARED, fd, 0);
-  if (memory == MAP_FAILED) return tl::unexpected(system_error("cannot map " + path));
-  return memory;
+/// Returns an invalid descriptor if the spare page does not exist or cannot be created. /dev/shm is
+/// world-writable, so a file that belongs to another user is ignored.
+unique_fd open_spare(std::uint64_t disk, int how) {
+  unique_fd fd{::open(spare_path(disk).c_str(), how | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600)};
+  struct stat info {};
+  if (!fd || ::fstat(fd.get(), &info) != 0 || info.st_uid != ::geteuid()) return {};
+  return fd;
+}
+
+/// Returns the contents of a file that was just opened; all zero if they cannot be read.
+page contents_of(const unique_fd& fd) {
+  page p{};
+  return fd && ::read(fd.get(), &p, sizeof p) == sizeof p ? p : page{};
+}
+
+lease_value lease_in(const page& p, std::uint64_t boot) noexcept {
+  if (load(p.magic) != magic) return {};
+  // A read counts only if nothing was published meanwhile, so a retry succeeds unless the writer
+  // publishes continuously. In that case, "no lease" is the safe answer.
+  for (int attempt = 0; attempt < 16; ++attempt) {
+    const std::uint64_t sequence = load(p.sequence);
+    const slot s = load_slot(p.slots[sequence & 1]);
+    if (s.crc != checksum(s) || load(p.sequence) != sequence) continue;
+    if (s.boot != boot) return {};
+    return {s.incarnation, s.deadline_ns};
+  }
+  return {};
+}
+
+/// Publishes a lease in the file whose contents are `p`. Returns false on failure.
+bool write_lease(int fd, const page& p, lease_value v, std::uint64_t boot) noexcept {
+  const std::uint64_t next = load(p.sequence) + 1;
+  slot fresh{v.incarnation, v.deadline_ns, boot, 0};
+  fresh.crc = checksum(fresh);
+  return write_to_page(fd, offsetof(page, slots) + (next & 1) * sizeof fresh, fresh) &&
+         write_to_page(fd, offsetof(page, sequence), next);
+}
+
+/// Records where the file is now. Resets a page that is new, damaged or a copy.
+tl::expected<void, error> claim_page(const unique_fd& fd, const std::string& path) {
+  page p = contents_of(fd);
+  const location here = location_of(fd.get());
+  const bool same_boot = p.slots[p.sequence & 1].boot == boot_id_hash();
+  const bool elsewhere =
+      p.place != here.place || (same_boot ? p.device != here.device : p.machine != here.machine);
+  if (p.magic != magic || (p.place != 0 && elsewhere)) p = {.magic = magic};
+  p.place = here.place;
+  p.device = here.device;
+  p.machine = here.machine;
+  p.abandoned = 0;
+  const bool is_new = p.disk == 0;
+  while (p.disk == 0)
+    if (::getrandom(&p.disk, sizeof p.disk, 0) != sizeof p.disk)
+      return tl::unexpected(system_error("cannot generate a random number"));
+  const bool is_written = write_to_page(fd.get(), 0, p);
+  // Sync a new id before it is reported. Otherwise a power failure could bring back the old id,
+  // which the cluster would reject because the new one has replaced it.
+  if (is_new && (!is_written || !sync_page(fd.get())))
+    return tl::unexpected(system_error("cannot sync " + path));
+  // This records the boot, which decides what the next call compares.
+  if (lease_in(p, boot_id_hash()) == lease_value{}) write_lease(fd.get(), p, {}, boot_id_hash());
+  return {};
 }
 
 }  // namespace
 
+class lease_page::writer {
+ public:
+  writer(unique_fd fd, const page& file, lease_value lease)
+      : fd_(std::move(fd)), file_(file), disk_(load(file.disk)), lease_(lease) {
+    copy_to_file();  // the lease may be from a spare page that the previous writer has left
+  }
+
+  [[nodiscard]] lease_value lease() {
+    const std::scoped_lock lock{mutex_};
+    return lease_;
+  }
+  void publish(lease_value v) {
+    const std::scoped_lock lock{mutex_};
+    lease_ = v;
+    is_changed_ = true;
+    const auto spare = open_spare(disk_, O_RDWR | O_CREAT);
+    if (spare && ::posix_fallocate(spare.get(), 0, page_file_bytes) == 0 &&
+        write_to_page(spare.get(), 0, magic))
+      write_lease(spare.get(), contents_of(spare), v, boot_);
+    thread_.request();
+  }
+  void wait_for_file() { thread_.wait(std::chrono::hours{24}); }
+  [[nodiscard]] int fd() const noexcept { return fd_.get(); }
+
+ private:
+  void copy_to_file() {
+    std::unique_lock lock{mutex_};
+    if (!std::exchange(is_changed_, false)) return;
+    const auto v = lease_;
+    lock.unlock();
+    const bool is_written = lease_in(file_, boot_) == v || write_lease(fd(), file_, v, boot_);
+    lock.lock();
+    if (is_written && !is_changed_) ::unlink(spare_path(disk_).c_str());
+  }
+
+  const unique_fd fd_;
+  const page& file_;
+  const std::uint64_t disk_;
+  const std::uint64_t boot_ = boot_id_hash();
+  std::mutex mutex_;  // protects the next two and the spare page; never held while using the file
+  lease_value lease_;
+  bool is_changed_ = true;
+  background_writer thread_{"blixard-lease", [this] { copy_to_file(); }};
+};
+
 std::uint64_t boottime_ns() noexcept { return blixard::boottime_ns(); }
 
 tl::expected<lease_page, error> lease_page::open(const std::string& path) {
-  unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
-  if (!fd) return tl::unexpected(system_error("cannot open " + path));
-  // Allocate the block now, so that a store to the mapping cannot fail on a full disk.
-  write_in_place(fd.get());
-  if (const int failed = ::posix_fallocate(fd.get(), 0, page_bytes); failed != 0)
-    return tl::unexpected(system_error("cannot allocate " + path, failed));
-  auto memory = map_page(fd.get(), path, true);
-  if (!memory) return tl::unexpected(memory.error());
-  pin_page(*memory);
-  lease_page result{*memory, boot_id_hash(), true};
-  auto* p = static_cast<page*>(*memory);
-  const location here = location_of(fd.get());
-  const bool same_boot = load_slot(p->slots[load(p->sequence) & 1]).boot == result.boot_;
-  const std::uint64_t made_at = load(p->place);  // 0: written by an older version
-  const bool elsewhere = made_at != here.place || (same_boot ? load(p->device) != here.device
-                                                             : load(p->machine) != here.machine);
-  if (load(p->magic) != magic || (made_at != 0 && elsewhere)) {
-    std::memset(*memory, 0, page_bytes);
-    store(p->magic, magic);
-  }
-  store(p->device, here.device);
-  store(p->machine, here.machine);
-  store(p->abandoned, 0);
-  store(p->place, here.place);  // last, because it validates the other two
-  if (result.current() == lease_value{}) result.publish({});
-  const bool is_new = load(p->disk) == 0;
-  while (load(p->disk) == 0) {
-    std::uint64_t drawn = 0;
-    if (::getrandom(&drawn, sizeof drawn, 0) != sizeof drawn)
-      return tl::unexpected(system_error("cannot generate a random number"));
-    store(p->disk, drawn);
-  }
-  // Sync a new id before it is reported. Otherwise a power failure could bring back the old id,
-  // which the cluster would reject because the new one has replaced it.
-  if (is_new && ::msync(*memory, page_bytes, MS_SYNC) != 0)
-    return tl::unexpected(system_error("cannot sync " + path));
-  result.adopt_spare_page();
-  return result;
-}
-
-/// Returns null if the spare page does not exist or cannot be created. /dev/shm is world-writable,
-/// so a file that belongs to another user is ignored.
-std::unique_ptr<lease_page> lease_page::open_spare(std::uint64_t disk, bool writable) {
-  const std::string path = spare_path(disk);
-  const int how = writable ? O_RDWR | O_CREAT : O_RDONLY;
-  const unique_fd fd{::open(path.c_str(), how | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600)};
-  struct stat info {};
-  if (!fd || ::fstat(fd.get(), &info) != 0 || info.st_uid != ::geteuid()) return nullptr;
-  if (writable ? ::posix_fallocate(fd.get(), 0, page_bytes) != 0
-               : info.st_size < static_cast<off_t>(page_bytes))
-    return nullptr;
-  const auto memory = map_page(fd.get(), path, writable);
-  if (!memory) return nullptr;
-  if (writable) store(static_cast<page*>(*memory)->magic, magic);
-  return std::unique_ptr<lease_page>{new lease_page{*memory, boot_id_hash(), writable}};
-}
-
-/// Adopts the lease from a spare page that a previous writer had to use, and removes that page.
-void lease_page::adopt_spare_page() {
-  const auto spare = open_spare(disk(), false);
-  if (!spare) return;
-  if (const auto v = spare->read(); v.deadline_ns > read().deadline_ns) publish(v);
-  if (!is_lost(memory_)) ::unlink(spare_path(disk()).c_str());
+  auto fd = open_page_file(path, 0600);
+  if (!fd) return tl::unexpected(fd.error());
+  auto out = claim_page(*fd, path).and_then([&] { return open_readonly(path); });
+  if (out)
+    out->writer_ = std::make_unique<writer>(*std::move(fd), *static_cast<const page*>(out->memory_),
+                                            out->current());
+  return out;
 }
 
 tl::expected<lease_page, error> lease_page::open_readonly(const std::string& path) {
-  unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!fd) return tl::unexpected(system_error("cannot open " + path));
   struct stat info {};
-  if (::fstat(fd.get(), &info) != 0 || info.st_size < static_cast<off_t>(page_bytes))
+  if (::fstat(fd.get(), &info) != 0 || info.st_size < static_cast<off_t>(page_file_bytes))
     return tl::unexpected(make_error(errc::internal, path + " is not a lease page"));
-  auto memory = map_page(fd.get(), path, false);
-  if (!memory) return tl::unexpected(memory.error());
-  return lease_page{*memory, boot_id_hash(), false};
+  (void)::fcntl(fd.get(), F_SETFL, O_NOATIME);  // mapping it would otherwise write to the drive
+  void* memory = ::mmap(nullptr, page_file_bytes, PROT_READ, MAP_SHARED, fd.get(), 0);
+  if (memory == MAP_FAILED) return tl::unexpected(system_error("cannot map " + path));
+  (void)::mlock(memory, page_file_bytes);
+  return lease_page{memory};
 }
 
+lease_page::lease_page(void* memory) noexcept : memory_(memory), boot_(boot_id_hash()) {}
+
 lease_page::lease_page(lease_page&& o) noexcept
-    : memory_(std::exchange(o.memory_, nullptr)),
-      boot_(o.boot_),
-      writable_(o.writable_),
-      spare_(std::move(o.spare_)) {}
+    : memory_(std::exchange(o.memory_, nullptr)), boot_(o.boot_), writer_(std::move(o.writer_)) {}
 
 lease_page& lease_page::operator=(lease_page&& o) noexcept {
   std::swap(memory_, o.memory_);
   std::swap(boot_, o.boot_);
-  std::swap(writable_, o.writable_);
-  std::swap(spare_, o.spare_);
+  std::swap(writer_, o.writer_);
   return *this;
 }
 
 lease_page::~lease_page() {
-  if (memory_ == nullptr) return;
-  if (writable_) unpin_page(memory_);
-  ::munmap(memory_, page_bytes);
+  writer_.reset();
+  if (memory_ != nullptr) ::munmap(memory_, page_file_bytes);
 }
 
 std::uint64_t lease_page::disk() const noexcept { return load(static_cast<page*>(memory_)->disk); }
@@ -205,58 +245,28 @@ void lease_page::extend(std::uint64_t incarnation, std::uint64_t deadline_bootti
   const lease_value now = current();
   if (incarnation < now.incarnation) return;
   if (deadline_boottime_ns <= now.deadline_ns) return;
-  publish({incarnation, deadline_boottime_ns});
+  writer_->publish({incarnation, deadline_boottime_ns});
 }
 
-void lease_page::revoke() noexcept { publish({current().incarnation, 0}); }
+void lease_page::revoke() noexcept {
+  writer_->publish({current().incarnation, 0});
+  writer_->wait_for_file();
+}
 
-void lease_page::abandon() noexcept { store(static_cast<page*>(memory_)->abandoned, 1); }
+void lease_page::abandon() noexcept {
+  write_to_page(writer_->fd(), offsetof(page, abandoned), std::uint64_t{1});
+}
 
 bool lease_page::is_abandoned() const noexcept {
   return load(static_cast<const page*>(memory_)->abandoned) != 0;
 }
 
-void lease_page::publish(lease_value v) noexcept {
-  write(v);
-  if (!spare_ && is_lost(memory_)) spare_ = open_spare(disk(), true);
-  if (spare_) spare_->write(v);
-}
-
-void lease_page::write(lease_value v) noexcept {
-  CHECK(writable_);
-  auto* p = static_cast<page*>(memory_);
-  const std::uint64_t next = load(p->sequence) + 1;
-  slot fresh{v.incarnation, v.deadline_ns, boot_, 0};
-  fresh.crc = checksum(fresh);
-  slot& target = p->slots[next & 1];
-  store(target.incarnation, fresh.incarnation);
-  store(target.deadline_ns, fresh.deadline_ns);
-  store(target.boot, fresh.boot);
-  store(target.crc, fresh.crc);
-  store(p->sequence, next);
-}
-
 lease_value lease_page::current() const noexcept {
-  const auto here = read();
-  if (writable_ || boottime_ns() < here.deadline_ns) return here;
-  const auto spare = open_spare(disk(), false);
-  const auto there = spare ? spare->read() : lease_value{};
-  return there.deadline_ns > here.deadline_ns ? there : here;
-}
-
-lease_value lease_page::read() const noexcept {
-  const auto* p = static_cast<const page*>(memory_);
-  if (load(p->magic) != magic) return {};
-  // A read counts only if nothing was published meanwhile, so a retry succeeds unless the writer
-  // publishes continuously. In that case, "no lease" is the safe answer.
-  for (int attempt = 0; attempt < 16; ++attempt) {
-    const std::uint64_t sequence = load(p->sequence);
-    const slot s = load_slot(p->slots[sequence & 1]);
-    if (s.crc != checksum(s) || load(p->sequence) != sequence) continue;
-    if (s.boot != boot_) return {};
-    return {s.incarnation, s.deadline_ns};
-  }
-  return {};
+  if (writer_) return writer_->lease();
+  // In this order, because the spare page is removed after the file has got its lease.
+  const auto spare = lease_in(contents_of(open_spare(disk(), O_RDONLY)), boot_);
+  const auto file = lease_in(*static_cast<const page*>(memory_), boot_);
+  return spare.deadline_ns > file.deadline_ns ? spare : file;
 }
 
 }  // namespace blixard::vm

@@ -15,9 +15,11 @@
 // The writer fills the inactive slot and then increments the sequence, so the page stays valid if
 // the writer is killed at any point. An invalid page reads as "no lease".
 //
-// A full copy-on-write file system may reject a store to the mapping (pinned_page.hpp). The writer
-// then continues in a spare page, /dev/shm/blixard-lease-DISK, which readers check once the lease
-// on disk has expired. The next writer that can use the real page removes the spare one.
+// A renewal must not wait for a drive, which may hang or be full. The writer therefore puts each
+// new lease into a spare page in memory, /dev/shm/blixard-lease-DISK. A thread copies it to the
+// file, and then removes the spare page. Readers use the later of both deadlines, and lock the
+// file's page into memory. Guards up to release 0.9.0 look for the spare page once the file's lease
+// has expired.
 //
 // `disk` is a random id of the data directory. A node that restarts with an empty directory cannot
 // tell whether VMs from its previous directory are still running. Neither can a node that restarts
@@ -74,7 +76,7 @@ class lease_page {
   ~lease_page();
 
   /// Extends the lease. The call is ignored if the deadline is not later than the current one (a
-  /// delayed grant), or if the incarnation is older. Writer only.
+  /// delayed grant), or if the incarnation is older. Never waits for a drive. Writer only.
   void extend(std::uint64_t incarnation, std::uint64_t deadline_boottime_ns) noexcept;
   /// Records that the node has left the cluster, so that its VMs are killed when the lease expires.
   /// The next open() clears this. Writer only.
@@ -83,7 +85,8 @@ class lease_page {
   /// Ends the lease now. Guards freeze their VMs at their next check, by the old deadline at the
   /// latest. Writer only.
   void revoke() noexcept;
-  /// Returns the published lease; all zero if there is none or the page is invalid.
+  /// Returns the published lease; all zero if there is none or the page is invalid. Never waits for
+  /// a drive.
   [[nodiscard]] lease_value current() const noexcept;
   /// Returns the data directory's id: a non-zero random number, chosen when the file was created or
   /// found to be a copy. It stays the same for as long as the page exists.
@@ -94,18 +97,12 @@ class lease_page {
   }
 
  private:
-  lease_page(void* memory, std::uint64_t boot, bool writable) noexcept
-      : memory_(memory), boot_(boot), writable_(writable) {}
-  [[nodiscard]] static std::unique_ptr<lease_page> open_spare(std::uint64_t disk, bool writable);
-  void adopt_spare_page();
-  void publish(lease_value v) noexcept;
-  void write(lease_value v) noexcept;
-  [[nodiscard]] lease_value read() const noexcept;
+  class writer;
+  explicit lease_page(void* memory) noexcept;
 
-  void* memory_ = nullptr;
+  void* memory_ = nullptr;  // a read-only mapping of the file
   std::uint64_t boot_ = 0;
-  bool writable_ = false;
-  std::unique_ptr<lease_page> spare_;  // writer only; set once the disk has rejected a store
+  std::unique_ptr<writer> writer_;  // null in a reader
 };
 
 }  // namespace blixard::vm

@@ -407,6 +407,9 @@ class Status(Case):
         cluster.ok("wait", "vm", "web", "--for=running")
         cluster.digests()
         status = cluster.ok("cluster", "status")
+        for node in cluster:
+            with StatusPage(node) as page:
+                eventually("the file has caught up", lambda: page.read().applied >= status["applied_index"])
         for node in cluster:  # stop all first, or the running nodes would notice that the leader is silent
             node.process.send_signal(signal.SIGSTOP)
         for node in cluster:

@@ -74,7 +74,7 @@ class HotPaths(SharedCluster):
             applied = page.read().applied
             self.put(PUTS)
             self.assertGreater(increase(before, metrics_of(node), "blixard_status_writes_total"), 0)
-            self.assertGreaterEqual(page.read().applied, applied + PUTS)
+            eventually("the page shows the puts", lambda: page.read().applied >= applied + PUTS)
 
             def agrees():
                 metrics, seen = metrics_of(node), page.read()

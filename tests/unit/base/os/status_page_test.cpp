@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <poll.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -193,14 +194,18 @@ TEST_F(published_file, another_process_reads_while_the_writers_only_thread_is_bl
   const pid_t monitor = fork_running([&] {
     const auto reader = status_page_reader::open(path);
     if (!reader) return 1;
-    const auto all = reader->read();
+    auto all = reader->read();
+    for (int i = 0; i < 60'000 && (!all || all->state != state_of(11)); ++i) {
+      ::poll(nullptr, 0, 1);
+      all = reader->read();
+    }
     if (!all || all->raft != raft || all->state != state_of(11)) return 2;
     if (!reader->is_leader() || !reader->initialized()) return 3;
     if (reader->pid() != writer || reader->node() != node_id{3}) return 4;
     if (reader->cluster() != cluster_id{77} || !reader->is_writer_alive()) return 5;
     return 0;
   });
-  EXPECT_EQ(exit_code_of(monitor), 0);  // the writer's only thread blocks here
+  EXPECT_EQ(exit_code_of(monitor), 0);
 }
 
 TEST_F(published_file, another_process_never_sees_a_torn_group) {
@@ -215,6 +220,7 @@ TEST_F(published_file, another_process_never_sees_a_torn_group) {
     while (last < writes) {
       const auto all = reader->read();
       if (!all) continue;  // the writer was preempted in the middle of a write
+      if (all->state == state_status{}) continue;  // the first values are not yet in the file
       if (!is_consistent(all->raft) || !is_consistent(all->state)) return 2;
       if (all->raft.commit.value() < last) return 3;
       last = all->raft.commit.value();
@@ -239,7 +245,7 @@ TEST_F(published_file, a_reader_stays_mapped_across_a_node_restart) {
   auto page = status_page::create(path, node_id{1}, cluster_id{1});
   ASSERT_TRUE(page);
   (*page)->set_raft(raft_of(50));
-  EXPECT_EQ((*page)->writes(), 3U) << "both groups are cleared at the start";
+  EXPECT_EQ((*page)->writes(), 1U);
   const auto reader = status_page_reader::open(path);
   ASSERT_TRUE(reader);
   page->reset();
@@ -249,7 +255,8 @@ TEST_F(published_file, a_reader_stays_mapped_across_a_node_restart) {
   EXPECT_EQ(reader->read()->raft, raft_status{}) << "a restart clears the page";
   EXPECT_FALSE(reader->is_leader());
   (*again)->set_raft(raft_of(51));
-  EXPECT_EQ((*again)->writes(), 3U) << "only writes since the restart count";
+  EXPECT_EQ((*again)->writes(), 1U) << "only writes since the restart count";
+  again->reset();
   EXPECT_EQ(reader->read()->raft, raft_of(51));
 }
 

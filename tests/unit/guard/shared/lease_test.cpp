@@ -4,13 +4,11 @@
 
 #include <fcntl.h>
 #include <isa-l/crc.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
 #include <atomic>
-#include <csignal>
 #include <fstream>
 #include <thread>
 
@@ -137,9 +135,9 @@ TEST(lease, every_damaged_byte_of_the_current_slot_means_no_lease) {
   for (off_t offset = 0; offset < 32; ++offset) {
     std::filesystem::remove(path);
     // open() published to slot 1, so the extension below is written to slot 0.
-    auto page = lease_page::open(path);
+    lease_page::open(path)->extend(7, 1000);
+    const auto page = lease_page::open_readonly(path);
     ASSERT_TRUE(page);
-    page->extend(7, 1000);
     ASSERT_TRUE(page->valid_at(999));
     flip(path, 16 + offset);
     EXPECT_FALSE(page->valid_at(999)) << "offset " << offset;
@@ -180,22 +178,13 @@ TEST(lease, a_short_file_or_garbage_is_refused_or_grants_nothing) {
   EXPECT_EQ(noise->current(), (lease_value{1, 10}));
 }
 
-/// Returns the address of this process's first mapping of the file.
-void* mapping_of(const std::string& path) {
-  std::ifstream maps{"/proc/self/maps"};
-  for (std::string line; std::getline(maps, line);)
-    if (line.ends_with(path)) return reinterpret_cast<void*>(std::stoull(line, nullptr, 16));
-  return nullptr;
-}
-
-/// Raises the SIGBUS that the kernel sends when a write to a mapped page finds no space on a
-/// copy-on-write file system.
-void raise_sigbus(void* page) {
-  siginfo_t info{};
-  info.si_signo = SIGBUS;
-  info.si_code = BUS_ADRERR;
-  info.si_addr = page;
-  ASSERT_EQ(::syscall(SYS_rt_sigqueueinfo, ::getpid(), SIGBUS, &info), 0);
+/// Makes this process's writes to the file fail, as on a full copy-on-write file system.
+void fail_writes_to(const std::string& path) {
+  const unique_fd full{::open("/dev/full", O_WRONLY)};
+  std::error_code ignored;
+  for (const auto& fd : std::filesystem::directory_iterator{"/proc/self/fd"})
+    if (std::filesystem::equivalent(fd, path, ignored))
+      ::dup2(full.get(), std::stoi(fd.path().filename()));
 }
 
 std::string spare_of(const lease_page& page) {
@@ -213,10 +202,8 @@ TEST(lease, is_renewed_even_on_a_full_copy_on_write_file_system) {
     auto writer = lease_page::open(dir / "lease");
     ASSERT_TRUE(writer);
     spare = spare_of(*writer);
-    void* const page = mapping_of(dir / "lease");
-    ASSERT_NE(page, nullptr);
     const auto reader = lease_page::open_readonly(dir / "lease");
-    raise_sigbus(page);
+    fail_writes_to(dir / "lease");
     for (const auto deadline : {soon, soon + 1}) {
       writer->extend(7, deadline);
       EXPECT_EQ(reader->current(), (lease_value{7, deadline}));
