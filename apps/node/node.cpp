@@ -63,6 +63,7 @@
 #include "runtime/base/os/descriptors.hpp"
 #include "runtime/base/os/heap.hpp"
 #include "runtime/base/os/log.hpp"
+#include "runtime/base/os/memory_lock.hpp"
 #include "runtime/base/os/service_manager.hpp"
 #include "runtime/base/os/stop_signals.hpp"
 #include "runtime/cli/shell/shell.hpp"
@@ -656,6 +657,9 @@ int node::run() {
   });
   wait_for_authority(info_, signals_,
                      [this] { caf::anon_send(links_.enrollment, actors::tick_atom::value); });
+  if (const auto locked = lock_used_memory(); !locked)
+    spdlog::warn("{}. If the system's drive hangs, a VM may not be frozen in time",
+                 locked.error().message);
   report_ready();
   const auto code = wait_for_stop();
   notify_service_manager("STOPPING=1");

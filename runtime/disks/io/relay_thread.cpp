@@ -3,6 +3,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <mutex>
 #include <thread>
 #include <utility>
@@ -61,18 +62,23 @@ class relay_thread::impl {
 
   // Protected by mutex_:
   relay_shell::commands commands_;
-  bool frozen_ = false;
+
+  /// Any thread may set the flag, and then signals `wake`.
+  struct freeze_request {
+    std::atomic<bool> is_frozen{false};
+    const unique_fd wake = make_event();
+  };
+  const std::shared_ptr<freeze_request> freeze_ = std::make_shared<freeze_request>();
 
  private:
   void run() {
     relay_shell::commands now;
     for (;;) {
       shell_->wait();
-      bool frozen = false;
+      const bool frozen = freeze_->is_frozen;
       {
         const std::scoped_lock lock{mutex_};
         if (stopping_) return;
-        frozen = frozen_;
         // Orders that arrive during a freeze stay queued until the thaw.
         if (!frozen && !shell_->is_frozen())
           now = std::exchange(commands_, {.qemu_ended = commands_.qemu_ended});
@@ -99,7 +105,7 @@ class relay_thread::impl {
     signal(updated_);
   }
 
-  const unique_fd wake_ = make_event();
+  const unique_fd& wake_ = freeze_->wake;
   const unique_fd updated_ = make_event();
   std::mutex mutex_;
   bool stopping_ = false;  // protected by mutex_
@@ -135,8 +141,11 @@ void relay_thread::keep_mark(replication::mark_id mark, replication::mark_id spa
 void relay_thread::suppress_pauses(bool suppressed) {
   impl_->post([&] { impl_->commands_.suppress_pauses = suppressed; });
 }
-void relay_thread::freeze(bool frozen) {
-  impl_->post([&] { impl_->frozen_ = frozen; });
+std::function<void(bool)> relay_thread::freeze_switch() const {
+  return [request = impl_->freeze_](bool frozen) {
+    request->is_frozen = frozen;
+    signal(request->wake);
+  };
 }
 void relay_thread::qemu_ended() {
   impl_->post([&] { impl_->commands_.qemu_ended = true; });

@@ -15,6 +15,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -102,7 +103,9 @@ class relay_thread {
   /// Freezes the relay while the node has no lease, because another node may be writing to the
   /// replicas. While frozen, the relay sends nothing (queued data is discarded), writes no stamps,
   /// makes no proposals, and its clock stops.
-  void freeze(bool frozen);
+  void freeze(bool frozen) const { freeze_switch()(frozen); }
+  /// Returns freeze() as a function for any thread. It takes no lock, and may outlive the relay.
+  [[nodiscard]] std::function<void(bool)> freeze_switch() const;
   /// Reports that QEMU has exited and no other process holds its ends of the sockets.
   void qemu_ended();
 

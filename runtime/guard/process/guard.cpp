@@ -26,13 +26,12 @@
 #include "runtime/base/os/capabilities.hpp"
 #include "runtime/base/os/exit_code.hpp"
 #include "runtime/base/os/log.hpp"
+#include "runtime/base/os/memory_lock.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/base/os/unix_time.hpp"
 #include "runtime/guard/process/cgroup.hpp"
 #include "runtime/guard/process/child.hpp"
 #include "runtime/guard/process/disk_hotplug.hpp"
-#include "runtime/guard/process/freezer.hpp"
 #include "runtime/guard/process/guard_disks.hpp"
 #include "runtime/guard/process/guard_impl.hpp"
 #include "runtime/guard/process/lease_watch.hpp"
@@ -116,10 +115,10 @@ tl::expected<void, error> guard::prepare() {
   if (!signals_ || lease_.fd() < 0) return tl::unexpected(system_error("signalfd or timerfd"));
   auto console = console_writer::open(name_of::console, {.counts = true});
   if (!console) return tl::unexpected(console.error());
-  console_.emplace(std::move(*console));
   auto errors = console_writer::open(name_of::errors, error_limits);
   if (!errors) return tl::unexpected(errors.error());
-  errors_.emplace(std::move(*errors));
+  files_.emplace(std::move(*console), std::move(*errors));
+  state_.has_fence = true;
   state_.guard_pid = static_cast<std::uint64_t>(::getpid());
   state_.guard_start = process_start_time(::getpid()).value_or(0);
   state_.boot = boot_id_hash();
@@ -134,7 +133,7 @@ void guard::record_failed_start(ended_by by, std::string reason) {
   state_.reason = std::move(reason);
   if (by == ended_by::start && !plan_.warm.ram.empty())  // a cold boot may still work
     state_.saver = {.status = saver_state::step::not_loaded, .why = state_.reason};
-  console_->note("not started: " + state_.reason);
+  files_->note("not started: " + state_.reason);
 }
 
 tl::expected<std::string, error> guard::prepare_environment() {
@@ -142,7 +141,6 @@ tl::expected<std::string, error> guard::prepare_environment() {
   const std::string tag = ::getcwd(cwd.data(), cwd.size()) != nullptr ? cwd.data() : plan_.uuid;
   cgroup_ = vm_cgroup::make(cgroup_for_vms(own_cgroup()), tag, bounds_of(plan_));
   state_.cgroup = cgroup_.path();
-  freezer_ = freezer{cgroup_.path()};
   if (!is_qemu()) {
     if (::mkdir(name_of::work, 0700) != 0 && errno != EEXIST)
       return tl::unexpected(system_error("cannot create its working directory"));
@@ -199,31 +197,25 @@ tl::expected<void, error> guard::open_ram(child_files& files) {
 }
 
 bool guard::start() {
+  const auto fail = [this](ended_by cause, const std::string& why) {
+    record_failed_start(cause, why);
+    return false;
+  };
   auto input = make_input(name_of::typed);
   auto output = make_channel();
   auto errors = make_channel();
-  if (!input || !output || !errors) {
-    record_failed_start(ended_by::start, system_error("pipe").message);
-    return false;
-  }
+  lease_timer fence_timer;
+  if (!input || !output || !errors || fence_timer.fd() < 0)
+    return fail(ended_by::start, system_error("pipe").message);
   const auto taps = open_taps();  // before any thread starts: capabilities are per thread
-  if (!taps) {
-    record_failed_start(ended_by::start, taps.error().message);
-    return false;
-  }
+  if (!taps) return fail(ended_by::start, taps.error().message);
   const auto directory = prepare_environment();
-  if (!directory) {
-    record_failed_start(ended_by::start, directory.error().message);
-    return false;
-  }
-  // Check the lease one last time before anything runs. From here on, a timer watches it.
-  if (!lease_.is_valid()) {
-    record_failed_start(ended_by::lease, "this node holds no lease");
-    return false;
-  }
+  if (!directory) return fail(ended_by::start, directory.error().message);
+  if (const auto locked = lock_program(); !locked) report_error(locked.error().message);
+  if (!lease_.is_valid()) return fail(ended_by::lease, "this node holds no lease");
   (void)lease_.check();
-  console_->note("start of " + plan_.name + " (" + to_string(plan_.backend) + ")" +
-                 (plan_.incoming_attempt != 0 ? ", by live migration from another node" : ""));
+  files_->note("start of " + plan_.name + " (" + to_string(plan_.backend) + ")" +
+               (plan_.incoming_attempt != 0 ? ", by live migration from another node" : ""));
   child_files files{input->read.get(),
                     output->write.get(),
                     is_qemu() ? errors->write.get() : output->write.get(),
@@ -241,12 +233,17 @@ bool guard::start() {
   for (const auto& tap : *taps) files.taps.push_back(tap.get());
   const auto child = start_tpm().and_then([&](const unique_fd& tpm) {
     files.tpm = tpm.get();
-    return open_ram(files).and_then([&] { return start_vm(*directory, files); });
+    return open_ram(files).and_then([&]() -> tl::expected<child_process, error> {
+      // The steps above may have waited for a drive. From here on, a timer watches the lease.
+      if (lease_.is_valid()) return start_vm(*directory, files);
+      return tl::unexpected(make_error(errc::invalid_state, "this node holds no lease"));
+    });
   });
-  if (!child) {
-    record_failed_start(ended_by::start, child.error().message);
-    return false;
-  }
+  if (!child)
+    return fail(lease_.is_valid() ? ended_by::start : ended_by::lease, child.error().message);
+  state_.pid = static_cast<std::uint64_t>(child->pid);
+  start_fence(std::move(fence_timer));
+  files_->start_thread();
   if (ram_protection_) ram_protection_->listen();
   if (monitor_) monitor_->remote.reset();
   if (disks_) disks_->remote.clear();
@@ -256,7 +253,6 @@ bool guard::start() {
   for (const auto* fd : {&output_, &error_out_})
     if (*fd) ::fcntl(fd->get(), F_SETFL, O_NONBLOCK);
   state_.phase = guard_phase::running;
-  state_.pid = static_cast<std::uint64_t>(child->pid);
   state_.pid_start = child->start_time;
   state_.limits = child->limits;
   publish(false);
@@ -283,8 +279,8 @@ void guard::turn() {
   if (state_.stopping) on_stop_timer();
   if (fds[0].revents != 0) on_signal();
   if (fds[2].revents != 0) accept_control();
-  if (fds[3].revents != 0) drain(output_, *console_, 256 * limits::KiB);
-  if (fds[4].revents != 0) drain(error_out_, *errors_, 64 * limits::KiB);
+  if (fds[3].revents != 0) drain(output_, guard_output::stream::console, 256 * limits::KiB);
+  if (fds[4].revents != 0) drain(error_out_, guard_output::stream::errors, 64 * limits::KiB);
   if (fds[5].revents != 0) on_monitor();
   if (fds[6].revents != 0 && !frozen_) on_disks();
   if (fds[7].revents != 0) memory_->read();
@@ -306,7 +302,7 @@ void guard::tick_tpm() {
                          !monitor_->holds(guard_monitor::cause::replicas) &&
                          (!memory_->holds_guest() || memory_->is_sending());
   if (!tpm_->tick(guest_ms(), may_write)) return;
-  if (!state_.tpm_problem.empty()) console_->note(state_.tpm_problem);
+  if (!state_.tpm_problem.empty()) files_->note(state_.tpm_problem);
   publish(false);
 }
 
@@ -352,85 +348,12 @@ bool guard::is_halted() const {
          (memory_ && memory_->holds_guest());
 }
 
-void guard::check_lease() {
-  if (child_exited_) return;
-  switch (lease_.check()) {
-    case lease_watch::step::runs:
-      return thaw();
-    case lease_watch::step::halts:
-      return halt();
-    case lease_watch::step::freezes:
-      return freeze();
-    case lease_watch::step::over:
-      return kill_vm(ended_by::lease,
-                     "the node's lease expired, and the node is no longer a member");
-  }
-}
-
-/// Pauses the guest just before the lease expires. The state is published first, so that the
-/// supervisor does not mistake it for a pause by the user.
-void guard::halt() {
-  if (std::exchange(state_.frozen, true)) return;
-  state_.halted = true;
-  state_.frozen_since_ms = unix_time_ms();
-  publish(false);
-  if (!monitor_) return;
-  // Release the forwarded ports: a frozen QEMU would keep them from another node on this host that
-  // takes over the VM. The node updates the list while the VM runs, and reopens the ports after a
-  // thaw. This comes first because `stop` can block on a disk's replicas.
-  if (plan_.has_user_mode_nics)
-    if (const auto plan = read_file(name_of::spec).and_then(decode_plan))
-      for (const auto& forward : plan->nat_ports)
-        monitor_->execute_qmp(hmp_command, hostfwd_remove(forward), -1, [](const auto&) {});
-  monitor_->hold(guard_monitor::cause::lease);
-}
-
-/// Freezes the VM when the lease has expired, because another node may now start it. The VM is not
-/// killed, so that it can resume if no other node has done so.
-void guard::freeze() {
-  if (frozen_ || killed_by_) return;
-  halt();
-  if (state_.stopping)
-    return kill_vm(ended_by::lease, "its host shut down, and the node's lease had expired");
-  frozen_ = true;
-  frozen_ms_ = now_ms();
-  if (!freezer_.freeze())
-    return kill_vm(ended_by::lease, "the node's lease expired, and the VM could not be frozen");
-  if (disks_) disks_->freeze(true);
-  state_.proposal.clear();
-  publish(false);
-  console_->note("frozen: this host is cut off from the cluster");
-}
-
-/// Resumes the VM when the node has a lease again. The guest stays paused if the user has paused it
-/// or it is waiting for its replicas.
-void guard::thaw() {
-  if (!state_.frozen || killed_by_) return;
-  state_.frozen = false;
-  state_.frozen_for_ms = unix_time_ms() - state_.frozen_since_ms;
-  state_.halted = is_halted();
-  if (std::exchange(frozen_, false)) {
-    frozen_total_ms_ += now_ms() - frozen_ms_;
-    freezer_.thaw();
-    if (!is_qemu()) pause_process(state_.phase == guard_phase::paused);
-    if (disks_) disks_->freeze(false);
-    console_->note("resumed: this host has its lease again");
-  }
-  if (monitor_) monitor_->release_guest(guard_monitor::cause::lease);
-  if (disks_) on_disks();
-  publish(false);
-  if (std::exchange(term_pending_, false)) request_shutdown();
-}
-
 void guard::kill_vm(ended_by by, const std::string& reason) {
   if (!killed_by_) {
     killed_by_ = by;
     state_.reason = reason;
   }
-  // The child has not been reaped, so its process group id cannot have been reused.
-  ::kill(-static_cast<pid_t>(state_.pid), SIGKILL);
-  ::kill(static_cast<pid_t>(state_.pid), SIGKILL);
-  cgroup_.kill();
+  kill_vm_processes(static_cast<pid_t>(state_.pid), cgroup_);
 }
 
 void guard::on_signal() {
@@ -473,7 +396,7 @@ void guard::begin_stop(int signal) {
   stop_cause_ =
       "its guard received signal " + std::to_string(signal) + " (usually a host shutdown)";
   state_.reason = "stopping, because " + stop_cause_;
-  console_->note(state_.reason + "; timeout: " + std::to_string(timeout_ms / 1000) + " s");
+  files_->note(state_.reason + "; timeout: " + std::to_string(timeout_ms / 1000) + " s");
   request_shutdown();
   publish(false);
 }
@@ -507,9 +430,8 @@ void guard::request_shutdown() {
   }
   term_pending_ = frozen_;
   if (frozen_) return;
-  const auto group = -static_cast<pid_t>(state_.pid);
-  ::kill(group, SIGTERM);
-  ::kill(group, SIGCONT);  // a stopped process would not handle SIGTERM
+  ::kill(-static_cast<pid_t>(state_.pid), SIGTERM);
+  fence_->signal_unless_frozen(SIGCONT);  // a stopped process would not handle SIGTERM
   next_shutdown_request_ms_ = UINT64_MAX;
 }
 
@@ -554,11 +476,11 @@ void guard::tick_saver() {
   if (saver.status == step::saved) kill_vm(ended_by::command, "suspended: its memory is saved");
   if (saver.status == step::not_loaded) kill_vm(ended_by::command, "not resumed: " + saver.why);
   if (saver.status != was && saver.status == step::not_saved)
-    console_->note("not suspended: " + saver.why);
+    files_->note("not suspended: " + saver.why);
   if (saver.status != was && saver.status == step::resumed)
-    console_->note("resumed with its saved memory");
+    files_->note("resumed with its saved memory");
   if (saver.status != was && saver.status == step::warm)
-    console_->note("started from a snapshot's memory");
+    files_->note("started from a snapshot's memory");
   on_memory();
   publish(false);
 }
@@ -621,22 +543,25 @@ void guard::finish_after_exit() {
   cgroup_.kill();
   // A QEMU with a monitor blocks the shutdown signals, so they cannot have caused its exit.
   if (state_.by == ended_by::itself && !monitor_) await_signal();
+  frozen_ = fence_->is_frozen();
+  fence_.reset();
   ::waitpid(static_cast<pid_t>(state_.pid), nullptr, 0);
   if (!kill_all_children(orphan_deadline_ms))
     report_error("some processes of the VM could not be killed");
-  drain(output_, *console_, 64 * limits::MiB);
-  drain(error_out_, *errors_, limits::MiB);
+  drain(output_, guard_output::stream::console, 64 * limits::MiB);
+  drain(error_out_, guard_output::stream::errors, limits::MiB);
   if (saver_) saver_->qemu_ended();
   close_disks();
+  files_->end_thread();
   record_exit_reason();
   tpm_.reset();
-  console_->note("end: " + state_.reason);
+  files_->note("end: " + state_.reason);
   cgroup_ = vm_cgroup{};
   state_.frozen = state_.halted = false;
   state_.phase = guard_phase::exited;
 }
 
-void guard::drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes) {
+void guard::drain(unique_fd& pipe, guard_output::stream to, std::size_t max_bytes) {
   std::array<char, 16384> block{};
   while (pipe && max_bytes > 0) {
     const ssize_t n = ::read(pipe.get(), block.data(), block.size());
@@ -647,7 +572,7 @@ void guard::drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes) {
       return;
     }
     const std::string_view got{block.data(), static_cast<std::size_t>(n)};
-    out.append(got);
+    files_->append(to, got);
     if (&pipe == &output_) scan_console(got);
     max_bytes -= std::min(max_bytes, static_cast<std::size_t>(n));
   }

@@ -75,6 +75,8 @@ void guard::decide(std::string_view json) {
 }
 
 void guard::on_disks() {
+  // A hot-plugged disk may have brought a new relay. The guest writes only after this call.
+  if (fence_) fence_->set_relay(disks_->freeze_switch());
   const auto before = encode(state_);
   const bool was_halted = state_.halted;
   disks_->read_updates(state_);
@@ -114,8 +116,7 @@ void guard::close_disks() {
 
 /// Pauses or resumes a process VM. If it is frozen, the change takes effect at the thaw.
 void guard::pause_process(bool pause) {
-  const auto group = -static_cast<pid_t>(state_.pid);
-  if (!frozen_ && ::kill(group, pause ? SIGSTOP : SIGCONT) != 0) return;
+  if (fence_) fence_->signal_unless_frozen(pause ? SIGSTOP : SIGCONT);
   state_.phase = pause ? guard_phase::paused : guard_phase::running;
   publish(false);
 }
@@ -203,13 +204,7 @@ void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
 
 void guard::publish(bool durable) {
   const std::string& text = published_ = encode(state_) + "\n";
-  if (auto written = write_file(name_of::state, text, durable); !written) {
-    report_error(written.error().message);
-    // Overwrite in place if the disk is full. Without a record of its exit, the VM would be
-    // restarted.
-    if (auto instead = overwrite_file(name_of::state, text, false); !instead)
-      report_error(instead.error().message);
-  }
+  files_->save_state(text, durable);
   for (const auto& [fd, unused] : controls_)
     ::send(fd, text.data(), text.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }

@@ -78,8 +78,8 @@ class guard_disks {
   /// monitor.
   void check_paused(guard_monitor& qemu);
   void qemu_ended() { relay_->qemu_ended(); }
-  /// Stops or resumes replication when the node loses or regains its lease.
-  void freeze(bool frozen) { relay_->freeze(frozen); }
+  /// Returns a function that stops or resumes replication when the node loses or regains its lease.
+  [[nodiscard]] auto freeze_switch() const { return relay_->freeze_switch(); }
   /// After qemu_ended(): returns true when the relay has nothing left to wait for.
   [[nodiscard]] bool finished() const noexcept { return finished_; }
 

@@ -1,6 +1,6 @@
-// The guard's event loop (guard.hpp). It is implemented in three files: guard.cpp manages the VM's
-// lifecycle, guard_files.cpp passes files to QEMU, and guard_control.cpp communicates with the
-// supervisor.
+// The guard's event loop (guard.hpp). It is implemented in four files: guard.cpp manages the VM's
+// lifecycle, guard_lease.cpp enforces the lease, guard_files.cpp passes files to QEMU, and
+// guard_control.cpp communicates with the supervisor.
 #pragma once
 
 #include <csignal>
@@ -15,9 +15,10 @@
 
 #include "runtime/guard/process/child.hpp"
 #include "runtime/guard/process/disk_hotplug.hpp"
-#include "runtime/guard/process/freezer.hpp"
+#include "runtime/guard/process/fence.hpp"
 #include "runtime/guard/process/guard_disks.hpp"
 #include "runtime/guard/process/guard_migration.hpp"
+#include "runtime/guard/process/guard_output.hpp"
 #include "runtime/guard/process/guard_tpm.hpp"
 #include "runtime/guard/process/lease_watch.hpp"
 #include "runtime/guard/process/memory_saver.hpp"
@@ -58,6 +59,7 @@ class guard {
   bool start();
   void turn();
   void finish_after_exit();
+  void start_fence(lease_timer timer);
   void check_lease();
   void halt();
   void freeze();
@@ -88,7 +90,7 @@ class guard {
   void set_disks(std::string_view json, std::vector<unique_fd> locks);
   void keep_mark(std::uint64_t mark, std::uint64_t spared);
   void accept_control();
-  void drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes);
+  void drain(unique_fd& pipe, guard_output::stream to, std::size_t max_bytes);
   void scan_console(std::string_view console);
   void kill_vm(ended_by by, const std::string& reason);
   void record_exit_status(const siginfo_t& info);
@@ -100,10 +102,9 @@ class guard {
   launch_plan plan_;
   lease_watch lease_;
   guard_state state_;
-  std::optional<console_writer> console_;
-  std::optional<console_writer> errors_;
+  std::optional<guard_output> files_;
   vm_cgroup cgroup_;
-  freezer freezer_;
+  std::optional<fence> fence_;  // from the VM's start until it is reaped
   unique_fd listen_;
   unique_fd lock_;
   unique_fd signals_;

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -16,6 +17,19 @@
 #include "runtime/guard/shared/lease.hpp"
 
 namespace blixard::vm {
+
+/// A timer on the lease's clock, which advances while the host is suspended.
+class lease_timer {
+ public:
+  lease_timer();
+  /// fd() is readable from that time until the next call.
+  void wake_at(std::uint64_t boottime_ns) const;
+  /// Returns -1 if the timer could not be created.
+  [[nodiscard]] int fd() const noexcept { return fd_.get(); }
+
+ private:
+  unique_fd fd_;
+};
 
 class lease_watch {
  public:
@@ -31,16 +45,18 @@ class lease_watch {
   /// Returns the current step. fd() becomes readable when the step may have changed.
   [[nodiscard]] step check();
   /// Returns -1 if the timer could not be created.
-  [[nodiscard]] int fd() const noexcept { return timer_.get(); }
+  [[nodiscard]] int fd() const noexcept { return timer_.fd(); }
+  /// Returns the page that was read last; null if there is no path.
+  [[nodiscard]] const std::shared_ptr<const lease_page>& page() const noexcept { return page_; }
 
  private:
   [[nodiscard]] std::uint64_t lease_deadline_ns();
   [[nodiscard]] bool is_abandoned() const;
-  void wake_at(std::uint64_t boottime_ns);
 
   std::optional<std::string> path_;
-  std::optional<lease_page> page_;
-  unique_fd timer_;
+  std::shared_ptr<const lease_page> page_;
+  bool has_expired_ = false;
+  lease_timer timer_;
 };
 
 }  // namespace blixard::vm

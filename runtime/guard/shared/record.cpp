@@ -246,6 +246,7 @@ std::string encode(const guard_state& s) {
                    {"pauses", s.pauses},
                    {"kept", json_of(s.saver)},
                    {"copies_memory", s.copies_memory},
+                   {"has_fence", s.has_fence},
                    {"wish", s.proposal},
                    {"copies", s.replicas},
                    {"tpm_kept", s.tpm_kept},
@@ -361,6 +362,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.pauses = j.value("pauses", false);
   if (const auto saver = j.find("kept"); saver != j.end()) s.saver = saver_state_in(*saver);
   s.copies_memory = j.value("copies_memory", false);
+  s.has_fence = j.value("has_fence", false);
   s.proposal = j.value("wish", "");
   s.replicas = j.value("copies", "");
   s.tpm_kept = j.value("tpm_kept", false);

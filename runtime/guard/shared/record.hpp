@@ -254,6 +254,7 @@ struct guard_state {
   bool pauses = false;
   saver_state saver;
   bool copies_memory = false;  // qemu: the guard supports `copy-memory`
+  bool has_fence = false;      // the guard freezes its VM even if a drive hangs (process/fence.hpp)
   std::string proposal;        // encoded as in disk_replicas.hpp, for the cluster; may be empty
   std::string replicas;        // describes problems with the replicas, for the user
   bool tpm_kept = false;       // the TPM state of this run has been written to the disk
