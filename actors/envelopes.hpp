@@ -280,6 +280,14 @@ struct lease_granted {
   node_id from;
   frame_ptr frame;  // pb::LeaseGrant
 };
+/// The conditions under which this node asks for a lease (consensus::local_lease).
+struct lease_terms {
+  std::uint64_t incarnation = 0;  // 0 until the node is registered
+  bool has_stale_vms = false;     // they may run elsewhere, and a lease would thaw them
+  std::uint64_t usual_ns = 0;
+  std::size_t vms = 0;  // for the log
+  friend bool operator==(const lease_terms&, const lease_terms&) = default;
+};
 struct logs_request {
   origin from;
   std::uint64_t vm = 0;
@@ -374,6 +382,7 @@ BLIXARD_LOCAL_MESSAGE(vm_observed)
 BLIXARD_LOCAL_MESSAGE(replica_proposal)
 BLIXARD_LOCAL_MESSAGE(disk_replicated)
 BLIXARD_LOCAL_MESSAGE(lease_granted)
+BLIXARD_LOCAL_MESSAGE(lease_terms)
 BLIXARD_LOCAL_MESSAGE(logs_request)
 BLIXARD_LOCAL_MESSAGE(console_request)
 BLIXARD_LOCAL_MESSAGE(image_command)

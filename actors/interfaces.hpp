@@ -183,15 +183,24 @@ using vm_actor =
                      caf::reacts_to<console_request>,
                      // INTERNAL: checks for new output on consoles that have waiting readers.
                      caf::reacts_to<poll_atom>,
-                     // The leader allows VMs to run until the granted lease expires.
-                     caf::reacts_to<lease_granted>, caf::reacts_to<local_answer>,
-                     // From the node-state actor: the node is stopping, and the cluster has
-                     // recorded its longer lease. Renews the lease and accepts the full duration.
-                     caf::reacts_to<longer_lease_atom>,
-                     // INTERNAL: renews the lease and resends unacknowledged reports.
+                     // The outcome of a report.
+                     caf::reacts_to<local_answer>,
+                     // INTERNAL: resends unacknowledged reports.
                      caf::reacts_to<tick_atom>,
                      // HIGH, from the node's timer: sent every second, for /livez.
                      caf::reacts_to<heartbeat>>;
+
+/// LEASE: renews this node's lease, and is the only writer of the lease page.
+using lease_actor = caf::typed_actor<
+    // From the VM actor, whenever they change.
+    caf::reacts_to<lease_terms>,
+    // The leader allows VMs to run until the granted lease expires.
+    caf::reacts_to<lease_granted>,
+    // From the node-state actor: the node is stopping, and the cluster has recorded its longer
+    // lease. Renews the lease and accepts the full duration.
+    caf::reacts_to<longer_lease_atom>,
+    // INTERNAL: renews the lease if that is due.
+    caf::reacts_to<tick_atom>>;
 
 /// IMAGES: answers queries about the image files on this node, and keeps those files in line with
 /// the cluster state.

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 
 #include "actors/interfaces.hpp"
@@ -59,6 +60,7 @@ struct links {
   cache_actor cache;
   planner_actor planner;
   vm_actor vm;
+  lease_actor lease;
   images_actor images;
   enrollment_actor enrollment;
 };
@@ -122,7 +124,7 @@ struct shared_info {
   /// published applied index or earlier; 0 if there is none. Writer: node-state (release, after it
   /// has published the index).
   std::atomic<std::uint64_t> registered_disk{0};
-  /// When this node's lease expires (CLOCK_BOOTTIME); 0 if it has no lease. Writer: VM actor.
+  /// When this node's lease expires (CLOCK_BOOTTIME); 0 if it has no lease. Writer: lease actor.
   std::atomic<std::uint64_t> lease_ends_ns{0};
   /// The cluster's feature level (runtime/state/core/level.hpp). Writer: node-state.
   std::atomic<std::uint32_t> level{0};
@@ -133,6 +135,8 @@ struct shared_info {
   /// Replaces the record with which this node registers; usually null. Writer: kvm_watch.
   atomic_value<pb::Node> description;
   std::string data_dir;
+  /// Runs a write to the data directory on the WAL loop, because the I/O loop must not wait for it.
+  std::function<void(std::function<void()>)> write_later = [](const auto& write) { write(); };
   std::string settings;  // this node's main settings, for `cluster report`
   /// Whether the data directory is writable and has free space. Writer: VM actor.
   std::atomic<storage::free_space> data_dir_space{storage::free_space::enough};
@@ -140,7 +144,7 @@ struct shared_info {
   void (*fatal)(int code, const std::string& why) = nullptr;
   /// Whether the state lists this incarnation of the node as able to run VMs. Writer: node-state.
   std::atomic<bool> registered{false};
-  /// The main thread sets `asked`; the node-state actor or the VM actor then sets the outcome.
+  /// The main thread sets `asked`; the node-state actor or the lease actor then sets the outcome.
   std::atomic<longer_lease_state> plan{longer_lease_state::none};
   /// The duration of the longer lease. Writer: the main thread, before it requests the lease.
   std::atomic<std::chrono::seconds> planned_lease{limits::planned_lease};

@@ -1,7 +1,5 @@
 #include "actors/host/vm.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <chrono>
 
@@ -36,20 +34,16 @@ constexpr std::uint64_t host_check_interval_ns = 2'000'000'000;
 }  // namespace
 
 vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_info& info,
-                       vm::supervisor& supervisor, vm::lease_page lease)
+                       vm::supervisor& supervisor)
     : vm_actor::base(config),
       to_(to),
       info_(info),
       supervisor_(supervisor),
-      lease_(std::move(lease)),
-      local_lease_({.usual_ns = to_ns(limits::lease_duration),
-                    .renew_ns = to_ns(limits::lease_renew_every)}),
       consoles_(to, info, supervisor),
       idle_(info, supervisor),
       pools_(info),
       trash_(info, supervisor),
       encodes_(info.registry->counter<metric::raft_command_encodes>()),
-      lease_remaining_(info.registry->gauge<metric::vm_lease_remaining>()),
       unhealthy_count_(info.registry->gauge<metric::vm_unhealthy>()),
       suspended_count_(info.registry->gauge<metric::vm_suspended>()),
       suspended_bytes_(info.registry->gauge<metric::vm_suspended_bytes>()) {
@@ -63,7 +57,6 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_info& 
   }
   bind(r);
   check_host();
-  publish_lease();
 }
 
 void vm_manager::bind(metrics::registry& r) {
@@ -95,9 +88,7 @@ vm_manager::behavior_type vm_manager::make_behavior() {
         is_poll_scheduled_ = false;
         poll_consoles();
       },
-      [this](const lease_granted& g) { granted(g); },
       [this](const local_answer& a) { on_report_answer(a); },
-      [this](longer_lease_atom) { accept_longer_lease(); },
       [this](tick_atom) { tick(); },
       [](const heartbeat& h) { beat(h); },
   };
@@ -154,7 +145,8 @@ std::set<std::string> vm_manager::replica_ids_of(const pb::Vm* vm) const {
 }
 
 void vm_manager::update(const vm_update& u) {
-  if (u.nodes) local_lease_.set_usual_duration(u.usual_lease_s * ns_per_s);
+  if (u.nodes) terms_.usual_ns = u.usual_lease_s * ns_per_s;
+  send_lease_terms();
   pools_.update(u);
   update_nodes(u.nodes, u.resync_bandwidth);
   idle_.update(u);
@@ -197,10 +189,8 @@ void vm_manager::sync(const vm_sync& all) {
   const auto found = supervisor_.held();
   // If the incarnation is unchanged, the node was not declared down, so none of its VMs was
   // reassigned.
-  const bool same_incarnation =
-      local_lease_.incarnation() == all.incarnation && !local_lease_.has_stale_vms();
-  const bool old_lease_is_valid =
-      same_incarnation || found.empty() || lease_.valid_at(vm::boottime_ns());
+  const bool same_incarnation = terms_.incarnation == all.incarnation && !terms_.has_stale_vms;
+  const bool old_lease_is_valid = same_incarnation || found.empty() || has_lease();
   vm::supervisor::placements own;
   for (const auto& vm : all.list) own[vm_id{vm->id()}] = vm->placed_index();
   supervisor_.retain(std::move(own), !old_lease_is_valid);
@@ -209,8 +199,7 @@ void vm_manager::sync(const vm_sync& all) {
     pass_to_supervisor(vm);
   }
   if (all.node) apply_removals(*(node_ = all.node));
-  local_lease_.set_usual_duration(all.usual_lease_s * ns_per_s);
-  local_lease_.begin(all.incarnation, old_lease_is_valid);
+  terms_ = {all.incarnation, !old_lease_is_valid, all.usual_lease_s * ns_per_s};
   tick();
 }
 
@@ -226,7 +215,7 @@ void vm_manager::observe(const vm_observed& o) {
 /// Proposes a replica change without retrying. The guard repeats a proposal that is lost, and the
 /// state machine rejects one that is stale.
 void vm_manager::propose_replica_change(const replica_proposal& w) {
-  if (local_lease_.incarnation() == 0 || !assigned_.contains(w.vm)) return;
+  if (terms_.incarnation == 0 || !assigned_.contains(w.vm)) return;
   const bool is_failure_report =
       w.change.what == replication::change::progress && !w.change.failure.empty();
   if ((is_failure_report || w.change.diskless) &&
@@ -244,7 +233,7 @@ void vm_manager::on_idle_task(const disk_replicated& d) {
 }
 
 void vm_manager::report() {
-  if (unacknowledged_.empty() || in_flight_request_ || local_lease_.incarnation() == 0) return;
+  if (unacknowledged_.empty() || in_flight_request_ || terms_.incarnation == 0) return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   auto& list = *c.mutable_vm_report();
@@ -315,7 +304,7 @@ void vm_manager::report_files() {
   c.set_time_ms(unix_time_ms());
   auto& file_report = *c.mutable_node_files();
   file_report.set_node(info_.self.value());
-  file_report.set_incarnation(local_lease_.incarnation());
+  file_report.set_incarnation(terms_.incarnation);
   for (auto kept : files->list) {
     // After a recovery, a disk without a description may be newer than the state.
     const cluster_id by{kept.found().cluster()};
@@ -410,44 +399,18 @@ void vm_manager::poll_consoles() {
 
 // ---------------------------------------------------------------- lease
 
-void vm_manager::request_lease(node_id leader, std::uint64_t now) {
-  pb::LeaseRenewal r;
-  r.set_node(info_.self.value());
-  r.set_incarnation(local_lease_.incarnation());
-  r.set_sent_ns(now);
-  auto frame = frame::make({.kind = frame_kind::lease, .cls = priority::high, .target = leader},
-                           to_slice(r));
-  if (leader == info_.self)
-    send(to_.raft, lease_frame{info_.self, std::move(frame)});
-  else
-    send(to_.router, to_peers{{{leader, false, std::move(frame)}}});
+bool vm_manager::has_lease() const {
+  return boottime_ns() < info_.lease_ends_ns.load(std::memory_order_relaxed);
 }
 
-void vm_manager::granted(const lease_granted& g) {
-  pb::LeaseGrant grant;
-  if (!parse(grant, g.frame->body())) return;
-  if (!grant.registered()) return;
-  const auto lease_ns = grant.duration_ms() * 1'000'000;
-  const auto until = local_lease_.granted({g.from, grant.incarnation(), grant.sent_ns(), lease_ns},
-                                          vm::boottime_ns());
-  if (!until) return;
-  lease_.extend(local_lease_.incarnation(), *until);
-  publish_lease();
-  if (local_lease_.accepts_longer_lease() && lease_ns > to_ns(limits::lease_duration))
-    info_.plan.store(longer_lease_state::granted, std::memory_order_release);
-}
-
-void vm_manager::accept_longer_lease() {
-  local_lease_.accept_longer_lease();
-  tick();
+void vm_manager::send_lease_terms() {
+  if (terms_.has_stale_vms && supervisor_.stale_vms_stopped()) terms_.has_stale_vms = false;
+  terms_.vms = assigned_.size();
+  if (std::exchange(sent_terms_, terms_) != terms_) send(to_.lease, terms_);
 }
 
 void vm_manager::tick() {
-  if (local_lease_.has_stale_vms() && supervisor_.stale_vms_stopped())
-    local_lease_.stale_vms_stopped();
-  const auto leader = info_.flags->leader();
-  if (const auto now = vm::boottime_ns(); local_lease_.should_request(leader, now))
-    request_lease(leader, now);
+  send_lease_terms();
   // Resend all reports when the feature level rises: a higher level records more of each report,
   // and the supervisor reports only changes.
   const auto level = info_.level.load(std::memory_order_relaxed);
@@ -456,31 +419,10 @@ void vm_manager::tick() {
       if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
   report();
   report_files();
-  if (const auto command = pools_.tick(local_lease_.incarnation(), net::monotonic_ns()))
+  if (const auto command = pools_.tick(terms_.incarnation, net::monotonic_ns()))
     propose_throttled(*command);
-  for (const auto& command : idle_.tick(lease_.valid_at(vm::boottime_ns())))
-    propose_throttled(command);
+  for (const auto& command : idle_.tick(has_lease())) propose_throttled(command);
   check_host();
-  publish_lease();
-}
-
-/// Publishes the lease state, so that the log and the node-state actor's answers can explain why
-/// VMs are frozen.
-void vm_manager::publish_lease() {
-  const auto ends = lease_.current().deadline_ns;
-  const auto now = vm::boottime_ns();
-  info_.lease_ends_ns.store(ends, std::memory_order_relaxed);
-  lease_remaining_.set((static_cast<double>(ends) - static_cast<double>(now)) / 1e9);
-  const bool has_lease = now < ends;
-  if (has_lease == std::exchange(had_lease_, has_lease)) return;
-  if (has_lease)
-    spdlog::info("this node has a lease: it may run VMs");
-  else
-    spdlog::warn(
-        "this node's lease has expired and no leader has renewed it: its VMs ({}) are frozen, "
-        "because they may be started elsewhere. They resume once a majority of the members is up "
-        "and connected",
-        assigned_.size());
 }
 
 }  // namespace blixard::actors

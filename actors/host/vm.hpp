@@ -3,7 +3,6 @@
 //   node-state ─► vm_update, vm_sync ─► supervisor.set_desired / forget / retain
 //   supervisor ─► vm_observed ─► VmReport command ─► router ─► leader ─► log ─► every node
 //   supervisor ─► replica_proposal ─► CopiesChange command ─► ... ─► vm_update ─► supervisor
-//   leader ─► lease_granted ─► lease page ─► guards
 //
 // The actor passes the files to delete (pb::Node.removals) to the supervisor. It reports the files
 // that the supervisor keeps or has deleted to the cluster, at most once every few seconds.
@@ -11,8 +10,7 @@
 // A VM report is kept until a command that carries it succeeds, or until a newer report for the
 // same VM replaces it.
 //
-// consensus::local_lease decides when to renew the lease and how long a grant is valid. The guards
-// read the result from the lease page.
+// The actor tells the lease actor (lease.hpp) when this node may ask for a lease.
 #pragma once
 
 #include <map>
@@ -28,8 +26,6 @@
 #include "actors/links.hpp"
 #include "metrics/registry.hpp"
 #include "runtime/consensus/controllers/proposal_throttle.hpp"
-#include "runtime/consensus/member/local_lease.hpp"
-#include "runtime/guard/shared/lease.hpp"
 #include "runtime/vm/supervisor.hpp"
 
 namespace blixard::actors {
@@ -38,7 +34,7 @@ class vm_manager final : public vm_actor::base {
  public:
   /// The supervisor's reports arrive as `vm_observed` messages.
   vm_manager(caf::actor_config& config, const links& to, shared_info& info,
-             vm::supervisor& supervisor, vm::lease_page lease);
+             vm::supervisor& supervisor);
 
   behavior_type make_behavior() override;
 
@@ -53,8 +49,6 @@ class vm_manager final : public vm_actor::base {
   [[nodiscard]] std::set<std::string> replica_ids_of(const pb::Vm* vm) const;
   void logs(const logs_request& r);
   void poll_consoles();
-  void granted(const lease_granted& g);
-  void accept_longer_lease();
   void on_report_answer(const local_answer& a);
   void tick();
   void report();
@@ -63,16 +57,16 @@ class vm_manager final : public vm_actor::base {
   void check_host();
   request_id propose(const pb::Command& c);
   void propose_throttled(const pb::Command& c);
-  void request_lease(node_id leader, std::uint64_t now);
-  void publish_lease();
+  [[nodiscard]] bool has_lease() const;
+  void send_lease_terms();
   void update_metrics(const std::shared_ptr<const pb::VmReport_One>& seen);
   void bind(metrics::registry& r);
 
   const links& to_;
   shared_info& info_;
   vm::supervisor& supervisor_;
-  vm::lease_page lease_;
-  consensus::local_lease local_lease_;
+  lease_terms terms_;
+  lease_terms sent_terms_;
   std::set<vm_id> assigned_;
   std::map<vm_id, std::shared_ptr<const pb::Vm>>
       needs_addresses_;  // replicated or migrating VMs, whose guards need the addresses of other
@@ -88,7 +82,6 @@ class vm_manager final : public vm_actor::base {
   std::map<std::string, std::string> removals_;  // file id -> entry in pb::Node.removals
   std::uint64_t files_sent_ns_ = 0;
   std::uint64_t host_checked_ns_ = 0;
-  bool had_lease_ = false;
 
   consoles consoles_;
   bool is_poll_scheduled_ = false;
@@ -106,7 +99,6 @@ class vm_manager final : public vm_actor::base {
   std::vector<metrics::histogram> durations_;
   std::vector<metrics::counter> failures_;
   metrics::counter encodes_;
-  metrics::gauge lease_remaining_;
   metrics::gauge unhealthy_count_;
   metrics::gauge suspended_count_;
   metrics::gauge suspended_bytes_;

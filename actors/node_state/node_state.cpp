@@ -401,7 +401,7 @@ void node_state::on_answer(const local_answer& a) {
   if (!parse(result, a.frame->body())) return;
   if (a.request == lease_request) {
     if (result.error() == 0)
-      send(to_.vm, longer_lease_atom::value);
+      send(to_.lease, longer_lease_atom::value);
     else
       info_.plan.store(longer_lease_state::refused, std::memory_order_release);
   }

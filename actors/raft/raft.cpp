@@ -164,7 +164,7 @@ void raft_driver::grant(const consensus::lease_request& asked, std::uint64_t lea
   auto frame = frame::make(
       {.kind = frame_kind::lease_grant, .cls = priority::high, .target = asked.node}, to_slice(g));
   if (asked.node == info_.self)
-    send(to_.vm, lease_granted{info_.self, std::move(frame)});
+    send(to_.lease, lease_granted{info_.self, std::move(frame)});
   else
     send(to_.router, to_peers{{{asked.node, false, std::move(frame)}}});
 }

@@ -233,7 +233,7 @@ void router::dispatch(received_frame& a, dispatch_batch& out) {
       send(to_.raft, lease_frame{a.peer, std::move(a.frame)});
       break;
     case frame_kind::lease_grant:
-      send(to_.vm, lease_granted{a.peer, std::move(a.frame)});
+      send(to_.lease, lease_granted{a.peer, std::move(a.frame)});
       break;
     case frame_kind::command:
     case frame_kind::planned:

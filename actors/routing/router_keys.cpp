@@ -64,7 +64,8 @@ void router::apply_key_changes(const peer_keys::updates& changed) {
   if (!changed.any || io_ == nullptr) return;
   for (const auto id : changed.replaced) io_->key_replaced(id);
   // A failed write is retried on the next change. The keys are also in the state.
-  (void)write_file(info_.data_dir + routing::peer_keys_file, keys_.encode(info_.cluster), false);
+  info_.write_later([path = info_.data_dir + routing::peer_keys_file,
+                     text = keys_.encode(info_.cluster)] { (void)write_file(path, text, false); });
 }
 
 // ---------------------------------------------------------------- frames

@@ -2,7 +2,7 @@
 // the actors. Shutdown happens in reverse order.
 //
 //   main thread     starts everything, then waits for a signal or runs the shell (--repl)
-//   I/O loop        transport; router, Raft, node-state and cache actors
+//   I/O loop        transport; router, Raft, node-state, cache and lease actors
 //   WAL loop        WAL actor
 //   CAF scheduler   planner, VM and REPL actors
 //   other threads   VM supervisor, metrics exposer, HTTP server (API and web UI)
@@ -19,6 +19,7 @@
 #include <caf/send.hpp>
 
 #include <array>
+#include <deque>
 #include <filesystem>
 #include <future>
 #include <nlohmann/json.hpp>
@@ -27,6 +28,7 @@
 #include "actors/cache/cache.hpp"
 #include "actors/host/enrollment.hpp"
 #include "actors/host/images.hpp"
+#include "actors/host/lease.hpp"
 #include "actors/host/vm.hpp"
 #include "actors/hosted.hpp"
 #include "actors/node_state/node_state.hpp"
@@ -202,11 +204,7 @@ class node {
   std::optional<vm::lease_page> lease_;
   system_config caf_config_;
   std::unique_ptr<caf::actor_system> system_;
-  std::unique_ptr<actors::host> router_host_;
-  std::unique_ptr<actors::host> raft_host_;
-  std::unique_ptr<actors::host> state_host_;
-  std::unique_ptr<actors::host> cache_host_;
-  std::unique_ptr<actors::host> wal_host_;
+  std::deque<actors::host> hosts_;  // one for each hosted actor
   actors::repl_actor repl_;
   std::unique_ptr<replacement_check> replacement_check_;
   std::optional<kvm_watch> kvm_watch_;
@@ -418,22 +416,22 @@ void node::spawn() {
   info_.version = version;
   info_.level = disk_.machine.inventory()->level;
   info_.fatal = fatal;
+  info_.write_later = [this](std::function<void()> write) { wal_loop_->post(std::move(write)); };
   info_.network = network_.host.get();
   info_.floating = network_.floating.get();
   system_ = std::make_unique<caf::actor_system>(caf_config_);
   auto& sys = *system_;
-  router_host_ = std::make_unique<actors::host>(sys, *loop_);
-  raft_host_ = std::make_unique<actors::host>(sys, *loop_);
-  state_host_ = std::make_unique<actors::host>(sys, *loop_);
-  cache_host_ = std::make_unique<actors::host>(sys, *loop_);
-  wal_host_ = std::make_unique<actors::host>(sys, *wal_loop_);
+  const auto host_on = [&](net::loop & loop) -> auto& { return hosts_.emplace_back(sys, loop); };
   const auto applied = disk_.machine.applied_index();
   links_.router = actors::spawn_hosted<actors::router>(
-      sys, *router_host_, links_, info_, loop_.get(), io_.get(),
-      [this](const auto& members) { save_peers(config_.data_dir, members, disk_.witness); },
+      sys, host_on(*loop_), links_, info_, loop_.get(), io_.get(),
+      [this](const auto& members) {
+        info_.write_later(
+            [this, members] { save_peers(config_.data_dir, members, disk_.witness); });
+      },
       inbound_.get());
   links_.raft = actors::spawn_hosted<actors::raft_driver>(
-      sys, *raft_host_, links_, info_, loop_.get(),
+      sys, host_on(*loop_), links_, info_, loop_.get(),
       actors::raft_options{.tick_ns = config_.tick_ms * ms_ns,
                            .snapshot_entries = config_.snapshot_entries,
                            .snapshot_age_ns = age_of_newest_snapshot_ns(config_.data_dir),
@@ -445,22 +443,24 @@ void node::spawn() {
                            .fatal = fatal,
                            .pool = &pool_},
       core_config(config_, disk_), disk_.raft, applied);
-  links_.wal = actors::spawn_hosted<actors::wal>(sys, *wal_host_, links_, info_,
+  links_.wal = actors::spawn_hosted<actors::wal>(sys, host_on(*wal_loop_), links_, info_,
                                                  std::move(disk_.store), fatal);
-  links_.cache = actors::spawn_hosted<actors::cache>(sys, *cache_host_, links_, info_);
+  links_.cache = actors::spawn_hosted<actors::cache>(sys, host_on(*loop_), links_, info_);
   links_.planner = sys.spawn<actors::planner>(links_, info_);
   auto self = describe_node(config_, advertise_, lease_->disk(), network_);
   kvm_watch_.emplace(self, info_.description);
   replacement_check_ = std::make_unique<replacement_check>(
       info_, self->disk(), advertise_, config_.name, tls_,
       [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });
-  links_.vm = sys.spawn<actors::vm_manager>(links_, info_, *supervisor_, std::move(*lease_));
+  links_.lease = actors::spawn_hosted<actors::lease_keeper>(sys, host_on(*loop_), links_, info_,
+                                                            std::move(*lease_));
+  links_.vm = sys.spawn<actors::vm_manager>(links_, info_, *supervisor_);
   links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, info_, *images_);
   links_.enrollment = config_.tls.of_cluster
                           ? sys.spawn<actors::enrollment, caf::detached>(links_, info_)
                           : sys.spawn<actors::enrollment>(links_, info_);
   links_.state = actors::spawn_hosted<actors::node_state>(
-      sys, *state_host_, links_, info_, std::move(disk_.machine), std::move(self), loop_.get(),
+      sys, host_on(*loop_), links_, info_, std::move(disk_.machine), std::move(self), loop_.get(),
       [io = io_.get()](const actors::caller& who) {
         if (who.peer) return io->accepts_answers(who.peer);
         // Never wait for a closed connection; the router drops the answer.
@@ -491,6 +491,8 @@ void node::start_timers() {
   });
   loop_->every(actors::router::tick_ns,
                [this] { caf::anon_send(links_.router, actors::tick_atom::value); });
+  loop_->every(actors::lease_keeper::tick_ns,
+               [this] { actors::post(links_.lease, actors::tick_atom::value); });
   loop_->every(250 * ms_ns, [this] {
     caf::anon_send(links_.state, actors::tick_atom::value);
     caf::anon_send(links_.vm, actors::tick_atom::value);
@@ -586,16 +588,9 @@ void node::stop() {
           caf::actor_cast<caf::actor>(actor),
           caf::exit_msg{actor->address(), caf::exit_reason::user_shutdown});
   };
-  send_exit(repl_);
-  send_exit(links_.vm);
-  send_exit(links_.images);
-  send_exit(links_.enrollment);
-  send_exit(links_.cache);
-  send_exit(links_.planner);
-  send_exit(links_.state);
-  send_exit(links_.raft);
-  send_exit(links_.router);
-  send_exit(links_.wal);
+  const auto exit_in_order = [&](const auto&... all) { (send_exit(all), ...); };
+  exit_in_order(repl_, links_.vm, links_.lease, links_.images, links_.enrollment, links_.cache,
+                links_.planner, links_.state, links_.raft, links_.router, links_.wal);
   while (system_->registry().running() > 0) {
     loop_->stop();
     loop_->run();

@@ -182,7 +182,7 @@ struct member_environment {
          {caf::actor_cast<caf::actor>(to.router), caf::actor_cast<caf::actor>(to.raft),
           caf::actor_cast<caf::actor>(to.wal), caf::actor_cast<caf::actor>(to.state),
           caf::actor_cast<caf::actor>(to.cache), caf::actor_cast<caf::actor>(to.planner),
-          caf::actor_cast<caf::actor>(to.vm)})
+          caf::actor_cast<caf::actor>(to.vm), caf::actor_cast<caf::actor>(to.lease)})
       if (a) caf::anon_send_exit(a, caf::exit_reason::user_shutdown);
     to = {};
     run();

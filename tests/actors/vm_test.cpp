@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "actors/host/lease.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/record.hpp"
@@ -50,7 +51,8 @@ struct managed : member_environment {
     supervisor = std::make_unique<vm::supervisor>(std::move(o));
     const auto started = supervisor->start();
     ASSERT_TRUE(started) << started.error().message;
-    to.vm = system.spawn<vm_manager>(to, info, *supervisor, *vm::lease_page::open(lease_path()));
+    to.lease = system.spawn<lease_keeper>(nullptr, to, info, *vm::lease_page::open(lease_path()));
+    to.vm = system.spawn<vm_manager>(to, info, *supervisor);
   }
   ~managed() {
     caf::anon_send_exit(to.vm, caf::exit_reason::user_shutdown);
@@ -103,7 +105,7 @@ struct managed : member_environment {
     g.set_sent_ns(sent_ns);
     g.set_duration_ms(duration_ms);
     g.set_registered(registered);
-    caf::anon_send(to.vm,
+    caf::anon_send(to.lease,
                    lease_granted{by ? by : info.self,
                                  frame::make({.kind = frame_kind::lease_grant}, to_slice(g))});
     run();
@@ -193,7 +195,8 @@ TEST(vm_actor, a_lease_starts_at_the_time_of_the_request_and_only_for_this_incar
   managed m;
   m.start();
   m.sync(5);
-  m.sync(5);
+  caf::anon_send(m.to.lease, longer_lease_atom::value);  // causes a second request at once
+  m.run();
   const auto before = m.requested_at(0);
   const auto sent = m.requested_at(1);
   m.grant(4, sent);
@@ -226,7 +229,7 @@ TEST(vm_actor, accepts_a_longer_lease_only_for_a_planned_stop) {
   m.grant(5, first, true, {}, 60'000);
   EXPECT_EQ(m.lease().deadline_ns, first + 6'000'000'000);
   m.info.plan = longer_lease_state::asked;
-  caf::anon_send(m.to.vm, longer_lease_atom::value);
+  caf::anon_send(m.to.lease, longer_lease_atom::value);
   m.run();
   ASSERT_EQ(m.seen.renewals.size(), 2U) << "the request is sent immediately";
   m.grant(5, m.requested_at(1));
