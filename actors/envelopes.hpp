@@ -145,7 +145,15 @@ struct lease_frame {
 /// The WAL has made all persist requests up to `seq` durable.
 struct persisted {
   persist_seq seq;
-  std::uint64_t sync_ns = 0;  // duration of the write and the fdatasync
+  std::uint64_t sync_ns = 0;  // duration of the write and the fdatasync; 0 if there was no sync
+};
+/// The log was idle, so the WAL actor has synced a page to measure the drive.
+struct drive_probed {
+  std::uint64_t sync_ns = 0;
+};
+/// The nodes whose VMs should fail over because their drives hang.
+struct withheld_leases {
+  std::vector<node_id> nodes;
 };
 /// The node-state actor has applied all entries up to `index`.
 struct applied_up_to {
@@ -285,7 +293,8 @@ struct lease_terms {
   std::uint64_t incarnation = 0;  // 0 until the node is registered
   bool has_stale_vms = false;     // they may run elsewhere, and a lease would thaw them
   std::uint64_t usual_ns = 0;
-  std::size_t vms = 0;  // for the log
+  std::size_t vms = 0;                         // for the log
+  std::vector<std::uint64_t> old_guards = {};  // see host_report
   friend bool operator==(const lease_terms&, const lease_terms&) = default;
 };
 struct logs_request {
@@ -383,6 +392,8 @@ BLIXARD_LOCAL_MESSAGE(replica_proposal)
 BLIXARD_LOCAL_MESSAGE(disk_replicated)
 BLIXARD_LOCAL_MESSAGE(lease_granted)
 BLIXARD_LOCAL_MESSAGE(lease_terms)
+BLIXARD_LOCAL_MESSAGE(drive_probed)
+BLIXARD_LOCAL_MESSAGE(withheld_leases)
 BLIXARD_LOCAL_MESSAGE(logs_request)
 BLIXARD_LOCAL_MESSAGE(console_request)
 BLIXARD_LOCAL_MESSAGE(image_command)

@@ -91,6 +91,10 @@ using raft_actor = caf::typed_actor<
     caf::reacts_to<removed_notice>,
     // From the node-state actor: the nodes that can hold a lease.
     caf::reacts_to<leaseholders>,
+    // From the node-state actor on the leader: the nodes whose leases are not renewed.
+    caf::reacts_to<withheld_leases>,
+    // From the WAL actor, every few seconds while the log is idle.
+    caf::reacts_to<drive_probed>,
     // From the WAL actor: a snapshot is durable, so the log up to its index can be compacted.
     caf::reacts_to<snapshot_stored>,
     // From the node-state actor: a `cluster status` query. Updates shared_info::raft with the
@@ -117,6 +121,8 @@ using wal_actor = caf::typed_actor<
     caf::reacts_to<incoming_chunk>,
     // Deletes the segments that a durable snapshot covers.
     caf::reacts_to<compact_request>,
+    // From the WAL loop's timer, every second: measures the drive if the log is idle.
+    caf::reacts_to<tick_atom>,
     // From the Raft actor: the entries lost from a damaged log are restored and durable, so the
     // damage marker can be cleared.
     caf::reacts_to<repaired_atom>>;

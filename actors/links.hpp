@@ -17,6 +17,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/os/atomic_value.hpp"
 #include "runtime/base/os/status_page.hpp"
+#include "runtime/consensus/member/host_reports.hpp"
 #include "runtime/consensus/raft/types.hpp"
 #include "runtime/consensus/storage/free_space.hpp"
 #include "runtime/net/io/address.hpp"
@@ -77,6 +78,8 @@ struct raft_view {
   bool lease_reads = false;  // as leader, this node serves reads from its leader lease
   /// Filled on the leader only. `recent_active` means that the peer has responded recently.
   std::vector<raft::peer_status> peers;
+  consensus::host_reports hosts = {};
+  drive_status drive = {};  // this node's
 };
 
 /// The transport's view of the connections to peers. The router replaces the whole value.

@@ -69,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 37> values;
+  std::array<std::string_view, 39> values;
   std::size_t count;
 };
 
@@ -139,8 +139,10 @@ inline constexpr std::array<label_info, label_count> labels{{
       "notify.failing",
       "quota.reached",
       "token.expiring",
-      "access.open"},
-     37},
+      "access.open",
+      "node.drive_slow",
+      "vm.old_guard"},
+     39},
     {"peer", {}, 0},
 }};
 

@@ -44,15 +44,24 @@ void lease_keeper::set_terms(const lease_terms& terms) {
 
 void lease_keeper::tick() {
   const auto leader = info_.flags->leader();
-  if (const auto now = vm::boottime_ns(); lease_.should_request(leader, now)) request(leader, now);
+  const auto now = vm::boottime_ns();
+  const auto raft = info_.raft.load();
+  const host_report report{raft ? raft->drive : drive_status{}, terms_.old_guards};
+  if (lease_.should_request(leader, now))
+    request(leader, {info_.self, lease_.incarnation(), now, report});
+  else if (report.drive.is_slow() && lease_.should_report(leader, now))
+    request(leader, {info_.self, 0, now, report});
   publish();
 }
 
-void lease_keeper::request(node_id leader, std::uint64_t now) {
+void lease_keeper::request(node_id leader, const consensus::lease_request& what) {
   pb::LeaseRenewal r;
-  r.set_node(info_.self.value());
-  r.set_incarnation(lease_.incarnation());
-  r.set_sent_ns(now);
+  r.set_node(what.node.value());
+  r.set_incarnation(what.incarnation);
+  r.set_sent_ns(what.sent_ns);
+  r.set_drive_sync_ms(what.host.drive.sync_ms);
+  r.set_drive_silent_ms(what.host.drive.silent_ms);
+  r.mutable_old_guards()->Assign(what.host.old_guards.begin(), what.host.old_guards.end());
   auto frame = frame::make({.kind = frame_kind::lease, .cls = priority::high, .target = leader},
                            to_slice(r));
   if (leader == info_.self)
@@ -86,6 +95,9 @@ void lease_keeper::publish() {
   if (has_lease == std::exchange(had_lease_, has_lease)) return;
   if (has_lease)
     spdlog::info("this node has a lease: it may run VMs");
+  else if (const auto raft = info_.raft.load(); raft && raft->drive.is_hung())
+    spdlog::warn("this node's lease has expired while its drive hangs: its VMs ({}) are frozen",
+                 terms_.vms);
   else
     spdlog::warn(
         "this node's lease has expired and no leader has renewed it: its VMs ({}) are frozen, "

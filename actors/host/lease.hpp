@@ -26,7 +26,7 @@ class lease_keeper final : public hosted<lease_actor::base> {
  private:
   void set_terms(const lease_terms& terms);
   void tick();
-  void request(node_id leader, std::uint64_t now);
+  void request(node_id leader, const consensus::lease_request& what);
   void granted(const lease_granted& g);
   void publish();
 

@@ -406,6 +406,7 @@ bool vm_manager::has_lease() const {
 void vm_manager::send_lease_terms() {
   if (terms_.has_stale_vms && supervisor_.stale_vms_stopped()) terms_.has_stale_vms = false;
   terms_.vms = assigned_.size();
+  terms_.old_guards = supervisor_.old_guards();
   if (std::exchange(sent_terms_, terms_) != terms_) send(to_.lease, terms_);
 }
 

@@ -293,6 +293,13 @@ void node_state::propose(consensus::proposal_purpose why, slice command) {
   send_command(std::move(command), request_id{static_cast<std::uint64_t>(why)});
 }
 
+void node_state::withhold_leases(std::vector<node_id> nodes) {
+  for (const auto node : nodes)
+    spdlog::warn("the drive of node {} hangs: its lease is not renewed, so that its VMs fail over",
+                 node.value());
+  send(to_.raft, withheld_leases{std::move(nodes)});
+}
+
 consensus::registration::moment node_state::moment() const {
   const auto raft = info_.raft.load();
   const auto space = info_.data_dir_space.load(std::memory_order_relaxed);
@@ -315,7 +322,8 @@ consensus::registration::moment node_state::moment() const {
           .network_reason = vm::clean_line(self_->network_reason()),
           .network_problems = std::move(problems),
           .lans = lans ? std::make_shared<const pb::NodeLans>(*lans) : nullptr,
-          .has_maintenance_hook = host_agent_.has_hook()};
+          .has_maintenance_hook = host_agent_.has_hook(),
+          .drive = raft ? raft->drive : drive_status{}};
 }
 
 void node_state::update_level() {

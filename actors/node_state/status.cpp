@@ -57,6 +57,8 @@ state::node_observation view_of(const raft_view& view, const link_view* links, n
   out.recovering = (is_self && view.recovering) || (peer != nullptr && peer->recovering);
   out.votes = view.conf.is_voter(id);
   out.disk_full = is_self && view.disk_full;
+  out.host = view.hosts.of(id);
+  if (is_self) out.host.drive = view.drive;
   return out;
 }
 

@@ -84,7 +84,10 @@ raft_driver::behavior_type raft_driver::make_behavior() {
   return {
       [this](const raft_frames& in) { member_.receive(in); },
       [this](proposals& list) { member_.propose(list); },
-      [this](const persisted& p) { member_.persisted(p.seq); },
+      [this](const persisted& p) {
+        if (p.sync_ns != 0) member_.drive_synced(p.sync_ns);
+        member_.persisted(p.seq);
+      },
       [this](flush_atom) {
         flush_scheduled_ = false;
         member_.flush();
@@ -107,6 +110,8 @@ raft_driver::behavior_type raft_driver::make_behavior() {
         member_.leaseholders(l.list);
         member_.update_voter_set(std::move(l.voters));
       },
+      [this](const withheld_leases& w) { member_.withhold_leases(w.nodes); },
+      [this](const drive_probed& p) { member_.drive_synced(p.sync_ns); },
       [this](snapshot_stored& s) { member_.snapshot_stored(std::move(s.snap)); },
       [this](status_query& q) {
         view_changed();
@@ -152,7 +157,10 @@ void raft_driver::renew_lease(const lease_frame& f) {
   pb::LeaseRenewal r;
   if (!parse(r, f.frame->body())) return;
   if (node_id{r.node()} != f.from) return metrics_.invalid.add();
-  member_.submit(consensus::lease_request{f.from, r.incarnation(), r.sent_ns()});
+  host_report report{{r.drive_sync_ms(), r.drive_silent_ms()},
+                     {r.old_guards().begin(), r.old_guards().end()}};
+  report.old_guards.resize(std::min(report.old_guards.size(), host_report::old_guards_max));
+  member_.submit(consensus::lease_request{f.from, r.incarnation(), r.sent_ns(), std::move(report)});
 }
 
 void raft_driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns) {
@@ -371,6 +379,8 @@ void raft_driver::view_changed() {
   view->conf = core.configuration();
   view->recovering = core.recovering();
   view->disk_full = member_.disk_full();
+  view->drive = member_.drive();
+  view->hosts = member_.hosts();
   view->lease_reads = lease_reads_;
   update_member_metrics(view->conf);
   if (core.is_leader()) {

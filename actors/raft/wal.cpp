@@ -7,6 +7,7 @@
 #include <chrono>
 
 #include "actors/watchdog.hpp"
+#include "runtime/consensus/member/drive_meter.hpp"
 #include "runtime/net/io/loop.hpp"
 
 namespace blixard::actors {
@@ -17,6 +18,7 @@ wal::wal(caf::actor_config& config, host* where, const links& to, shared_info& i
          std::unique_ptr<storage::store> disk, fatal_fn fatal)
     : hosted(config, where),
       to_(to),
+      page_(*info.flags),
       disk_(*this, std::move(disk), {}),
       fatal_(std::move(fatal)),
       sync_duration_(info.registry->histogram<metric::wal_fsync_duration>()),
@@ -43,6 +45,7 @@ wal::behavior_type wal::make_behavior() {
       [this](const snapshot_file_written& f) { disk_.place(*f.write_job); },
       [this](const incoming_chunk& c) { keep(c); },
       [this](const compact_request& request) { disk_.compact(request.through); },
+      [this](tick_atom) { probe_if_idle(); },
       [this](repaired_atom) { disk_.clear_damage_record(); },
   };
 }
@@ -68,6 +71,15 @@ void wal::write_and_sync() {
     delayed_send(this, pause, sync_atom::value);
 }
 
+void wal::probe_if_idle() {
+  const auto now = net::monotonic_ns();
+  const bool is_sync_due = sync_queued_ && !disk_.refused();
+  if (is_sync_due || now - synced_ns_ < consensus::drive_meter::probe_after_ns) return;
+  page_.probe_drive();
+  synced_ns_ = net::monotonic_ns();
+  send(to_.raft, drive_probed{synced_ns_ - now});
+}
+
 void wal::keep(const incoming_chunk& c) {
   if (const auto kept = disk_.keep(c); !kept)
     spdlog::warn("cannot store a snapshot chunk: {}", kept.error().message);
@@ -79,8 +91,9 @@ void wal::written(const std::vector<persist_request>& what, persist_seq last, bo
   const auto now = net::monotonic_ns();
   if (synced) count_waits(what, now);
   const auto took = now - started_ns_;
-  send<caf::message_priority::high>(to_.raft, persisted{last, took});
+  send<caf::message_priority::high>(to_.raft, persisted{last, synced ? took : 0});
   if (!synced) return;
+  synced_ns_ = now;
   std::size_t entries = 0;
   for (const auto& w : what) entries += w.entries.size();
   update_metrics(took, entries);

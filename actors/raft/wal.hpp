@@ -34,6 +34,7 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
  private:
   void enqueue_write(persist_request& request);
   void write_and_sync();
+  void probe_if_idle();
   void keep(const incoming_chunk& c);
   void count_waits(const std::vector<persist_request>& what, std::uint64_t now);
   void update_metrics(std::uint64_t sync_ns, std::size_t entries);
@@ -47,12 +48,14 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   void failed(const storage::storage_error& why) override;
 
   const links& to_;
+  const status_page& page_;
   consensus::disk_writer disk_;
   fatal_fn fatal_;
   caf::actor file_writer_;    // the actor that writes the next snapshot file
   bool sync_queued_ = false;  // a sync_atom is pending, possibly delayed after a rejected write
   bool housekeeping_queued_ = false;  // a delayed sync_atom for housekeeping is pending
   std::uint64_t started_ns_ = 0;      // start of the current write
+  std::uint64_t synced_ns_ = 0;       // end of the last sync or probe
   std::uint64_t written_bytes_ = 0;
   std::uint64_t written_entries_ = 0;
   metrics::histogram sync_duration_;

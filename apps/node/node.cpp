@@ -512,7 +512,10 @@ void node::start_heartbeats() {
     request_heartbeat(links_.planner, planner_heartbeat_);
     request_heartbeat(links_.vm, vm_heartbeat_);
   });
-  wal_loop_->every(s_ns, [this] { actors::beat({&wal_heartbeat_.last_ns}); });
+  wal_loop_->every(s_ns, [this] {
+    actors::beat({&wal_heartbeat_.last_ns});
+    actors::post(links_.wal, actors::tick_atom::value);
+  });
 }
 
 void node::report_ready() {

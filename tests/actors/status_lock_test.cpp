@@ -42,6 +42,7 @@ class quick_disk final : public hosted<wal_actor::base> {
             [](const snapshot_file_written&) {},
             [](const incoming_chunk&) {},
             [](const compact_request&) {},
+            [](tick_atom) {},
             [](repaired_atom) {}};
   }
 

@@ -90,6 +90,8 @@ class raft_stub final : public raft_actor::base {
             [this](const lease_frame& m) { r_.renewals.push_back(m); },
             [](const removed_notice&) {},
             [](const leaseholders&) {},
+            [](const withheld_leases&) {},
+            [](const drive_probed&) {},
             [this](const snapshot_stored& m) { r_.snapshots.push_back(m.snap.index); },
             [](const status_query&) {},
             [](stop_atom) {}};
@@ -109,6 +111,7 @@ class wal_stub final : public wal_actor::base {
             [](const snapshot_file_written&) {},
             [this](const incoming_chunk& m) { r_.kept.push_back(m); },
             [this](const compact_request& m) { r_.compacted.push_back(m.through); },
+            [](tick_atom) {},
             [this](repaired_atom) { ++r_.repaired; }};
   }
 

@@ -4,11 +4,13 @@
 
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/rules/cluster/hung_drives.hpp"
 
 namespace blixard::consensus {
 namespace {
 
 constexpr std::uint64_t retry_ticks = 20;
+constexpr std::uint64_t hung_drive_ticks = 4;
 
 }  // namespace
 
@@ -22,6 +24,10 @@ void controllers::tick(const role& r, const registration::moment& at) {
   }
   expiries_.update_timers(state, static_cast<bool>(r.leader), {at.unix_ms, at.now_ns});
   housekeeping_.update_timers(state, expiries_.last_old_index(), {at.unix_ms, at.now_ns});
+  if (ticks_ % hung_drive_ticks == 0) {
+    auto nodes = r.leads ? state::nodes_to_fail_over(state, r.observer) : std::vector<node_id>{};
+    if (std::exchange(withheld_, nodes) != nodes) listener_.withhold_leases(std::move(nodes));
+  }
   if (!r.leads) return;
   submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
   if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty())

@@ -38,6 +38,8 @@ class controllers {
     virtual void propose(proposal_purpose why, slice command) = 0;
     /// Asks the planner to find nodes for these VMs, in this order.
     virtual void place(std::vector<place_vm>&& vms) = 0;
+    /// Passes the nodes to member::withhold_leases().
+    virtual void withhold_leases(std::vector<node_id> nodes) = 0;
 
    protected:
     ~listener() = default;
@@ -83,6 +85,7 @@ class controllers {
   policy_controller policies_;
   proposal_throttle throttle_;
   std::uint64_t ticks_ = 0;
+  std::vector<node_id> withheld_;
 };
 
 }  // namespace blixard::consensus

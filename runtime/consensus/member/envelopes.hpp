@@ -13,6 +13,7 @@
 #include "messages/block_pool.hpp"
 #include "messages/entry.hpp"
 #include "messages/frame.hpp"
+#include "messages/host_report.hpp"
 #include "messages/ids.hpp"
 #include "runtime/net/routing/open_requests.hpp"
 
@@ -75,8 +76,9 @@ struct admin_request {
 /// A node's request to renew its lease for running VMs (runtime/state/core/lease_table.hpp).
 struct lease_request {
   node_id node;
-  std::uint64_t incarnation = 0;
-  std::uint64_t sent_ns = 0;  // by the requesting node's clock
+  std::uint64_t incarnation = 0;  // 0 if the node only reports on its host
+  std::uint64_t sent_ns = 0;      // by the requesting node's clock
+  host_report host = {};
 };
 /// Reports whether log writes are failing for lack of disk space or file descriptors.
 struct disk_space {

@@ -26,6 +26,12 @@ bool local_lease::should_request(node_id leader, std::uint64_t now_ns) {
   return true;
 }
 
+bool local_lease::should_report(node_id leader, std::uint64_t now_ns) noexcept {
+  if (!leader || now_ns - std::max(renewed_ns_, reported_ns_) < pace_.renew_ns) return false;
+  reported_ns_ = now_ns;
+  return true;
+}
+
 std::optional<std::uint64_t> local_lease::granted(const grant& g, std::uint64_t now_ns) {
   const bool waits = has_stale_vms_ && !injected(bug::lease_despite_unknown_vms);
   if (g.incarnation != incarnation_ || waits) return std::nullopt;

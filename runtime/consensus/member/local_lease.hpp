@@ -53,6 +53,9 @@ class local_lease {
   /// new leader is asked at once. While the lease lasts, an unanswered request is repeated five
   /// times per renewal interval.
   [[nodiscard]] bool should_request(node_id leader, std::uint64_t now_ns);
+  /// Returns true if a node that cannot ask for a lease, such as a witness, should report its slow
+  /// drive now.
+  [[nodiscard]] bool should_report(node_id leader, std::uint64_t now_ns) noexcept;
   /// Returns the time until which VMs may run. Returns nothing if the grant is for another
   /// incarnation or matches no request.
   [[nodiscard]] std::optional<std::uint64_t> granted(const grant& g, std::uint64_t now_ns);
@@ -76,6 +79,7 @@ class local_lease {
   bool has_stale_vms_ = true;
   bool stopping_ = false;
   std::uint64_t renewed_ns_ = 0;
+  std::uint64_t reported_ns_ = 0;
   std::uint64_t answered_ns_ = 0;  // when the newest request that was granted was sent
   std::deque<sent_request> requests_;
 };

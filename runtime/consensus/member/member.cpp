@@ -150,6 +150,8 @@ void member::submit(reads& list) {
 
 void member::submit(const lease_request& l) {
   if (!ctx_.core.is_leader()) return;
+  if (ctx_.core.configuration().contains(l.node)) ctx_.hosts.add(l.node, l.host, ctx_.env.now_ns());
+  if (l.incarnation == 0) return;
   reads_.submit(l);
   ctx_.env.flush_soon();
 }
@@ -258,6 +260,7 @@ void member::run_tick() {
 void member::tick() {
   run_tick();
   ++ctx_.ticks;
+  drive_.tick(ctx_.opts.tick_ns);
   if (ctx_.core.is_leader()) leader_contact_ns_ = ctx_.env.now_ns();
   membership_.on_tick();
   for (const auto& request : std::exchange(deferred_admin_, {}))
@@ -269,6 +272,8 @@ void member::tick() {
     // to take over.
     if (disk_full_ || stopping_) membership_.hand_over();
     membership_.adjust_voters();
+    adapt_to_drive();
+    ctx_.hosts.expire(ctx_.env.now_ns());
     declare_down();
     ctx_.env.view_changed();
     reads_.expire();
@@ -431,6 +436,27 @@ std::vector<raft::peer_status> member::peers(std::uint64_t silent_ns) {
   auto s = ctx_.core.status();
   ctx_.contacts.complete(s, ctx_.env.now_ns(), silent_ns, ctx_.leading_since_ns);
   return std::move(s.peers);
+}
+
+// A leader needs its drive for snapshots and for its witnesses. It hands over only if a majority
+// has sound drives, because a slower election would freeze all VMs.
+void member::adapt_to_drive() {
+  const auto delay_ns = std::uint64_t{drive_.election_delay_ms()} * 1'000'000;
+  ctx_.core.set_election_delay(
+      static_cast<std::uint32_t>(delay_ns / std::max<std::uint64_t>(ctx_.opts.tick_ns, 1)));
+  const bool has_all_reports = ctx_.env.now_ns() - ctx_.leading_since_ns > host_reports::expiry_ns;
+  // Commands are refused during an attempt, so attempts are a hundred ticks apart.
+  if (!ctx_.core.is_leader() || !drive().is_stalled() || !has_all_reports || ctx_.ticks % 100 != 0)
+    return;
+  auto sound = ctx_.status().peers;
+  // They must also be ahead of this node, since their drives may have stalled without a report yet.
+  std::erase_if(sound, [&, own = ctx_.core.status().stable](const raft::peer_status& p) {
+    return p.learner || p.recovering || !p.recent_active || (p.match <= own && !p.witness) ||
+           ctx_.hosts.of(p.id).drive.is_slow();
+  });
+  if (sound.size() <= ctx_.core.configuration().voters.size() / 2) return;
+  const auto rank = [](const raft::peer_status& p) { return std::pair{!p.witness, p.match}; };
+  (void)ctx_.core.transfer(std::ranges::max(sound, {}, rank).id);
 }
 
 void member::declare_down() {

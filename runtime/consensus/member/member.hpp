@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "runtime/base/os/lost_ticks.hpp"
+#include "runtime/consensus/member/drive_meter.hpp"
 #include "runtime/consensus/member/member_context.hpp"
 #include "runtime/consensus/member/membership.hpp"
 #include "runtime/consensus/member/reads.hpp"
@@ -49,6 +50,9 @@ class member {
   void update_voter_set(voter_set e) { membership_.set_voter_set(std::move(e)); }
 
   void persisted(persist_seq seq);
+  /// Reports a sync of the log, or of the probe that an idle node writes (drive_meter.hpp).
+  void drive_synced(std::uint64_t took_ns) noexcept { drive_.synced(took_ns); }
+  void withhold_leases(std::vector<node_id> nodes) { ctx_.hosts.withhold_leases(std::move(nodes)); }
   void applied(log_index index);
   /// An empty snapshot means that storing it failed.
   void snapshot_stored(snapshot s);
@@ -64,6 +68,8 @@ class member {
   [[nodiscard]] log_index last() const noexcept { return last_; }
   [[nodiscard]] std::size_t commands_waiting() const noexcept { return ctx_.commands.size(); }
   [[nodiscard]] bool disk_full() const noexcept { return disk_full_; }
+  [[nodiscard]] drive_status drive() const noexcept { return drive_.status(); }
+  [[nodiscard]] const host_reports& hosts() const noexcept { return ctx_.hosts; }
   /// Returns when this node last received a message from a leader or was the leader itself; 0 if
   /// never.
   [[nodiscard]] std::uint64_t leader_contact_ns() const noexcept { return leader_contact_ns_; }
@@ -91,6 +97,7 @@ class member {
   void send_ready();
   void fail_command(const waiting_commands::pending_command& c);
   void role_changed();
+  void adapt_to_drive();
   void declare_down();
   void exit_if_beyond_repair();
 
@@ -98,6 +105,7 @@ class member {
   read_rounds reads_;
   snapshots snapshots_;
   membership membership_;
+  drive_meter drive_;
 
   raft::output out_;  // reused buffer, like incoming_
   raft::decoded_message incoming_;

@@ -11,6 +11,7 @@
 #include "messages/byte_limits.hpp"
 #include "messages/limits.hpp"
 #include "runtime/consensus/member/commands.hpp"
+#include "runtime/consensus/member/host_reports.hpp"
 #include "runtime/consensus/member/member_environment.hpp"
 #include "runtime/consensus/member/outbox.hpp"
 #include "runtime/consensus/raft/core.hpp"
@@ -105,6 +106,7 @@ struct member_context {
   waiting_commands commands;
   state::lease_table leases;
   peer_times contacts;
+  host_reports hosts;
 
   std::uint64_t leading_since_ns = 0;
   std::uint64_t ticks = 0;

@@ -73,8 +73,10 @@ void read_rounds::grant_applied() {
 
 void read_rounds::grant(const std::vector<lease_request>& list) {
   for (const auto& l : list) {
-    const bool member = ctx_.core.configuration().contains(l.node);
-    ctx_.env.grant(l, member ? ctx_.leases.grant(l.node, l.incarnation, ctx_.env.now_ns()) : 0);
+    const bool is_entitled =
+        ctx_.core.configuration().contains(l.node) && !ctx_.hosts.withholds_lease_of(l.node);
+    ctx_.env.grant(l,
+                   is_entitled ? ctx_.leases.grant(l.node, l.incarnation, ctx_.env.now_ns()) : 0);
   }
 }
 

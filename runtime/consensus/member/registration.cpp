@@ -66,7 +66,8 @@ slice registration::register_node(const state::machine& m, const moment& at) {
        known->has_maintenance_hook() != has_hook || known->accelerator() != self_->accelerator() ||
        known->network_reason() != network.network_reason() ||
        !std::ranges::equal(known->troubles(), network.troubles()));
-  if (stopping_ || (registered_ && !is_update)) return {};
+  // A node that was declared down for its hung drive stays down until that responds.
+  if (stopping_ || at.drive.is_hung() || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
   if (shortens_lease && m.inventory()->level < node_update_level) registered_ = false;
@@ -81,8 +82,8 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   node = *self_;
   node.set_incarnation(incarnation_);
   if (registered_) node.set_updated_index(known->updated_index());
-  node.set_disk_full(at.disk_full);
-  node.set_read_only(at.read_only && m.inventory()->level >= read_only_level);
+  node.set_disk_full(at.cannot_write());
+  node.set_read_only(at.is_read_only() && m.inventory()->level >= read_only_level);
   node.set_guest_missing(at.guest_missing);
   node.set_certificate_ends(at.certificate_ends);
   node.set_has_maintenance_hook(has_hook);
@@ -99,17 +100,18 @@ slice registration::register_node(const state::machine& m, const moment& at) {
 // full, it cannot be committed, but then no node could act on it anyway.
 slice registration::disk_report(const state::machine& m, const moment& at) {
   const auto known = m.node(node_id{self_->id()});
-  const bool read_only = at.read_only && m.inventory()->level >= read_only_level;
-  if (!registered_ || !known ||
-      (known->disk_full() == at.disk_full && known->read_only() == read_only) ||
-      at.now_ns - disk_sent_ns_ < pace_.report_ns)
+  const bool read_only = at.is_read_only() && m.inventory()->level >= read_only_level;
+  // Without a drive the node may never see its report applied, and would repeat it forever.
+  if (!registered_ || !known || at.drive.is_hung() ||
+      (known->disk_full() == at.cannot_write() && known->read_only() == read_only) ||
+      at.now_ns - disk_sent_ns_ < pace_.report_ns * (at.drive.is_stalled() ? 10 : 1))
     return {};
   disk_sent_ns_ = at.now_ns;
   pb::Command c;
   c.set_time_ms(at.unix_ms);
   c.mutable_node_disk()->set_node(self_->id());
   c.mutable_node_disk()->set_incarnation(incarnation_);
-  c.mutable_node_disk()->set_full(at.disk_full);
+  c.mutable_node_disk()->set_full(at.cannot_write());
   c.mutable_node_disk()->set_read_only(read_only);
   return to_slice(c);
 }

@@ -11,6 +11,7 @@
 
 #include "messages/buffer.hpp"
 #include "messages/failover.hpp"
+#include "messages/host_report.hpp"
 #include "messages/ids.hpp"
 
 namespace blixard::pb {
@@ -49,6 +50,11 @@ class registration {
     std::vector<std::string> network_problems;  // conflicts with other software on the host
     std::shared_ptr<const pb::NodeLans> lans = nullptr;  // null until the node has looked at them
     bool has_maintenance_hook = false;
+    drive_status drive = {};
+
+    // The state records a stalled drive like a read-only file system, which keeps new VMs away.
+    [[nodiscard]] bool cannot_write() const noexcept { return disk_full || drive.is_stalled(); }
+    [[nodiscard]] bool is_read_only() const noexcept { return read_only || drive.is_stalled(); }
   };
 
   /// `self` provides the ID, name, address, capacity, backends, labels, version and disk.

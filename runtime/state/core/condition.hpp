@@ -12,6 +12,7 @@
 #include <functional>
 #include <string_view>
 
+#include "messages/host_report.hpp"
 #include "messages/ids.hpp"
 #include "runtime/state/core/inventory.hpp"
 
@@ -52,6 +53,7 @@ struct node_observation {
   bool cut_off = false;
   bool votes = false;
   std::int64_t certificate_ends = 0;  // of a witness, in Unix seconds; 0 if it is unknown
+  host_report host = {};  // a leader knows all of it; another node knows only its own drive
 };
 /// Returns the observation for a node. May be null if no observations are available.
 using node_observer = std::function<node_observation(node_id)>;

@@ -65,6 +65,7 @@ link_lanes& driver::lane(node_id to, bool bulk) {
 
 void driver::tick() {
   if (++ticks_ % 10 == 0) state_->tick();
+  member_->drive_synced(0);
   member_->tick();
   keys_.on_leader_changed(core().lead(), now_ns());
   create_vms();

@@ -174,6 +174,9 @@ class driver final : private consensus::member_environment,
   // consensus::controllers::listener, driver_state.cpp
   void propose(consensus::proposal_purpose why, slice command) override;
   void place(std::vector<consensus::place_vm>&& vms) override;
+  void withhold_leases(std::vector<node_id> nodes) override {
+    member_->withhold_leases(std::move(nodes));
+  }
 
   // driver_state.cpp: running VMs, and the node's lease
   void run_vms();

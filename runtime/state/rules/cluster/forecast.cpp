@@ -67,7 +67,8 @@ voters::voters(const inventory& in, const node_observer& observer) {
     const auto seen = observer(n.id);
     if (!seen.votes) return;
     ++all_;
-    if (is_responsive(*n.info, seen) && !seen.recovering) answering_.push_back(n.id);
+    if (is_responsive(*n.info, seen) && !seen.recovering && !seen.host.drive.is_stalled())
+      answering_.push_back(n.id);
   });
 }
 

@@ -50,6 +50,7 @@ void problem_search::check_cluster() {
     return known.observer ? known.observer(id) : node_observation{};
   };
   best_host best;
+  std::set<std::uint64_t> old_guards;
   std::size_t members = 0;
   bool are_all_ready = true;
   nodes_.nodes.for_each([&](const node_usage& n) {
@@ -58,8 +59,11 @@ void problem_search::check_cluster() {
     are_all_ready = are_all_ready && condition_of(*n.info, seen(n.id)) == condition::ready;
     best.has_kvm = best.has_kvm || (n.info->has_qemu() && has_kvm(*n.info));
     best.reach = std::max(best.reach, reach_of(*n.info).who);
-    check_node(*n.info, seen(n.id));
+    const auto observed = seen(n.id);
+    check_node(*n.info, observed);
+    old_guards.insert(observed.host.old_guards.begin(), observed.host.old_guards.end());
   });
+  check_old_guards(old_guards);
   nodes_.nodes.for_each([&](const node_usage& n) {
     if (!n.info->removed() && n.info->has_qemu() && is_healthy(*n.info)) check_host(*n.info, best);
   });
@@ -94,20 +98,23 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const auto name = "node " + id;
   const subject about{.node = node.id()};
   const auto state = condition_of(node, seen);
-  const bool is_silent = state == condition::unreachable;
+  const auto& drive = seen.host.drive;
+  check_drive(node, drive);
+  // A node that still reports its slow drive is reachable, even if Raft's answers wait for a sync.
+  const bool is_silent = state == condition::unreachable && !drive.is_slow();
   const auto rebuild = seen.witness ? "" : rebuild_text(node);
   // After the drain, only the node's replicas are still excused, while they catch up.
   if ((state == condition::down || is_silent) && !(node.draining() && is_excused(node)))
     add(alert_kinds::node_down, key + "/down", about,
         {name + (is_silent ? " does not answer" : " is down"),
-         "start its host and its service" + rebuild +
+         (drive.is_slow() ? "repair its drive" : "start its host and its service") + rebuild +
              (in_.known.has_leader ? "; if it is lost for good, run `cluster remove " + id + "`"
                                    : "")});
   if (state == condition::recovering)
     add(alert_kinds::node_recovering, key + "/recovering", about,
         {name + " is repairing its log, and does not vote until it has caught up",
          "wait, and check its drive if this happens again"});
-  if (node.disk_full())
+  if (node.disk_full() && !drive.is_slow())
     add(alert_kinds::node_disk_full, key + "/disk", about,
         {name +
              (node.read_only() ? " cannot write to its data directory" : " is out of disk space"),
@@ -136,6 +143,38 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
         key + "/network/" + hex_digits(hash_of(object_kind::named, 0, conflict).low).substr(0, 8),
         about,
         {name + " has a network conflict: " + conflict, "see \"Network conflicts\" in the manual"});
+}
+
+void problem_search::check_drive(const pb::Node& node, const drive_status& drive) {
+  if (!drive.is_slow()) return;
+  const auto name = "the drive with the log of node " + names_(node.id());
+  const auto rounded = [](std::uint64_t ms) {
+    return format_duration_ms(ms - ms % (ms < 10'000 ? 100 : 1000));
+  };
+  add(alert_kinds::drive_slow, node_key(node) + "/drive", {.node = node.id()},
+      {drive.silent_ms > drive.sync_ms ? name + " has not responded for " + rounded(drive.silent_ms)
+                                       : name + " is slow: a sync takes " + rounded(drive.sync_ms),
+       "VMs may freeze if another node fails. Check `iostat -x 1` and `dmesg` on that host; move "
+       "busy disks to another pool, or replace the drive"});
+}
+
+void problem_search::check_old_guards(const std::set<std::uint64_t>& vms) {
+  constexpr std::size_t names_max_bytes = 150;
+  if (vms.empty()) return;
+  std::string names;
+  bool has_more = vms.size() >= host_report::old_guards_max;
+  in_.vms.for_each([&](const vm_ptr& vm) {
+    if (!vms.contains(vm->id())) return;
+    if (names.size() >= names_max_bytes)
+      has_more = true;
+    else
+      names += (names.empty() ? "" : ", ") + subject{vm->spec().tenant(), vm->spec().name()}.text();
+  });
+  if (names.empty()) return;
+  add(alert_kinds::old_guard, "old-guards", {},
+      {"VMs that release 0.9.0 or earlier has started can run twice if their host's drive hangs: " +
+           names + (has_more ? " and more" : ""),
+       "run `vm migrate NAME` or `vm restart NAME` for each of them"});
 }
 
 void problem_search::check_host(const pb::Node& node, const best_host& best) {

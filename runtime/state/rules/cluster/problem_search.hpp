@@ -48,6 +48,8 @@ class problem_search {
 
   void check_cluster();
   void check_node(const pb::Node& node, const node_observation& seen);
+  void check_drive(const pb::Node& node, const drive_status& drive);
+  void check_old_guards(const std::set<std::uint64_t>& vms);
   void check_host(const pb::Node& node, const best_host& best);
   void check_bridges(const pb::Node& node);
 

@@ -1,0 +1,41 @@
+// What a node tells the leader about its host with each renewal of its lease. It does not go
+// through the log, because a node whose drive hangs cannot follow the log.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+namespace blixard {
+
+/// The speed of the drive under a node's data directory (runtime/consensus/member/drive_meter.hpp).
+struct drive_status {
+  /// Above this, the three syncs of an election no longer fit safely into a lease.
+  static constexpr std::uint32_t slow_ms = 1'000;
+  static constexpr std::uint32_t stalled_ms = 10'000;
+  static constexpr std::uint32_t hung_ms = 60'000;
+
+  std::uint32_t sync_ms = 0;    // how long its recent syncs took; 0 unless that is slow
+  std::uint32_t silent_ms = 0;  // since it last completed a sync; 0 unless that is a stall
+
+  /// The node is listed as a problem, and lets faster nodes decide an election.
+  [[nodiscard]] bool is_slow() const noexcept { return sync_ms > slow_ms || is_stalled(); }
+  /// The node also takes no new VMs, and hands over its leadership.
+  [[nodiscard]] bool is_stalled() const noexcept {
+    return sync_ms >= stalled_ms || silent_ms >= stalled_ms;
+  }
+  /// The node's VMs also fail over, if they can.
+  [[nodiscard]] bool is_hung() const noexcept { return silent_ms >= hung_ms; }
+};
+
+struct host_report {
+  static constexpr std::size_t old_guards_max = 20;
+
+  drive_status drive = {};
+  /// The ids of VMs whose guards are from release 0.9.0 or earlier; at most old_guards_max.
+  std::vector<std::uint64_t> old_guards = {};
+
+  [[nodiscard]] bool is_sound() const noexcept { return !drive.is_slow() && old_guards.empty(); }
+};
+
+}  // namespace blixard

@@ -1,0 +1,38 @@
+#include "runtime/state/rules/cluster/hung_drives.hpp"
+
+#include <algorithm>
+
+#include "runtime/state/rules/cluster/forecast.hpp"
+
+namespace blixard::state {
+namespace {
+
+bool would_start_a_vm_of(const machine& m, node_id node) {
+  pb::WhatIf question;
+  question.add_fail(node.value());
+  auto vms = m.vms_on(node);
+  std::erase_if(vms, [](const vm_ptr& vm) {
+    return vm->desired() == pb::DESIRED_DELETED || vm->desired() == pb::DESIRED_STOPPED;
+  });
+  const auto nodes = m.inventory();
+  forecast failure{*nodes, std::move(question), std::move(vms)};
+  while (failure.proceed()) {
+  }
+  return std::ranges::any_of(failure.take(), gets_a_node, &forecast::prediction::outcome);
+}
+
+}  // namespace
+
+std::vector<node_id> nodes_to_fail_over(const machine& m, const node_observer& observer) {
+  std::vector<node_id> out;
+  if (!observer) return out;
+  m.inventory()->nodes.for_each([&](const node_usage& n) {
+    if (observer(n.id).host.drive.is_hung() && would_start_a_vm_of(m, n.id)) out.push_back(n.id);
+  });
+  if (out.empty()) return out;
+  pb::Forecast rest;
+  voters{*m.inventory(), observer}.count(rest);
+  return rest.voters_left() > rest.voters() / 2 ? out : std::vector<node_id>{};
+}
+
+}  // namespace blixard::state
