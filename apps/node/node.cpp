@@ -40,6 +40,7 @@
 #include "actors/routing/router.hpp"
 #include "actors/watchdog.hpp"
 #include "apps/node/core_config.hpp"
+#include "apps/node/drive_protection.hpp"
 #include "apps/node/duplicate_check.hpp"
 #include "apps/node/member_search.hpp"
 #include "apps/node/node_backups.hpp"
@@ -65,7 +66,6 @@
 #include "runtime/base/os/descriptors.hpp"
 #include "runtime/base/os/heap.hpp"
 #include "runtime/base/os/log.hpp"
-#include "runtime/base/os/memory_lock.hpp"
 #include "runtime/base/os/service_manager.hpp"
 #include "runtime/base/os/stop_signals.hpp"
 #include "runtime/cli/shell/shell.hpp"
@@ -655,9 +655,7 @@ int node::run() {
   });
   wait_for_authority(info_, signals_,
                      [this] { caf::anon_send(links_.enrollment, actors::tick_atom::value); });
-  if (const auto locked = lock_used_memory(); !locked)
-    spdlog::warn("{}. If the system's drive hangs, a VM may not be frozen in time",
-                 locked.error().message);
+  protect_from_slow_drives(*wal_loop_);
   report_ready();
   const auto code = wait_for_stop();
   notify_service_manager("STOPPING=1");

@@ -9,11 +9,13 @@
 namespace blixard {
 
 /// Locks each page of the present mappings once it is used. Later mappings are not locked. Fails if
-/// RLIMIT_MEMLOCK is below the size of the address space.
+/// RLIMIT_MEMLOCK is below the size of the address space. The heap can then no longer shrink.
 [[nodiscard]] tl::expected<void, error> lock_used_memory();
 
 /// Loads and locks all of the program and its libraries, for code that must not wait even when it
 /// runs for the first time. All processes of the program share those pages.
 [[nodiscard]] tl::expected<void, error> lock_program();
+/// Locks each page of the program and its libraries once it is used.
+[[nodiscard]] tl::expected<void, error> lock_used_code();
 
 }  // namespace blixard

@@ -49,6 +49,7 @@ bool release_free_buffers(routing::buffer_pool& pool) {
     for (auto left = c.owned - c.in_use; left > 0; --left) {
       const aligned_buffer pages{taken.emplace_back(pool.acquire(c.capacity_bytes)),
                                  c.capacity_bytes - page_bytes};
+      (void)::munlock(pages.bytes().data(), pages.bytes().size());  // a guard locks its heap
       (void)::madvise(pages.bytes().data(), pages.bytes().size(), MADV_DONTNEED);
     }
   }

@@ -28,9 +28,12 @@ constexpr const char* background_leaf = "/blixard-background";
 constexpr std::uint32_t node_weight = 10'000;  // the kernel's maximum
 constexpr std::uint32_t vcpu_weight = 20;
 constexpr std::uint32_t background_weight = 10;
+// I/O weights. A VM has the default of 100.
+constexpr std::uint32_t node_io_weight = 1000;  // BFQ's maximum
+constexpr std::uint32_t background_io_weight = 10;
 /// Takes effect up to MemoryMin= of the service and of its slice.
 constexpr std::uint64_t node_memory_min_bytes = 512 * limits::MiB;
-constexpr std::array controllers{"memory", "cpu", "pids"};
+constexpr std::array controllers{"memory", "cpu", "io", "pids"};
 constexpr std::uint64_t unlimited = 1ULL << 60U;  // cgroup v1 reports "unlimited" as a huge number
 
 bool list_contains(const std::string& list, std::string_view item) {
@@ -142,6 +145,12 @@ int set_controllers(const std::string& group, char sign) {
   return changed;
 }
 
+/// Takes effect on drives that use the BFQ scheduler or the I/O cost controller.
+void set_io_weight(const std::string& group, std::uint32_t weight) {
+  for (const char* file : {"/io.weight", "/io.bfq.weight"})
+    write_control(group + file, std::to_string(weight));
+}
+
 /// The watcher process: waits until the other end of the pipe is closed, then disables the
 /// controllers.
 [[noreturn]] void watch(int watcher_pipe, const std::string& group) {
@@ -206,8 +215,11 @@ vm_controllers::vm_controllers(const std::string& root) {
   group_ = group;
   write_control(own + "/cpu.weight", std::to_string(node_weight));
   write_control(own + "/memory.min", std::to_string(node_memory_min_bytes));
+  write_control(own + "/memory.swap.max", "0");  // the drive with the swap space may hang
+  set_io_weight(own, node_io_weight);
   const auto background = group + background_leaf;
   ::mkdir(background.c_str(), 0755);
+  set_io_weight(background, background_io_weight);
   if (write_control(background + "/cpu.weight", std::to_string(background_weight)))
     set_background_cgroup(background);
 }

@@ -80,11 +80,14 @@ TEST(cgroup, a_service_has_controllers_enabled_only_while_its_daemon_runs) {
   h.runs_in("0::/system.slice/blixard.service\n", unified);
   h.write(group + "/cgroup.procs", "17\n");
   h.write(group + "/cgroup.subtree_control", "");
-  h.write(group + "/blixard-node/cgroup.procs", "");
+  for (const char* file : {"cgroup.procs", "io.bfq.weight", "memory.swap.max"})
+    h.write(group + "/blixard-node/" + file, "");
   ASSERT_EQ(::setxattr((h.root.path() + group).c_str(), "user.delegate", "1", 1, 0), 0);
   take_controllers(h.root.path());
   EXPECT_EQ(h.read(group + "/blixard-node/cgroup.procs"), "17")
       << "the process was moved to the leaf cgroup";
+  EXPECT_EQ(h.read(group + "/blixard-node/io.bfq.weight"), "1000");
+  EXPECT_EQ(h.read(group + "/blixard-node/memory.swap.max"), "0");
   EXPECT_TRUE(eventually([&] { return h.read(group + "/cgroup.subtree_control")[0] == '-'; }))
       << "systemd cannot start the next daemon while controllers are enabled";
 }
