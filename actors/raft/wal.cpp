@@ -94,6 +94,7 @@ void wal::written(const std::vector<persist_request>& what, persist_seq last, bo
   send<caf::message_priority::high>(to_.raft, persisted{last, synced ? took : 0});
   if (!synced) return;
   synced_ns_ = now;
+  disk_.set_sync_time(took);
   std::size_t entries = 0;
   for (const auto& w : what) entries += w.entries.size();
   update_metrics(took, entries);

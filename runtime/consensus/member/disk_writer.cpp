@@ -49,7 +49,7 @@ void disk_writer::finish(std::uint64_t now_ns) {
   if (must_sync && !check(disk_->sync())) return;
   report_written(must_sync);
   if (auto held = queue_.written()) store_held(std::move(*held));
-  if (now_ns - hint_flushed_ns_ > pace_.hint_ns) {
+  if (now_ns - hint_flushed_ns_ > std::max(pace_.hint_ns, hint_pause_ns_)) {
     if (!check(disk_->flush_hint())) return;
     hint_flushed_ns_ = now_ns;
   }

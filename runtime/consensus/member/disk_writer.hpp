@@ -78,6 +78,9 @@ class disk_writer {
   /// nothing was queued or there is no space.
   [[nodiscard]] bool begin(std::uint64_t now_ns);
   void finish(std::uint64_t now_ns);
+  /// Reports how long a sync took. Syncs of the commit hint get at most a twentieth of the drive's
+  /// time, because they would double the latency of a slow one.
+  void set_sync_time(std::uint64_t ns) noexcept { hint_pause_ns_ = 20 * ns; }
   /// Returns the delay after which begin() must be called even without new requests, or 0 if there
   /// is no need.
   [[nodiscard]] std::uint64_t pause_ns() const noexcept;
@@ -122,6 +125,7 @@ class disk_writer {
   bool refused_ = false;
   bool full_ = false;                  // as last reported to the listener
   bool housekeeping_pending_ = false;  // housekeeping was skipped after the last sync
+  std::uint64_t hint_pause_ns_ = 0;
   std::uint64_t space_reported_ns_ = 0;
   std::uint64_t hint_flushed_ns_ = 0;
   std::uint64_t last_housekeeping_ns_ = 0;
