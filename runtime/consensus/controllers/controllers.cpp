@@ -30,8 +30,11 @@ void controllers::tick(const role& r, const registration::moment& at) {
   }
   if (!r.leads) return;
   submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
-  if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty())
+  if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty()) {
+    const auto slow_nodes = state::nodes_to_avoid(*state.inventory(), r.observer);
+    for (auto& vm : vms) vm.slow_nodes = slow_nodes;
     listener_.place(std::move(vms));
+  }
   for (auto& command : replicas_.due(state, at.unix_ms, at.now_ns))
     submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : housekeeping_.due(state, at.unix_ms, at.now_ns))

@@ -60,8 +60,8 @@ std::vector<pb::Command> place_commands(const state::inventory& in,
   state::simulated_nodes simulated{in};
   for (const auto& one : wanted) {
     // With a single candidate, the state machine uses that node as long as the VM still fits.
-    const auto found =
-        state::plan_pending_vm(simulated.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
+    const auto found = state::plan_pending_vm(
+        simulated.nodes(), *one.vm, {.avoid = one.slow_nodes, .listed_max = 1, .rejected_max = 0});
     auto command = place_command(simulated.nodes(), one, found);
     if (!command) continue;
     out.push_back(std::move(*command));

@@ -170,7 +170,8 @@ struct vm_update {
 /// A VM that needs to be placed on a node.
 struct place_vm {
   std::shared_ptr<const pb::Vm> vm;
-  std::int64_t now_ms = 0;  // current time, comparable to the VM's timestamps
+  std::int64_t now_ms = 0;                     // current time, comparable to the VM's timestamps
+  std::vector<std::uint64_t> slow_nodes = {};  // chosen only if no other node fits
 };
 /// All VMs of this node. Sent when the node has registered, and whenever a snapshot replaces the
 /// state.

@@ -35,4 +35,13 @@ std::vector<node_id> nodes_to_fail_over(const machine& m, const node_observer& o
   return rest.voters_left() > rest.voters() / 2 ? out : std::vector<node_id>{};
 }
 
+std::vector<std::uint64_t> nodes_to_avoid(const inventory& in, const node_observer& observer) {
+  std::vector<std::uint64_t> out;
+  in.nodes.for_each([&](const node_usage& n) {
+    if (observer && observer(n.id).host.drive.is_slow()) out.push_back(n.id.value());
+  });
+  if (out.size() > in.sums.nodes_healthy / 2) out.clear();
+  return out;
+}
+
 }  // namespace blixard::state

@@ -18,4 +18,9 @@ namespace blixard::state {
 [[nodiscard]] std::vector<node_id> nodes_to_fail_over(const machine& m,
                                                       const node_observer& observer);
 
+/// Returns the nodes with slow drives, which would learn late that they must start a VM. Returns
+/// none if most nodes are slow, so that VMs still spread over them.
+[[nodiscard]] std::vector<std::uint64_t> nodes_to_avoid(const inventory& in,
+                                                        const node_observer& observer);
+
 }  // namespace blixard::state

@@ -26,7 +26,12 @@ void mark_replica_in_sync(pb::Vm& vm, std::uint64_t node) {
 }  // namespace
 
 pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm, plan_options options) {
-  options.avoid = gave_up(vm);
+  std::vector<std::uint64_t> avoided{options.avoid.begin(), options.avoid.end()};
+  for (const auto node : gave_up(vm)) {
+    std::erase(avoided, node);
+    avoided.push_back(node);
+  }
+  options.avoid = avoided;
   options.resident = reserved_node_of(vm);
   const auto locations = preferred_locations(in, vm, options);
   options.locations = locations;

@@ -16,7 +16,7 @@
 namespace blixard::state {
 
 /// Chooses a node for a pending VM, as applying the entry would. `options` controls how many nodes
-/// the decision lists.
+/// the decision lists, and may name further nodes to avoid.
 [[nodiscard]] pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm,
                                            plan_options options);
 
