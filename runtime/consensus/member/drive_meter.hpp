@@ -37,6 +37,10 @@ class drive_meter {
             .silent_ms = in_ms(silent_ns_) >= drive_status::stalled_ms ? in_ms(silent_ns_) : 0};
   }
 
+  /// Returns how long the next sync is likely to take, on this drive or a sound one like it.
+  [[nodiscard]] std::uint32_t expected_sync_ms() const noexcept {
+    return std::min(recent_ms_[0], drive_status::slow_ms);
+  }
   /// Returns how long the node should leave an election to nodes with faster drives.
   [[nodiscard]] std::uint32_t election_delay_ms() const noexcept {
     constexpr std::uint32_t delay_max_ms = 3'000;

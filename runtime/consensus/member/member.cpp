@@ -438,16 +438,29 @@ std::vector<raft::peer_status> member::peers(std::uint64_t silent_ns) {
   return std::move(s.peers);
 }
 
+void member::adapt_to_drive() {
+  const auto ticks = [this](std::uint64_t ms) {
+    return static_cast<std::uint32_t>(ms * 1'000'000 /
+                                      std::max<std::uint64_t>(ctx_.opts.tick_ns, 1));
+  };
+  ctx_.core.set_disk_speed({ticks(drive_.expected_sync_ms()), ticks(drive_.election_delay_ms())});
+  constexpr std::uint64_t attempt_ticks = 100;  // commands are refused during an attempt
+  if (ctx_.core.is_leader() && drive().is_stalled() && ctx_.ticks % attempt_ticks == 0)
+    hand_over_to_sound_drive();
+}
+
 // A leader needs its drive for snapshots and for its witnesses. It hands over only if a majority
 // has sound drives, because a slower election would freeze all VMs.
-void member::adapt_to_drive() {
-  const auto delay_ns = std::uint64_t{drive_.election_delay_ms()} * 1'000'000;
-  ctx_.core.set_election_delay(
-      static_cast<std::uint32_t>(delay_ns / std::max<std::uint64_t>(ctx_.opts.tick_ns, 1)));
+void member::hand_over_to_sound_drive() {
   const bool has_all_reports = ctx_.env.now_ns() - ctx_.leading_since_ns > host_reports::expiry_ns;
-  // Commands are refused during an attempt, so attempts are a hundred ticks apart.
-  if (!ctx_.core.is_leader() || !drive().is_stalled() || !has_all_reports || ctx_.ticks % 100 != 0)
-    return;
+  if (!has_all_reports) return;
+  // A new leader would start the wait for a failover anew, so let one that has begun finish.
+  const auto active_within = [this](std::uint64_t ns) {
+    return std::ranges::count(peers(ns), true, &raft::peer_status::recent_active);
+  };
+  const auto renewal_ns = ctx_.opts.lease_ns / 6;
+  const auto failover_max_ns = 3 * ctx_.opts.lease_ns;
+  if (active_within(renewal_ns) < active_within(failover_max_ns)) return;
   auto sound = ctx_.status().peers;
   // They must also be ahead of this node, since their drives may have stalled without a report yet.
   std::erase_if(sound, [&, own = ctx_.core.status().stable](const raft::peer_status& p) {

@@ -98,6 +98,7 @@ class member {
   void fail_command(const waiting_commands::pending_command& c);
   void role_changed();
   void adapt_to_drive();
+  void hand_over_to_sound_drive();
   void declare_down();
   void exit_if_beyond_repair();
 

@@ -179,6 +179,7 @@ message& core::send(message_type type, node_id to) {
 void core::tick() {
   ++now_;
   ++election_elapsed_;
+  unsynced_ticks_ = gate_.durable() < log_.last() ? unsynced_ticks_ + 1 : 0;
   if (is_leader()) {
     tick_leader();
     return;
@@ -186,9 +187,14 @@ void core::tick() {
   if (election_elapsed_ < election_timeout_) return;
   // A node that cannot campaign keeps counting, so that its promise to the leader (in_lease)
   // expires.
-  if (may_campaign() && is_waiting_for_disk())
+  if (may_campaign() && defers_campaign()) {
+    // A new random timeout keeps nodes apart whose syncs end at the same moment.
     lead_ = {};
-  else if (may_campaign())
+    election_elapsed_ = 0;
+    election_timeout_ = draw_timeout();
+    return;
+  }
+  if (may_campaign())
     (void)campaign();
   else if (recovering())
     poll_for_damage();

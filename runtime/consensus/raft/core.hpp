@@ -63,9 +63,13 @@ class core {
   /// in-flight windows stay at the limits in `config`.
   void set_clock_us(std::uint64_t us) noexcept { clock_us_ = us; }
 
-  /// Keeps this node out of an election for so many further ticks after it has lost its leader, so
-  /// that nodes with faster disks can decide it. The node still answers real vote requests.
-  void set_election_delay(std::uint32_t ticks) noexcept { election_delay_ = ticks; }
+  struct disk_speed {
+    std::uint32_t sync_ticks = 0;  // how long a sync takes
+    /// Keeps this node out of an election for so many further ticks after it has lost its leader,
+    /// so that nodes with faster disks can decide it. The node still answers real vote requests.
+    std::uint32_t delay_ticks = 0;
+  };
+  void set_disk_speed(disk_speed measured) noexcept { disk_speed_ = measured; }
 
   /// Starts an election immediately, with a pre-vote if enabled. A leader ignores the call. Errors:
   /// not_promotable.
@@ -216,6 +220,8 @@ class core {
   void learn_commit_from_log();
   [[nodiscard]] bool may_campaign() const;
   [[nodiscard]] bool is_waiting_for_disk() const noexcept;
+  [[nodiscard]] bool defers_campaign() const noexcept;
+  void allow_time_for_syncs() noexcept;
   [[nodiscard]] bool uses_leases() const noexcept {
     return config_.reads == read_mode::lease && config_.check_quorum;
   }
@@ -354,7 +360,10 @@ class core {
   std::uint32_t election_elapsed_ = 0;
   std::uint32_t heartbeat_elapsed_ = 0;
   std::uint32_t election_timeout_ = 0;
-  std::uint32_t election_delay_ = 0;
+  disk_speed disk_speed_;
+  std::uint64_t unsynced_ticks_ = 0;  // how long entries have waited without any sync ending
+  std::uint64_t prevote_until_ = 0;   // the tick until which its last pre-vote excludes others
+  std::uint64_t campaign_after_ = 0;  // a tick; 0 if no election has begun since the last leader
   std::uint64_t leader_seen_at_ = 0;  // the tick of the last message from a leader
 
   std::uint64_t repair_ = 0;                // ID of the current repair; 0 if the log is intact

@@ -8,7 +8,12 @@
 //      not vote in another term before that sync ends anyway. Its timer restarts afterwards.
 //   2. A candidate that times out holds a pre-vote, which fails by rule 1 while its voters are
 //      syncing. It has not left its term, so their votes still count when they arrive.
-//   3. Of two simultaneous pre-votes the lower id continues, because a split vote costs a sync.
+//   3. Of two simultaneous pre-votes the lower id continues, because a split vote costs a sync. A
+//      node with a slow disk also grants only one of them.
+//   4. After its first granted pre-vote and after each vote, a node adds two of its own sync times
+//      to its timeout: the other node may have to finish one sync before it can start the next.
+//   5. A node does not campaign while it has unsynced entries, because its disk may hang. Once
+//      their sync is overdue, it does not answer pre-votes either.
 #include <algorithm>
 #include <utility>
 
@@ -17,6 +22,8 @@
 #include "runtime/consensus/raft/core.hpp"
 
 namespace blixard::raft {
+
+constexpr std::uint64_t simultaneous_ticks = 2;  // between the pre-votes of rule 3
 namespace {
 // A voter counts as stable after responding in this many consecutive intervals.
 constexpr std::uint32_t stable_intervals = 10;
@@ -43,9 +50,20 @@ bool core::may_campaign() const {
 }
 
 bool core::is_waiting_for_disk() const noexcept {
-  if (election_delay_ != 0 && now_ < leader_seen_at_ + config_.election_max_ticks + election_delay_)
-    return true;
-  return config_.awaits_syncs && gate_.for_vote();
+  const auto delay = disk_speed_.delay_ticks;
+  if (delay != 0 && now_ < leader_seen_at_ + config_.election_max_ticks + delay) return true;
+  const bool is_overdue = unsynced_ticks_ > 2 * disk_speed_.sync_ticks + config_.election_max_ticks;
+  return config_.awaits_syncs && (gate_.for_vote() || is_overdue);
+}
+
+bool core::defers_campaign() const noexcept {
+  return is_waiting_for_disk() ||
+         (config_.awaits_syncs && (now_ < campaign_after_ || gate_.durable() < log_.last()));
+}
+
+void core::allow_time_for_syncs() noexcept {
+  if (disk_speed_.sync_ticks != 0)
+    campaign_after_ = now_ + 2 * std::uint64_t{disk_speed_.sync_ticks};
 }
 
 std::uint32_t core::promise_ticks() const noexcept {
@@ -94,6 +112,7 @@ term core::next_term() const {
 void core::start_prevote() {
   if (config_.awaits_syncs && role_ == raft::role::candidate && !self_vote_after_)
     open_votes_ = votes_;
+  prevote_until_ = now_ + simultaneous_ticks;
   role_ = raft::role::precandidate;
   lead_ = {};
   votes_.clear();
@@ -165,7 +184,10 @@ void core::record_vote(node_id from, bool granted) {
 
 void core::on_vote_request(const message& m) {
   const bool pre = m.type == message_type::prevote;
-  if (pre && is_waiting_for_disk()) return;
+  const bool yields = pre && config_.awaits_syncs && role_ == raft::role::precandidate &&
+                      open_votes_.empty() && m.from < config_.id;
+  const bool has_prevoted = disk_speed_.sync_ticks != 0 && now_ < prevote_until_ && !yields;
+  if (pre && (is_waiting_for_disk() || has_prevoted)) return;
   const bool free = vote_ == m.from || (!vote_ && !lead_) || (pre && m.term > term_) ||
                     injected(bug::two_votes_per_term);
   const bool promised = !m.force && now_ < promised_until_;
@@ -179,8 +201,11 @@ void core::on_vote_request(const message& m) {
     vote_ = m.from;
     if (m.copy) note_restored_vote();
   }
-  const bool is_rival = pre && role_ == raft::role::precandidate && open_votes_.empty();
-  if (config_.awaits_syncs && grant && is_rival && m.from < config_.id) become_follower(term_, {});
+  if (pre && grant) {
+    prevote_until_ = now_ + simultaneous_ticks;
+    if (campaign_after_ == 0) allow_time_for_syncs();
+    if (yields) become_follower(term_, {});
+  }
   message& r = send(pre ? message_type::prevote_resp : message_type::vote_resp, m.from);
   r.commit = commit_;
   r.log_term = log_.term_at(commit_);
@@ -236,7 +261,10 @@ void core::on_vote_response(const message& m) {
 void core::on_timeout_now() {
   if (is_leader()) return;
   learn_commit_from_log();
-  if (may_campaign()) start_election(true);
+  if (!may_campaign()) return;
+  // This only announces the election, so that no voter starts another one meanwhile (rule 4).
+  if (disk_speed_.sync_ticks != 0) request_votes(message_type::prevote, true, {});
+  start_election(true);
 }
 
 // ---------------------------------------------------------------- roles
@@ -288,6 +316,7 @@ void core::accept_leader(node_id lead) {
   if (role_ != raft::role::follower) become_follower(term_, lead);
   lead_ = lead;
   leader_seen_at_ = now_;
+  if (now_ >= campaign_after_) campaign_after_ = 0;
   disk_reports_.clear();
   if (is_restored()) wait_for_intact_members();
   election_elapsed_ = 0;

@@ -78,7 +78,11 @@ void core::take_changes(output& out) {
 void core::persisted(persist_seq seq) {
   const bool was_syncing_vote = config_.awaits_syncs && !lead_ && vote_ && gate_.for_vote();
   if (!gate_.persisted(seq)) return;
-  if (was_syncing_vote) election_elapsed_ = 0;  // the vote or its request leaves only now
+  unsynced_ticks_ = 0;
+  if (was_syncing_vote) {  // the vote or its request leaves only now
+    election_elapsed_ = 0;
+    allow_time_for_syncs();
+  }
   finish_repair();
   if (is_leader()) {
     progress* self = tracker_.find(config_.id);

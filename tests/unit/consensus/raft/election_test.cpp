@@ -136,6 +136,34 @@ TEST(election, a_leader_that_reaches_no_quorum_steps_down_with_check_quorum) {
   EXPECT_EQ(c.at(1).role(), role::follower);
 }
 
+TEST(election, a_leader_outlasts_a_short_loss_of_its_quorum) {
+  cluster c({{1, 2, 3}, {}, [](config& k) {
+               k.check_quorum = true;
+               k.quorum_loss_ticks = 100;
+             }});
+  c.elect(1);
+  c.isolate(1);
+  c.tick(1, 90);
+  EXPECT_EQ(c.at(1).role(), role::leader);
+  c.tick(1, 30);
+  EXPECT_EQ(c.at(1).role(), role::follower);
+}
+
+TEST(election, takes_one_term_however_long_the_syncs_take) {
+  cluster c({{1, 2, 3}, {}, [](config& k) { k.prevote = k.check_quorum = k.awaits_syncs = true; }});
+  c.elect(1);
+  c.crash(1);
+  for (int tick = 1; tick <= 1500 && !c.leader(); ++tick)
+    for (const std::uint64_t id : {2, 3}) {
+      c.at(id).tick();
+      if (tick % 500 == 0) c.sync(id);
+      while (c.take(2) || c.take(3) || c.deliver_one()) {
+      }
+    }
+  ASSERT_TRUE(c.leader());
+  EXPECT_EQ(c.at(2).current_term(), term{2});
+}
+
 TEST(election, heartbeats_follow_the_clock_even_if_ticks_were_skipped) {
   cluster c({{1, 2, 3}, {}, [](config& k) { k.heartbeat_ticks = 5; }});
   c.elect(1);
