@@ -23,6 +23,19 @@ function(blixard_sim_test name quick all)
   endif()
 endfunction()
 blixard_sim_test(sim_smoke 40 200 blixard-sim --ops 500)
+blixard_sim_test(sim_lasting 10 100 blixard-sim --lasting)
+# Each check of these runs must find a bug in the driver. NAME:SEED:CHECK gives the first seed to try.
+foreach(bug "election_ignores_syncs:10:leadership settles" "lease_waits_for_drive:1:VMs keep running"
+    "hung_node_keeps_lease:1:VMs fail over" "slow_drive_unreported:1:faults are named"
+    "idle_drive_unprobed:1:no sound part is blamed")
+  string(REPLACE ":" ";" bug "${bug}")
+  list(POP_FRONT bug name seed check)
+  blixard_add_test(sim_lasting.${name} FULL
+    COMMAND blixard-sim --lasting --seed ${seed} --seeds 200 --hunt --mutant ${name})
+  if(TEST sim_lasting.${name})
+    set_tests_properties(sim_lasting.${name} PROPERTIES PASS_REGULAR_EXPRESSION "${check}")
+  endif()
+endforeach()
 # Checks that a seed gives the same history in every process.
 blixard_add_test(sim_same_hash COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same-history 4
   $<TARGET_FILE:blixard-sim> $<TARGET_FILE:blixard-sim>)
@@ -47,6 +60,7 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
     blixard_add_test(sim_seeds_from_${first} COMMAND blixard-sim --seed ${first} --seeds 1000 --ops 500 --quiet FULL)
   endforeach()
   blixard_add_test(sim_seeds_from_201 COMMAND blixard-sim --seed 201 --seeds 800 --ops 500 --quiet FULL)
+  blixard_add_test(sim_lasting_2000 COMMAND blixard-sim --lasting --seeds 2000 --quiet FULL TIMEOUT 1800)
   # A voter and many learners need a snapshot at the same time.
   blixard_add_test(sim_30_nodes COMMAND blixard-sim --seed 5 --nodes 30 --ops 500 --quiet FULL)
   blixard_add_test(sim_1000_nodes FULL COMMAND blixard-sim --seed 4 --nodes 1000 --ops 200

@@ -16,8 +16,9 @@ using namespace blixard::sim;
 
 constexpr const char* usage =
     "blixard-sim [--seed N] [--seeds K] [--ops M] [--nodes N] [--fault NAME=PROBABILITY]...\n"
-    "            [--mutant NAME] [--hunt] [--shrink] [--events N] [--quiet] [--list]\n"
+    "            [--lasting] [--mutant NAME] [--hunt] [--shrink] [--events N] [--quiet] [--list]\n"
     "Simulates K clusters, with seeds N, N+1, ... Exits with 1 if an invariant is violated.\n"
+    "--lasting injects faults that never heal, and checks that the cluster stays available.\n"
     "--shrink reduces a failing run to fewer operations, nodes and faults.\n"
     "--mutant injects a bug. --hunt stops at the first failing seed, and exits with 1 if none "
     "fails.\n";
@@ -40,6 +41,10 @@ arguments parse(int argc, char** argv) {
     }
     if (name == "--shrink") {
       a.shrink = true;
+      continue;
+    }
+    if (name == "--lasting") {
+      a.run.lasting = true;
       continue;
     }
     if (name == "--hunt") {

@@ -79,6 +79,11 @@ constexpr std::array<std::string_view, mutant_count> mutants{
     "image_without_task",
     "memory_used_twice",
     "gone_too_early",
+    "election_ignores_syncs",
+    "lease_waits_for_drive",
+    "hung_node_keeps_lease",
+    "slow_drive_unreported",
+    "idle_drive_unprobed",
 };
 
 constexpr std::array<std::string_view, bug_count> bugs{
@@ -262,8 +267,9 @@ std::array<ppm, fault_count> draw_probabilities(const options& o) {
   for (std::size_t i = 0; i < fault_count; ++i) {
     const auto how = d.below(8);
     const ppm drawn = how < 4 ? 0 : how < 7 ? fault_defaults[i].usual : 2 * fault_defaults[i].usual;
-    out[i] = o.fixed[i].value_or(drawn);
+    out[i] = o.fixed[i].value_or(o.lasting ? 0 : drawn);
   }
+  if (o.lasting) return out;
   // These faults depend on the seed's value instead of a random draw, so that adding one leaves the
   // histories of all other seeds unchanged.
   if (o.seed % 16 == 9) {
@@ -321,7 +327,7 @@ std::array<ppm, fault_count> draw_probabilities(const options& o) {
 
 std::string replay_command(const options& o) {
   std::string out = "blixard-sim --seed " + std::to_string(o.seed) + " --ops " +
-                    std::to_string(o.ops) +
+                    std::to_string(o.ops) + (o.lasting ? " --lasting" : "") +
                     (o.nodes != 0 ? " --nodes " + std::to_string(o.nodes) : "");
   for (std::size_t i = 0; i < fault_count; ++i) {
     if (!o.fixed[i]) continue;

@@ -93,8 +93,14 @@ enum class mutant : std::uint8_t {
   image_without_task,     // a node adds an image even if its task was cancelled or has ended
   memory_used_twice,      // the saved memory file is kept after the guest resumes
   gone_too_early,         // a node reports a VM as gone while its QEMU still holds devices
+  // These show only with --lasting.
+  election_ignores_syncs,  // elections time out while votes are being synced
+  lease_waits_for_drive,   // a node does not renew its lease while its drive is busy
+  hung_node_keeps_lease,   // the leader keeps renewing the lease of a node with a hung drive
+  slow_drive_unreported,   // a node reports only a drive that has stalled
+  idle_drive_unprobed,     // an idle node does not sync, so its drive seems to hang
 };
-inline constexpr std::size_t mutant_count = 11;
+inline constexpr std::size_t mutant_count = 16;
 /// Returns the names of all bugs that this program can inject.
 [[nodiscard]] std::vector<std::string_view> injectable_bugs();
 
@@ -103,6 +109,7 @@ struct options {
   std::uint64_t ops = 200;    // client operations
   std::uint64_t nodes = 0;    // initial cluster size; 0 lets the seed choose 3 or 5
   std::uint64_t events = 60;  // how many recent events a failure prints; must be > 0
+  bool lasting = false;       // faults never heal (lasting.cpp)
   mutant driver_bug = mutant::none;
   bug core_bug = bug::none;
   recovery_bug recovery = recovery_bug::none;

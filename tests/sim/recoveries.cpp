@@ -402,7 +402,7 @@ void world::end_long_leases_unknown_to(const state::machine& left) {
     const auto node = left.node(each.first);
     const bool may_hold = node && node->state() != pb::NODE_DOWN && node->state() != pb::NODE_LEFT;
     const auto known = may_hold ? node->lease_seconds() * 1000 * ms : 0;
-    const auto longest = where.clock.at(now_) + std::max(known, lease_duration_ns);
+    const auto longest = where.clock.at(now_) + std::max(known, settings_.times.lease_ns);
     if (where.lease_end > longest) where.running.clear();
     std::erase_if(where.orphans, [&](const auto& o) { return o.second > longest; });
     where.expire(now_);

@@ -38,12 +38,17 @@ namespace blixard::sim {
 inline constexpr std::uint64_t us = 1'000;
 inline constexpr std::uint64_t ms = 1'000'000;
 inline constexpr std::uint64_t tick_ns = 10 * ms;
-// Lease times are a tenth of the product's, because a run covers seconds rather than minutes.
-inline constexpr std::uint64_t lease_duration_ns = 600 * ms;
-inline constexpr std::uint64_t lease_margin_ns = 200 * ms;
-inline constexpr std::uint64_t lease_renew_ns = 100 * ms;
 inline constexpr std::uint64_t freeze_ns = 10 * ms;  // from lease expiry until all VMs are frozen
 inline constexpr std::uint64_t planned_lease_s = 3;  // the longer lease for a planned stop
+
+/// By default a tenth of the product's times, because most runs cover seconds rather than minutes.
+struct timings {
+  std::uint64_t lease_ns = 600 * ms;
+  std::uint64_t lease_margin_ns = 200 * ms;
+  std::uint64_t renew_ns = 100 * ms;
+  std::uint64_t scale = 1;  // a factor for the driver's other intervals
+  std::uint64_t controller_ticks = 1;
+};
 
 /// A clock that can run slightly fast or slow.
 struct local_clock {
@@ -121,6 +126,8 @@ struct site {
   cluster_id cluster;            // as stored on the disk
   std::uint32_t generation = 0;  // the number of recoveries and restores before that cluster
   storage::sim_disk disk;
+  static constexpr std::uint64_t hung = 1'000'000 * ms;
+  std::uint64_t sync_ns = 0;  // the extra time that each sync takes, or `hung`
   durable_log durable;
   std::map<std::uint32_t, durable_log> former;  // by generation
   local_clock clock;
@@ -219,8 +226,8 @@ struct settings {
   bool ranks = false;            // election priorities depend on the node id
   bool adaptive_window = false;  // the core receives the time, so that its windows adapt
   bool permissions = false;      // see permissions.cpp
-  /// Set by failover.cpp: owners stop creating and deleting VMs, and the product's planner places
-  /// them.
+  /// Set by failover.cpp and lasting.cpp: owners stop creating and deleting VMs, and the product's
+  /// planner places them.
   bool checks_forecast = false;
   ppm tasks = 0;                                      // driver_tasks.cpp
   ppm policies = 0;                                   // driver_policies.cpp
@@ -231,6 +238,7 @@ struct settings {
   ppm hardware = 0;  // driver_hardware.cpp
   /// null if this seed has no special hardware
   std::shared_ptr<class hardware_model> hardware_checks;
+  timings times;
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };

@@ -21,12 +21,13 @@ constexpr std::uint64_t time_limit = 20'000 * ms;
 world::world(const options& o) : options_(o), dice_(o.seed), probabilities_(draw_probabilities(o)) {
   recent_.resize(options_.events);
   choose_parameters();
+  if (o.lasting) use_real_timings();
   bootstrap_cluster();
   clients_ = std::make_unique<clients>(dice_.next(), client_count, o.ops, initial_nodes_);
   client_wakes_.resize(client_count, 0);
   for (std::uint32_t c = 0; c < client_count; ++c)
     later(dice_.below(500 * ms), [this, c] { run_client(c); });
-  later(20 * ms, [this] { nemesis(); });
+  if (!o.lasting) later(20 * ms, [this] { nemesis(); });
   if (addresses_change_) search_for_peers();
   if (settings_.permissions) begin_with_permissions();
   if (settings_.tasks != 0) tasks_ = std::make_shared<task_model>();
@@ -144,6 +145,8 @@ void world::bootstrap_cluster() {
     m.where.disk.set_faults(settings_.disk);
     m.where.clock.base = 1'000'000 * ms + dice_.below(1'000'000) * ms;
     if (drifts_) m.where.clock.rate_ppm = draw_rate(node_id{id});
+    // Syncs of a tick or more enable further election rules.
+    if (!options_.lasting && options_.seed % 7 == 3) m.where.sync_ns = tick_ns;
     m.where.eager = slowest_ && node_id{id} != slowest_;
     m.where.witness = first.conf.is_witness(node_id{id});
     if (probability(fault::update) != 0 && !m.where.witness)
@@ -367,7 +370,7 @@ void world::reply(client_reply r) {
     if (r.client == official_client) return official_answered(r);
     trace("reply", r.leader, r.client, r.attempt * 4 + static_cast<std::uint64_t>(r.kind));
     if (!clients_->on_reply(r, now_)) return;
-    const auto think = 5 * ms + dice_.below(10 * ms);
+    const auto think = 5 * ms + dice_.below((options_.lasting ? 5000 : 10) * ms);
     client_wakes_[r.client] = now_ + think;
     later(think, [this, c = r.client] { run_client(c); });
   });
@@ -475,8 +478,12 @@ driver* world::leader() {
 
 outcome world::run() {
   try {
-    while (!clients_->done() && now_ < time_limit) step();
-    end();
+    if (options_.lasting) {
+      run_with_lasting_faults();
+    } else {
+      while (!clients_->done() && now_ < time_limit) step();
+      end();
+    }
   } catch (const failure& f) {
     counts_.failed = true;
     counts_.check = f.check();

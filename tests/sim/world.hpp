@@ -314,6 +314,11 @@ class world final : public host {
   struct failover;
   void check_failover_forecast();
 
+  // lasting.cpp
+  struct lasting;
+  void use_real_timings();
+  void run_with_lasting_faults();
+
   // ending.cpp
   void end();
   void heal();

@@ -65,12 +65,13 @@ link_lanes& driver::lane(node_id to, bool bulk) {
 
 void driver::tick() {
   if (++ticks_ % 10 == 0) state_->tick();
-  member_->drive_synced(0);
+  if (ticks_ % 100 == 0) probe_drive();
+  finish_sync();
   member_->tick();
   keys_.on_leader_changed(core().lead(), now_ns());
   create_vms();
   if (!common_.checks_forecast) manage_vms();
-  run_controllers();
+  if (ticks_ % common_.times.controller_ticks == 0) run_controllers();
   renew_lease();
   run_vms();
   supervise_vms();
@@ -96,9 +97,11 @@ void driver::receive(const wire& w) {
       propose_unchanged(body);
       break;
     case frame_kind::lease: {
-      std::uint64_t words[2];
+      std::uint64_t words[4];
       std::memcpy(words, body.data(), sizeof words);
-      member_->submit(consensus::lease_request{w.from, words[0], words[1]});
+      const drive_status drive{static_cast<std::uint32_t>(words[2]),
+                               static_cast<std::uint32_t>(words[3])};
+      member_->submit(consensus::lease_request{w.from, words[0], words[1], {drive}});
       break;
     }
     case frame_kind::removed:

@@ -63,6 +63,8 @@ class driver final : private consensus::member_environment,
   [[nodiscard]] const raft::core& core() const noexcept { return member_->core(); }
   [[nodiscard]] const state::machine& machine() const noexcept { return state_->state(); }
   [[nodiscard]] link_lanes& lane(node_id to, bool bulk);
+  /// Returns this node's view of the members, as actors/node_state/status.cpp derives it.
+  [[nodiscard]] state::node_observer observer();
   /// Returns true if the node has learned of its removal and wants to exit.
   [[nodiscard]] bool gone() const noexcept { return gone_; }
 
@@ -138,6 +140,13 @@ class driver final : private consensus::member_environment,
   void on_disk(log_index through) { disk_->compact(through); }
   void on_disk(repaired);
 
+  // driver_drive.cpp
+  [[nodiscard]] bool is_drive_busy() const { return syncing_ || now_ns() < drive_busy_until_; }
+  /// Keeps the drive busy for the syncs since the last call, and for `more`.
+  void wait_for_syncs(std::uint64_t more = 0);
+  void finish_sync();
+  void probe_drive();
+
   // consensus::disk_writer::listener, driver_disk.cpp
   void written(const std::vector<consensus::persist_request>& what, persist_seq last,
                bool synced) override;
@@ -175,7 +184,7 @@ class driver final : private consensus::member_environment,
   void propose(consensus::proposal_purpose why, slice command) override;
   void place(std::vector<consensus::place_vm>&& vms) override;
   void withhold_leases(std::vector<node_id> nodes) override {
-    member_->withhold_leases(std::move(nodes));
+    if (!has(mutant::hung_node_keeps_lease)) member_->withhold_leases(std::move(nodes));
   }
 
   // driver_state.cpp: running VMs, and the node's lease
@@ -258,6 +267,15 @@ class driver final : private consensus::member_environment,
   std::uint64_t disk_due_ns_ = 0;  // when the disk writer must run even without new mail
   bool disk_full_ = false;
   persist_seq newest_write_;
+  struct sync {
+    persist_seq seq;  // 0 for a probe
+    std::uint64_t due_ns;
+    std::uint64_t took_ns;
+  };
+  std::optional<sync> syncing_;
+  std::uint64_t counted_syncs_ = 0;
+  std::uint64_t drive_busy_until_ = 0;
+  std::uint64_t synced_ns_ = 0;
   std::vector<state_mail> state_mail_;
   std::optional<snapshot> loading_;
   bool machine_woken_ = false;
@@ -269,7 +287,8 @@ class driver final : private consensus::member_environment,
   };
   std::vector<std::unique_ptr<link>> links_;  // by node id
 
-  consensus::local_lease lease_{{.usual_ns = lease_duration_ns, .renew_ns = lease_renew_ns}};
+  consensus::local_lease lease_{
+      {.usual_ns = common_.times.lease_ns, .renew_ns = common_.times.renew_ns}};
   std::set<std::uint64_t> assigned_;   // VMs that are assigned to this node
   std::set<std::uint64_t> stale_vms_;  // VMs frozen here that may have been started elsewhere
   std::uint64_t stale_vms_stop_ns_ = 0;

@@ -21,10 +21,12 @@ void expect_success(const storage::result<T>& r) {
 constexpr consensus::disk_writer::pace disk_pace{.retry_ns = 20 * ms,
                                                  .snapshot_wanted_ns = 200 * ms};
 
-constexpr consensus::registration::pace registration_pace{.usual_lease_ns = lease_duration_ns,
-                                                          .longest_lease_ns = lease_duration_ns,
-                                                          .register_ns = 200 * ms,
-                                                          .report_ns = 100 * ms};
+consensus::registration::pace registration_pace(const timings& t) {
+  return {.usual_lease_ns = t.lease_ns,
+          .longest_lease_ns = t.lease_ns,
+          .register_ns = t.scale * 200 * ms,
+          .report_ns = t.scale * 100 * ms};
+}
 
 constexpr std::int64_t replica_timeout_ms = 2000;
 
@@ -76,7 +78,7 @@ void driver::recover() {
   const auto applied = machine.applied_index();
   consensus::state_replica::listener& replica_listener = *this;
   state_ = std::make_unique<consensus::state_replica>(replica_listener, std::move(machine),
-                                                      offered(), registration_pace);
+                                                      offered(), registration_pace(common_.times));
   consensus::controllers::listener& controller_listener = *this;
   controllers_ =
       std::make_unique<consensus::controllers>(controller_listener, *state_, replica_timeout_ms);
@@ -91,13 +93,13 @@ consensus::options driver::member_options(storage::recovery& found) const {
           .witness = where_.witness,
           .tick_ns = tick_ns,
           .election_ticks = common_.core.election_max_ticks,
-          .voter_timeout_ns = 1500 * ms,
-          .transfer_timeout_ns = 300 * ms,
+          .voter_timeout_ns = common_.times.scale * 1500 * ms,
+          .transfer_timeout_ns = common_.times.scale * 300 * ms,
           .notice_every_ns = 100 * ms,
           .notice_span_ns = 600 * ms,
           .adaptive_window = common_.adaptive_window,
-          .lease_ns = lease_duration_ns,
-          .lease_margin_ns = lease_margin_ns,
+          .lease_ns = common_.times.lease_ns,
+          .lease_margin_ns = common_.times.lease_margin_ns,
           .snapshot_entries = common_.snapshot_entries,
           .snapshot_log_bytes = common_.snapshot_log_bytes,
           .snapshot_rate = common_.snapshot_rate,
@@ -123,7 +125,7 @@ void driver::first_start(storage::recovery& found) {
 
 // Like the WAL actor between two writes: handles all queued mail, then starts one write for it.
 void driver::read_mail() {
-  if (writing_) return;
+  if (writing_ || is_drive_busy()) return;
   std::swap(mail_, reading_);
   for (auto& mail : reading_) std::visit([this](auto& what) { on_disk(what); }, mail);
   reading_.clear();
@@ -147,6 +149,7 @@ void driver::finish_write() {
 }
 
 void driver::plan_ahead() {
+  wait_for_syncs();
   const auto pause = disk_->pause_ns();
   disk_due_ns_ = pause == 0 ? UINT64_MAX : now_ns() + pause;
 }
@@ -165,11 +168,13 @@ void driver::flush_hints() { (void)disk_->disk().flush_hint(); }
 
 void driver::written(const std::vector<consensus::persist_request>& /*what*/, persist_seq last,
                      bool synced) {
-  if (synced) {
-    for (const auto& b : disk_->batches()) where_.durable.take(b);
-    where_.durable.untouched();
-  }
-  member_->persisted(last);
+  if (!synced) return member_->persisted(last);
+  for (const auto& b : disk_->batches()) where_.durable.take(b);
+  where_.durable.untouched();
+  wait_for_syncs();
+  syncing_ = {last, drive_busy_until_, drive_busy_until_ - now_ns()};
+  disk_->set_sync_time(syncing_->took_ns);
+  finish_sync();
 }
 
 void driver::space_changed(const consensus::disk_space& now, const std::string&) {

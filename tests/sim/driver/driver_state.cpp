@@ -224,7 +224,8 @@ consensus::registration::moment driver::moment() const {
           .disk_full = disk_full_,
           .guest_missing = {},
           .network_reason = {},
-          .network_problems = {}};
+          .network_problems = {},
+          .drive = member_->drive()};
 }
 
 void driver::run_controllers() {
@@ -234,7 +235,10 @@ void driver::run_controllers() {
   if (has(mutant::absent_know_all))
     for (const node_id id : core().configuration().voters)
       if (!world_.is_up(id)) upgraded_witnesses.push_back(id.value());
-  controllers_->tick({core().lead(), is_leader(), where_.witness, upgraded_witnesses}, moment());
+  // Only the end of a run or lasting faults need the observer, which is costly.
+  auto seen = is_leader() && common_.checks_forecast ? observer() : nullptr;
+  controllers_->tick(
+      {core().lead(), is_leader(), where_.witness, upgraded_witnesses, std::move(seen)}, moment());
 }
 
 void driver::propose(consensus::proposal_purpose why, slice command) {
@@ -309,10 +313,15 @@ void driver::set_failover(std::uint32_t seconds) {
 
 void driver::renew_lease() {
   const auto now = now_ns();
-  if (!lease_.should_request(core().lead(), now)) return;
+  if (has(mutant::lease_waits_for_drive) && is_drive_busy()) return;
+  auto drive = member_->drive();
+  if (has(mutant::slow_drive_unreported) && !drive.is_stalled()) drive = {};
+  const bool renews = lease_.should_request(core().lead(), now);
+  if (!renews && !(drive.is_slow() && lease_.should_report(core().lead(), now))) return;
+  const auto incarnation = renews ? lease_.incarnation() : 0;
   if (is_leader())
-    return member_->submit(consensus::lease_request{where_.id, lease_.incarnation(), now});
-  const std::uint64_t words[2] = {lease_.incarnation(), now};
+    return member_->submit(consensus::lease_request{where_.id, incarnation, now, {drive}});
+  const std::uint64_t words[4] = {incarnation, now, drive.sync_ms, drive.silent_ms};
   post(core().lead(), false,
        frame::make({.kind = frame_kind::lease, .cls = priority::high},
                    slice::copy_of(std::as_bytes(std::span{words}))));

@@ -1,0 +1,225 @@
+// Runs with --lasting, which check that the cluster stays available while faults never heal.
+//
+// These runs use the product's timings. A majority of the nodes stays sound, which includes syncs
+// of up to 0.7 s. Each of the others gets a slow or a hung drive, or dies, or both. In one run of
+// ten all drives take up to 5 s instead, and only a stable leader is expected.
+#include <algorithm>
+#include <map>
+#include <string>
+
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/rules/cluster/problems.hpp"
+#include "tests/sim/world.hpp"
+
+namespace blixard::sim {
+
+struct world::lasting {
+  static constexpr std::uint64_t second = 1000 * ms;
+  static constexpr std::uint64_t never = UINT64_MAX / 4;
+  static constexpr std::uint64_t pause_ahead_ns = 500 * ms;  // guards pause a guest this early
+  static constexpr std::uint64_t failover_ns = 16 * second;  // twice the default --failover-after
+  static constexpr std::uint64_t hung_ns = drive_status::hung_ms * ms;
+  /// A drive's silence counts from its last sync, which can be this long before it hangs.
+  static constexpr std::uint64_t probe_gap_ns = 4 * second;
+
+  struct plan {
+    std::uint64_t sync_ns = 0;
+    std::uint64_t slow_at = never;
+    std::uint64_t dies_at = never;
+    std::uint64_t named_at = never;  // since when a problem has named the node
+
+    [[nodiscard]] std::uint64_t faulty_at() const { return std::min(slow_at, dies_at); }
+    [[nodiscard]] std::uint64_t loses_vms_at() const {
+      return std::min(dies_at, sync_ns == site::hung ? slow_at + hung_ns : never);
+    }
+  };
+
+  world& w;
+  const bool are_all_slow = w.options_.seed % 10 == 0;
+  std::map<node_id, plan> plans = {};
+  std::map<std::uint64_t, node_id> homes = {};  // by VM: the host that it last ran on
+  std::map<std::uint64_t, std::pair<node_id, std::uint64_t>> targets =
+      {};  // by VM: where, and when
+  std::uint64_t elected_at = 0;
+  std::uint64_t ends_at = 0;
+
+  [[noreturn]] void fail(const char* check, const std::string& what) const {
+    std::string drives;
+    for (const auto& [id, m] : w.members_)
+      drives +=
+          " " + (m.where.sync_ns == site::hung ? "hung" : std::to_string(m.where.sync_ns / ms));
+    throw failure(check, what + "; syncs in ms:" + drives + w.describe_nodes());
+  }
+
+  void run_for(std::uint64_t duration) const {
+    for (const auto until = w.now_ + duration; w.now_ < until;) w.step();
+  }
+
+  void start_vms() {
+    run_for(3 * second);
+    for (const auto& [id, m] : w.members_) {
+      if (m.where.witness || w.leader() == nullptr) continue;
+      pb::Command c;
+      auto& spec = *c.mutable_vm_create()->mutable_spec();
+      spec.set_name("on" + to_string(id));
+      spec.set_backend(pb::BACKEND_PROCESS);
+      spec.mutable_process()->add_argv("/bin/true");
+      c.mutable_vm_create()->mutable_decision()->set_node(id.value());
+      w.leader()->request({.client = 0, .attempt = UINT64_MAX, .read = false, .body = to_slice(c)});
+    }
+    run_for(second);
+    for (const auto& [id, m] : w.members_) {
+      if (m.where.running.empty() && !m.where.witness)
+        fail("VMs start", "node " + to_string(id) + " runs no VM");
+      for (const auto vm : m.where.running) homes[vm] = id;
+    }
+  }
+
+  [[nodiscard]] plan drawn_fault() const {
+    auto& d = w.dice_;
+    const auto when = [&] { return w.now_ + d.below(30'000) * ms; };
+    if (are_all_slow || d.one_in(2)) return {.dies_at = when()};
+    return {.sync_ns = d.one_in(2) ? site::hung : d.between(1'100, 15'000) * ms,
+            .slow_at = when(),
+            .dies_at = d.one_in(4) ? when() : never};
+  }
+
+  void plan_faults() {
+    auto& d = w.dice_;
+    const std::uint64_t most = are_all_slow ? 5'000 : 700;
+    const bool are_all_at_most = d.one_in(4);
+    for (auto& [id, m] : w.members_) {
+      plans[id] = {};
+      if (are_all_at_most || d.one_in(2))
+        m.where.sync_ns = (are_all_at_most ? most : d.between(100, most)) * ms;
+    }
+    for (std::uint64_t n = 0; n < (std::min<std::uint64_t>(w.initial_nodes_, 5) - 1) / 2; ++n) {
+      const auto id =
+          n == 0 && d.one_in(2) ? w.leader()->core().id() : node_id{1 + d.below(w.initial_nodes_)};
+      const auto& p = plans[id] = drawn_fault();
+      ends_at = std::max(ends_at, p.faulty_at() + (are_all_slow ? 120 : 90) * second);
+    }
+  }
+
+  void inject() const {
+    for (const auto& [id, p] : plans) {
+      auto& m = w.members_.at(id);
+      if (w.now_ >= p.slow_at && std::exchange(m.where.sync_ns, p.sync_ns) != p.sync_ns)
+        w.trace("slow_drive", id, p.sync_ns / ms, 0);
+      if (w.now_ < p.dies_at || !m.process) continue;
+      w.stop(m, true);
+      ++m.incarnation;  // cancels its restart
+    }
+  }
+
+  /// Returns the time by which a VM that lost its host at `lost_at` must run again. The death of
+  /// another host starts that time anew. If the VM was placed on a node whose faulty drive had not
+  /// been noticed yet, it may wait until that drive counts as hung.
+  [[nodiscard]] std::uint64_t failover_deadline(std::uint64_t vm, std::uint64_t lost_at) {
+    constexpr std::uint64_t commit_ns = 2 * second;  // from the choice of a node to its entry
+    const auto* leader = w.leader();
+    const node_id now_on{leader != nullptr ? leader->machine().vm(vm_id{vm})->node() : 0};
+    auto& [target, placed_at] = targets[vm];
+    if (now_on && now_on != homes[vm] && !target) targets[vm] = {now_on, w.now_};
+    auto from = lost_at;
+    for (const auto& [id, p] : plans) {
+      if (p.dies_at < lost_at + failover_ns) from = std::max(from, p.dies_at);
+      if (id == target && p.slow_at < w.now_ && placed_at < p.named_at + commit_ns)
+        from = std::max(from, p.slow_at + hung_ns);
+    }
+    return from + failover_ns;
+  }
+
+  void check_vms() {
+    for (auto& [vm, home] : homes) {
+      const auto& where = w.members_.at(home).where;
+      const auto lost_at = plans[home].loses_vms_at();
+      const auto name = [vm = vm, home = home] {
+        return "VM " + std::to_string(vm) + " of node " + to_string(home);
+      };
+      if (w.now_ + probe_gap_ns < lost_at) {
+        if (!where.running.contains(vm) ||
+            where.clock.at(w.now_) + pause_ahead_ns >= where.lease_end)
+          fail("VMs keep running", name() + " is paused or stopped");
+        continue;
+      }
+      if (w.now_ > failover_deadline(vm, lost_at)) fail("VMs fail over", name() + " has not moved");
+      for (const auto& [id, m] : w.members_)
+        if (m.where.running.contains(vm)) home = id;
+    }
+  }
+
+  void check_problems() {
+    auto* leader = w.leader();
+    if (leader == nullptr) return;
+    const auto found =
+        state::find_problems({leader->machine().contents(),
+                              {.observer = leader->observer(), .self = leader->core().id()}});
+    std::set<node_id> named;
+    for (const auto& [key, problem] : found.all) {
+      if (!problem.kind().starts_with("node.")) continue;
+      const auto& p = plans.at(node_id{problem.node()});
+      if (w.now_ < p.faulty_at()) fail("no sound part is blamed", problem.text());
+      named.emplace(problem.node());
+    }
+    for (auto& [id, p] : plans)
+      if (named.contains(id))
+        p.named_at = std::min(p.named_at, w.now_);
+      else if (w.now_ > p.faulty_at() + 60 * second && w.now_ > elected_at + 2 * second)
+        fail("faults are named", "no problem names node " + to_string(id));
+  }
+
+  void run() {
+    start_vms();
+    plan_faults();
+    for (std::uint64_t round = 0; w.now_ < ends_at; ++round) {
+      const auto elections = w.counts_.elections;
+      inject();
+      run_for(2 * tick_ns);
+      if (w.counts_.elections != elections) elected_at = w.now_;
+      if (are_all_slow) continue;
+      check_vms();
+      if (round % 25 == 0) check_problems();
+    }
+    const auto* leader = w.leader();
+    if (leader == nullptr || w.now_ - elected_at < 20 * second ||
+        leader->core().log().term_at(leader->core().commit()) != leader->core().current_term())
+      fail("leadership settles", "no leader has lasted and committed");
+  }
+};
+
+void world::use_real_timings() {
+  const auto ticks = [](std::uint32_t duration_ms) { return duration_ms / limits::tick_ms; };
+  const auto in_ns = [](std::chrono::nanoseconds d) {
+    return static_cast<std::uint64_t>(d.count());
+  };
+  const consensus::options usual;
+  settings_ = {.snapshot_entries = 1000,
+               .log = usual.log,
+               .silent_ns = usual.silent_ns,
+               .segment_bytes = 128 * limits::KiB,
+               .driver_bug = options_.driver_bug,
+               .adaptive_window = true,
+               .checks_forecast = true,
+               .times = {.lease_ns = in_ns(limits::lease_duration),
+                         .lease_margin_ns = in_ns(limits::lease_margin),
+                         .renew_ns = in_ns(limits::lease_renew_every),
+                         .scale = 10,
+                         .controller_ticks = 25}};
+  auto& c = settings_.core;
+  c.election_min_ticks = ticks(limits::election_min_ms);
+  c.election_max_ticks = ticks(limits::election_max_ms);
+  c.heartbeat_ticks = c.learner_ticks = ticks(limits::heartbeat_ms);
+  c.quorum_loss_ticks = ticks(limits::quorum_loss_ms);
+  c.awaits_syncs = options_.driver_bug != mutant::election_ignores_syncs;
+  c.max_inflight_msgs = limits::inflight_max_messages;
+  c.forward = false;
+}
+
+void world::run_with_lasting_faults() {
+  if (dice_.one_in(3)) clients_->stop();  // an idle cluster must notice its drives too
+  lasting{*this}.run();
+}
+
+}  // namespace blixard::sim
