@@ -30,6 +30,8 @@ ELSEWHERE = {
                                              "image.damaged", "snapshot.suspect", "policy.broken",
                                              "node.memory_held"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
+    "integration/cluster/half_broken_test.py": {"node.drive_slow"},
+    "integration/compat/rolling_test.py": {"vm.old_guard"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.
 QEMU = """#!/bin/bash

@@ -124,6 +124,16 @@ class RollingUpdate(Case):
         for node in cluster:
             stored = {i["value"] for i in node.ok("kv", "list", "w/")["items"]}
             self.assertEqual(stored | writer.unknown, {str(i) for i in range(writer.done)})
+        self.replace_old_guards(cluster, names)
+
+    def replace_old_guards(self, cluster, names):
+        def listed():
+            problems = cluster.ok("cluster", "status")["problems"]
+            return [p["text"].rpartition(": ")[2].split(", ") for p in problems if p["kind"] == "vm.old_guard"]
+
+        eventually(lambda: f"one problem lists all VMs: {listed()}", lambda: listed() == [sorted(names)])
+        cluster.ok("vm", "restart", names[0])
+        eventually("it omits the restarted VM", lambda: listed() == [sorted(names[1:])])
 
 
 if __name__ == "__main__":

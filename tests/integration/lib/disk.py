@@ -87,6 +87,33 @@ class FailingDisk:
     def end(self, what):
         (self.directory / what).unlink()
 
+    def delay_syncs(self, milliseconds):
+        (self.directory / "slow").write_text(str(milliseconds))
+
+
+class HangingDrive:
+    """An ext4 file system at `path`, whose device is a file on another one. Freezing that outer file system makes the
+    device leave all writes unanswered.
+    """
+
+    def __init__(self, case, path):
+        self.path, self.below = path, mount_image(case, "ext4", 2048)
+        path.mkdir()
+        subprocess.run(["mkfs.ext4", "-q", self.below / "device", "1G"], check=True, capture_output=True)
+        subprocess.run(["mount", "-o", "loop", self.below / "device", path], check=True)
+        case.addCleanup(subprocess.run, ["umount", "--lazy", path], check=True)
+        (path / "lost+found").rmdir()
+
+    @contextlib.contextmanager
+    def hangs(self, part):
+        """`part` is "device" or "file system". A shell thaws it, even if the test is killed."""
+        script = 'fsfreeze --freeze "$0" && echo frozen && { read -r _; fsfreeze --unfreeze "$0"; }'
+        with subprocess.Popen(["sh", "-c", script, {"device": self.below, "file system": self.path}[part]],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
+            if not shell.stdout.readline():
+                raise OSError(f"cannot freeze the {part}")
+            yield
+
 
 class FailingFiles:
     """Fails file I/O on demand, through the fault points of nodes and guards that were started with `env`."""
