@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/consensus/storage/file_system.hpp"
 
@@ -81,6 +82,7 @@ class posix_file final : public file {
   }
 
   result<void> sync() override {
+    (void)BLIXARD_FILE_FAULT("store.sync", fd_.get());
     if (::fdatasync(fd_.get()) != 0) return fail_sys("sync", path_);
     return {};
   }

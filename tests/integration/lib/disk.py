@@ -121,11 +121,15 @@ class FailingFiles:
     def __init__(self, directory):
         self.directory = pathlib.Path(directory)
         rules = [f"file.{point}:<{self.directory}/failing.{point}=error:EIO" for point in ("read", "write", "sync")]
+        rules += [f"store.sync:<{self.directory}/failing.{fault}=sleep:{milliseconds}"
+                  for fault, milliseconds in (("slow_log", 300), ("stalled_log", 15_000))]
         self.env = {"BLIXARD_FAULTS": ",".join([*rules, f"file.write:<{self.directory}/failing.slow=sleep:3000"])}
 
     @contextlib.contextmanager
     def below(self, path, faults=("read", "write", "sync")):
-        """Applies the faults to all files whose path begins with `path`. The fault "slow" delays each write."""
+        """Applies the faults to all files whose path begins with `path`. The fault "slow" delays each write;
+        "slow_log" and "stalled_log" delay each sync of a node's log.
+        """
         for fault in faults:
             (self.directory / "failing.new").write_text(str(path.resolve()))
             (self.directory / "failing.new").rename(self.directory / f"failing.{fault}")

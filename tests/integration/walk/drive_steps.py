@@ -1,4 +1,4 @@
-"""The operations in which a drive fails or corrupts data. The model does not change: nothing may be lost."""
+"""The operations in which a drive fails, is slow or corrupts data. Nothing may be lost."""
 import os
 import shutil
 
@@ -7,7 +7,7 @@ import pattern
 from expected import UNKNOWN
 from rig import SECONDS
 from step import Refused
-from steps import operation, resume, revive_all, start, verify_disk
+from steps import kill_host, node_of_vm, operation, resume, revive_all, start, verify_disk
 
 RETRY_SECONDS_MAX = 60  # until a replica is tried again, if it has failed often, or its node was down just before
 
@@ -58,6 +58,36 @@ def fail_drive(s):
         checks.wait_until_equal(uses_drive)
     s.rig.script.append("# the drive works again")
     s.settle(RETRY_SECONDS_MAX + SECONDS)
+
+
+@operation
+def stall_log(s):
+    """A node's log stalls for longer than a lease. That is a problem, but its guests run on."""
+    node = node_of_vm(s)
+    if not s.rig.has_fault_points():
+        raise Refused
+    s.settle()
+
+    def is_unnoticed():
+        s.rig.ask("kv", "put", "stall", "1")
+        problems = s.rig.ask("problem", "list").get("result", {}).get("problems", [])
+        if ("node.drive_slow", node) not in [(p["kind"], p["node"]) for p in problems]:
+            yield "a stalled log is not listed", problems
+
+    with s.rig.failing.below(s.rig.cluster.node(node).data, ["stalled_log"]):
+        s.rig.script.append(f"# the log of node {node} stalls")
+        checks.wait_until_equal(is_unnoticed)
+    s.settle()
+    s.rig.wait_for_node(node, "ready")
+
+
+@operation
+def fail_slow_host(s):
+    """A host dies while every sync of the others' logs outlasts the election timeout. Leaves the node down."""
+    node = node_of_vm(s)
+    with s.rig.failing.below(s.rig.directory, ["slow_log"]):
+        s.rig.script.append("# all logs are slow during the failover")
+        kill_host(s, node)
 
 
 @operation

@@ -30,9 +30,10 @@ from suite import SEED, Timeout  # noqa: E402
 EPISODE_STEPS = 200  # then everything is deleted, and the walk continues on a new cluster
 NAMES = list(steps.OPERATIONS)
 SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
-        "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2}
+        "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2,
+        "fail_slow_host": 0.05, "stall_log": 0.05}
 AFTERMATH = {"fail_host": {"vm.interrupted"}, "replace_host": {"vm.interrupted"}, "rot_block": {"disk.damaged"},
-             "fail_drive": {"vm.interrupted", "disk.damaged"},
+             "fail_drive": {"vm.interrupted", "disk.damaged"}, "fail_slow_host": {"vm.interrupted"},
              "drain_keeping_replicas": {"cluster.no_reserve"}}  # misplaced replicas stay on that node for a minute
 
 
