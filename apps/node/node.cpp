@@ -565,14 +565,13 @@ std::thread run_loop(net::loop& loop, const char* name) {
 
 void node::stop() {
   prepare_vms_for_stop({info_, links_, *supervisor_, signals_, config_.data_dir});
+  const auto is_handing_over = watch_handover(*status_page_);
   caf::anon_send(links_.router, actors::stop_atom::value);
   caf::anon_send(links_.raft, actors::stop_atom::value);
   replacement_check_.reset();
   search_.reset();
   const auto& unanswered = inbound_->bytes(routing::inbound_use::requests);
-  const auto has_pending_work = [&] {
-    return (status_page_->is_leader() && status_page_->cluster_size() > 1) || unanswered.get() > 0;
-  };
+  const auto has_pending_work = [&] { return is_handing_over() || unanswered.get() > 0; };
   for (int i = 0; i < 100 && has_pending_work(); ++i) std::this_thread::sleep_for(10ms);
   if (http_) http_->stop();
   backups_->stop();

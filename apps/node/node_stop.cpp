@@ -143,6 +143,14 @@ void abandon_vms() {
   if (auto page = vm::lease_page::open(*path)) page->abandon();
 }
 
+std::function<bool()> watch_handover(const status_page& status) {
+  return [&status, own_last = status.is_leader() ? status.raft().last : log_index{}]() mutable {
+    const auto now = status.raft();
+    if (now.role == status_role::leader) own_last = now.last;
+    return now.cluster_size > 1 && own_last && now.commit <= own_last;
+  };
+}
+
 void prepare_vms_for_stop(const stopping_node& node) {
   if (node.signals.signal() != SIGTERM) return;
   node.signals.allow(vm::shutdown_query_max + stop_max);

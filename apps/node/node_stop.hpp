@@ -8,6 +8,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <string>
 
 #include "actors/links.hpp"
@@ -38,5 +39,9 @@ void abandon_vms();
 /// Prepares the VMs for the node's exit, and returns when that is done. The actors must still be
 /// running.
 void prepare_vms_for_stop(const stopping_node& node);
+
+/// Returns a function that is true until a successor of this leader has committed an entry. Without
+/// this node, that commit could wait for a slow drive, and no lease would be renewed meanwhile.
+[[nodiscard]] std::function<bool()> watch_handover(const status_page& status);
 
 }  // namespace blixard::apps

@@ -212,13 +212,14 @@ void membership::transfer(const origin& from, node_id target) {
 bool membership::hand_over() {
   if (!ctx_.core.is_leader() || transfer_.target) return false;
   node_id best;
-  log_index match;
+  std::pair<bool, log_index> best_merit;
   for (const auto& p : ctx_.core.status().peers) {
     if (p.id == ctx_.core.id() || p.learner || p.witness || p.recovering || !p.recent_active)
       continue;
-    if (best && p.match <= match) continue;
+    const std::pair merit{!ctx_.hosts.of(p.id).drive.is_slow(), p.match};
+    if (best && merit <= best_merit) continue;
     best = p.id;
-    match = p.match;
+    best_merit = merit;
   }
   ctx_.env.flush_soon();
   return best && ctx_.core.transfer(best);

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "messages/check.hpp"
+#include "messages/limits.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/consensus/raft/codec.hpp"
 #include "runtime/consensus/raft/core.hpp"
@@ -160,7 +161,7 @@ void core::on_heartbeat(const message& m) {
   if (m.commit <= last_trusted_index()) commit_to(m.commit);
   message& r = send(message_type::heartbeat_resp, m.from);
   r.context = m.context;
-  r.rank = config_.election_rank;
+  r.rank = is_waiting_for_disk() ? limits::election_rank_max : config_.election_rank;
   r.after = gate_.for_commit();
   r.promise_us = promise_us();
   // A promise must survive a restart. A durable term shows the restarted node that it may have

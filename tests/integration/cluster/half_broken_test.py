@@ -130,6 +130,17 @@ class HungDrive(Hosts):
         self.assertEqual(len(beats.runs()), 2)
 
     @full
+    def test_a_leader_that_stops_hands_over_to_the_sound_node(self):
+        beats = self.run_vm(3)
+        with self.drive.hangs("file system"):
+            eventually("the drive is listed", lambda: self.problems("node.drive_slow"))
+            self.assertEqual(self.nodes[0].terminate()[0], 0)
+            self.assertIn("leading in term", self.nodes[2].log())
+            self.nodes[0].start()
+            time.sleep(8)
+            self.assert_was_never_frozen(beats)
+
+    @full
     def test_a_vm_that_cannot_move_keeps_running_on_a_hung_drive(self):
         beats = self.run_vm(2, is_pinned=True)
         with self.drive.hangs("device"):

@@ -164,6 +164,17 @@ TEST(election, takes_one_term_however_long_the_syncs_take) {
   EXPECT_EQ(c.at(2).current_term(), term{2});
 }
 
+TEST(election, a_better_rank_does_not_count_while_its_disk_is_slow) {
+  cluster c({{1, 2, 3}, {}, [](config& k) { k.election_rank = k.id == node_id{1} ? 0 : 1; }});
+  c.elect(2);
+  c.at(1).set_disk_speed({.delay_ticks = 100});
+  c.tick_all(300);
+  EXPECT_EQ(c.leader(), 2U);
+  c.at(1).set_disk_speed({});
+  c.tick_all(300);
+  EXPECT_EQ(c.leader(), 1U);
+}
+
 TEST(election, heartbeats_follow_the_clock_even_if_ticks_were_skipped) {
   cluster c({{1, 2, 3}, {}, [](config& k) { k.heartbeat_ticks = 5; }});
   c.elect(1);
