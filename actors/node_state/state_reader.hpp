@@ -136,6 +136,7 @@ class state_reader {
   void node_report(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer_stats(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  [[nodiscard]] static std::string read_os_name();
   void answer(const origin& to, const pb::Answer& a);
   void refuse(const origin& to, const error& e);
   [[nodiscard]] pb::Answer vm_not_found_answer(const std::string& tenant,
@@ -146,6 +147,7 @@ class state_reader {
   const shared_info& info_;
   const state_metrics& metrics_;
   const state::machine& machine_;
+  const std::string os_name_ = read_os_name();  // at startup, because the drive may hang later
   read_scheduler reads_;
   std::vector<waiting_digest> digests_;  // waiting for an index that is not applied yet; bounded
   std::vector<event_waiter> event_waiters_;

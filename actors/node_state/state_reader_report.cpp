@@ -25,6 +25,8 @@ std::string line_in(const char* path, std::string_view start = {}) {
 
 }  // namespace
 
+std::string state_reader::read_os_name() { return line_in("/etc/os-release", "PRETTY_NAME"); }
+
 void state_reader::node_report(const origin& from, const pb::Query& /*q*/,
                                const frame_ptr& /*frame*/) {
   pb::Answer a;
@@ -33,7 +35,7 @@ void state_reader::node_report(const origin& from, const pb::Query& /*q*/,
   utsname host{};
   ::uname(&host);
   add("Blixard " + info_.version + " on " + host.sysname + " " + host.release + " " + host.machine);
-  add(line_in("/etc/os-release", "PRETTY_NAME"));
+  add(os_name_);
   add(std::to_string(::sysconf(_SC_NPROCESSORS_ONLN)) + " CPUs, load " + line_in("/proc/loadavg"));
   add(line_in("/proc/meminfo", "MemTotal") + ", " + line_in("/proc/meminfo", "MemAvailable"));
   add("uptime " + line_in("/proc/uptime") + ", clock " +

@@ -514,6 +514,7 @@ void node::start_heartbeats() {
   });
   wal_loop_->every(s_ns, [this] {
     actors::beat({&wal_heartbeat_.last_ns});
+    if (tls_) tls_->reload(wal_loop_->now_ns());
     actors::post(links_.wal, actors::tick_atom::value);
   });
 }

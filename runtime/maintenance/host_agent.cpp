@@ -57,12 +57,16 @@ bool has_hook_in(const std::string& root) {
 }  // namespace
 
 host_agent::host_agent(node_id self, cluster_id cluster, std::string root)
-    : self_(self), cluster_(cluster), root_(std::move(root)), has_hook_(has_hook_in(root_)) {}
+    : self_(self),
+      cluster_(cluster),
+      root_(std::move(root)),
+      has_hook_(has_hook_in(root_)),
+      search_("blixard-hook", [this] { has_hook_ = has_hook_in(root_); }) {}
 
 std::optional<pb::MaintenanceUpdate> host_agent::tick(const pb::Maintenance* running,
                                                       std::uint64_t now_ns) {
   if (now_ns >= next_search_ns_) {
-    has_hook_ = has_hook_in(root_);
+    search_.request();
     next_search_ns_ = now_ns + search_interval_ns;
   }
   if (polling_.valid())

@@ -14,6 +14,7 @@
 // File operations run on a separate thread, because the hook may keep the disk busy.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <future>
 #include <optional>
@@ -21,6 +22,7 @@
 
 #include "messages/ids.hpp"
 #include "messages/schema/maintenance.pb.h"
+#include "runtime/base/os/background_writer.hpp"
 
 namespace blixard::maintenance {
 
@@ -33,7 +35,7 @@ class host_agent {
   /// `root` is prefixed to all paths; it is empty except in tests.
   host_agent(node_id self, cluster_id cluster, std::string root);
 
-  /// tick() looks for the hook once a second.
+  /// tick() starts a search for the hook once a second.
   [[nodiscard]] bool has_hook() const noexcept { return has_hook_; }
   /// Call on every tick, with the running maintenance or null. Returns a report to propose.
   [[nodiscard]] std::optional<pb::MaintenanceUpdate> tick(const pb::Maintenance* running,
@@ -50,11 +52,12 @@ class host_agent {
   const node_id self_;
   const cluster_id cluster_;
   const std::string root_;
-  bool has_hook_;
+  std::atomic<bool> has_hook_;
   std::uint64_t next_search_ns_ = 0;
   std::uint64_t step_index_ = 0;  // of the step that is being served; 0 if there is none
   std::uint64_t step_began_ns_ = 0;
   std::uint64_t next_ns_ = 0;
+  background_writer search_;
   std::future<std::optional<pb::MaintenanceUpdate>> polling_;  // last, so that it is joined first
 };
 

@@ -377,12 +377,18 @@ tls_credentials::tls_credentials(tls_files files, event_fn on_event, loaded firs
       seen_(seen) {}
 
 std::shared_ptr<ssl_ctx_st> tls_credentials::context(std::uint64_t now_ns) {
-  const std::lock_guard guard(lock_);
-  if (checked_ns_ == 0 || now_ns - checked_ns_ >= check_interval_ns) {
-    checked_ns_ = now_ns;
-    renew(now_ns);
+  if (!is_reloaded_by_owner_) {
+    const std::lock_guard guard(files_lock_);
+    if (checked_ns_ == 0 || now_ns - checked_ns_ >= check_interval_ns) renew(now_ns);
   }
+  const std::lock_guard guard(lock_);
   return current_.context;
+}
+
+void tls_credentials::reload(std::uint64_t now_ns) {
+  is_reloaded_by_owner_ = true;
+  const std::lock_guard guard(files_lock_);
+  renew(now_ns);
 }
 
 std::int64_t tls_credentials::not_after() const {
@@ -401,6 +407,7 @@ std::string tls_credentials::authority() const {
 }
 
 void tls_credentials::renew(std::uint64_t now_ns) {
+  checked_ns_ = now_ns;
   const auto seen = stat_files(files_);
   const bool retries = refused_ns_ != 0 && now_ns - refused_ns_ >= retry_every_ns;
   if (seen == seen_ && !retries) return;
@@ -411,7 +418,7 @@ void tls_credentials::renew(std::uint64_t now_ns) {
     fresh = refuse("tls-cert: " + files_.cert + " now belongs to " + to_string(fresh->identity) +
                    " instead of " + to_string(identity_));
   refused_ns_ = fresh ? 0 : now_ns;
-  if (fresh) current_ = std::move(*fresh);
+  if (const std::lock_guard guard(lock_); fresh) current_ = std::move(*fresh);
   const bool already_reported = !fresh && retries && fresh.error().message == refusal_;
   refusal_ = fresh ? "" : fresh.error().message;
   if (!on_event_ || already_reported) return;

@@ -21,6 +21,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -47,7 +48,7 @@ namespace blixard::net {
 class tls_credentials {
  public:
   /// Reports a successful reload (`ok`), or why changed files were rejected. Called on the thread
-  /// that called `context`.
+  /// that called `context` or `reload`.
   using event_fn = std::function<void(bool ok, const std::string& line)>;
 
   /// Loads and validates the files. If `self` is set, the certificate must belong to that node.
@@ -67,6 +68,9 @@ class tls_credentials {
 
   /// Returns the context for the next connection, reloading the files if they have changed.
   [[nodiscard]] std::shared_ptr<ssl_ctx_st> context(std::uint64_t now_ns);
+  /// Reloads changed files. From the first call on, context() no longer does, and so never waits
+  /// for a drive. Call it every second.
+  void reload(std::uint64_t now_ns);
   [[nodiscard]] const certified& identity() const noexcept { return identity_; }
   [[nodiscard]] const tls_files& files() const noexcept { return files_; }
   /// Returns the expiry of the current certificate, as Unix time in seconds.
@@ -98,11 +102,13 @@ class tls_credentials {
   const certified identity_;
   const event_fn on_event_;
   mutable std::mutex lock_;
-  loaded current_;                // guarded by lock_
-  stamps seen_;                   // guarded by lock_; the files last loaded or rejected
-  std::uint64_t checked_ns_ = 0;  // guarded by lock_
-  std::uint64_t refused_ns_ = 0;  // guarded by lock_; when seen_ was rejected, or 0
-  std::string refusal_;           // guarded by lock_; the last error reported
+  loaded current_;  // guarded by lock_
+  std::atomic<bool> is_reloaded_by_owner_ = false;
+  std::mutex files_lock_;  // guards the rest
+  stamps seen_;            // the files last loaded or rejected
+  std::uint64_t checked_ns_ = 0;
+  std::uint64_t refused_ns_ = 0;  // when seen_ was rejected, or 0
+  std::string refusal_;           // the last error reported
 };
 
 }  // namespace blixard::net
