@@ -328,7 +328,8 @@ bool tls_stream::seal(cursor& from) {
 bool tls_stream::send_sealed() {
   auto& sealed = scratch_->sealed;
   if (!held_.empty()) {
-    held_.insert(held_.end(), sealed.begin(), sealed.end());
+    held_.resize(held_.size() + sealed.size());  // g++ 14 wrongly warns about insert() here
+    std::ranges::copy_backward(sealed, held_.end());
     sealed.clear();
   }
   const std::span<const std::byte> all = held_.empty() ? sealed : held_;

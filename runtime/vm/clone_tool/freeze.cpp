@@ -85,7 +85,7 @@ failure freezer::find_groups() {
     for (const char c : chunk.view()) {
       auto rest = line.view();
       if (c != '\n') {
-        line.add({&c, 1});
+        line.add(std::string_view{&c, 1});
       } else if (take_until(rest, '/') == "0::") {
         agent_path_ = text{rest};
         return {};

@@ -220,8 +220,8 @@ text text_of(const mac_address& mac) {
   text out;
   for (const auto byte : mac) {
     if (!out.empty()) out.add(":");
-    out.add({&digits[byte >> 4U], 1});
-    out.add({&digits[byte & 15U], 1});
+    out.add(std::string_view{&digits[byte >> 4U], 1});
+    out.add(std::string_view{&digits[byte & 15U], 1});
   }
   return out;
 }

@@ -44,7 +44,7 @@ text read_machine_uuid() {
   for (int i = 0; i < 16; ++i) {
     char byte = 0;
     asm volatile("inb %1, %0" : "=a"(byte) : "d"(data_port));
-    uuid.add({&byte, 1});
+    uuid.add(std::string_view{&byte, 1});
   }
   call(__NR_ioperm, selector_port, 2, 0);
   return uuid;

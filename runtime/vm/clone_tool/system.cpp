@@ -50,7 +50,7 @@ void text::add(std::string_view more) {
 void text::add(long number) {
   if (number >= 10) add(number / 10);
   const char digit = static_cast<char>('0' + number % 10);
-  add({&digit, 1});
+  add(std::string_view{&digit, 1});
 }
 
 failure failure_if_error(long result, std::string_view what) {
