@@ -114,7 +114,7 @@ struct world::lasting {
   }
 
   /// Returns the time by which a VM that lost its host at `lost_at` must run again. The death of
-  /// another host starts that time anew. If the VM was placed on a node whose faulty drive had not
+  /// another host restarts that time. If the VM was placed on a node whose faulty drive had not
   /// been noticed yet, it may wait until that drive counts as hung.
   [[nodiscard]] std::uint64_t failover_deadline(std::uint64_t vm, std::uint64_t lost_at) {
     constexpr std::uint64_t commit_ns = 2 * second;  // from the choice of a node to its entry

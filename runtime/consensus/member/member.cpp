@@ -454,7 +454,7 @@ void member::adapt_to_drive() {
 void member::hand_over_to_sound_drive() {
   const bool has_all_reports = ctx_.env.now_ns() - ctx_.leading_since_ns > host_reports::expiry_ns;
   if (!has_all_reports) return;
-  // A new leader would start the wait for a failover anew, so let one that has begun finish.
+  // A new leader would restart the wait for a failover, so let one that has begun finish.
   const auto active_within = [this](std::uint64_t ns) {
     return std::ranges::count(peers(ns), true, &raft::peer_status::recent_active);
   };
