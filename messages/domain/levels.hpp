@@ -194,4 +194,10 @@ inline constexpr std::uint32_t settings_revision_level = 4;
 /// A node reads the checksum of a vendor's image from the vendor's list.
 inline constexpr std::uint32_t vendor_images_level = 4;
 
+// ---------------------------------------------------------------- level 5
+
+/// Copies report damage and saved blocks, repairs follow the evidence and can be undone, and a
+/// replica is deleted only after the others have been read.
+inline constexpr std::uint32_t evidence_level = 5;
+
 }  // namespace blixard

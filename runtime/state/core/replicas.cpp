@@ -127,6 +127,7 @@ tl::expected<void, error> apply_replica_change(pb::Vm& vm, const pb::CopiesChang
     case pb::CopiesChange::VERIFY:
     case pb::CopiesChange::HAND_OVER:
     case pb::CopiesChange::CHECKED:
+    case pb::CopiesChange::DAMAGE:
     case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;

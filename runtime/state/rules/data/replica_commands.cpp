@@ -48,6 +48,7 @@ reason event_for_replica_change(const pb::CopiesChange& change) {
     case pb::CopiesChange::VERIFY:
     case pb::CopiesChange::HAND_OVER:
     case pb::CopiesChange::CHECKED:
+    case pb::CopiesChange::DAMAGE:
     case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;
