@@ -85,7 +85,7 @@ inline constexpr std::size_t removals_max = 10'000;  // pending file deletions p
 
 /// The highest feature level that this program supports (runtime/state/README.md, "Versions side by
 /// side"). Release d13cc1e supports 0, f3ebe34 1, 343664e 2, eb9338e 3, and 69aca02 4.
-inline constexpr std::uint32_t level = 4;
+inline constexpr std::uint32_t level = 5;
 
 /// The default and maximum number of voters, regardless of cluster size. Each write waits for a
 /// majority of them.

@@ -69,6 +69,8 @@ inline constexpr alert_kind token_expiring{"token.expiring", pb::SEVERITY_INFO};
 inline constexpr alert_kind access_open{"access.open", pb::SEVERITY_INFO};
 inline constexpr alert_kind drive_slow{"node.drive_slow", pb::SEVERITY_WARNING};
 inline constexpr alert_kind old_guard{"vm.old_guard", pb::SEVERITY_WARNING};
+inline constexpr alert_kind disk_lost{"disk.lost", pb::SEVERITY_CRITICAL};
+inline constexpr alert_kind copy_kept{"disk.copy_kept", pb::SEVERITY_WARNING};
 /// In the order of the label of the metric blixard_problems.
 inline constexpr std::array all{
     no_majority,     maintenance_failed, node_down,     node_disk_full,   certificate_expiring,
@@ -78,7 +80,8 @@ inline constexpr std::array all{
     network_limited, bridge_missing,     bridge_stp,    no_kvm,           unconfined,
     vm_degraded,     vm_interrupted,     image_damaged, snapshot_suspect, policy_broken,
     service_down,    network_full,       rule_idle,     notify_failing,   quota_reached,
-    token_expiring,  access_open,        drive_slow,    old_guard};
+    token_expiring,  access_open,        drive_slow,    old_guard,        disk_lost,
+    copy_kept};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

@@ -57,9 +57,14 @@ using disk_replicas = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
   return c.state() == pb::Disk::COPY_IN_SYNC;
 }
 
-/// For a replica in a response: returns true if it is in sync, and not in an unavailable pool.
+/// Returns true if the replica's node has found its file missing or shortened.
+[[nodiscard]] inline bool has_lost_file(const pb::Disk::Copy& c) noexcept {
+  return c.file() == pb::FILE_MISSING || c.file() == pb::FILE_SHORTENED;
+}
+
+/// For a replica in a response: returns true if it is in sync, and its pool and file are there.
 [[nodiscard]] inline bool holds_the_data(const pb::Disk::Copy& c) noexcept {
-  return is_in_sync(c) && c.usability() != pb::Disk::POOL_UNAVAILABLE;
+  return is_in_sync(c) && c.usability() != pb::Disk::POOL_UNAVAILABLE && !has_lost_file(c);
 }
 
 /// Returns null if the node has no replica.

@@ -112,6 +112,30 @@ enum class replication_bug : std::uint8_t {
   /// A replica whose resynchronisation keeps failing is never replaced.
   failing_is_kept,
 
+  // --- Repair and rescue
+  /// A complete replica is marked as inconsistent before its source has been read.
+  spoils_before_reading,
+  /// A copy does not check its source against the stored checksums.
+  copies_unchecked,
+  /// After a crash, a block that matches its checksum is overwritten without being saved.
+  doubts_not_saved,
+  /// A repair ignores which replica an earlier verification has found damaged.
+  verdict_ignored,
+  /// A repair copies one replica over two that agree.
+  majority_ignored,
+  /// Two replicas form a majority although one has got the block from the other.
+  related_replicas_vote,
+  /// A replica is deleted before the others have been read.
+  dropped_unread,
+  /// --accept-loss replaces all disks of a VM that has lost one.
+  healthy_disks_reset,
+  /// A disk counts as lost only if its nodes are down.
+  lost_drive_ignored,
+  /// A copy that was given up keeps its disk's id, and a new replica overwrites it.
+  kept_copy_overwritten,
+  /// A rollback deletes the old disks before the snapshot has been read.
+  deleted_before_rollback,
+
   // --- Cluster state
   /// A change is accepted regardless of the generation that it refers to.
   any_generation,

@@ -79,6 +79,24 @@ enum class size_check : std::uint8_t {
   not_needed  // it stores no client data, or so little that a limit on the count is enough
 };
 
+/// What a command can do to disk replicas, also through the commands that it applies. Test builds
+/// check this after every entry (replica_invariants.hpp).
+enum class replica_effect : std::uint8_t {
+  none,
+  run,       // starts, stops, fails over or deletes VMs; a first start creates the replicas
+  rescue,    // like `run`, and can give replicas up
+  sync,      // records which replicas are in sync
+  place,     // adds or drops replicas
+  migrate,   // moves VMs, or begins or ends a drain
+  attach,    // changes the set of a VM's disks
+  reshape,   // has the nodes grow the files, or move them to another pool
+  verify,    // has the nodes compare or repair the files
+  lose,      // records that files are gone
+  rollback,  // returns disks to a snapshot or backup, or cancels that
+  adopt,     // makes existing files the replicas of a disk
+  remove,    // deletes disks or files
+};
+
 /// Declares the permissions that a command requires (required_permissions.hpp). It is a reference,
 /// so a rule cannot be written without one.
 using command_authorizer = void (&)(const machine::tables&, const pb::Command&, permission_check&);
@@ -89,6 +107,7 @@ struct command_rule {
   std::uint32_t level;  // the first feature level that has the command (level.hpp)
   proposer from;
   state::size_check size_check;
+  replica_effect effect;
   command_authorizer needs;
   /// Changes the tables and fills in the answer. A refused command must change nothing.
   void (*run)(const command_context&, const pb::Command&, applied_result&);

@@ -98,6 +98,7 @@ struct disk_base {
   /// If not 0, an existing file has the disk's former content: see pb::Disk::Rollback.
   std::uint64_t rollback = 0;
   std::uint64_t mark = 0;
+  bool has_former = false;  // pb::Disk.former is deleted once this disk exists
 };
 /// The format of a CD. A CD is used in place, so it is fetched but no disk is created from it.
 inline constexpr const char* medium_format = "iso";

@@ -256,13 +256,13 @@ const rule_set& token_rules() {
   using q = pb::Query;
   static const rule_set secrets{
       .commands = {{c::kTokenCreateFieldNumber, permissions_level, proposer::client,
-                    size_check::not_needed, authorize_token_create,
+                    size_check::not_needed, replica_effect::none, authorize_token_create,
                     run<&c::token_create, create_token>},
                    {c::kTokenRevokeFieldNumber, permissions_level, proposer::client,
-                    size_check::not_needed, authorize_token_revoke,
+                    size_check::not_needed, replica_effect::none, authorize_token_revoke,
                     run<&c::token_revoke, revoke_token>},
                    {c::kTokenUseFieldNumber, audit_level, proposer::node, size_check::not_needed,
-                    needs::nodes_only, run<&c::token_use, record_token_use>}},
+                    replica_effect::none, needs::nodes_only, run<&c::token_use, record_token_use>}},
       .queries = {
           {.field = q::kTokenListFieldNumber, .needs = needs::any_role, .list = list_tokens}}};
   return secrets;

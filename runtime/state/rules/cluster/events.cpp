@@ -236,7 +236,8 @@ const rule_set& event_rules() {
   using c = pb::Command;
   static const rule_set events{
       .commands = {{c::kEventNoteFieldNumber, events_level, proposer::node, size_check::not_needed,
-                    needs::nodes_only, run<&c::event_note, apply_event_note>}},
+                    replica_effect::none, needs::nodes_only,
+                    run<&c::event_note, apply_event_note>}},
       .queries = {{.field = pb::Query::kEventListFieldNumber,
                    .needs = authorize_event_list,
                    .list = list_events}}};

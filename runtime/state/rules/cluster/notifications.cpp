@@ -323,13 +323,15 @@ void show_failing_notifiers(const machine::tables& t, pb::ClusterStatus& out) {
 const rule_set& notifier_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands =
-          {{c::kNotifyCreateFieldNumber, notifications_level, proposer::client,
-            size_check::not_needed, needs::admin_of_all, run<&c::notify_create, create_notifier>},
-           {c::kNotifyDeleteFieldNumber, notifications_level, proposer::client,
-            size_check::not_needed, needs::admin_of_all, run<&c::notify_delete, delete_notifier>},
-           {c::kNotifyTestFieldNumber, notifications_level, proposer::client,
-            size_check::not_needed, needs::admin_of_all, run<&c::notify_test, test_notifier>}},
+      .commands = {{c::kNotifyCreateFieldNumber, notifications_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
+                    run<&c::notify_create, create_notifier>},
+                   {c::kNotifyDeleteFieldNumber, notifications_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
+                    run<&c::notify_delete, delete_notifier>},
+                   {c::kNotifyTestFieldNumber, notifications_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
+                    run<&c::notify_test, test_notifier>}},
       .queries = {{.field = pb::Query::kNotifyListFieldNumber,
                    .needs = needs::admin_of_all,
                    .answer = list_notifiers}}};
@@ -338,9 +340,10 @@ const rule_set& notifier_rules() {
 
 const rule_set& notification_rules() {
   using c = pb::Command;
-  static const rule_set all{.commands = {{c::kNotifyResultFieldNumber, notifications_level,
-                                          proposer::node, size_check::not_needed, needs::nodes_only,
-                                          run<&c::notify_result, record_delivery>}}};
+  static const rule_set all{
+      .commands = {{c::kNotifyResultFieldNumber, notifications_level, proposer::node,
+                    size_check::not_needed, replica_effect::none, needs::nodes_only,
+                    run<&c::notify_result, record_delivery>}}};
   return all;
 }
 
@@ -349,17 +352,19 @@ const rule_set& silence_rules() {
   static const rule_set all{
       .commands = {
           {c::kProblemSilenceFieldNumber, problems_level, proposer::client, size_check::not_needed,
-           needs::admin_of_all, run<&c::problem_silence, set_silence>},
+           replica_effect::none, needs::admin_of_all, run<&c::problem_silence, set_silence>},
           {c::kProblemUnsilenceFieldNumber, problems_level, proposer::client,
-           size_check::not_needed, needs::admin_of_all, run<&c::problem_unsilence, end_silence>}}};
+           size_check::not_needed, replica_effect::none, needs::admin_of_all,
+           run<&c::problem_unsilence, end_silence>}}};
   return all;
 }
 
 const rule_set& alert_rules() {
   using c = pb::Command;
-  static const rule_set all{.commands = {{c::kAlertsChangeFieldNumber, notifications_level,
-                                          proposer::node, size_check::not_needed, needs::nodes_only,
-                                          run<&c::alerts_change, change_alerts>}}};
+  static const rule_set all{
+      .commands = {{c::kAlertsChangeFieldNumber, notifications_level, proposer::node,
+                    size_check::not_needed, replica_effect::none, needs::nodes_only,
+                    run<&c::alerts_change, change_alerts>}}};
   return all;
 }
 

@@ -148,7 +148,8 @@ const rule_set& settings_rules() {
   using c = pb::Command;
   static const rule_set settings{
       .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, size_check::not_needed,
-                    needs::admin_of_all, run<&c::cluster_set, set_settings>}}};
+                    replica_effect::none, needs::admin_of_all,
+                    run<&c::cluster_set, set_settings>}}};
   return settings;
 }
 

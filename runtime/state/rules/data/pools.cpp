@@ -475,14 +475,17 @@ const rule_set& pool_rules() {
   using q = pb::Query;
   static const rule_set pools{
       .commands = {{c::kPoolAddFieldNumber, pools_level, proposer::client, size_check::not_needed,
-                    needs::admin_of_all, run<&c::pool_add, &pool_commands::add>},
+                    replica_effect::lose, needs::admin_of_all,
+                    run<&c::pool_add, &pool_commands::add>},
                    {c::kPoolRemoveFieldNumber, pools_level, proposer::client,
-                    size_check::not_needed, needs::admin_of_all,
+                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
                     run<&c::pool_remove, &pool_commands::remove>},
                    {c::kDiskMoveFieldNumber, pools_level, proposer::client, size_check::not_needed,
-                    needs::tenant_operator, run<&c::disk_move, &pool_commands::move>},
+                    replica_effect::reshape, needs::tenant_operator,
+                    run<&c::disk_move, &pool_commands::move>},
                    {c::kNodePoolsFieldNumber, pools_level, proposer::node, size_check::not_needed,
-                    needs::nodes_only, run<&c::node_pools, &pool_commands::report>}},
+                    replica_effect::lose, needs::nodes_only,
+                    run<&c::node_pools, &pool_commands::report>}},
       .queries = {{.field = q::kPoolListFieldNumber,
                    .needs = needs::any_role,
                    .answer = reply_filtered<&q::pool_list, list_pools>}}};

@@ -332,11 +332,12 @@ const rule_set& verify_rules() {
   static const rule_set all{
       .commands = {
           {c::kDiskVerifyFieldNumber, verify_level, proposer::client, size_check::not_needed,
-           needs::tenant_operator, run<&c::disk_verify, verify_on_request>},
+           replica_effect::verify, needs::tenant_operator, run<&c::disk_verify, verify_on_request>},
           {c::kVerifyDueFieldNumber, verify_level, proposer::node, size_check::not_needed,
-           needs::nodes_only, verify_by_schedule},
+           replica_effect::verify, needs::nodes_only, verify_by_schedule},
           {c::kDiskVerifyDueFieldNumber, stored_checksums_level, proposer::node,
-           size_check::not_needed, needs::nodes_only, verify_detached_by_schedule}}};
+           size_check::not_needed, replica_effect::verify, needs::nodes_only,
+           verify_detached_by_schedule}}};
   return all;
 }
 

@@ -358,9 +358,10 @@ const rule_set& firewall_rules() {
   using q = pb::Query;
   static const rule_set all{
       .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, size_check::asked,
-                    needs::tenant_operator, run<&c::rule_create, create_rule>},
+                    replica_effect::none, needs::tenant_operator,
+                    run<&c::rule_create, create_rule>},
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
-                    needs::rule_delete, run<&c::rule_delete, remove_rule>}},
+                    replica_effect::none, needs::rule_delete, run<&c::rule_delete, remove_rule>}},
       .queries = {
           {.field = q::kVmReachFieldNumber,
            .needs = needs::vm_viewer,

@@ -520,11 +520,13 @@ const rule_set& network_rules() {
   using q = pb::Query;
   static const rule_set all{
       .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, size_check::asked,
-                    needs::admin_of_all, run<&c::network_create, create_network>},
+                    replica_effect::none, needs::admin_of_all,
+                    run<&c::network_create, create_network>},
                    {c::kNetworkSetFieldNumber, 1, proposer::client, size_check::asked,
-                    needs::admin_of_all, run<&c::network_set, set_network>},
+                    replica_effect::none, needs::admin_of_all, run<&c::network_set, set_network>},
                    {c::kNetworkDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
-                    needs::admin_of_all, run<&c::network_delete, delete_network>}},
+                    replica_effect::none, needs::admin_of_all,
+                    run<&c::network_delete, delete_network>}},
       .queries = {{.field = q::kNetworkShowFieldNumber,
                    .needs = needs::any_role,
                    .answer = reply_filtered<&q::network_show, show_network>},

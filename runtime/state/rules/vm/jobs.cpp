@@ -176,7 +176,7 @@ const rule_set& job_rules() {
   using c = pb::Command;
   static const rule_set jobs{
       .commands = {{c::kVmExpireFieldNumber, jobs_level, proposer::node, size_check::not_needed,
-                    needs::nodes_only, run<&c::vm_expire, expire_vm>}}};
+                    replica_effect::run, needs::nodes_only, run<&c::vm_expire, expire_vm>}}};
   return jobs;
 }
 

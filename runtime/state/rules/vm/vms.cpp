@@ -595,14 +595,16 @@ const rule_set& vm_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set vms{
-      .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, size_check::asked,
-                    needs::vm_create, run<&c::vm_create, &vm_commands::create>},
-                   {c::kVmCheckFieldNumber, restored_identity_level, proposer::client,
-                    size_check::not_needed, needs::vm_create, run<&c::vm_check, check_vm>},
-                   {c::kVmActionFieldNumber, 0, proposer::client, size_check::not_needed,
-                    needs::tenant_operator, run<&c::vm_action, &vm_commands::act>},
-                   {c::kVmPlaceFieldNumber, 0, proposer::node, size_check::not_needed,
-                    needs::nodes_only, run<&c::vm_place, &vm_commands::place>}},
+      .commands =
+          {{c::kVmCreateFieldNumber, 0, proposer::planned, size_check::asked, replica_effect::run,
+            needs::vm_create, run<&c::vm_create, &vm_commands::create>},
+           {c::kVmCheckFieldNumber, restored_identity_level, proposer::client,
+            size_check::not_needed, replica_effect::none, needs::vm_create,
+            run<&c::vm_check, check_vm>},
+           {c::kVmActionFieldNumber, 0, proposer::client, size_check::not_needed,
+            replica_effect::rescue, needs::tenant_operator, run<&c::vm_action, &vm_commands::act>},
+           {c::kVmPlaceFieldNumber, 0, proposer::node, size_check::not_needed, replica_effect::run,
+            needs::nodes_only, run<&c::vm_place, &vm_commands::place>}},
       .queries = {{.field = q::kVmShowFieldNumber,
                    .needs = needs::vm_viewer,
                    .answer = reply_filtered<&q::vm_show, query_vm>},
