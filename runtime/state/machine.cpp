@@ -33,6 +33,7 @@
 #include "runtime/state/rules/network/nics.hpp"
 #include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/host_view.hpp"
+#include "runtime/state/tables/replica_invariants.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -104,6 +105,20 @@ std::string without_texts(pb::Answer answer) {
   return answer.SerializeAsString();
 }
 
+/// Runs `change`. Test builds then check what it has done to replicas.
+template <class Change>
+void with_replica_invariants([[maybe_unused]] const fleet& all,
+                             [[maybe_unused]] const changes& changed,
+                             [[maybe_unused]] replica_effect declared, const Change& change) {
+#ifdef BLIXARD_FAULT_POINTS
+  const auto before = all.frozen();
+  change();
+  CHECK_EQ(broken_replica_invariant(before, all, changed, declared), std::string{});
+#else
+  change();
+#endif
+}
+
 }  // namespace
 
 void refuse(pb::Answer& answer, errc code, std::string message, std::string hint) {
@@ -128,7 +143,8 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     pb::ConfChange change;
     if (change.ParseFromArray(e.data.data(), static_cast<int>(e.data.size()))) {
       begin_change(*this, change);
-      apply_membership_change(command_context{*this}, change);
+      with_replica_invariants(vms_and_nodes, out.changed, replica_effect::run,
+                              [&] { apply_membership_change(command_context{*this}, change); });
     }
     out.answer->mutable_done();
   } else if (e.data.empty()) {
@@ -233,7 +249,8 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
   if (!check_conditions(*this, c, *out.answer)) return;
   const auto before = level() >= audit_level ? settings_changed_by(*this, c) : nullptr;
-  rule->run(command_context{*this}, c, out);
+  with_replica_invariants(vms_and_nodes, out.changed, rule->effect,
+                          [&] { rule->run(command_context{*this}, c, out); });
   if (before && out.answer->error() == 0)
     add_changes(*before, *settings_changed_by(*this, c), pending_changes);
 }

@@ -9,6 +9,7 @@
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/text.hpp"
 
 namespace blixard::state {
@@ -68,8 +69,9 @@ tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::
   if ((vm.disks_open() || was_rolled_back) && !injected(replication_bug::open_keeps_replicas))
     for (const auto& c : vm.disks(0).copies())
       if (c.node() != change.node() && is_in_sync(c))
-        update_replicas_on(vm, c.node(),
-                           [&](copy& one) { set_replica_state(one, pb::Disk::COPY_OUT, now_ms); });
+        update_replicas_on(vm, c.node(), [&](copy& one) {
+          set_replica_state(one, replica_step::outdate, now_ms);
+        });
   // The guest may write from now on, so no other replica may be rolled back instead.
   for (auto& disk : *vm.mutable_disks())
     if (disk.has_rollback()) {
@@ -84,12 +86,13 @@ tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::
 tl::expected<void, error> mark_replica_out(pb::Vm& vm, std::uint64_t node, std::int64_t now_ms) {
   if (!has_other_in_sync_replica(vm, node))
     return replica_error(errc::invalid_state, replica_label(node) + " is the only good one");
-  update_replicas_on(vm, node, [&](copy& c) { set_replica_state(c, pb::Disk::COPY_OUT, now_ms); });
+  update_replicas_on(vm, node,
+                     [&](copy& c) { set_replica_state(c, replica_step::outdate, now_ms); });
   return {};
 }
 
 /// Advances the state of a replica that is not in sync.
-tl::expected<void, error> advance_replica(pb::Vm& vm, std::uint64_t node, pb::Disk::CopyState to,
+tl::expected<void, error> advance_replica(pb::Vm& vm, std::uint64_t node, replica_step to,
                                           std::int64_t now_ms) {
   if (is_in_sync(*replica_on(vm, node_id{node})))
     return replica_error(errc::invalid_state, replica_label(node) + " is in sync");
@@ -118,9 +121,9 @@ tl::expected<void, error> apply_replica_change(pb::Vm& vm, const pb::CopiesChang
     case pb::CopiesChange::OUT:
       return mark_replica_out(vm, change.copy(), now_ms);
     case pb::CopiesChange::REWRITE:
-      return advance_replica(vm, change.copy(), pb::Disk::COPY_REWRITTEN, now_ms);
+      return advance_replica(vm, change.copy(), replica_step::rewrite, now_ms);
     case pb::CopiesChange::IN_SYNC:
-      return advance_replica(vm, change.copy(), pb::Disk::COPY_IN_SYNC, now_ms);
+      return advance_replica(vm, change.copy(), replica_step::catch_up, now_ms);
     case pb::CopiesChange::REFIT:
       return check_refit(vm);
     case pb::CopiesChange::PROGRESS:
@@ -202,7 +205,7 @@ void record_damage(pb::Vm& vm) {
 void begin_idle_resync(pb::Vm& vm, std::uint64_t source, std::uint64_t target,
                        std::int64_t now_ms) {
   update_replicas_on(vm, target, [&](copy& c) {
-    set_replica_state(c, pb::Disk::COPY_REWRITTEN, now_ms);
+    set_replica_state(c, replica_step::rewrite, now_ms);
     c.clear_stamp();
   });
   vm.set_resync_node(source);
@@ -216,7 +219,7 @@ void end_idle_resync(pb::Vm& vm, std::uint64_t target, std::int64_t now_ms) {
     const auto* source = replica_on(disk.copies(), node_id{vm.resync_node()});
     for (auto& c : *disk.mutable_copies()) {
       if (c.node() != target) continue;
-      set_replica_state(c, pb::Disk::COPY_IN_SYNC, now_ms);
+      set_replica_state(c, replica_step::catch_up, now_ms);
       if (source != nullptr && !injected(replication_bug::detached_unstamped))
         c.set_stamp(source->stamp());
     }
@@ -232,18 +235,6 @@ tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t gener
 }
 
 }  // namespace
-
-void set_replica_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
-  if (c.state() == state) return;
-  c.set_state(state);
-  c.set_since_ms(now_ms);
-  c.clear_percent();
-  c.clear_seconds_left();
-  if (state != pb::Disk::COPY_REWRITTEN) c.clear_discarded_map();
-  if (state != pb::Disk::COPY_IN_SYNC) return;
-  c.clear_failing_ms();
-  c.clear_failure();
-}
 
 /// This changes no replica, so the generation is not checked.
 tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange& change,
@@ -368,7 +359,7 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation) {
       // If the VM is configured with one replica, a second one belongs to a migration. It must not
       // be marked in sync: if it were the only one left, the VM would start from it without any
       // check of its file.
-      if (vm.spec().copies() > 1 || is_in_sync(c)) set_replica_state(c, pb::Disk::COPY_IN_SYNC, 0);
+      if (vm.spec().copies() > 1 || is_in_sync(c)) set_replica_state(c, replica_step::doubt, 0);
 }
 
 void forget_settled_differences(const pb::Verified& found, pb::Disk& disk) {
@@ -381,7 +372,7 @@ void forget_settled_differences(const pb::Verified& found, pb::Disk& disk) {
 }
 
 tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
-                                        std::int64_t now_ms) {
+                                        std::int64_t now_ms, const inventory& in) {
   if (auto current = check_generation(vm, request.generation()); !current) return current;
   if (vm.disks().empty()) return replica_error(errc::invalid_state, "it has no disk");
   const auto drop = request.drop();
@@ -390,21 +381,17 @@ tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request
   const bool adds = request.add() != 0 && replica_on(vm, node_id{request.add()}) == nullptr;
   if (adds && static_cast<std::uint32_t>(vm.disks(0).copies_size()) > replicas_max)
     return replica_error(errc::invalid_state, "it has enough copies");
+  if (auto allowed = check_gate(in, vm, request); !allowed) return allowed;
   // Entries about a removed replica must not apply to one that replaces it. The stamps are
   // unchanged.
   if (!injected(replication_bug::place_keeps_generation))
     vm.set_copies_generation(vm.copies_generation() + 1);
   for (auto& disk : *vm.mutable_disks()) {
-    auto& copies = *disk.mutable_copies();
-    copies.erase(std::remove_if(copies.begin(), copies.end(),
-                                [drop](const copy& c) { return drop != 0 && c.node() == drop; }),
-                 copies.end());
+    forget_replicas(disk, [drop](std::uint64_t node) { return drop != 0 && node == drop; });
     if (request.check()) disk.set_check(vm.copies_generation());
     if (drop != 0) forget_settled_differences(vm.verified(), disk);
     if (!adds) continue;
-    auto& fresh = *disk.add_copies();
-    fresh.set_node(request.add());
-    fresh.set_state(pb::Disk::COPY_OUT);
+    auto& fresh = add_replica(disk, request.add(), pb::Disk::COPY_OUT);
     fresh.set_since_ms(now_ms);
     fresh.set_placed(vm.copies_generation());
   }

@@ -21,6 +21,7 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/replica_gate.hpp"
 
 namespace blixard::state {
 
@@ -52,17 +53,17 @@ bool mark_replica_lost(pb::Vm& vm, node_id node, std::int64_t now_ms);
 void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation);
 
 /// Adds a replica on one node, removes one from another, or both. A new replica is out of date
-/// until it is resynchronised. Errors: as for change_replicas().
+/// until it is resynchronised. Only a simulation without nodes may omit `in`. Errors: as for
+/// change_replicas() and check_gate().
 [[nodiscard]] tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
-                                                      std::int64_t now_ms);
+                                                      std::int64_t now_ms,
+                                                      const inventory& in = inventory());
 
 /// Records the progress or failure of a resynchronisation, and why it compares everything. Returns
 /// true if that reason is new.
 bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::int64_t now_ms);
 /// Call this after a replica was dropped, which may have been the one that differed.
 void forget_settled_differences(const pb::Verified& found, pb::Disk& disk);
-/// Changes a replica's state, and clears what described the former one.
-void set_replica_state(pb::Disk::Copy& c, pb::Disk::CopyState state, std::int64_t now_ms);
 /// Records the progress or result of a verification. Errors: conflict if it has ended.
 [[nodiscard]] tl::expected<void, error> record_verification(pb::Vm& vm,
                                                             const pb::CopiesChange& change,

@@ -23,7 +23,7 @@ usability usability_of(const inventory& in, const pb::Disk& disk, const pb::Disk
   if (n == nullptr || !is_healthy(*n->info)) return pb::Disk::NODE_UNAVAILABLE;
   if (in.level >= damage_level && failed_pool_of(*n->info, disk, replica) != nullptr)
     return pb::Disk::POOL_UNAVAILABLE;
-  if (!is_in_sync(replica)) return pb::Disk::OUT_OF_DATE;
+  if (!is_in_sync(replica) || has_lost_file(replica)) return pb::Disk::OUT_OF_DATE;
   return replica.damaged() ? pb::Disk::DAMAGED : pb::Disk::USABLE;
 }
 

@@ -12,6 +12,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/hash.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/usability.hpp"
 
 namespace blixard::state {
@@ -65,13 +66,6 @@ const pb::Disk::Copy* newest_outdated_replica(const pb::Disk& disk) {
         (best == nullptr || c.stamp() > best->stamp()))
       best = &c;
   return best;
-}
-
-void remove_replicas(pb::Disk& disk, std::span<const std::uint64_t> nodes) {
-  auto& copies = *disk.mutable_copies();
-  copies.erase(std::remove_if(copies.begin(), copies.end(),
-                              [&](const pb::Disk::Copy& c) { return contains(nodes, c.node()); }),
-               copies.end());
 }
 
 bool was_used(const pb::Vm& vm) {
@@ -168,7 +162,7 @@ void adopt_disks(pb::Vm& vm) {
   if (!vm.disks().empty() || !has_disk(vm.spec())) return;
   make_disks(vm, {});
   if (vm.node() == 0) return;
-  for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(vm.node());
+  for (auto& disk : *vm.mutable_disks()) add_replica(disk, vm.node(), pb::Disk::COPY_IN_SYNC);
   const auto phase = vm.phase();
   const bool came_up = phase != pb::PHASE_PENDING && phase != pb::PHASE_SCHEDULED;
   record_disk_formats(vm, {}, came_up);
@@ -186,7 +180,7 @@ void assign_file_ids(pb::Vm& vm, cluster_id cluster) {
 
 void record_disk_location(pb::Vm& vm) {
   for (auto& disk : *vm.mutable_disks())
-    if (disk.copies().empty()) disk.add_copies()->set_node(vm.node());
+    if (disk.copies().empty()) add_replica(disk, vm.node(), pb::Disk::COPY_IN_SYNC);
   auto& traces = *vm.mutable_traces();
   traces.erase(std::remove(traces.begin(), traces.end(), vm.node()), traces.end());
 }
@@ -205,7 +199,7 @@ void leave_files(pb::Vm& vm, bool untouched) {
   record_disk_location(vm);
   if (untouched && !was_used(vm)) {  // regardless of what the nodes have recorded
     for (const auto node : nodes_with_files(vm)) remember_trace(vm, node.value());
-    for (auto& disk : *vm.mutable_disks()) disk.clear_copies();
+    for (auto& disk : *vm.mutable_disks()) forget_replicas(disk);
   }
   remember_trace(vm, vm.node());
 }
@@ -213,7 +207,8 @@ void leave_files(pb::Vm& vm, bool untouched) {
 given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at) {
   if (vm.disks().empty() || vm.disks(0).copies().empty()) return {};
   for (const auto node : nodes) remember_trace(vm, node);
-  for (auto& disk : *vm.mutable_disks()) remove_replicas(disk, nodes);
+  for (auto& disk : *vm.mutable_disks())
+    forget_replicas(disk, [&](std::uint64_t node) { return contains(nodes, node); });
   const auto& left = vm.disks(0).copies();
   if (std::ranges::find(left, pb::Disk::COPY_IN_SYNC, state_of) != left.end()) return {};
   if (const auto* old = newest_outdated_replica(vm.disks(0)); old != nullptr) {
@@ -221,14 +216,14 @@ given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_
     for (auto& disk : *vm.mutable_disks())
       for (auto& c : *disk.mutable_copies())
         if (c.node() == node.value()) {
-          c.set_state(pb::Disk::COPY_IN_SYNC);
+          set_replica_state(c, replica_step::rescue);
           c.set_stamp(0);  // accept the file with any stamp: there is no better replica
         }
     return {given_up::result::older, node};
   }
   for (const auto& c : left) remember_trace(vm, c.node());
   for (auto& disk : *vm.mutable_disks()) {
-    disk.clear_copies();
+    forget_replicas(disk);
     disk.clear_format();
     disk.clear_rollback();
     if (!disk.image().empty() || injected(bug::lost_disk_comes_back)) continue;

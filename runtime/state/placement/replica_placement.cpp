@@ -18,6 +18,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -39,21 +40,6 @@ void for_each_in_turn(const inventory& in, node_id begin, F&& f) {
   in.nodes.for_each_from(begin, [&](const node_usage& n) { return more = f(n); });
   if (more)
     in.nodes.for_each_from(node_id{}, [&](const node_usage& n) { return n.id < begin && f(n); });
-}
-
-/// A set-aside file of this disk may be newer than the current replicas, so it must never be
-/// overwritten. If the node's list is full, the file may be missing from it; any node on which the
-/// VM once ran is then assumed to have one.
-bool keeps_file_of(const pb::Node& node, const pb::Vm& vm) {
-  if (may_hold_diverged_file(node, vm)) return true;
-  const auto& traces = vm.traces();
-  if (static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max &&
-      std::find(traces.begin(), traces.end(), node.id()) != traces.end())
-    return true;
-  return std::ranges::any_of(node.kept(), [&](const pb::KeptFiles& files) {
-    return std::ranges::any_of(vm.disks(),
-                               [&](const pb::Disk& disk) { return disk.id() == files.id(); });
-  });
 }
 
 /// Returns the requirements for a node to get a replica. Below replica_repair_level they include
@@ -104,8 +90,6 @@ bool has_guard(const pb::Vm& vm, std::uint32_t level) noexcept {
          (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
 }
 
-bool was_complete(const pb::Disk::Copy& c) noexcept { return is_in_sync(c) || c.stamp() != 0; }
-
 /// Returns true if the replica's pool has been unavailable for too long, or if its
 /// resynchronisation has failed for that long.
 bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
@@ -127,21 +111,6 @@ bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
            const auto* pool = own == nullptr ? nullptr : failed_pool_of(*n->info, disk, *own);
            return pool != nullptr && is_overdue(pool->problem_ms());
          });
-}
-
-/// Returns true if the replica may have the only good version of a block that a verification has
-/// left different or could not read elsewhere.
-bool may_have_last_good_block(const pb::Vm& vm, std::uint64_t node) {
-  return std::ranges::any_of(vm.disks(), [node](const pb::Disk& disk) {
-    const auto* own = replica_on(disk.copies(), node_id{node});
-    if (!disk.differs() || own == nullptr || !was_complete(*own) ||
-        injected(replication_bug::differences_forgotten))
-      return false;
-    const auto is_elsewhere = [node](const pb::Difference& d) { return d.damaged() != node; };
-    return !own->damaged() || disk.has_more_differences() ||
-           std::ranges::count_if(disk.copies(), &pb::Disk::Copy::damaged) > 1 ||
-           std::ranges::any_of(disk.differences(), is_elsewhere);
-  });
 }
 
 /// The replicas on the VM's node and on its migration target are never removed here.
@@ -225,7 +194,7 @@ class replica_plan {
       all_.push_back({.copy = &c,
                       .stays = !is_lost && (is_in_use(vm, c) || !is_evicted),
                       .is_needed = (is_in_use(vm, c) && !is_abandoned) || is_pinned ||
-                                   (!has_left(in, c) && may_have_last_good_block(vm, c.node())),
+                                   hindrance_to_drop(in, vm, node) == hindrance::last_good_block,
                       .is_up = now < pb::Disk::POOL_UNAVAILABLE,
                       .is_usable = now == pb::Disk::USABLE});
     }
@@ -322,6 +291,21 @@ pb::Vm with_running_spec(const pb::Vm& vm) {
   return out;
 }
 
+bool may_receive_disks(const inventory& in, const pb::Vm& vm, std::uint64_t node) {
+  return check_gate(in, vm, replica_request(vm, node_id{node}, {})).has_value();
+}
+
+/// Chooses the best node on which the VM's disks would overwrite nothing. If there is none, the
+/// choice stays, so that the refusal names the copy that is in the way.
+void avoid_kept_copies(const inventory& in, const pb::Vm& vm, plan_options options,
+                       pb::Decision& out) {
+  if (may_receive_disks(in, vm, out.node())) return;
+  options.listed_max = SIZE_MAX;
+  const auto all = plan(in, vm.spec(), options);
+  for (const auto& c : all.candidates())
+    if (may_receive_disks(in, vm, c.node())) return out.set_node(c.node());
+}
+
 /// Moves the best candidate that allows live migration to the front. It is not moved ahead of a
 /// node with a smaller anti-affinity penalty; each penalty lowers the score by at least 1.
 void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb::Decision& out) {
@@ -329,7 +313,7 @@ void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb
   options.rejected_max = 0;
   const auto all = plan(in, vm.spec(), options);
   const auto live = std::ranges::find_if(all.candidates(), [&](const pb::NodeScore& c) {
-    return can_migrate_live(in, vm, node_id{c.node()});
+    return can_migrate_live(in, vm, node_id{c.node()}) && may_receive_disks(in, vm, c.node());
   });
   if (live == all.candidates().end() ||
       std::floor(live->score()) < std::min(std::floor(all.candidates(0).score()), 0.0))
@@ -366,7 +350,7 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
   std::tuple<fitness, std::int64_t, bool, bool, std::int64_t> best_score;
   std::size_t candidates = 0;
   for_each_in_turn(in, pinned ? pinned : begin, [&](const node_usage& n) {
-    if (replica_on(vm, n.id) != nullptr || keeps_file_of(*n.info, vm) ||
+    if (replica_on(vm, n.id) != nullptr || hindrance_to_add(in, vm, n.id) != hindrance::none ||
         (is_in_trash && n.info->trash_size() >= node_trash_max) ||
         !find_objections(wanted, n, nullptr))
       return true;
@@ -396,13 +380,17 @@ void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms) {
     request.set_generation(vm.copies_generation());
     request.set_add(node_for_replica(in, vm).value());
     if (request.add() == 0) break;
-    CHECK(place_replica(vm, request, now_ms));
+    CHECK(place_replica(vm, request, now_ms, in));
   }
 }
 
 std::vector<std::uint64_t> preferred_locations(const inventory& in, const pb::Vm& vm,
                                                plan_options options) {
   auto all = locations_of(vm, in);
+  if (in.level >= rescue_level && has_readable_replica(in, vm) && !is_newest_replica_unknown(vm))
+    std::erase_if(all, [&](std::uint64_t node) {  // their files are lost
+      return usability_of(in, vm, node_id{node}) == pb::Disk::OUT_OF_DATE;
+    });
   auto undamaged = all;
   std::erase_if(undamaged, [&](std::uint64_t node) {
     return usability_of(in, vm, node_id{node}) == pb::Disk::DAMAGED;
@@ -469,15 +457,18 @@ std::optional<pb::CopyPlace> replica_relocation(const inventory& in, const pb::V
 
 bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node) {
   const auto* n = in.find(node);
-  if (n == nullptr || replica_on(vm, node) != nullptr || keeps_file_of(*n->info, vm)) return false;
+  if (n == nullptr || replica_on(vm, node) != nullptr ||
+      hindrance_to_add(in, vm, node) != hindrance::none)
+    return false;
   const auto spec = replica_requirements(vm.spec(), in.level);
   request wanted = make_request(in, spec, {});
   wanted.needs_guest = false;
   return find_objections(wanted, *n, nullptr) && failover_check{in, vm}.of(*n) == fitness::fits;
 }
 
-bool begin_replica_move(pb::Vm& vm, node_id from, node_id to, std::int64_t now_ms) {
-  if (!place_replica(vm, replica_request(vm, to, {}), now_ms)) return false;
+bool begin_replica_move(const inventory& in, pb::Vm& vm, node_id from, node_id to,
+                        std::int64_t now_ms) {
+  if (!place_replica(vm, replica_request(vm, to, {}), now_ms, in)) return false;
   for (auto& disk : *vm.mutable_disks())
     for (auto& copy : *disk.mutable_copies())
       if (copy.node() == from.value()) copy.set_leaving(true);
@@ -553,6 +544,7 @@ pb::Decision choose_migration_target(const inventory& in, const pb::Vm& vm, plan
   const auto among = [&](std::span<const std::uint64_t> nodes) {
     options.locations = nodes;
     auto best = plan(in, vm.spec(), options);
+    avoid_kept_copies(in, vm, options, best);
     if (best.node() != 0 && is_cold(best)) prefer_live(in, vm, options, best);
     return best;
   };
@@ -566,7 +558,9 @@ pb::Decision choose_migration_target(const inventory& in, const pb::Vm& vm, plan
   if (with_replica.node() != 0 && !is_cold(with_replica)) return with_replica;
   auto out = among({});
   // Copying a whole disk is preferable to restarting the guest.
-  if (with_replica.node() != 0) return out.node() != 0 && !is_cold(out) ? out : with_replica;
+  if (with_replica.node() != 0)
+    return out.node() != 0 && !is_cold(out) && may_receive_disks(in, vm, out.node()) ? out
+                                                                                     : with_replica;
   if (out.node() != 0 || !vm.outgrown()) return out;
   return choose_migration_target(in, with_running_spec(vm), options);
 }

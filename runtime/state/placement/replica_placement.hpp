@@ -65,7 +65,8 @@ struct patience {
 /// Returns true if the VM has exactly its replicas, all of them in sync and none about to move.
 [[nodiscard]] bool has_settled_replicas(const inventory& in, const pb::Vm& vm);
 /// Adds a replica on `to`, which replaces the one on `from` once it is in sync.
-[[nodiscard]] bool begin_replica_move(pb::Vm& vm, node_id from, node_id to, std::int64_t now_ms);
+[[nodiscard]] bool begin_replica_move(const inventory& in, pb::Vm& vm, node_id from, node_id to,
+                                      std::int64_t now_ms);
 /// Returns true if the VM has more replicas than it is configured with.
 [[nodiscard]] bool has_extra_replica(const pb::Vm& vm) noexcept;
 

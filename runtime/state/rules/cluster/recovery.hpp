@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "messages/ids.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 
 namespace blixard::state {
 
@@ -38,8 +39,6 @@ inline constexpr std::int64_t first_ms = 1'704'067'200'000;  // 2024-01-01
 inline constexpr std::int64_t time_span_max_ms = 100LL * 366 * 24 * 3600 * 1000;
 /// As many numbers as a cluster issues in months at full load.
 inline constexpr std::uint64_t recovery_gap = 1'000'000'000'000;
-/// Each cluster starts one above a multiple of this value.
-inline constexpr std::uint64_t recovery_step = 1 << 16;
 // The numbers stay exact as JSON numbers, even after hundreds of recoveries with a wrong clock.
 static_assert(time_span_max_ms * numbers_per_ms + 500 * recovery_gap < 1ULL << 53);
 

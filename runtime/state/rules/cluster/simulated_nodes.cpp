@@ -7,6 +7,7 @@
 
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/network_status.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -20,7 +21,7 @@ namespace {
 void mark_replica_in_sync(pb::Vm& vm, std::uint64_t node) {
   for (auto& disk : *vm.mutable_disks())
     for (auto& copy : *disk.mutable_copies())
-      if (copy.node() == node) copy.set_state(pb::Disk::COPY_IN_SYNC);
+      if (copy.node() == node) set_replica_state(copy, replica_step::catch_up);
 }
 
 }  // namespace
@@ -136,7 +137,7 @@ void simulated_nodes::start(pb::Vm& vm, node_id node) {
 void simulated_nodes::move(pb::Vm& vm, node_id node) {
   const pb::Vm old = vm;
   if (can_be_replicated(vm) && replica_on(vm, node) == nullptr)
-    for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(node.value());
+    for (auto& disk : *vm.mutable_disks()) add_replica(disk, node.value(), pb::Disk::COPY_IN_SYNC);
   mark_replica_in_sync(vm, node.value());
   assign_to_node(vm, node);
   nodes_.count_as(old, vm);
@@ -144,7 +145,7 @@ void simulated_nodes::move(pb::Vm& vm, node_id node) {
 
 void simulated_nodes::move_replica(pb::Vm& vm, node_id from, node_id to) {
   const pb::Vm old = vm;
-  if (!begin_replica_move(vm, from, to, 0)) return;
+  if (!begin_replica_move(nodes(), vm, from, to, 0)) return;
   mark_replica_in_sync(vm, to.value());
   nodes_.count_as(old, vm);
 }
@@ -155,7 +156,7 @@ void simulated_nodes::settle_replicas(pb::Vm& vm) {
   for (std::uint32_t step = 0; step < steps_max; ++step) {
     const auto wanted = replicas_wanted(nodes(), vm, {});
     const pb::Vm old = vm;
-    if (!wanted || !place_replica(vm, *wanted, 0)) return;
+    if (!wanted || !place_replica(vm, *wanted, 0, nodes())) return;
     mark_replica_in_sync(vm, wanted->add());
     nodes_.count_as(old, vm);
   }

@@ -11,6 +11,7 @@
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/usability.hpp"
@@ -70,20 +71,24 @@ std::vector<std::uint64_t> nodes_of(const pb::Vm& vm) {
 
 /// Requests a replica on the next node of the VM that lacks one. If the disk already has the
 /// maximum number of replicas, first requests dropping one that the VM does not need.
-std::optional<pb::CopyPlace> replica_change_for_vm(const pb::Vm& vm, const pb::NamedDisk& disk,
+std::optional<pb::CopyPlace> replica_change_for_vm(const inventory& in, const pb::Vm& vm,
+                                                   const pb::NamedDisk& disk,
                                                    std::uint64_t source) {
   const auto nodes = nodes_of(vm);
   const auto& all = disk.disk().copies();
   const auto missing = std::ranges::find_if(
       nodes, [&](std::uint64_t node) { return replica_on(all, node_id{node}) == nullptr; });
-  if (missing == nodes.end()) return std::nullopt;
+  if (missing == nodes.end() ||
+      hindrance_to_add(in, as_vm(disk), node_id{*missing}) != hindrance::none)
+    return std::nullopt;
   auto request = request_for(disk);
   if (static_cast<std::uint32_t>(all.size()) <= replicas_max) {
     request.set_add(*missing);
     return request;
   }
   const auto surplus = std::find_if(all.begin(), all.end(), [&](const disk_replica& c) {
-    return c.node() != source && std::ranges::find(nodes, c.node()) == nodes.end();
+    return c.node() != source && std::ranges::find(nodes, c.node()) == nodes.end() &&
+           hindrance_to_drop(in, as_vm(disk), node_id{c.node()}) == hindrance::none;
   });
   if (surplus == all.end()) return std::nullopt;
   request.set_drop(surplus->node());
@@ -97,7 +102,7 @@ void keep_one_in_sync(const inventory& in, pb::NamedDisk& disk, std::int64_t now
   if (source == 0) return;
   for (auto& c : *disk.mutable_disk()->mutable_copies()) {
     if (!is_in_sync(c) || c.node() == source) continue;
-    c.set_state(pb::Disk::COPY_OUT);
+    set_replica_state(c, replica_step::outdate);
     c.set_since_ms(now_ms);
   }
   disk.set_open(false);
@@ -111,7 +116,7 @@ void assign_resync_source(const fleet& all, pb::NamedDisk& disk) {
   if (disk.node() == 0) return;
   for (auto& c : *disk.mutable_disk()->mutable_copies())
     if (!is_in_sync(c) && all.is_present(node_id{c.node()})) {
-      c.set_state(pb::Disk::COPY_REWRITTEN);
+      set_replica_state(c, replica_step::rewrite);
       c.clear_stamp();
     }
 }
@@ -129,7 +134,7 @@ void mark_detached_replica_stale(const command_context& w, const pb::NamedDisk& 
   pb::NamedDisk next = old;
   for (auto& c : *next.mutable_disk()->mutable_copies()) {
     if (c.node() != node) continue;
-    c.set_state(pb::Disk::COPY_OUT);
+    set_replica_state(c, replica_step::outdate);
     c.set_since_ms(w.time_ms);
   }
   next.set_generation(old.generation() + 1);
@@ -188,8 +193,9 @@ std::optional<pb::CopyPlace> next_detached_replica_change(const inventory& in,
   if (needs_resync(in, disk) && disk.node() != source) return request;
   const auto wrapped = as_vm(disk);
   if (vm != nullptr)
-    return disk.open() ? request
-                       : with_check_first(in, wrapped, replica_change_for_vm(*vm, disk, source));
+    return disk.open()
+               ? request
+               : with_check_first(in, wrapped, replica_change_for_vm(in, *vm, disk, source));
   const auto change = replica_count_change(in, wrapped, limits);
   if (!change) return std::nullopt;
   request.set_add(change->add());
@@ -209,10 +215,7 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
     return reject(errc::conflict, w.worded("the disk's replicas have changed in the meantime",
                                            "its copies have changed meanwhile"));
   pb::NamedDisk next = *old;
-  auto& all = *next.mutable_disk()->mutable_copies();
-  const auto is_on = [](std::uint64_t node) {
-    return [node](const disk_replica& c) { return c.node() == node; };
-  };
+  const auto& all = next.mutable_disk()->copies();
   const auto others = [&](const disk_replica& c) {
     return c.node() != request.drop() && is_in_sync(c);
   };
@@ -222,9 +225,11 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
   if (request.drop() != 0 && (has_no_other || std::none_of(all.begin(), all.end(), others)))
     return reject(errc::invalid_state,
                   w.worded("there is no other in-sync replica", "there is no other good copy"));
+  if (const auto allowed = check_gate(fleet.inventory(), as_vm(*old), request); !allowed)
+    return reject(allowed.error().code, allowed.error().message);
   next.set_generation(old->generation() + 1);
   if (request.drop() != 0 && replica_on(all, node_id{request.drop()}) != nullptr) {
-    all.erase(std::remove_if(all.begin(), all.end(), is_on(request.drop())), all.end());
+    forget_replicas(*next.mutable_disk(), [&](std::uint64_t n) { return n == request.drop(); });
     forget_settled_differences(next.verified(), *next.mutable_disk());
     request_removals(fleet, {{node_id{request.drop()},
                               {encode_replica_removal(old->disk().id(), next.generation())}}});
@@ -234,10 +239,8 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
         static_cast<std::uint32_t>(all.size()) > replicas_max)
       return reject(errc::invalid_state,
                     w.worded("that node cannot have a replica", "that node cannot have a copy"));
-    auto& fresh = *all.Add();
-    fresh.set_node(request.add());
+    auto& fresh = add_replica(*next.mutable_disk(), request.add(), pb::Disk::COPY_REWRITTEN);
     fresh.set_placed(next.generation());
-    fresh.set_state(pb::Disk::COPY_REWRITTEN);
     fresh.set_since_ms(w.time_ms);
     withdraw_removals(fleet, as_vm(next), node_id{request.add()});
   }
@@ -292,7 +295,7 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
     if (c.stamp() == 0)
       inherit_damage(fleet.inventory(), *next.mutable_disk(), node_id{change.node()},
                      node_id{c.node()});
-    set_replica_state(c, pb::Disk::COPY_IN_SYNC, w.time_ms);
+    set_replica_state(c, replica_step::catch_up, w.time_ms);
     c.set_since_ms(w.time_ms);
     if (!injected(replication_bug::detached_unstamped)) c.set_stamp(from->stamp());
   }

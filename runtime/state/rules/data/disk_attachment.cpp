@@ -11,10 +11,12 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -28,13 +30,12 @@ void set_replica_nodes(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
                        const std::vector<std::uint64_t>& good, std::uint64_t generation,
                        std::int64_t now_ms) {
   const disk_replicas before = disk.copies();
-  disk.clear_copies();
+  forget_replicas(disk);
   for (const auto node : nodes) {
-    auto& replica = *disk.add_copies();
+    auto& replica = add_replica(disk, node, pb::Disk::COPY_IN_SYNC);
     if (const auto* old = replica_on(before, node_id{node}); old != nullptr) replica = *old;
-    replica.set_node(node);
     if (std::ranges::find(good, node) != good.end()) continue;
-    replica.set_state(pb::Disk::COPY_OUT);
+    set_replica_state(replica, replica_step::outdate);
     replica.set_since_ms(now_ms);
     replica.clear_stamp();  // the replica is useless without the other disks
     replica.set_placed(generation);
@@ -51,20 +52,12 @@ bool align_replicas(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
   if (vm.disks().empty()) return true;
   const disk_replicas vm_replicas = vm.disks(0).copies();
   const disk_replicas added_replicas = disk.copies();
-  const auto as_new = [](const disk_replicas& all) {  // a new disk is empty, so equal on all nodes
-    disk_replicas out = all;
-    for (auto& c : out) {
-      c.clear_stamp();
-      c.clear_move();
-    }
-    return out;
-  };
   if (added_replicas.empty()) {
-    *disk.mutable_copies() = as_new(vm_replicas);
+    add_blank_replicas(disk, vm.disks(0));
     return true;
   }
   if (vm_replicas.empty()) {
-    for (auto& one : *vm.mutable_disks()) *one.mutable_copies() = as_new(added_replicas);
+    for (auto& one : *vm.mutable_disks()) add_blank_replicas(one, disk);
     return true;
   }
   std::vector<std::uint64_t> nodes;
@@ -121,7 +114,21 @@ bool is_fully_stopped(const pb::Vm& vm) noexcept {
          !vm.has_suspension();
 }
 
+tl::expected<void, error> check_gate_for_attachment(const inventory& in, const pb::Vm& vm,
+                                                    const pb::NamedDisk& disk) {
+  if (vm.disks().empty()) return {};
+  const auto wrapped = as_vm(disk);
+  for (const auto& [spreading, other] : {std::pair{&vm, &wrapped}, std::pair{&wrapped, &vm}})
+    for (const auto& c : other->disks(0).copies()) {
+      pb::CopyPlace request;
+      request.set_add(c.node());
+      if (auto allowed = check_gate(in, *spreading, request); !allowed) return allowed;
+    }
+  return {};
+}
+
 bool add_disk_to_vm(const command_context& w, pb::Vm& vm, const pb::NamedDisk& from) {
+  if (!check_gate_for_attachment(w.vms_and_nodes.inventory(), vm, from)) return false;
   pb::Disk disk = from.disk();
   vm.set_copies_generation(std::max(vm.copies_generation(), from.generation()) + 1);
   if (!align_replicas(vm, disk, w.time_ms)) return false;

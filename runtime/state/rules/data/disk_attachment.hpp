@@ -38,6 +38,10 @@ struct command_context;
 /// the same nodes and in the same state, so a node that lacks any of them is resynchronised once
 /// the VM runs. Returns false if no node has an in-sync replica of every disk.
 [[nodiscard]] bool add_disk_to_vm(const command_context& w, pb::Vm& vm, const pb::NamedDisk& disk);
+/// The disk gets a replica wherever the VM has one, and vice versa. Errors: those of check_gate().
+[[nodiscard]] tl::expected<void, error> check_gate_for_attachment(const inventory& in,
+                                                                  const pb::Vm& vm,
+                                                                  const pb::NamedDisk& disk);
 
 /// Removes the disk at `index` from the VM, and returns it as a detached disk.
 [[nodiscard]] pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms);

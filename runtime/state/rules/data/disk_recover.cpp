@@ -11,6 +11,7 @@
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -134,7 +135,7 @@ void disk_recovery::survey(pb::Disk& disk) const {
     if (file.disk.id() == disk.id()) disk.set_pool(file.disk.pool());
     if (replica_on(disk.copies(), file.node) == nullptr &&
         std::cmp_less_equal(disk.copies_size(), replicas_max))
-      disk.add_copies()->set_node(file.node.value());
+      add_replica(disk, file.node.value(), pb::Disk::COPY_IN_SYNC);
   }
 }
 

@@ -13,6 +13,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -179,6 +180,8 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
     return refuse(answer, errc::invalid_state,
                   vm_label(*vm) + " has " + std::to_string(vm_disks_max) +
                       worded(" disks, the maximum", " disks, the most"));
+  if (const auto ok = check_gate_for_attachment(vms_and_nodes.inventory(), *vm, *found); !ok)
+    return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
   auto disk = *found;  // copied, because the table entry is about to change
   record_change(*this, *disk.mutable_disk());
   is_fully_stopped(*vm) ? attach_to_stopped_vm(disk, *vm, answer)
@@ -565,7 +568,7 @@ void invalidate_replicas(const command_context& w, node_id node,
   for (auto& disk : affected) {
     for (auto& c : *disk.mutable_disk()->mutable_copies()) {
       if (c.node() != node.value()) continue;
-      c.set_state(pb::Disk::COPY_OUT);
+      set_replica_state(c, replica_step::outdate);
       c.set_since_ms(w.time_ms);
     }
     disk.set_generation(disk.generation() + 1);

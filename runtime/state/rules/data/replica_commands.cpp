@@ -217,7 +217,7 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
       next.set_node(0);
     }
   }
-  if (const auto done = place_replica(next, request, time_ms); !done)
+  if (const auto done = place_replica(next, request, time_ms, vms_and_nodes.inventory()); !done)
     return refuse(answer, done.error().code, done.error().message);
   add_replicas(vms_and_nodes.inventory(), next, time_ms);
   pb::Vm needed = next;  // the work directory of a VM in the trash must still be deleted
@@ -243,7 +243,7 @@ void replica_commands::move(const pb::ReplicaMove& request, pb::Answer& answer) 
                   "VM " + quote(request.name()) + " has no replica on " +
                       node_label(request.from()) + " that can move now");
   pb::Vm next = *old;
-  if (!suits_replica(in, next, to) || !begin_replica_move(next, from, to, time_ms))
+  if (!suits_replica(in, next, to) || !begin_replica_move(in, next, from, to, time_ms))
     return refuse(
         answer, errc::unplaceable,
         node_label(request.to()) + " cannot take a replica of VM " + quote(request.name()));

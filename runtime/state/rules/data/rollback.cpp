@@ -15,6 +15,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
@@ -112,7 +113,7 @@ removal_lists disk_rollback::replace_disks(pb::Vm& vm, const pb::SnapshotRestore
     auto& disk = *vm.mutable_disks(i);
     for (const auto& replica : disk.copies()) lists[node_id{replica.node()}].push_back(disk.id());
     disk.set_id(disk_id(request, i));
-    disk.clear_copies();
+    forget_replicas(disk);
     disk.clear_rollback();
     disk.clear_differs();
     disk.clear_survey();

@@ -15,6 +15,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
@@ -65,20 +66,9 @@ const held_file* newest_file(const inventory& in, const pb::Disk& disk, std::uin
   return out;
 }
 
-bool is_in_same_history(std::uint64_t earlier, std::uint64_t later) {
-  return earlier <= later && later - earlier < recovery_step;
-}
-
-bool may_overwrite(const held_file& file, const pb::DiskOrigin& origin) {
-  if (file.condition() == held_file::INCONSISTENT) return true;
-  if (file.generation() == 0) return !file.has_data();
-  return is_in_same_history(file.generation(), origin.newest()) ||
-         is_in_same_history(origin.resumed(), file.generation());
-}
-
 /// With the generation of the file that was chosen, a later one may be the writer's, and newer.
 bool must_keep_late_file(const held_file& file, const pb::DiskOrigin& origin) {
-  return !may_overwrite(file, origin) ||
+  return hindrance_to_reuse(file, origin) != hindrance::none ||
          (file.generation() != 0 && file.generation() == origin.newest());
 }
 
@@ -215,7 +205,8 @@ std::vector<std::uint64_t> sort_out_files(const command_context& w, const pb::Vm
     for (const auto& file : disk.survey().held()) {
       if (file.id() != disk.id() || !is_current(all.inventory(), file)) continue;
       const bool is_chosen = file.node() == newest_node && is_startable(file);
-      if (!is_chosen && !may_overwrite(file, disk.origin())) diverged.emplace_back(&file, &disk);
+      if (!is_chosen && hindrance_to_reuse(file, disk.origin()) != hindrance::none)
+        diverged.emplace_back(&file, &disk);
       if (std::ranges::count(older, file.node()) == 0) older.push_back(file.node());
     }
   for (const auto& [file, disk] : diverged) {
@@ -234,14 +225,12 @@ void set_replicas(const command_context& w, pb::Vm& vm, std::uint64_t newest_nod
                   const std::vector<std::uint64_t>& older) {
   for (const auto& replica : vm.disks(0).copies()) remember_trace(vm, replica.node());
   for (auto& disk : *vm.mutable_disks()) {
-    disk.clear_copies();
+    forget_replicas(disk);
     const auto add = [&](std::uint64_t node, pb::Disk::CopyState state) {
       const auto& held = disk.survey().held();
       const auto file = std::ranges::find_if(
           held, [&](const held_file& f) { return f.node() == node && f.id() == disk.id(); });
-      auto& replica = *disk.add_copies();
-      replica.set_node(node);
-      replica.set_state(state);
+      auto& replica = add_replica(disk, node, state);
       replica.set_since_ms(w.time_ms);
       replica.set_placed(vm.copies_generation());
       if (file == held.end()) return;

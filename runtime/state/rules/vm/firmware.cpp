@@ -13,6 +13,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/state/core/history.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/mobility.hpp"
@@ -162,12 +163,8 @@ void add_firmware_disk(const command_context& w, pb::Vm& vm) {
   disk.set_id(derive_disk_id(w.applied, w.time_ms, firmware_disk_name));
   // All disks of a VM have their replicas on the same nodes. The new disk is empty on all of them.
   if (!vm.disks().empty()) {
-    *disk.mutable_copies() = vm.disks(0).copies();
+    add_blank_replicas(disk, vm.disks(0));
     disk.set_pool(vm.disks(0).pool());
-  }
-  for (auto& replica : *disk.mutable_copies()) {
-    replica.clear_stamp();
-    replica.clear_move();
   }
   *vm.add_disks() = std::move(disk);
 }

@@ -286,7 +286,7 @@ bool start_vm_migration(const command_context& w, const pb::VmMove& request, pb:
     return false;
   }
   const node_id to{plan->to()};
-  if (replica_on(vm, to) == nullptr && may_hold_diverged_file(*w.vms_and_nodes.node(to), vm)) {
+  if (hindrance_to_add(w.vms_and_nodes.inventory(), vm, to) == hindrance::unlisted) {
     refuse(answer, errc::invalid_state, "node " + to_string(to) + " is still listing its disks",
            "try again in a few seconds");
     return false;
@@ -308,8 +308,8 @@ bool start_vm_migration(const command_context& w, const pb::VmMove& request, pb:
     pb::CopyPlace place;
     place.set_generation(vm.copies_generation());
     place.set_add(to.value());
-    if (const auto done = place_replica(vm, place, w.time_ms); !done) {
-      refuse(answer, done.error().code, done.error().message);
+    if (const auto done = place_replica(vm, place, w.time_ms, w.vms_and_nodes.inventory()); !done) {
+      refuse(answer, done.error().code, done.error().message, done.error().hint);
       return false;
     }
     withdraw_removals(w.vms_and_nodes, vm, to);
