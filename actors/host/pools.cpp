@@ -14,6 +14,7 @@
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/pools/pool_manager.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -42,7 +43,18 @@ void add_wanted(const pb::Disk& disk, node_id self, disks::wanted_replica wanted
     wanted.base = disk.base();
     wanted.base_format = disk.base_format();
   }
+  if (disk.format().empty() || disk.has_survey() || !state::was_complete(*own) ||
+      own->state() == pb::Disk::COPY_REWRITTEN)
+    wanted.file.reset();
+  if (wanted.file) wanted.file = {own->stamp(), own->file(), wanted.file->is_relayed};
+  if (disk.origin().newest() == 0 && own->placed() > disk.origin().resumed())
+    wanted.kept_below = disk.origin().resumed();
   to.push_back(std::move(wanted));
+}
+
+std::optional<disks::expected_file> file_expected_for(const pb::Vm& vm) {
+  if (!can_be_replicated(vm)) return std::nullopt;
+  return disks::expected_file{.is_relayed = is_replicated(vm)};
 }
 
 /// A state that may be older than the files must not describe them.
@@ -62,6 +74,7 @@ void pools::set_node(const pb::Node& node) {
 }
 
 void pools::set_members(const state::inventory& nodes) {
+  if (nodes.level >= rescue_level) info_.pools->report_losses();
   if (nodes.level < survey_level) return;
   std::set<node_id> members;
   nodes.nodes.for_each([&](const state::node_usage& n) {
@@ -79,7 +92,11 @@ void pools::set_vm(std::uint64_t id, const pb::Vm* vm) {
     const auto description = description_for(*vm);
     for (const auto& disk : vm->disks())
       add_wanted(disk, info_.self,
-                 {.vm = vm_id{id}, .may_move = may_move, .description = description}, all);
+                 {.vm = vm_id{id},
+                  .may_move = may_move,
+                  .description = description,
+                  .file = file_expected_for(*vm)},
+                 all);
   }
   info_.pools->set_replicas("VM " + std::to_string(id), std::move(all));
 }
@@ -102,7 +119,8 @@ void pools::update(const consensus::vm_update& u) {
     if (disk)
       add_wanted(disk->disk(), info_.self,
                  {.may_move = disk->waits_for().empty() && !disk->disk().has_survey(),
-                  .description = description_for(disk_as_vm(*disk))},
+                  .description = description_for(disk_as_vm(*disk)),
+                  .file = file_expected_for(disk_as_vm(*disk))},
                  all);
     info_.pools->set_replicas("disk " + key, std::move(all));
   }
@@ -122,6 +140,7 @@ std::optional<pb::Command> pools::tick(std::uint64_t incarnation, std::uint64_t 
   unavailable_.set(static_cast<std::size_t>(
       std::ranges::count_if(all, [](const auto& pool) { return !pool.problem().empty(); })));
   if (incarnation == 0 || info_.level.load(std::memory_order_relaxed) < pools_level) return {};
+  if (info_.level.load(std::memory_order_relaxed) >= rescue_level) info_.pools->report_losses();
   pb::Command c;
   if (auto page = info_.pools->next_page()) {
     page->set_node(info_.self.value());

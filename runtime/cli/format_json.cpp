@@ -31,9 +31,28 @@ json error_json(const error& e, const invocation* inv) {
   return out;
 }
 
+json rescue_json(const pb::Rescue& done) {
+  constexpr std::array<const char*, pb::Rescue::Source_ARRAYSIZE> sources{
+      "current", "shortened", "newest", "older", "image", "empty", "backup"};
+  json disks = json::array();
+  for (const auto& disk : done.disks())
+    disks.push_back({{"name", disk.name()},
+                     {"source", pb::Rescue::Source_IsValid(disk.source())
+                                    ? sources[static_cast<std::size_t>(disk.source())]
+                                    : "unknown"},
+                     {"node", disk.node()},
+                     {"as_of_ms", disk.as_of_ms()}});
+  return {{"disks", std::move(disks)},
+          {"kept_on", std::vector<std::uint64_t>(done.kept_on().begin(), done.kept_on().end())},
+          {"snapshot", done.snapshot()},
+          {"snapshot_ms", done.snapshot_ms()},
+          {"backup_ms", done.backup_ms()}};
+}
+
 void add_node_warnings(const command_result& r, json& to) {
   if (r.answer)
     for (const auto& warning : r.answer->warnings()) to["warnings"].push_back(warning);
+  if (r.answer && r.answer->has_rescue()) to["rescue"] = rescue_json(r.answer->rescue());
 }
 
 /// Renders a command on several VMs: for each VM, its name and the answer that a command on that VM

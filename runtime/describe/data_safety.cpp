@@ -1,7 +1,9 @@
 #include "runtime/describe/data_safety.hpp"
 
+#include <array>
 #include <cstdint>
 
+#include "runtime/base/text/units.hpp"
 #include "runtime/describe/text.hpp"
 
 namespace blixard::describe {
@@ -55,6 +57,21 @@ std::string damage_sentence(const text_context& v, const reason& why) {
 
 }  // namespace
 
+std::string rescue_text(const pb::Rescue::Item& disk, const std::string& node) {
+  const std::array<std::string, pb::Rescue::Source_ARRAYSIZE> sources{
+      "keeps its current data, on " + node,
+      "continues from its shortened file on " + node + ", whose lost end reads as zeros",
+      "continues from the newest replica that can be reached, on " + node,
+      "continues from an older replica, on " + node,
+      "is lost, and starts again from its image",
+      "is lost, and starts empty",
+      "is lost, and is restored from the backup"};
+  if (!pb::Rescue::Source_IsValid(disk.source()))
+    return "disk " + quote(disk.name()) + " is rescued";
+  return "disk " + quote(disk.name()) + " " + sources[static_cast<std::size_t>(disk.source())] +
+         (disk.as_of_ms() <= 0 ? "" : ", without the writes since " + format_utc(disk.as_of_ms()));
+}
+
 std::string survey_sentence(const text_context& v, const reason& why) {
   const std::string accept_loss = "`vm start NAME --accept-loss`";
   const int last = why.n().empty() ? 0 : why.n_size() - 1;
@@ -82,6 +99,16 @@ std::string survey_sentence(const text_context& v, const reason& why) {
       return v.node(number_of(why, 0)) +
              " has a file of it that may hold other writes; it is kept as " + name_of(why, 0) +
              ": see `disk recover`";
+    case reason::DISK_RESCUED: {
+      pb::Rescue::Item disk;
+      disk.set_name(name_of(why, 0));
+      disk.set_source(static_cast<pb::Rescue::Source>(number_of(why, 0)));
+      disk.set_as_of_ms(static_cast<std::int64_t>(number_of(why, 2)));
+      return rescue_text(disk, v.node(number_of(why, 1)));
+    }
+    case reason::REPLICA_FILE_LOST:
+      return "its file on " + v.node(number_of(why, 0)) +
+             (number_of(why, 1) != 0 ? " has lost its end" : " is lost");
     case reason::FROM_ITS_DISKS:
       return "recovered from the files that the nodes have found";
     default:

@@ -157,6 +157,8 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::DRIVE_FAILED, {"vm.drive_failed"}},
     {reason::REPLICA_DAMAGED, {"disk.damaged"}},
     {reason::REPLICA_REPAIRED, {"disk.repaired"}},
+    {reason::DISK_RESCUED, {"vm.disk_given_up"}},
+    {reason::REPLICA_FILE_LOST, {"disk.file_lost"}},
     {reason::FILE_DIVERGED, {"disk.diverged"}},
     {reason::UNDELETED, {"vm.undelete"}},
     {reason::RENAMED, {"vm.rename"}},

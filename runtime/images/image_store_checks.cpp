@@ -47,7 +47,7 @@ bool image_store::has_intact(const std::string& hash) const {
 /// A reflink must stay instant. So must a copy of a thin image, whose SHA-256 takes minutes because
 /// it includes every hole. Neither holds once the file has failed a check.
 bool image_store::is_checked_afterwards(const vm::disk_base& disk) const {
-  if (disk.format == "qcow2" || disk.rollback != 0) return false;
+  if (disk.format == "qcow2" || disk.rollback != 0 || disk.has_former) return false;
   const auto path = store_.path_of(disk.hash);
   const auto made = vm::path_of_created_disk(settings_.data_dir, disk.disk);
   const auto directory = made.substr(0, made.rfind('/'));

@@ -36,6 +36,7 @@
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/describe/data_safety.hpp"
 #include "runtime/describe/restores.hpp"
 #include "runtime/describe/text.hpp"
 #include "runtime/disks/io/nbd.hpp"
@@ -472,7 +473,9 @@ checked jobs::backup_restorer::make_vm() {
   job_.is_proposed = !wanted_.has_test();
   pb::Command c;
   *c.mutable_backup_return() = restore_command_;
-  return propose(std::move(c)).map([&](const pb::Answer&) {
+  return propose(std::move(c)).map([&](const pb::Answer& answer) {
+    for (const auto& disk : answer.rescue().disks())
+      add_note(describe::rescue_text(disk, "node " + std::to_string(disk.node())));
     out_.set_vm(wanted_.has_test() ? wanted_.vm() : restore_command_.create().spec().name());
   });
 }

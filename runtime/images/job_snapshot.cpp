@@ -157,7 +157,10 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
   if (replicas_differ) mark = {};  // a mark would claim that the copy equals every replica
   const auto& pool = j.pool_of_vm = before->spec().pool();
   tl::expected<vm::snapshot_info, error> info;
-  if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before))) {
+  // The supervisor would first have to carry out a pending rollback, which can take long.
+  const bool awaits_rollback = std::ranges::any_of(before->disks(), &pb::Disk::has_rollback);
+  if ((before->node() == self_ && !awaits_rollback) ||
+      (before->node() != 0 && !vm::is_at_rest(*before))) {
     info = ask_supervisor(j, what, mark, pool);
     if (!info && should_continue(j))
       if (const auto now = find_vm(j, what.tenant(), what.vm()); now && now->node() != self_)

@@ -29,6 +29,7 @@
 #include "runtime/state/rules/cluster/setting_changes.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/rescue.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/nics.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -81,6 +82,7 @@ void add_derived_text(const inventory& in, pb::Answer& answer) {
     show_misplaced_replicas(in, *answer.mutable_vm());
     show_removed_replicas(in, *answer.mutable_vm());
   }
+  if (answer.has_rescue()) explain_rescue(in, answer);
   if (answer.has_disks())
     for (auto& disk : *answer.mutable_disks()->mutable_items())
       show_removed_replicas(in, *disk.mutable_disk());

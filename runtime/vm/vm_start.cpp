@@ -29,6 +29,8 @@ void vm_start::begin() {
     blocker = "waiting for its disk to be copied for a snapshot";
   if (blocker.empty()) blocker = devices_.fetch();
   if (blocker.empty()) blocker = pool_move_blocker();
+  if (auto* const pools = vm_.environment.options().pools; pools != nullptr && blocker.empty())
+    blocker = pools->check_files(vm_.files.disks);
   if (!blocker.empty()) return wait(blocker);
   if (const auto placed = vm_.environment.store().place_disks(vm_.files); !placed) {
     if (!suspension_.resumes()) return fail(placed.error(), true);

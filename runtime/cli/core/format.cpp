@@ -112,8 +112,10 @@ disk_row::replica shown_replica(const pb::Disk::Copy& c) {
                       : c.state() == pb::Disk::COPY_OUT     ? "out"
                                                             : "resync";
   const char* problem =
-      c.usability() == pb::Disk::POOL_UNAVAILABLE ? "pool unavailable"
-      : c.usability() == pb::Disk::DAMAGED        ? "damaged"
+      c.usability() == pb::Disk::POOL_UNAVAILABLE       ? "pool unavailable"
+      : c.file() == pb::FILE_MISSING && is_in_sync(c)   ? "file lost"
+      : c.file() == pb::FILE_SHORTENED && is_in_sync(c) ? "file shortened"
+      : c.usability() == pb::Disk::DAMAGED              ? "damaged"
       : c.usability() == pb::Disk::NODE_UNAVAILABLE && is_in_sync(c) && !c.removed()
           ? "node down"
           : c.failure().c_str();

@@ -64,7 +64,14 @@ class vm_follower final : public procedure {
     auto& vm = vms_[next_++];
     vm.failure = std::move(s.result->failure);
     if (!vm.ok()) vm.failure.message = "the command was applied, but " + vm.failure.message;
-    if (s.result->answer && s.result->answer->has_vm()) vm.answer = std::move(s.result->answer);
+    if (s.result->answer && s.result->answer->has_vm()) {
+      auto now_shown = std::make_shared<pb::Answer>(*s.result->answer);
+      if (vm.answer && vm.answer->has_rescue()) {
+        *now_shown->mutable_rescue() = vm.answer->rescue();
+        *now_shown->mutable_warnings() = vm.answer->warnings();
+      }
+      vm.answer = std::move(now_shown);
+    }
     return wait_for_next(now);
   }
 

@@ -24,6 +24,7 @@ struct alert_controller::scan {
   bool is_more_coming = false;
 
   void add(pb::Alert alert) {
+    alert.clear_advice();  // messages have its sentence
     if (change.alerts_size() < alerts_per_entry_max) *change.add_alerts() = std::move(alert);
   }
 };

@@ -7,12 +7,14 @@
 #include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "messages/domain/disk_description.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -26,6 +28,7 @@ namespace {
 constexpr auto description_name = disk_records[0];
 constexpr auto opened_name = disk_records[1];
 constexpr auto diverged_name = disk_records[2];
+constexpr auto size_name = disk_records[3];
 
 std::string header_of(cluster_id cluster) { return hex_digits(cluster.value()) + "\n"; }
 
@@ -95,12 +98,25 @@ void keep_under_new_id(const std::string& data_dir, const pb::HeldDisk& file) {
     (void)rename_disk(data_dir, disk, uuid_text(file.new_id()));
 }
 
-void adopt(const std::string& data_dir, const pb::Pool& pool, const std::string& disk) {
+void adopt(const std::string& data_dir, const pb::Pool& pool, const std::string& disk,
+           const std::string& as) {
   for (const auto& root : other_roots(data_dir, pool.directory())) {
     const auto directory = root + "/disks/" + disk;
     if (const auto lock = lock_replica(directory); lock && !is_file_in_use(directory))
-      (void)take_over_disk(data_dir, pool.name(), directory);
+      (void)take_over_disk(data_dir, pool.name(), directory, as);
   }
+}
+
+std::uint64_t recorded_size_in(const std::string& directory) {
+  return parse_unsigned(read_file(directory + size_name).value_or("")).value_or(0);
+}
+
+/// The size must be durable first, or a power failure would look like a lost end.
+void record_size(const std::string& directory) {
+  std::error_code missing;
+  const auto bytes = std::filesystem::file_size(directory + "/data", missing);
+  if (!missing && bytes > recorded_size_in(directory) && sync_path(directory + "/data"))
+    (void)write_file(directory + size_name, std::to_string(bytes), true);
 }
 
 }  // namespace
@@ -117,6 +133,45 @@ void record_opened(const std::string& directory, std::uint64_t generation) {
   // A full disk must not prevent the start.
   if (const auto text = std::to_string(generation); read_file(directory + opened_name) != text)
     (void)write_file(directory + opened_name, text, true);
+  record_size(directory);
+}
+
+std::optional<pb::ReplicaFile> examine_replica(const std::string& data_dir, const std::string& disk,
+                                               const expected_file& expected) {
+  using condition = replication::stamp::condition;
+  const auto directory = directory_of(data_dir, disk);
+  if (!expected.is_relayed) record_size(directory);
+  const auto least_bytes = recorded_size_in(directory);
+  struct stat file {};
+  const bool exists = ::stat((directory + "/data").c_str(), &file) == 0;
+  if (!exists && errno != ENOENT) return std::nullopt;
+  const auto status = read_stamp(directory).status;
+  const bool is_shortened =
+      status == condition::shortened || std::cmp_less(file.st_size, least_bytes);
+  // A writer that connects creates a file in place of the missing one.
+  const bool is_blank =
+      file.st_blocks == 0 || ::access((directory + prefilled_name).c_str(), F_OK) == 0;
+  const bool is_recreated =
+      is_blank && (is_shortened || (status == condition::none && expected.stamp != 0));
+  if (!check_disk_reachable(data_dir, disk)) return std::nullopt;
+  if (!exists || is_recreated || status == condition::inconsistent) return pb::FILE_MISSING;
+  if (!is_shortened) return pb::FILE_PRESENT;
+  return expected.recorded == pb::FILE_ACCEPTED ? pb::FILE_ACCEPTED : pb::FILE_SHORTENED;
+}
+
+tl::expected<void, error> keep_if_written_before(const std::string& data_dir,
+                                                 const std::string& disk,
+                                                 std::uint64_t generation) {
+  const auto directory = directory_of(data_dir, disk);
+  auto file = held_disk(data_dir, disk);
+  const auto written = std::max(file.generation(), last_written(directory));
+  if (written == 0 || written >= generation) return {};
+  const std::array random{random_bits(), random_bits()};
+  file.set_new_id(random.data(), sizeof random);
+  keep_under_new_id(data_dir, file);
+  if (::access(directory.c_str(), F_OK) != 0) return {};
+  return tl::unexpected(
+      make_error(errc::unavailable, "it has a copy that may be newer, and cannot rename it"));
 }
 
 pb::FoundDisk examine_disk(const std::string& directory, std::size_t& room) {
@@ -170,13 +225,17 @@ std::vector<pb::FoundDisk> disks_of_former_nodes(const std::string& data_dir,
 
 pb::NodeDisks list_disks(const std::string& data_dir, const pb::NodeSurvey& request,
                          const std::vector<pb::Pool>& pools) {
-  for (const auto& file : request.diverged()) keep_under_new_id(data_dir, file);
+  for (const auto& file : request.diverged())
+    if (!file.is_in_former_root()) keep_under_new_id(data_dir, file);
   pb::NodeDisks out;
   out.set_index(request.index());
   for (const auto& pool : pools) {
     if (pool.name().empty()) continue;
     if (!is_available(pool)) out.set_is_partial(out.is_partial() || pool.size_bytes() != 0);
-    for (const auto& id : request.adopted()) adopt(data_dir, pool, uuid_text(id));
+    for (const auto& id : request.adopted()) adopt(data_dir, pool, uuid_text(id), uuid_text(id));
+    for (const auto& file : request.diverged())
+      if (file.is_in_former_root() && file.pool() == pool.name())
+        adopt(data_dir, pool, uuid_text(file.id()), uuid_text(file.new_id()));
   }
   for (const auto& name : linked_pools(data_dir)) {
     std::error_code no_link;

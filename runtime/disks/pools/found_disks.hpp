@@ -4,10 +4,12 @@
 //   disks/UUID/description   the cluster's id, a newline, and a pb::Vm (disk_description.hpp)
 //   disks/UUID/opened        the generation at which a guest last started on it without a relay
 //   disks/UUID/diverged      empty; the file was a replica of another disk
+//   disks/UUID/size          the largest size that the file has had without a relay
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <tl/expected.hpp>
@@ -22,13 +24,31 @@
 namespace blixard::disks {
 
 /// The records that move with a disk: those above, and the mark of a prefilled replica.
-inline constexpr std::array disk_records{"/description", "/opened", "/diverged", prefilled_name};
+inline constexpr std::array disk_records{"/description", "/opened", "/diverged", "/size",
+                                         prefilled_name};
 
 /// Stores the description, unless it is unchanged. Returns false if the replica has no file yet.
 [[nodiscard]] bool describe_disk(const std::string& directory, cluster_id cluster,
                                  const std::string& description);
 /// Without a relay, nothing else shows that this file is newer than a former replica.
 void record_opened(const std::string& directory, std::uint64_t generation);
+
+/// What the cluster has recorded about a replica that should be complete.
+struct expected_file {
+  std::uint64_t stamp = 0;
+  pb::ReplicaFile recorded = pb::FILE_PRESENT;
+  bool is_relayed = false;
+  friend bool operator==(const expected_file&, const expected_file&) = default;
+};
+/// Returns nothing if that cannot be told, as in an unavailable pool. Also records a larger size.
+[[nodiscard]] std::optional<pb::ReplicaFile> examine_replica(const std::string& data_dir,
+                                                             const std::string& disk,
+                                                             const expected_file& expected);
+/// Gives the file a random id if it was last written before `generation`. Errors: unavailable if
+/// such a file stays.
+[[nodiscard]] tl::expected<void, error> keep_if_written_before(const std::string& data_dir,
+                                                               const std::string& disk,
+                                                               std::uint64_t generation);
 
 /// `directory` is disks/UUID, in any root. `room` is the space that is left for descriptions.
 [[nodiscard]] pb::FoundDisk examine_disk(const std::string& directory, std::size_t& room);

@@ -196,6 +196,12 @@ pool_result check_pool(const std::string& data_dir, const std::string& pool) {
                                                    " is missing; is its file system mounted?")));
 }
 
+bool has_pool_failed(const std::string& data_dir, const std::string& pool) {
+  const unique_fd marker{
+      ::open((pool_root(data_dir, pool) + pool_marker).c_str(), O_RDONLY | O_CLOEXEC)};
+  return !marker && (errno == EIO || errno == EUCLEAN);
+}
+
 pool_result attach_pool(const std::string& data_dir, const pool_address& pool, bool may_create) {
   const auto root = (std::filesystem::path{pool.directory} / root_name_of(pool)).string();
   const bool exists = is_reachable(root + pool_marker);
@@ -330,9 +336,8 @@ node_id node_of_root(const std::string& root, cluster_id cluster) {
 }
 
 pool_result take_over_disk(const std::string& data_dir, const std::string& pool,
-                           const std::string& directory) {
+                           const std::string& directory, const std::string& disk) {
   const std::filesystem::path from{directory};
-  const auto disk = from.filename().string();
   if (is_reachable(data_dir + "/disks/" + disk))
     return tl::unexpected(make_error(errc::conflict, "this node has " + disk + " already"));
   const auto all = pool_root(data_dir, pool) + "/disks/";

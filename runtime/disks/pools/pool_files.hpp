@@ -35,6 +35,10 @@ namespace blixard::disks {
 [[nodiscard]] tl::expected<void, error> check_pool(const std::string& data_dir,
                                                    const std::string& pool);
 
+/// Returns true if the pool's file system answers with an I/O error, which an unmounted one does
+/// not.
+[[nodiscard]] bool has_pool_failed(const std::string& data_dir, const std::string& pool);
+
 struct pool_address {
   std::string name;
   std::string directory;  // as given to `pool add`
@@ -81,11 +85,12 @@ void detach_pool(const std::string& data_dir, const std::string& pool);
                                                    const std::string& directory);
 /// Returns the node of `cluster` for which the root was made, or 0.
 [[nodiscard]] node_id node_of_root(const std::string& root, cluster_id cluster);
-/// Moves a disk's `directory` from one of the other_roots() into the pool. Errors: also conflict if
-/// the node has that disk already.
+/// Moves a disk's `directory` from one of the other_roots() into the pool, as `disk`. Errors: also
+/// conflict if the node has that disk already.
 [[nodiscard]] tl::expected<void, error> take_over_disk(const std::string& data_dir,
                                                        const std::string& pool,
-                                                       const std::string& directory);
+                                                       const std::string& directory,
+                                                       const std::string& disk);
 
 struct file_system {
   std::string type;  // such as "xfs"

@@ -58,6 +58,7 @@ bool is_close_to(std::uint64_t a, std::uint64_t b, std::uint64_t percent) {
 /// The node has registered with the size of "default", so only a larger change causes a report.
 bool is_as_recorded(const pb::Pool& now, const pb::Pool& recorded, std::uint64_t registered_bytes) {
   if (now.problem() != recorded.problem() || now.is_filling() != recorded.is_filling() ||
+      now.has_failed() != recorded.has_failed() ||
       !is_close_to(now.used_bytes(), recorded.used_bytes(), 1) ||
       !std::ranges::equal(now.found(), recorded.found(), {}, &pb::FoundDisk::SerializeAsString,
                           &pb::FoundDisk::SerializeAsString))
@@ -120,6 +121,7 @@ void pool_manager::set_replicas(const std::string& owner, std::vector<wanted_rep
     auto [at, is_new] = replicas_.try_emplace(wanted.disk);
     auto& r = at->second;
     if (r.wanted.pool != wanted.pool) r = {};
+    if (r.wanted.file != wanted.file) r.found_file.reset();
     r.owner = owner;
     r.is_described = r.is_described && r.wanted.description == wanted.description;
     r.wanted = std::move(wanted);
@@ -155,9 +157,17 @@ void pool_manager::locate(replica& r) const {
 }
 
 tl::expected<void, error> pool_manager::place_replica(const std::string& disk) {
-  if (::access(directory_of(settings_.data_dir, disk).c_str(), F_OK) == 0) return {};
   std::unique_lock lock{mutex_};
   const auto is_known = [&] { return replicas_.contains(disk); };
+  const auto kept_below = is_known() ? replicas_[disk].wanted.kept_below : 0;
+  lock.unlock();
+  if (kept_below != 0) {
+    if (auto kept = keep_if_written_before(settings_.data_dir, disk, kept_below); !kept)
+      return kept;
+    settings_.on_files_changed();
+  }
+  if (::access(directory_of(settings_.data_dir, disk).c_str(), F_OK) == 0) return {};
+  lock.lock();
   if (!linked_pools(settings_.data_dir).empty() &&
       !changed_.wait_for(lock, replica_record_timeout, is_known))
     return tl::unexpected(
@@ -196,6 +206,40 @@ std::string pool_manager::prepare_start(const std::vector<std::string>& disks, b
   return out;
 }
 
+void pool_manager::examine_files(std::unique_lock<std::mutex>& lock,
+                                 const std::vector<std::string>& disks) {
+  for (const auto& disk : disks) {
+    auto r = replicas_.find(disk);
+    if (!reports_losses_ || r == replicas_.end() || !r->second.wanted.file || disk == moving_)
+      continue;
+    const auto expected = *r->second.wanted.file;
+    const auto pool = r->second.found_in.value_or(r->second.wanted.pool);
+    lock.unlock();
+    const auto found = check_pool(settings_.data_dir, pool)
+                           ? examine_replica(settings_.data_dir, disk, expected)
+                           : std::nullopt;
+    lock.lock();
+    r = replicas_.find(disk);
+    if (r != replicas_.end() && r->second.wanted.file == expected) r->second.found_file = found;
+  }
+}
+
+std::string pool_manager::check_files(const std::vector<std::string>& disks) {
+  std::unique_lock lock{mutex_};
+  examine_files(lock, disks);
+  for (const auto& disk : disks) {
+    const auto r = replicas_.find(disk);
+    if (r == replicas_.end() || !r->second.wanted.file) continue;
+    const auto& expected = *r->second.wanted.file;
+    const auto found = r->second.found_file.value_or(expected.recorded);
+    if (found != expected.recorded) return "checking its disks";
+    if (found == pb::FILE_SHORTENED && !expected.is_relayed)
+      return "its file has lost its end. `vm start NAME --accept-loss` starts with zeroes in its "
+             "place";
+  }
+  return {};
+}
+
 std::vector<pb::Pool> pool_manager::pools() const {
   const std::scoped_lock lock{mutex_};
   return measured_;
@@ -210,17 +254,23 @@ pb::NodePools pool_manager::changes() const {
         !is_as_recorded(now, *recorded, registered_bytes_))
       *out.add_pools() = now;
   for (const auto& [disk, r] : replicas_) {
-    if (!r.is_located || r.wanted.is_deleted || (!r.found_in && !r.wanted.recorded)) continue;
+    const auto expected = r.wanted.file.value_or(expected_file{});
+    const auto file = r.found_file.value_or(expected.recorded);
+    if (file == expected.recorded &&
+        (!r.is_located || r.wanted.is_deleted || (!r.found_in && !r.wanted.recorded)))
+      continue;
     if (out.replicas_size() == pool_report_replicas_max) break;
     pb::NodePools::Replica now;
     now.set_disk(uuid_of(disk));
     now.set_pool(r.wanted.pool);
+    now.set_file(file);
+    if (reports_losses_) now.set_stamp(expected.stamp);
     if (r.found_in) {
       now.mutable_move()->set_from(*r.found_in);
       now.mutable_move()->set_percent(r.percent);
       now.mutable_move()->set_problem(r.problem);
     }
-    if (!r.found_in || !r.wanted.recorded ||
+    if (file != expected.recorded || !r.found_in || !r.wanted.recorded ||
         now.move().SerializeAsString() != r.wanted.recorded->SerializeAsString())
       *out.add_replicas() = std::move(now);
   }
@@ -264,7 +314,8 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
   auto problem = !system ? problem_of(system.error()) : "";
   if (const auto said = "pool '" + out.name() + "' is unavailable: "; problem.starts_with(said))
     problem.erase(0, said.size());
-  out.set_problem(problem);
+  out.set_has_failed(reports_losses_ && has_pool_failed(data_dir, recorded.name()));
+  out.set_problem(problem.empty() && out.has_failed() ? "its drive has I/O errors" : problem);
   // The node reports a read-only data directory in another way.
   if (system && system->is_read_only && !recorded.name().empty())
     out.set_problem("its file system is read-only");
@@ -351,6 +402,10 @@ void pool_manager::run_checker() {
         !std::ranges::equal(now, before, {}, &pb::Pool::problem, &pb::Pool::problem))
       settings_.on_files_changed();
     lock.lock();
+    std::vector<std::string> disks;
+    disks.reserve(replicas_.size());
+    for (const auto& [disk, r] : replicas_) disks.push_back(disk);
+    examine_files(lock, disks);  // first, so that a replaced pool is never reported with its files
     measured_ = std::move(now);
     if (registered_bytes_ == 0) registered_bytes_ = measured_.front().size_bytes();
     if (!linked.empty()) {

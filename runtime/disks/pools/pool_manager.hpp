@@ -1,6 +1,6 @@
 // Keeps a node's pools and replicas as the cluster has recorded them.
 //
-//   checker thread   attaches the pools, and measures them every two seconds
+//   checker thread   attaches the pools, and checks them and their files every two seconds
 //   mover thread     moves replicas to their pools, one at a time, and empties the pools' trash
 //
 // Neither thread starts before set_pools(), so that no decision rests on an outdated record. All
@@ -23,6 +23,7 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/pools.pb.h"
+#include "runtime/disks/pools/found_disks.hpp"
 
 namespace blixard::disks {
 
@@ -38,6 +39,9 @@ struct wanted_replica {
   // As in pb::Disk. Empty while the replica is in sync, because it is then not compared.
   std::string base = {};
   std::string base_format = {};
+  std::optional<expected_file> file = {};  // unset unless the replica should be complete
+  /// A file from before this generation was given up. It can return with a drive that was replaced.
+  std::uint64_t kept_below = 0;
 };
 
 class pool_manager {
@@ -73,6 +77,8 @@ class pool_manager {
   /// Replaces the replicas that were last passed for `owner`: a VM, a detached disk or the trash.
   void set_replicas(const std::string& owner, std::vector<wanted_replica> replicas);
   void forget_replicas();
+  /// From rescue_level on, missing files and failed drives are reported.
+  void report_losses() noexcept { reports_losses_ = true; }
 
   /// Prepares the directory of a replica that another node is about to write. On a node with pools,
   /// waits briefly until the cluster's record of the replica has arrived. Errors: unavailable if it
@@ -87,6 +93,10 @@ class pool_manager {
   /// cancelled.
   [[nodiscard]] std::string prepare_start(const std::vector<std::string>& disks, bool waits,
                                           std::uint64_t since_ms);
+
+  /// Like prepare_start(), for lost files: the cluster must know of them before the start fails,
+  /// and a shortened one that no relay checks needs --accept-loss. Reads the disks' directories.
+  [[nodiscard]] std::string check_files(const std::vector<std::string>& disks);
 
   /// Returns the pools as last measured, starting with "default".
   [[nodiscard]] std::vector<pb::Pool> pools() const;
@@ -103,6 +113,7 @@ class pool_manager {
     bool is_located = false;              // `found_in` is valid
     bool is_awaited = false;              // a start waits for the move
     bool is_described = false;
+    std::optional<pb::ReplicaFile> found_file;  // for `wanted.file`
     std::uint32_t percent = 0;
     std::string problem;
     std::uint64_t failed_ms = 0;
@@ -116,6 +127,7 @@ class pool_manager {
   void look_for_former_disks(cluster_id cluster, std::vector<pb::Pool>& pools) const;
   void list_if_wanted(std::unique_lock<std::mutex>& lock);
   void describe_replicas(std::unique_lock<std::mutex>& lock);
+  void examine_files(std::unique_lock<std::mutex>& lock, const std::vector<std::string>& disks);
   void locate(replica& r) const;
   void run_mover();
   [[nodiscard]] replica* next_to_move();
@@ -139,6 +151,7 @@ class pool_manager {
   std::string moving_;                                     // the disk; empty if there is none
   bool is_cancelled_ = false;                              // applies to `moving_`
   std::atomic<bool> stopping_{false};                      // written under mutex_
+  std::atomic<bool> reports_losses_{false};                // set by the VM actor, and never cleared
   std::thread checker_;
   std::thread mover_;
 };

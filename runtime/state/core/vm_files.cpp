@@ -204,6 +204,18 @@ void leave_files(pb::Vm& vm, bool untouched) {
   remember_trace(vm, vm.node());
 }
 
+void reset_disk(pb::Disk& disk, std::string id) {
+  disk.set_id(std::move(id));
+  forget_replicas(disk);
+  disk.clear_rollback();
+  disk.clear_differs();
+  disk.clear_survey();
+  disk.clear_origin();
+  disk.clear_saved();
+  disk.clear_is_read();
+  disk.clear_undone_from();
+}
+
 given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at) {
   if (vm.disks().empty() || vm.disks(0).copies().empty()) return {};
   for (const auto node : nodes) remember_trace(vm, node);
@@ -242,7 +254,8 @@ std::vector<node_id> nodes_with_files(const pb::Vm& vm, node_id except) {
   std::vector<node_id> out;
   for (const auto id : vm.traces()) out.emplace_back(id);
   for (const auto& disk : vm.disks())
-    for (const auto& copy : disk.copies()) out.emplace_back(copy.node());
+    for (const auto* each : {&disk, &disk.former()})
+      for (const auto& copy : each->copies()) out.emplace_back(copy.node());
   if (vm.node() != 0) out.emplace_back(vm.node());
   std::ranges::sort(out);
   out.erase(std::unique(out.begin(), out.end()), out.end());
@@ -261,6 +274,8 @@ std::vector<std::string> file_ids(const pb::Vm& vm) {
   for (const auto& disk : vm.disks())
     if (disk.image().empty() && !disk_outlives_vm(vm, disk))  // an image file is the user's
       out.push_back(disk.id().empty() ? id_inputs(vm, uuid_kind::disk) : disk.id());
+  for (const auto& disk : vm.disks())
+    if (disk.has_former() && !disk_outlives_vm(vm, disk)) out.push_back(disk.former().id());
   out.insert(out.end(), vm.given_up_files().begin(), vm.given_up_files().end());
   return out;
 }

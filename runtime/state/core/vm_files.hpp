@@ -84,6 +84,9 @@ void remember_trace(pb::Vm& vm, std::uint64_t node);
 /// never opened the disks.
 void leave_files(pb::Vm& vm, bool untouched);
 
+/// Gives the disk a new id, and forgets its replicas and all that described their files.
+void reset_disk(pb::Disk& disk, std::string id);
+
 /// The outcome of giving up a disk's in-sync replicas.
 struct given_up {
   enum class result : std::uint8_t {
@@ -93,6 +96,7 @@ struct given_up {
   } disk = result::nothing;
   node_id node;
 };
+/// Only where rules/data/rescue.hpp does not apply.
 given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at);
 
 /// Returns the nodes that may have files of the VM, other than `except`.

@@ -9,6 +9,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/hex.hpp"
+#include "runtime/disks/files/rollback.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/host/host.hpp"
 #include "runtime/vm/host/last_run.hpp"
@@ -76,15 +77,19 @@ std::uint64_t warm_hook::planned() const {
 bool warm_hook::has_new_disks() const {
   return std::ranges::all_of(vm_.files.disks, [this](const std::string& disk) {
     std::error_code unknown;
-    return std::ranges::count(vm_.files.bases, disk, &disk_base::disk) == 1 &&
-           !std::filesystem::exists(vm_.directory_of_disk(disk) + "/data", unknown) && !unknown;
+    const auto base = std::ranges::find(vm_.files.bases, disk, &disk_base::disk);
+    const auto directory = vm_.directory_of_disk(disk);
+    if (base == vm_.files.bases.end()) return false;
+    if (base->rollback != 0)
+      return rolled_back_ == planned() || disks::last_rollback_of(directory) != base->rollback;
+    return !std::filesystem::exists(directory + "/data", unknown) && !unknown;
   });
 }
 
 std::vector<disk_base> warm_hook::to_fetch() {
   requested_ = 0;
   if (planned() == 0 || fetched_ == planned() || !has_new_disks()) return {};
-  requested_ = planned();
+  requested_ = rolled_back_ = planned();
   const auto& warm = vm_.wanted->warm();
   return {{vm_.files.own_disk, warm.ram(), memory_format, 0},
           {vm_.files.own_disk, warm.devices(), memory_format, 0}};
@@ -155,6 +160,7 @@ tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context 
 // ------------------------------------------------------------------ renewal
 
 void warm_hook::on_start() {
+  rolled_back_ = 0;
   step_.reset();
   is_untouched_ = true;
 }

@@ -62,8 +62,9 @@ class warm_hook final : public vm_hook {
   std::uint64_t requested_ = 0;
   std::uint64_t fetched_ = 0;
   std::uint64_t abandoned_ = 0;
-  describe::reason why_cold_;  // why abandoned_ was set
-  bool is_untouched_ = false;  // no supervisor has started to renew this guest's identity
+  std::uint64_t rolled_back_ = 0;  // the planned() for which no guest has had the disks yet
+  describe::reason why_cold_;      // why abandoned_ was set
+  bool is_untouched_ = false;      // no supervisor has started to renew this guest's identity
   std::optional<identity_step> step_;
   std::uint64_t step_deadline_ms_ = 0;  // deadline of step_
 };

@@ -154,9 +154,9 @@ tl::expected<void, error> make_disk_directory(const std::string& directory, cons
 
 /// Returns the error for a missing disk that the VM has written to. It must not be recreated.
 error disk_lost_error(const vm_files& files, const std::string& path) {
-  return make_error(errc::not_found, "its disk is not on this node any more: there is no " + path,
-                    "put it back, or start the VM with an empty one: `vm start " + files.name +
-                        " --accept-loss`");
+  return make_error(
+      errc::not_found, "its disk is not on this node any more: there is no " + path,
+      "put it back, or replace only the lost disks: `vm start " + files.name + " --accept-loss`");
 }
 
 }  // namespace

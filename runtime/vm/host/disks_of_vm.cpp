@@ -31,10 +31,12 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
     if (!disk.image().empty()) continue;
     files.disks.push_back(text(disk.id(), uuid_kind::disk));
     if (!disk.pool().empty()) files.pools[files.disks.back()] = disk.pool();
+    if (disk.has_former() && !vm.keep_disks() && !disk.leaving())
+      files.given_up.push_back(uuid_text(disk.former().id()));
     const bool written = !disk.format().empty();
     if (!disk.base().empty() && !written)
       files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes(),
-                             disk.rollback().index(), disk.rollback().mark()});
+                             disk.rollback().index(), disk.rollback().mark(), disk.has_former()});
     if (!disk.name().empty()) {
       files.attached.push_back(
           {files.disks.back(), disk.name(), disk.bytes(), written, disk.leaving()});

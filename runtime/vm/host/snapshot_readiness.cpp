@@ -27,6 +27,12 @@ tl::expected<void, error> check_disks_support_snapshots(const pb::Vm& vm) {
 
 tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
                                        const std::string& data_dir, node_id here) {
+  for (const auto& disk : vm.disks())
+    if (const auto* own = replica_on(disk.copies(), here);
+        own != nullptr && own->file() == pb::FILE_SHORTENED && !disk.has_rollback())
+      return tl::unexpected(make_error(
+          errc::invalid_state, "has a disk on node " + to_string(here) + " that has lost its end",
+          "see `problem list`"));
   if (!is_replicated(vm)) return {};
   std::vector<std::string> directories;
   for (std::size_t i = 0; i < files.disks.size(); ++i)

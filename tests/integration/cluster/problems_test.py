@@ -31,6 +31,7 @@ ELSEWHERE = {
                                              "node.memory_held"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
     "integration/cluster/half_broken_test.py": {"node.drive_slow"},
+    "integration/disks/rescue_test.py": {"disk.lost", "disk.copy_kept"},
     "integration/compat/rolling_test.py": {"vm.old_guard"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.

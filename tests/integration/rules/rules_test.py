@@ -30,6 +30,9 @@ def violations(path, text, mode=0o644, others=None):
 
 class RulesTest(unittest.TestCase):
     REFUSED = [
+        *(("runtime/state/a.cpp", code, "bypasses") for code in (
+            "c.set_state(pb::Disk::COPY_OUT);", "disk.clear_copies();", "disk.mutable_copies()->RemoveLast();",
+            "forget_replicas(disk);", "request_removals(all, lists);", "place_replica(vm, request, 0);")),
         ("runtime/vm/a.cpp", '#include "metrics/registry.hpp"', "runtime/ may not include metrics/"),
         ("runtime/vm/a.cpp", '#include "actors/raft/raft.hpp"', "runtime/ may not include actors/"),
         ("runtime/net/a.cpp", '#include "runtime/client/port.hpp"', "runtime/net/ may not include runtime/client/"),

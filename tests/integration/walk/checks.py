@@ -130,7 +130,7 @@ def of_disk(rig, what, shown, disk, replicas, is_in_use=False):
     nodes = in_sync(shown)
     if nodes & rig.removed:
         yield "a removed node is in sync", f"{what}: {shown['copies']}"
-    if not shown["format"]:  # no guest has opened the disk, so it has no file yet
+    if not shown["format"]:  # see must_start_to_replicate()
         return
     if not rig.down() and replicas and not len(nodes) == len(shown["copies"]) == replicas:
         yield "wrong number of replicas", f"{what} should have {replicas}: {shown['copies']}"
@@ -149,7 +149,9 @@ def of_disk(rig, what, shown, disk, replicas, is_in_use=False):
 
 
 def must_start_to_replicate(shown):
-    """A disk that has yet to be created from its image has no file to copy."""
+    """replication.md: "A disk that has yet to be created or rolled back is not copied, migrated or verified before
+    its VM starts."
+    """
     return shown["phase"] == "stopped" and not all(disk["format"] for disk in shown["disks"])
 
 
@@ -227,12 +229,12 @@ def of_problems(rig, world, shown):
             must.add(("vm.pending", name, 0))
         if vm["copies"] != 1 and any(in_sync(disk) & rig.down() and len(disk["copies"]) > 1 for disk in vm["disks"]):
             must.add(("disk.redundancy_lost", name, 0))
+        # problems.md: "a disk has fewer usable replicas than it should"
         if rig.down() or must_start_to_replicate(vm):
             may.add(("disk.redundancy_lost", name, 0))
-    # A disk has no format, and no file to copy, if its VM was deleted during the first start.
-    may |= {("disk.redundancy_lost", disk["name"], 0) for disk in detached_disks(rig)
-            if rig.down() or (disk["copies"] and not disk["format"])}
+    may |= {("disk.redundancy_lost", disk["name"], 0) for disk in detached_disks(rig) if rig.down()}
     # A restored copy joins the anti-affinity group of its original, and three members need all nodes.
+    # problems.md: "VMs would find no room if their node failed"
     if sum(bool(vm["placement"]["anti_affinity"]) for vm in shown.values()) >= 3:
         may.add(("cluster.no_reserve", "", 0))
     listed = {(p["kind"], p["name"], 0 if p["name"] else p["node"]): p["text"]

@@ -32,6 +32,7 @@ NAMES = list(steps.OPERATIONS)
 SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
         "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2,
         "fail_slow_host": 0.05, "stall_log": 0.05}
+# problems.md: "a VM has had three outages in a row", and "damage was repaired in the last day"
 AFTERMATH = {"fail_host": {"vm.interrupted"}, "replace_host": {"vm.interrupted"}, "rot_block": {"disk.damaged"},
              "fail_drive": {"vm.interrupted", "disk.damaged"}, "fail_slow_host": {"vm.interrupted"},
              "drain_keeping_replicas": {"cluster.no_reserve"}}  # misplaced replicas stay on that node for a minute

@@ -225,6 +225,9 @@ std::vector<std::pair<reason, std::string>> survey_texts() {
        "continues from the newest replica, on node 1; no report from node 3"},
       {make(reason::FILE_DIVERGED, {3}, {"ID"}),
        "node 3 has a file of it that may hold other writes; it is kept as ID: see `disk recover`"},
+      {make(reason::DISK_RESCUED, {pb::Rescue::EMPTY}, {"data"}),
+       "disk 'data' is lost, and starts empty"},
+      {make(reason::REPLICA_FILE_LOST, {2, 1}), "its file on node 2 has lost its end"},
       {make(reason::FROM_ITS_DISKS), "recovered from the files that the nodes have found"},
   };
 }

@@ -141,6 +141,23 @@ json silence_json(const pb::Silence& silence) {
   return {{"name", silence.name()}, {"until_ms", silence.until_ms()}, {"by", silence.by()}};
 }
 
+json advice_json(const pb::Advice& way) {
+  auto out = list_json("steps", way.steps(), [](const pb::Advice::Step& step) {
+    constexpr std::array<const char*, pb::Advice::Action_ARRAYSIZE> actions{
+        "run",       "start_node", "mount_pool", "replace_drive",
+        "make_room", "wait",       "inspect",    "check_drive"};
+    return json{{"action", pb::Advice::Action_IsValid(step.action())
+                               ? actions[static_cast<std::size_t>(step.action())]
+                               : "unknown"},
+                {"command", std::vector<std::string>(step.command().begin(), step.command().end())},
+                {"node", step.node()},
+                {"pool", step.pool()}};
+  });
+  out["when"] = way.when();
+  out["loses_data"] = way.loses_data();
+  return out;
+}
+
 }  // namespace
 
 std::string problems_text(const pb::ClusterStatus& status, int most) {
@@ -175,6 +192,7 @@ json problems_json(const pb::ClusterStatus& status) {
                 {"since_ms", a.since_ms()},
                 {"text", a.text()},
                 {"fix", a.fix()},
+                {"advice", list_json("advice", a.advice(), advice_json)["advice"]},
                 {"silence", a.has_silence() ? silence_json(a.silence()) : json(nullptr)}};
   });
   if (!status.has_problems()) out["problems"] = nullptr;

@@ -298,11 +298,14 @@ json disk_row_json(const disk_row& row) {
                    row.meta);
 }
 
-std::string disk_state_text(const disk_row& row) {
+/// A verification also reads the disks of stopped and suspended VMs, so "in use" would mislead
+/// there.
+std::string disk_state_text(const disk_row& row, const invocation& inv) {
   if (row.is_leftover) return row.disk ? "leftover disk" : "leftover work directory";
   if (!row.waits_for.empty()) return "attaching to " + row.waits_for;
   if (row.leaving) return "detaching from " + row.vm;
   if (row.vm.empty()) return row.is_surveyed ? "detached, seeking its newest replica" : "detached";
+  if (inv.spec != nullptr && inv.spec->verb == "verify") return "attached";
   if (row.guest_bytes != 0)
     return "in use, " + format_size(row.guest_bytes) + " until the next start";
   return std::ranges::all_of(row.replicas, &disk_row::replica::set_aside) ? "not used yet"
@@ -372,11 +375,11 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
     }
     is_leftover = is_leftover || row.is_leftover;
     const std::string unnamed = with_ids ? "-" : row.id;
-    std::vector<std::string> cells{row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
-                                   dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
-                                   dash_if(row.bytes == 0, format_size(row.bytes)),
-                                   dash_if(nodes.empty(), nodes),
-                                   disk_state_text(row) + (row.is_protected ? ", protected" : "")};
+    std::vector<std::string> cells{
+        row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
+        dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
+        dash_if(row.bytes == 0, format_size(row.bytes)), dash_if(nodes.empty(), nodes),
+        disk_state_text(row, inv) + (row.is_protected ? ", protected" : "")};
     if (with_pools) cells.insert(cells.begin() + 3, dash_if(row.pool.empty(), row.pool));
     if (with_ids) cells.insert(cells.begin(), row.id);
     table.add(std::move(cells));

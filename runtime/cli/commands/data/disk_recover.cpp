@@ -100,7 +100,9 @@ class disk_recovery final : public procedure {
     list_.reset();
     auto items = std::make_shared<disk_items>();
     items->found = listed.result->disks->found;
-    std::erase_if(items->found, [](const found_row& row) { return row.is_old_replica; });
+    // The cluster deletes or renames the other files of its own disks by itself.
+    std::erase_if(items->found,
+                  [](const found_row& row) { return row.is_old_replica && !row.is_foreign; });
     items->has_only_found = true;
     if (inv_.args.empty() && !inv_.has("--all")) {
       listed.result->disks = std::move(items);
@@ -116,9 +118,11 @@ class disk_recovery final : public procedure {
   void choose_from(const std::vector<found_row>& rows) {
     const auto id = inv_.args.empty() ? "" : uuid_text(parse_disk_id(inv_.args[0]));
     for (const auto& row : rows)
-      if (id.empty() ? row.is_vm && !row.is_sought : std::ranges::count(row.ids, id) != 0)
+      if (id.empty() ? row.is_vm && !row.is_sought && !row.is_old_replica
+                     : std::ranges::count(row.ids, id) != 0)
         chosen_.push_back(row);
-    if (!id.empty() && chosen_.empty()) chosen_.push_back({.ids = {id}});
+    if (!id.empty() && chosen_.empty()) chosen_.emplace_back();
+    if (!id.empty()) chosen_.front().ids = {id};
   }
 
   [[nodiscard]] std::string question() const {
@@ -227,7 +231,7 @@ std::string found_text(const std::vector<found_row>& rows, const node_names& nam
     for (const auto node : row.nodes) nodes.push_back(names.of(node));
     table.add({row.ids.front(),
                (row.is_vm ? "VM " : "disk ") + row.name +
-                   (row.is_old_replica ? " (old replica)"
+                   (row.is_old_replica ? " (another copy)"
                     : row.is_sought    ? " (missing in the cluster)"
                     : row.is_locked    ? " (in use)"
                                        : ""),
@@ -236,10 +240,9 @@ std::string found_text(const std::vector<found_row>& rows, const node_names& nam
                format_size(row.bytes), comma_list(nodes)});
   }
   auto out = table.str();
-  if (!std::ranges::all_of(rows, &found_row::is_old_replica))
-    out += "'disk recover ID' recreates a VM, or adopts a disk, from these files\n";
+  out += "'disk recover ID' recreates a VM, or adopts a disk, from these files\n";
   if (std::ranges::any_of(rows, &found_row::is_old_replica))
-    out += "'disk delete ID' deletes an old replica, so that its node can get a current one\n";
+    out += "'disk delete ID' deletes another copy of a disk, so that its node can get a replica\n";
   return out;
 }
 

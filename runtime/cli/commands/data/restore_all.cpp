@@ -221,13 +221,16 @@ class site_restore final : public procedure {
 
   [[nodiscard]] bool has_lost_disks(const pb::Vm& vm) const {
     const auto is_reachable = [this](const auto& c) {
-      return is_in_sync(c) && nodes_up_.contains(c.node());
+      return holds_the_data(c) && nodes_up_.contains(c.node());
     };
     const auto is_missing = [](const pb::Disk& d) {
       return d.has_survey() && d.survey().held().empty();
     };
     return !vm.disks().empty() && !vm.disks(0).copies().empty() &&
-           (std::ranges::none_of(vm.disks(0).copies(), is_reachable) ||
+           (std::ranges::any_of(vm.disks(),
+                                [&](const pb::Disk& d) {
+                                  return std::ranges::none_of(d.copies(), is_reachable);
+                                }) ||
             std::ranges::all_of(vm.disks(), is_missing));
   }
 

@@ -47,8 +47,8 @@ inline constexpr std::array restore_flags{
                       "as a snapshot",
               .offered = offered_in::calls},
     flag_spec{.name = "--accept-loss",
-              .help = "with --replace: take no snapshot, because all nodes with the VM's disks are "
-                      "down; with --all, replace the disks of all such VMs",
+              .help = "with --replace: take no snapshot, and restore only the disks whose hosts, "
+                      "drives or files are lost; with --all, do that for all such VMs",
               .offered = offered_in::calls},
     flag_spec{.name = "--as",
               .value = "NAME",

@@ -59,8 +59,11 @@ constexpr std::array vm_delete_flags{
     tenant};
 constexpr std::array start_flags{
     flag_spec{.name = "--accept-loss",
-              .help = "accept data loss: if the newest replica is unreachable, start from an older "
-                      "replica or an empty disk"},
+              .help = "accept data loss: if a host, drive or file is lost, start from an older "
+                      "replica, or replace the lost disks by new ones"},
+    flag_spec{.name = "--dry-run",
+              .help = "change nothing; with --accept-loss, show what each disk would get",
+              .offered = offered_in::terminals},
     flag_spec{
         .name = "--discard-memory",
         .help = "discard a suspended VM's saved memory and boot the VM, as after a power failure"},
@@ -143,6 +146,13 @@ result act(const invocation& i, const request_context& c) {
   action.set_keep_disks(i.has("--keep-disk"));
   // Earlier releases ignore this field, but they always delete permanently.
   action.set_now(i.has("--now"));
+  if (i.has("--dry-run")) {
+    if (i.has("--wait")) return refuse("--dry-run starts nothing to wait for");
+    command.set_time_ms(c.now_ms);
+    pb::Query query;
+    query.set_trial(command.SerializeAsString());
+    return read_request(query, i, c);
+  }
   return propose(frame_kind::command, command, c);
 }
 

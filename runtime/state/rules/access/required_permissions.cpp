@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <string>
 
+#include "messages/domain/disk_description.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/objects.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -62,7 +63,6 @@ void redact_secrets(pb::Vm& vm) {
 
 void redact_files(const permissions& caller, pb::Node& node) {
   node.clear_trash();  // shown by `trash list` instead
-  node.clear_survey();
   auto& kept = *node.mutable_kept();
   for (auto& pool : *node.mutable_pools()) {
     node.mutable_found()->MergeFrom(pool.found());
@@ -70,6 +70,10 @@ void redact_files(const permissions& caller, pb::Node& node) {
   }
   for (const auto& files : kept)
     if (files.has_found()) *node.add_found() = files.found();
+  for (auto& found : *node.mutable_found())
+    if (std::ranges::count(node.survey().given_up(), found.id()) != 0)
+      if (const auto vm = described_vm(found)) found = without_its_vm(found, *vm);
+  node.clear_survey();
   const auto is_foreign = [](const pb::KeptFiles& files) { return files.found().is_foreign(); };
   kept.erase(std::remove_if(kept.begin(), kept.end(), is_foreign), kept.end());
   for (auto& files : kept) files.clear_found();

@@ -17,6 +17,7 @@
 #include "runtime/state/rules/cluster/rebalance.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -95,6 +96,12 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
   if (now < retention_records_level && wanted.level() >= retention_records_level)
     record_policies_in_snapshots(w);
   if (now < problems_level) update_missing_networks(w);
+  if (now < rescue_level)
+    all.frozen().inventory.nodes.for_each([&](const node_usage& n) {
+      pb::Node node = *n.info;
+      rename_unknown_copies(w, node);
+      if (node.survey().index() != n.info->survey().index()) all.put_node(std::move(node));
+    });
 }
 
 void show_status(const machine::tables& t, const pb::Query& query, pb::Answer& out) {

@@ -104,12 +104,17 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const bool is_silent = state == condition::unreachable && !drive.is_slow();
   const auto rebuild = seen.witness ? "" : rebuild_text(node);
   // After the drain, only the node's replicas are still excused, while they catch up.
-  if ((state == condition::down || is_silent) && !(node.draining() && is_excused(node)))
+  if ((state == condition::down || is_silent) && !(node.draining() && is_excused(node))) {
+    advice_list ways{advice_of({manual_step(
+        drive.is_slow() ? pb::Advice::CHECK_DRIVE : pb::Advice::START_NODE, node.id())})};
+    if (in_.known.has_leader)
+      ways.push_back(
+          lossy_advice_of({run_step({"cluster", "remove", id})}, "if it is lost for good"));
     add(alert_kinds::node_down, key + "/down", about,
-        {name + (is_silent ? " does not answer" : " is down"),
-         (drive.is_slow() ? "repair its drive" : "start its host and its service") + rebuild +
-             (in_.known.has_leader ? "; if it is lost for good, run `cluster remove " + id + "`"
-                                   : "")});
+        name + (is_silent ? " does not answer" : " is down"), ways)
+        .mutable_fix()
+        ->append(rebuild);
+  }
   if (state == condition::recovering)
     add(alert_kinds::node_recovering, key + "/recovering", about,
         {name + " is repairing its log, and does not vote until it has caught up",
@@ -130,12 +135,12 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
     const auto where = "pool " + of_pool.name + " on " + name;
     if (pool.is_filling())
       add(alert_kinds::pool_filling, key + "/filling/" + of_pool.name, of_pool,
-          {where + " is nearly full",
-           "free space there; `disk list` and `trash list` show what uses it"});
+          where + " is nearly full",
+          {advice_of({inspect_step({"disk", "list"}), inspect_step({"trash", "list"}),
+                      manual_step(pb::Advice::MAKE_ROOM, node.id(), of_pool.name)})});
     if (!pool.problem().empty())
       add(alert_kinds::pool_unavailable, key + "/pool/" + of_pool.name, of_pool,
-          {where + " is unavailable: " + pool.problem(),
-           "mount its file system, or see \"Replace a drive\" in the manual"});
+          where + " is unavailable: " + pool.problem(), pool_advice(node, pool));
   }
   if (!is_healthy(node)) return;
   for (const auto& conflict : problems_of(node))

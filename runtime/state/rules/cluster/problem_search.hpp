@@ -1,5 +1,5 @@
-// The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts, and
-// problems.cpp everything else.
+// The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts,
+// disk_problems.cpp and damage_problems.cpp the disks, and problems.cpp everything else.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +9,21 @@
 #include <string_view>
 
 #include "messages/domain/alerts.hpp"
+#include "runtime/describe/advice.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/rules/cluster/problems.hpp"
 
 namespace blixard::state {
+
+using describe::advice_of;
+using describe::advice_steps;
+using describe::inspect_step;
+using describe::lossy_advice_of;
+using describe::manual_step;
+using describe::run_step;
+using advice_list = std::vector<pb::Advice>;  // alternatives, the best first
+
+struct rescue_plan;
 
 class problem_search {
  public:
@@ -31,6 +42,11 @@ class problem_search {
     std::string text;
     std::string fix;
   };
+  struct kept_copy {
+    const pb::Node* node;
+    const pb::FoundDisk* file;
+    bool is_in_former_root;
+  };
   /// What the best node can do, against which the others are judged.
   struct best_host {
     bool has_kvm = false;
@@ -39,12 +55,22 @@ class problem_search {
 
   pb::Alert& add(const alert_kind& kind, const std::string& key, const subject& about,
                  wording says);
+  pb::Alert& add(const alert_kind& kind, const std::string& key, const subject& about,
+                 std::string text, const advice_list& ways);
   [[nodiscard]] std::string with_cause(const std::string& text, const describe::reason& why) const;
   /// Returns true if the problem has been reported, or was in the previous list.
   [[nodiscard]] bool is_known(const std::string& key) const;
   [[nodiscard]] bool is_excused(const pb::Node& node) const;
 
   [[nodiscard]] std::string rebuild_text(const pb::Node& node);
+
+  [[nodiscard]] advice_list ways_back(const pb::Vm& vm, bool only_in_sync) const;
+  [[nodiscard]] advice_list pool_advice(const pb::Node& node, const pb::Pool& pool) const;
+  [[nodiscard]] advice_steps before_rescue(const pb::Vm& vm, const subject& about,
+                                           const rescue_plan& plan, bool must_stop) const;
+  [[nodiscard]] advice_list rescue_advice(const pb::Vm& vm, const subject& about,
+                                          const rescue_plan& plan);
+  [[nodiscard]] advice_list vm_advice(const pb::Vm& vm, const subject& about, const char* verb);
 
   void check_cluster();
   void check_node(const pb::Node& node, const node_observation& seen);
@@ -56,8 +82,10 @@ class problem_search {
   void check_vm(const pb::Vm& vm);
   void check_guest(const pb::Vm& vm, const subject& about);
   void check_outage(const pb::Vm& vm, const subject& about);
-  void check_replicas(const char* noun, const subject& about, const pb::Disk& disk,
-                      std::uint32_t configured);
+  void check_replicas(const char* noun, const subject& about, const pb::Vm& vm);
+  void check_loss(const pb::Vm& vm, const subject& about);
+  void check_kept_copies();
+  void report_kept_copy(const kept_copy& one);
   void check_damage(const char* noun, const subject& about, bool differs,
                     const pb::Verified& found);
   void check_images();
@@ -73,6 +101,9 @@ class problem_search {
   std::uint32_t qemu_nodes_ = 0;                               // members that could hold a replica
   std::map<std::string, std::set<std::string_view>> covered_;  // the names of VMs, by policy
   std::map<std::string, std::string> bridges_;  // by the networks that VMs use; empty unless a LAN
+  std::multimap<const pb::Pool*, std::string> pool_users_;  // VMs that run from unavailable pools
+  std::map<std::string, std::string> damaged_files_;  // the names of unusable snapshots, by hash
+  int restore_searches_ = 0;
   problem_list out_;
 };
 

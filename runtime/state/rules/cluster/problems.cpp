@@ -8,6 +8,8 @@
 #include <utility>
 
 #include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/idle_disks.hpp"
+#include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/verification.hpp"
@@ -25,6 +27,7 @@
 #include "runtime/state/rules/cluster/notifications.hpp"
 #include "runtime/state/rules/cluster/problem_search.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
@@ -112,15 +115,18 @@ problem_search::problem_search(const problem_input& in)
 }
 
 problem_list problem_search::run() {
+  check_images();
   in_.vms.for_each([&](const vm_ptr& vm) { check_vm(*vm); });
   check_cluster();
   in_.disks.items().for_each([&](const disk_table::item& i) {
     const auto& disk = i.message->disk();
     const subject about{tenant_of_disk(*i.message), disk.name()};
-    check_replicas("disk ", about, disk, i.message->copies());
+    const auto wrapped = as_vm(*i.message);
+    if (!has_no_file_yet(*i.message)) check_replicas("disk ", about, wrapped);
+    check_loss(wrapped, about);
     check_damage("disk ", about, disk.differs(), i.message->verified());
   });
-  check_images();
+  check_kept_copies();
   in_.covers.items.for_each([&](const auto& i) { check_backup(*i.message); });
   in_.policies.items().for_each([&](const auto& i) { check_policy(*i.message); });
   check_networks();
@@ -159,6 +165,13 @@ pb::Alert& problem_search::add(const alert_kind& kind, const std::string& key, c
   return problem;
 }
 
+pb::Alert& problem_search::add(const alert_kind& kind, const std::string& key, const subject& about,
+                               std::string text, const advice_list& ways) {
+  auto& problem = add(kind, key, about, {std::move(text), describe::advice_sentence(ways, names_)});
+  problem.mutable_advice()->Assign(ways.begin(), ways.end());
+  return problem;
+}
+
 std::string problem_search::with_cause(const std::string& text, const reason& why) const {
   const auto cause = describe::sentence_for(why, limits::level, names_);
   return cause.empty() ? text : text + ": " + cause;
@@ -175,13 +188,13 @@ void problem_search::check_vm(const pb::Vm& vm) {
   if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return;
   const subject about{vm.spec().tenant(), vm.spec().name(), vm.node()};
   const auto report = [&](const alert_kind& kind, const char* what, const reason& why,
-                          const char* fix) {
+                          const char* verb) {
     for (const auto& each :
          {alert_kinds::vm_failed, alert_kinds::vm_pending, alert_kinds::vm_unhealthy}) {
       const auto key = std::string{each.name} + "/" + std::to_string(vm.id());
       if (each.name != kind.name && in_.open.find(key) == nullptr) continue;
-      add(each, key, about,
-          {with_cause("VM " + about.text() + what, why), "see `" + (fix + about.text()) + "`"});
+      add(each, key, about, with_cause("VM " + about.text() + what, why),
+          vm_advice(vm, about, verb));
       if (each.name != kind.name) out_.unlisted.insert(key);
     }
   };
@@ -192,8 +205,8 @@ void problem_search::check_vm(const pb::Vm& vm) {
                           ? named->bridge()
                           : parse_bridge_network(nic.network()).value_or(pb::Network{}).bridge();
     }
-  if (!vm.disks().empty() && can_be_replicated(vm))
-    check_replicas("VM ", about, vm.disks(0), vm.spec().copies());
+  if (!vm.disks().empty() && can_be_replicated(vm)) check_replicas("VM ", about, vm);
+  check_loss(vm, about);
   if (vm.has_verified() && nodes_.level >= stored_checksums_level)
     check_damage("VM ", about, has_unrepaired_difference(vm), vm.verified());
   check_outage(vm, about);
@@ -201,15 +214,15 @@ void problem_search::check_vm(const pb::Vm& vm) {
   const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
   const bool is_stalled = is_paused_by_node(vm);
   if (vm.phase() == pb::PHASE_FAILED)
-    report(alert_kinds::vm_failed, " has failed", why_of(vm), "vm logs ");
+    report(alert_kinds::vm_failed, " has failed", why_of(vm), "logs");
   else if (is_stalled)
-    report(alert_kinds::vm_failed, " has stalled", why_of(vm), "vm show ");
+    report(alert_kinds::vm_failed, " has stalled", why_of(vm), "show");
   else if (vm.phase() == pb::PHASE_PENDING)
-    report(alert_kinds::vm_pending, " is waiting for a node", why_of(vm), "vm explain ");
+    report(alert_kinds::vm_pending, " is waiting for a node", why_of(vm), "explain");
   else if (is_starting && now_ms_ - vm.phase_ms() > slow_start_ms)
-    report(alert_kinds::vm_pending, " has not started", why_of(vm), "vm show ");
+    report(alert_kinds::vm_pending, " has not started", why_of(vm), "show");
   else if (vm.health() == pb::HEALTH_UNWELL)
-    report(alert_kinds::vm_unhealthy, " is unhealthy", vm.health_why(), "vm logs ");
+    report(alert_kinds::vm_unhealthy, " is unhealthy", vm.health_why(), "logs");
   if (vm.phase() == pb::PHASE_RUNNING && vm.move_to() == 0) check_guest(vm, about);
 }
 
@@ -263,13 +276,14 @@ void problem_search::check_outage(const pb::Vm& vm, const subject& about) {
 
 /// A replica that is being created for the first time is no loss. But once redundancy is lost, it
 /// stays lost until the replacement is in sync.
-void problem_search::check_replicas(const char* noun, const subject& about, const pb::Disk& disk,
-                                    std::uint32_t configured) {
+void problem_search::check_replicas(const char* noun, const subject& about, const pb::Vm& vm) {
+  const auto& disk = vm.disks(0);
+  const auto configured = vm.spec().copies();
   std::uint32_t good = 0;
   bool has_lost_one = false;
   for (const auto& copy : disk.copies()) {
     const auto* n = nodes_.find(node_id{copy.node()});
-    const auto now = usability_of(nodes_, disk, copy);
+    const auto now = usability_of(nodes_, vm, node_id{copy.node()});
     if (is_readable(now) || (n != nullptr && is_excused(*n->info)))
       ++good;
     else
@@ -281,26 +295,22 @@ void problem_search::check_replicas(const char* noun, const subject& about, cons
   if (good >= wanted || wanted < 2) return;
   const bool lacks_room = placed != 0 && placed < std::min(wanted, qemu_nodes_);
   const auto key = "replicas/" + about.tenant + "/" + about.name;
-  if (has_lost_one || lacks_room ||
-      (is_known(key) && good < std::max(placed, std::min(wanted, qemu_nodes_))))
-    add(alert_kinds::redundancy_lost, key, about,
-        {noun + about.text() + " has " + std::to_string(good) + " of " + std::to_string(wanted) +
-             " replicas in sync",
-         lacks_room ? "make room for a replica on another node"
-                    : "bring the replica's node or pool back, or wait for its replacement; see "
-                      "`disk list`"});
-}
-
-/// Repaired damage is a problem for a day, because the drive that caused it is still in use.
-void problem_search::check_damage(const char* noun, const subject& about, bool differs,
-                                  const pb::Verified& found) {
-  if (!differs && (found.repaired_ms() == 0 || now_ms_ - found.repaired_ms() >= one_day_ms)) return;
-  add(alert_kinds::disk_damaged, "damage/" + about.tenant + "/" + about.name, about,
-      {noun + about.text() +
-           (differs ? " has replicas that differ or cannot be read"
-                    : " had damage in a replica, which was repaired"),
-       differs ? "run `disk verify " + about.text() + " --repair`"
-               : "check the drive that `event list` names"});
+  if (!has_lost_one && !lacks_room &&
+      !(is_known(key) && good < std::max(placed, std::min(wanted, qemu_nodes_))))
+    return;
+  auto ways = ways_back(vm, false);
+  if (lacks_room)
+    ways.push_back(advice_of({manual_step(pb::Advice::MAKE_ROOM)}));
+  else if (good == 0)  // the loss is a problem of its own
+    ways.push_back(advice_of({inspect_step({"disk", "list"})}));
+  else if (vm.phase() == pb::PHASE_FAILED || must_start_to_replicate(vm, nodes_.level))
+    ways.push_back(advice_of({run_step({"vm", "start", about.text()})}));
+  else
+    ways.push_back(advice_of({manual_step(pb::Advice::WAIT)}));
+  add(alert_kinds::redundancy_lost, key, about,
+      noun + about.text() + " has " + std::to_string(good) + " of " + std::to_string(wanted) +
+          " replicas in sync",
+      ways);
 }
 
 void problem_search::check_images() {
@@ -311,6 +321,8 @@ void problem_search::check_images() {
                         image.name()};
     if (image.has_source() && !image.passing() && is_suspect(image.source()))
       ++suspect[about.tenant];
+    if (image.has_source() && is_damaged(image))
+      for (const auto& file : image.files()) damaged_files_[file.hash()] = image.name();
     for (const auto& file : image.files())
       if (!file.damaged_on().empty())
         add(alert_kinds::image_damaged, "image/" + image.name(), about,

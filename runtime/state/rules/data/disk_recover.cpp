@@ -10,6 +10,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
@@ -49,6 +50,9 @@ class disk_recovery : command_context {
   void survey(pb::Disk& disk) const;
   void recover_vm(pb::Vm vm);
   void recover_disk(const pb::FoundDisk& found);
+  void recover_beside(const found_file& file);
+  [[nodiscard]] bool is_kept_for_rollback() const;
+  void release_given_up() const;
   void recover_unknown(const pb::FoundDisk& found);
   bool reject(errc code, std::string why, std::string hint = {}) {
     refuse(answer_, code, std::move(why), std::move(hint));
@@ -170,8 +174,12 @@ void disk_recovery::recover_vm(pb::Vm vm) {
 void disk_recovery::recover_disk(const pb::FoundDisk& found) {
   const std::string tenant{
       tenant_or_default(request_.tenant().empty() ? found.tenant() : request_.tenant())};
-  const auto& name = request_.name().empty() ? found.name() : request_.name();
-  for (const auto* text : {&name, &tenant})
+  auto name = request_.name().empty() ? found.name() : request_.name();
+  if (pb::Answer taken;
+      level() >= rescue_level && request_.name().empty() &&
+      (!is_dns_label(name) || !is_disk_name_free(vms_and_nodes, tenant, name, taken)))
+    name = derived_name(is_dns_label(name) ? name : "disk", uuid_text(found.id()).substr(0, 8));
+  for (const auto* text : {&std::as_const(name), &tenant})
     if (!is_dns_label(*text))
       return (void)reject(errc::invalid_argument, quote(*text) + name_rule, "name it with --as");
   if (!is_disk_name_free(vms_and_nodes, tenant, name, answer_))
@@ -209,17 +217,70 @@ void disk_recovery::recover_unknown(const pb::FoundDisk& found) {
   const auto vm = described_vm(found);
   if (!vm) return recover_disk(found);
   const auto system_disk = system_disk_of(*vm);
-  if (!system_disk.empty() && !owner_of(system_disk).empty())
+  if ((!system_disk.empty() && !owner_of(system_disk).empty()) ||
+      (level() >= rescue_level && !owner_of(vm->uuid()).empty()))
     return recover_disk(without_its_vm(found, *vm));
   recover_vm(description_of(*vm));
+}
+
+/// The file has the id of a disk that the cluster still uses, so its node gives it a new one.
+void disk_recovery::recover_beside(const found_file& file) {
+  pb::Node node = *vms_and_nodes.node(file.node);
+  const bool is_busy = file.disk.is_locked() || awaits_new_id(node, file.disk.id());
+  const auto vm = described_vm(file.disk);
+  auto renamed = vm ? without_its_vm(file.disk, *vm) : file.disk;
+  renamed.set_id(request_new_id(*this, node, file.disk.id()));
+  if (is_busy || renamed.id().empty())
+    return (void)reject(errc::invalid_state,
+                        "node " + to_string(file.node) + " is busy with that file",
+                        "run `disk recover` again in a few seconds");
+  auto& renaming = *node.mutable_survey()->mutable_diverged()->rbegin();
+  renaming.set_is_in_former_root(file.is_in_former_root);
+  renaming.set_pool(file.disk.pool());
+  claimed_.push_back({file.node, renamed});
+  recover_disk(renamed);
+  if (answer_.error() == 0) vms_and_nodes.put_node(std::move(node));
+}
+
+bool disk_recovery::is_kept_for_rollback() const {
+  bool out = false;
+  const auto check = [&](const pb::Disk& disk) {
+    out = out || (disk.has_former() && disk.former().id() == request_.id());
+  };
+  vms_and_nodes.vms().for_each(
+      [&](const vm_item& i) { std::ranges::for_each(i.vm->disks(), check); });
+  vms_and_nodes.detached_disks().items().for_each([&](const auto& i) { check(i.message->disk()); });
+  return out;
+}
+
+/// Otherwise the recovered disk would be deleted with the VM that gave it up.
+void disk_recovery::release_given_up() const {
+  vm_tree{vms_and_nodes.vms()}.for_each([&](const vm_item& i) {
+    if (std::ranges::count(i.vm->given_up_files(), request_.id()) == 0) return;
+    pb::Vm vm = *i.vm;
+    vm.mutable_given_up_files()->erase(std::ranges::find(vm.given_up_files(), request_.id()));
+    vms_and_nodes.put_vm(std::move(vm));
+  });
 }
 
 void disk_recovery::run() {
   const auto id = uuid_text(request_.id());
   const auto files = files_of(request_.id());
   const auto owner = owner_of(request_.id());
+  const auto* disk = living_disk(vms_and_nodes, request_.id());
+  const auto is_no_replica = [&](const found_file& f) {
+    return f.is_in_former_root ||
+           (disk != nullptr && !disk->has_survey() && !disk->format().empty() &&
+            replica_on(disk->copies(), f.node) == nullptr);
+  };
   if (is_sought(request_.id()) && std::ranges::any_of(files, &found_file::is_in_former_root)) {
     if (claim(request_.id())) answer_.mutable_done();
+  } else if (const auto other = std::ranges::find_if(files, is_no_replica);
+             level() >= rescue_level && !owner.empty() && other != files.end()) {
+    recover_beside(*other);
+  } else if (is_kept_for_rollback()) {
+    reject(errc::invalid_state, id + " is kept until a rollback has replaced it",
+           "deleting a damaged snapshot cancels the rollback");
   } else if (!owner.empty()) {
     reject(errc::already_exists, id + " belongs to " + owner,
            "only disks that this cluster does not know can be recovered");
@@ -230,6 +291,7 @@ void disk_recovery::run() {
     recover_unknown(files.front().disk);
   }
   if (answer_.error() != 0) return;
+  if (level() >= rescue_level) release_given_up();
   for (const auto& file : claimed_) {
     pb::Node node = *vms_and_nodes.node(file.node);
     if (file.is_in_former_root) node.mutable_survey()->add_adopted(file.disk.id());

@@ -438,6 +438,8 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
         "an admin of its tenant can run `disk set " + request.name() + " --protection off`");
   removal_lists lists;
   for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
+  for (const auto& former = found->disk().former(); const auto& c : former.copies())
+    lists[node_id{c.node()}].push_back(former.id());
   // A restored disk that was never used still has its temporary image.
   const auto base = found->disk().format().empty() ? found->disk().base() : std::string{};
   vms_and_nodes.remove_disk(key);

@@ -15,6 +15,7 @@
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -48,7 +49,8 @@ void request_removals(fleet& all, const removal_lists& lists) {
     pb::Node now = *old;
     for (const auto& file : ids) {
       if (static_cast<std::size_t>(now.removals_size()) >= limits::removals_max) break;
-      now.add_removals(file);
+      // A copy that was given up outlives its disk.
+      if (all.inventory().level < rescue_level || !awaits_new_id(now, file)) now.add_removals(file);
     }
     if (now.removals_size() != old->removals_size()) all.put_node(std::move(now));
   }
@@ -158,6 +160,7 @@ void file_commands::node_files(const pb::NodeFiles& files, pb::Answer& answer) {
                                 [&](const std::string& r) { return removed.contains(r); }),
                  removals.end());
   apply_trash_report(files, now);
+  rename_unknown_copies(*this, now);
   vms_and_nodes.put_node(std::move(now));
   answer.mutable_done();
 }

@@ -309,8 +309,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
   if (is_damaged(*old))  // nothing else would let these VMs use their disks again
     for (const auto id : waiting_for(vms_and_nodes, *old))
       if (const auto vm = vms_and_nodes.vm(id);
-          std::ranges::any_of(vm->disks(), &pb::Disk::has_rollback) &&
-          tables.caller_permissions.changes(vm->spec().tenant()))
+          can_cancel_rollback(*vm) && tables.caller_permissions.changes(vm->spec().tenant()))
         cancel_rollback(*this, *vm);
   const bool own_copies = level() >= independent_disks_level;
   const auto exclusive = own_copies ? without_shared_files(*old) : *old;

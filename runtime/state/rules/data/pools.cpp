@@ -6,14 +6,17 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
@@ -100,6 +103,7 @@ class pool_commands : command_context {
   [[nodiscard]] bool check_replacement(const pb::Node& node, const pb::Pool& pool,
                                        pb::Answer& answer) const;
   void record_pool(const pb::Pool& reported, pb::Node& node) const;
+  void outdate_lost_replica(const std::string& id, node_id node);
   void record_replica(const pb::NodePools::Replica& reported, std::uint64_t node);
 };
 
@@ -324,6 +328,16 @@ void pool_commands::record_replica(const pb::NodePools::Replica& reported, std::
   const auto update = [&](pb::Disk& disk, std::string_view tenant, const std::string& name) {
     const auto c = std::ranges::find(*disk.mutable_copies(), node, &pb::Disk::Copy::node);
     if (disk.pool() != reported.pool() || c == disk.mutable_copies()->end()) return;
+    if (const auto file = reported.file();
+        level() >= rescue_level && reported.stamp() == c->stamp() && file != c->file() &&
+        pb::ReplicaFile_IsValid(file) && file != pb::FILE_ACCEPTED &&
+        !(file == pb::FILE_SHORTENED && c->file() == pb::FILE_ACCEPTED)) {
+      c->set_file(file);
+      if (has_lost_file(*c) && is_in_sync(*c))
+        emit_event(
+            *this, {"disk", tenant, name, node},
+            make_reason(reason::REPLICA_FILE_LOST, {node, file == pb::FILE_SHORTENED ? 1U : 0U}));
+    }
     const bool has_moved = c->has_move() && !reported.has_move();
     const bool has_failed = c->move().problem().empty() && !reported.move().problem().empty();
     c->clear_move();
@@ -352,6 +366,18 @@ void pool_commands::record_replica(const pb::NodePools::Replica& reported, std::
   }
 }
 
+/// Lets the replica be resynchronised. While a guest may use the disks, its relay decides that.
+void pool_commands::outdate_lost_replica(const std::string& id, node_id node) {
+  const auto* disk = living_disk(vms_and_nodes, id);
+  const auto* c = disk == nullptr ? nullptr : replica_on(disk->copies(), node);
+  if (c == nullptr || !has_lost_file(*c)) return;
+  const auto* detached = vms_and_nodes.detached_disk_of(id);
+  const auto vm = detached != nullptr ? as_vm(*detached) : *vms_and_nodes.owner_of(id);
+  if (has_idle_disks(vm) && !(vm.has_suspension() && vm.node() == node.value()) &&
+      has_readable_replica(vms_and_nodes.inventory(), vm))
+    invalidate_replicas(*this, node, [&](const pb::Disk& d) { return d.id() == id; });
+}
+
 void pool_commands::report(const pb::NodePools& report, pb::Answer& answer) {
   const auto old = vms_and_nodes.node(node_id{report.node()});
   if (!old || old->incarnation() != report.incarnation() || !is_healthy(*old))
@@ -365,6 +391,8 @@ void pool_commands::report(const pb::NodePools& report, pb::Answer& answer) {
     vms_and_nodes.put_node(std::move(next));
   }
   for (const auto& replica : report.replicas()) record_replica(replica, report.node());
+  for (const auto& replica : report.replicas())
+    outdate_lost_replica(replica.disk(), node_id{report.node()});
   answer.mutable_done();
 }
 

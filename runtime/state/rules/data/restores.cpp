@@ -9,6 +9,7 @@
 
 #include "messages/domain/health_defaults.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/newest_replica.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/describe/restores.hpp"
@@ -24,8 +25,11 @@
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/pools.hpp"
+#include "runtime/state/rules/data/rescue.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/survey.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/rules/vm/vm_create.hpp"
@@ -139,7 +143,8 @@ bool make_test(const command_context& w, const pb::Task& task, const pb::Image& 
 
 // ---------------------------------------------------------------- commands
 
-/// Stores the image and then applies `use`. Removes the image again if that fails.
+/// Stores the image and then applies `use`, unless that is empty. Removes the image again if that
+/// fails.
 bool store_image_and_apply(const command_context& w, const pb::Task& task, const pb::Image& image,
                            const pb::Command& use, pb::Answer& answer) {
   auto& images = std::get<image_table>(w.tables.all);
@@ -152,7 +157,9 @@ bool store_image_and_apply(const command_context& w, const pb::Task& task, const
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(task.node());
   if (!nested_succeeded(apply_nested_command(w, c), answer)) return false;
-  if (nested_succeeded(apply_nested_command(w, use), answer)) return true;
+  if (use.op_case() == pb::Command::OP_NOT_SET ||
+      nested_succeeded(apply_nested_command(w, use), answer))
+    return true;
   images.erase(image.name());
   return false;
 }
@@ -206,25 +213,42 @@ bool has_replacement(const command_context& w, const pb::BackupReturn& request) 
   return request.has_replace() && w.level() >= layers_level;
 }
 
+bool restores_only_lost_disks(const command_context& w, const pb::Vm& vm) {
+  return can_be_rescued(vm, w.level()) && !is_surveyed(vm);
+}
+
 bool has_only_lost_replicas(const command_context& w, const pb::Vm& vm) {
+  if (restores_only_lost_disks(w, vm))
+    return !plan_rescue(w.vms_and_nodes.inventory(), vm, rescue_for::backup).lost.empty();
   return !locations_of(vm, w.level()).empty() &&
          (!has_reachable_replica(w, vm) || has_found_nothing(w.vms_and_nodes, vm));
 }
 
-/// Stops a VM that no node can run, and gives up all replicas of its disks. Returns false and sets
+/// Stops a VM that no node can run, and gives up its lost disks. Returns false and sets
 /// the error in `answer` unless they are lost.
 bool give_up_lost_disks(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
-  if (!has_only_lost_replicas(w, vm) || vm.move_to() != 0 ||
-      w.vms_and_nodes.is_present(node_id{vm.node()}) || vm.desired() == pb::DESIRED_DELETED) {
+  const bool rescues = restores_only_lost_disks(w, vm);
+  const auto plan =
+      rescues ? plan_rescue(w.vms_and_nodes.inventory(), vm, rescue_for::backup) : rescue_plan{};
+  const bool has_node = w.vms_and_nodes.is_present(node_id{vm.node()});
+  if ((!has_only_lost_replicas(w, vm) && plan.unmounted == nullptr) || vm.move_to() != 0 ||
+      (has_node && !rescues) || vm.desired() == pb::DESIRED_DELETED) {
     refuse(answer, errc::invalid_state, "the disks of " + vm_label(vm) + " are not lost",
            "omit --accept-loss");
     return false;
   }
+  if (has_node && !check_allowed(operation::restore_snapshot, vm, w.level(), answer)) return false;
   lose_memory(vm, w.now());
-  if (vm.node() != 0) leave_files(vm, false);
-  std::vector<std::uint64_t> nodes;
-  for (const auto& replica : vm.disks(0).copies()) nodes.push_back(replica.node());
-  (void)give_up_replicas(vm, nodes, w.applied);
+  if (rescues) {
+    if (!rescue_disks(w, plan, vm, answer)) return false;
+  } else {
+    if (vm.node() != 0) leave_files(vm, false);
+    std::vector<std::uint64_t> nodes;
+    for (const auto& replica : vm.disks(0).copies()) nodes.push_back(replica.node());
+    const auto deleted_with_it = vm.given_up_files();
+    (void)give_up_replicas(vm, nodes, w.applied);
+    if (w.level() >= rescue_level) *vm.mutable_given_up_files() = deleted_with_it;
+  }
   vm.set_node(0);
   vm.set_pid(0);
   vm.set_desired(pb::DESIRED_STOPPED);
@@ -241,16 +265,38 @@ bool check_replacement(const command_context& w, const pb::BackupReturn::Replace
            "run the command again");
     return false;
   }
-  if (wanted.accept_loss())
-    return give_up_lost_disks(w, vm, answer) && check_can_restore(w, vm, image, answer);
+  if (wanted.accept_loss()) {
+    if (!give_up_lost_disks(w, vm, answer)) return false;
+    pb::Vm lost = vm;  // the backup need not have the attached disks that survive
+    auto& disks = *lost.mutable_disks();
+    const auto survives = [](const pb::Disk& d) {
+      return !d.name().empty() && !d.format().empty();
+    };
+    disks.erase(std::remove_if(disks.begin(), disks.end(), survives), disks.end());
+    return check_can_restore(w, lost, image, answer);
+  }
   if (has_only_lost_replicas(w, vm)) {
     refuse(answer, errc::invalid_state,
-           "no node that has the disks of " + vm_label(vm) +
-               " is up, so they cannot be kept as a snapshot",
+           has_reachable_replica(w, vm)
+               ? vm_label(vm) + " has lost disks, so they cannot be kept as a snapshot"
+               : "no node that has the disks of " + vm_label(vm) +
+                     " is up, so they cannot be kept as a snapshot",
            "--accept-loss gives them up");
     return false;
   }
   return check_can_restore(w, vm, image, answer);
+}
+
+/// Has the disks that a rescue has renewed start from the backup.
+void restore_lost_disks(const command_context& w, const pb::Vm& before, const pb::Image& image,
+                        pb::Vm& vm) {
+  for (int i = 0; i < vm.disks_size(); ++i) {
+    if (vm.disks(i).id() == before.disks(i).id()) continue;
+    const auto* file = file_for(w, image, vm, vm.disks(i));
+    set_base_image(*vm.mutable_disks(i), file != nullptr ? *file : pb::ImageFile{});
+  }
+  vm.set_generation(vm.generation() + 1);
+  vm.clear_warm();
 }
 
 /// The VM keeps its settings. A VM that cannot be started afterwards stays stopped.
@@ -272,9 +318,17 @@ void replace_disks_from_backup(const command_context& w, const pb::BackupReturn&
   restore.set_vm(name);
   restore.set_image(image.name());
   restore.set_force(true);
+  const bool rescues = request.replace().accept_loss() && can_be_rescued(*before, w.level());
+  if (rescues && !vm.disks(0).copies().empty()) {
+    restore_lost_disks(w, *before, image, vm);
+    c.clear_op();
+  }
   w.vms_and_nodes.put_vm(vm);
   if (!store_image_and_apply(w, task, image, c, answer)) return w.vms_and_nodes.put_vm(*before);
-  if (request.replace().accept_loss()) list_abandoned_disks(w.vms_and_nodes, *before, vm);
+  if (pb::Vm after = *w.vms_and_nodes.vm(vm_id{vm.id()}); rescues)
+    *answer.mutable_rescue() = conclude_rescue(w, *before, after, rescue_for::backup);
+  else if (request.replace().accept_loss())
+    list_abandoned_disks(w.vms_and_nodes, *before, vm);
   delete_temporary_image(w, image.name());
   record_restore(w, request, *w.vms_and_nodes.vm(task.tenant(), name), answer);
   finish_task(w, task.id());
@@ -313,6 +367,10 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
   create.mutable_spec()->set_image(image.name());
   const auto has_the_disks = [&](const pb::Vm& vm) {
     if (!has_replacement(w, request)) return vm.spec().image() == image.name();
+    if (w.level() >= rescue_level)
+      return task_row(w, request.task()) == nullptr &&
+             std::ranges::find_first_of(vm.disks(), image.files(), {}, &pb::Disk::base,
+                                        &pb::ImageFile::hash) != vm.disks().end();
     return task_row(w, request.task()) == nullptr && !vm.disks().empty() &&
            !image.files().empty() && vm.disks(0).base() == image.files(0).hash();
   };

@@ -9,19 +9,23 @@
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/rescue.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
@@ -32,6 +36,50 @@
 namespace blixard::state {
 namespace {
 
+bool reads_before_deleting(std::uint32_t level) {
+  return level >= rescue_level && !injected(replication_bug::deleted_before_rollback);
+}
+
+/// Returns true if the former disks still form one set of replicas. Disks may have been attached.
+bool can_return_to_former_disks(const pb::Vm& vm, const pb::Disk& first) {
+  const auto place = [](const pb::Disk::Copy& c) { return std::pair{c.node(), c.state()}; };
+  return std::ranges::all_of(vm.disks(), [&](const pb::Disk& disk) {
+    return disk.has_former()
+               ? !disk.former().has_survey() &&
+                     std::ranges::equal(disk.former().copies(), first.copies(), {}, place, place)
+               : disk.format().empty() && !disk.has_rollback();
+  });
+}
+
+/// If that is not possible, the former disks are kept for `disk recover`.
+void return_to_former_disks(const command_context& w, pb::Vm& vm) {
+  const auto first = std::ranges::find_if(vm.disks(), &pb::Disk::has_former)->former();
+  const bool can_return = can_return_to_former_disks(vm, first);
+  if (vm.node() != 0) leave_files(vm, false);
+  vm.set_node(0);
+  for (auto& disk : *vm.mutable_disks()) {
+    auto former = disk.former();
+    if (!can_return) {
+      if (!disk.has_former()) continue;
+      keep_lost_disk(w, vm, former);
+      disk.clear_former();
+    } else if (disk.has_former()) {
+      former.set_name(disk.name());
+      former.set_bytes(disk.bytes());
+      former.set_is_protected(disk.is_protected());
+      if (disk.has_io()) *former.mutable_io() = disk.io();
+      if (disk.has_meta()) *former.mutable_meta() = disk.meta();
+      disk = std::move(former);
+    } else {
+      add_blank_replicas(disk, first);
+    }
+    if (disk.format().empty()) set_base_image(disk, {});
+  }
+  update_pools_in_spec(vm);
+  vm.set_copies_generation(vm.copies_generation() + 1);
+  vm.set_disks_open(is_replicated(vm));
+}
+
 class disk_rollback : command_context {
  public:
   explicit disk_rollback(const command_context& w) : command_context(w) {}
@@ -39,7 +87,7 @@ class disk_rollback : command_context {
   void restore(const pb::SnapshotRestore& request, pb::Answer& answer);
   [[nodiscard]] bool may_restore(const pb::Vm& vm, const pb::Image& image,
                                  pb::Answer& answer) const;
-  /// Returns the files of the old disks.
+  /// Returns the files that can be deleted at once. The others become pb::Disk.former.
   [[nodiscard]] removal_lists replace_disks(pb::Vm& vm, const pb::SnapshotRestore& request) const;
 
  private:
@@ -111,13 +159,14 @@ removal_lists disk_rollback::replace_disks(pb::Vm& vm, const pb::SnapshotRestore
   removal_lists lists;
   for (int i = 0; i < vm.disks_size(); ++i) {
     auto& disk = *vm.mutable_disks(i);
-    for (const auto& replica : disk.copies()) lists[node_id{replica.node()}].push_back(disk.id());
-    disk.set_id(disk_id(request, i));
-    forget_replicas(disk);
-    disk.clear_rollback();
-    disk.clear_differs();
-    disk.clear_survey();
-    disk.clear_origin();
+    if (reads_before_deleting(level()) && !disk.has_former() &&
+        (!disk.format().empty() || disk.has_rollback())) {
+      pb::Disk former = disk;
+      *disk.mutable_former() = std::move(former);
+    } else {
+      for (const auto& replica : disk.copies()) lists[node_id{replica.node()}].push_back(disk.id());
+    }
+    reset_disk(disk, disk_id(request, i));
   }
   vm.clear_disks_open();
   return lists;
@@ -133,9 +182,10 @@ bool disk_rollback::can_keep_disks(const pb::Vm& vm, const pb::Image& image) con
            (!disk.format().empty() || disk.has_rollback()) &&
            disk.differed_index() <= image.created_index();
   };
-  return level() >= rollback_level && !image.has_memory() && can_be_replicated(vm) &&
-         vm.move_to() == 0 && !is_newest_replica_unknown(vm) && has_reachable_replica(*this, vm) &&
-         std::ranges::all_of(vm.disks(), can_keep);
+  if (level() >= rescue_level && !has_readable_replica(vms_and_nodes.inventory(), vm)) return false;
+  return level() >= rollback_level && (!image.has_memory() || reads_before_deleting(level())) &&
+         can_be_replicated(vm) && vm.move_to() == 0 && !is_newest_replica_unknown(vm) &&
+         has_reachable_replica(*this, vm) && std::ranges::all_of(vm.disks(), can_keep);
 }
 
 /// Any in-sync replica can be rolled back. Because the disks count as open, the start then marks
@@ -204,6 +254,8 @@ bool check_can_restore(const command_context& w, const pb::Vm& vm, const pb::Ima
 }
 
 void cancel_rollback(const command_context& w, pb::Vm vm) {
+  if (std::ranges::any_of(vm.disks(), &pb::Disk::has_former)) return_to_former_disks(w, vm);
+  if (w.level() >= rescue_level) vm.clear_warm();
   for (auto& disk : *vm.mutable_disks()) {
     if (!disk.has_rollback()) continue;
     disk.clear_rollback();
@@ -213,6 +265,31 @@ void cancel_rollback(const command_context& w, pb::Vm vm) {
   }
   vm.set_generation(vm.generation() + 1);
   w.vms_and_nodes.put_vm(std::move(vm));
+}
+
+bool can_cancel_rollback(const pb::Vm& vm) {
+  // The former disks may be on other nodes, so no node may be starting the VM.
+  if (std::ranges::any_of(vm.disks(), &pb::Disk::has_former))
+    return vm.move_to() == 0 && (vm.node() == 0 || is_fully_stopped(vm));
+  return std::ranges::any_of(vm.disks(), &pb::Disk::has_rollback);
+}
+
+void drop_former_disks(const command_context& w, vm_id id) {
+  const auto is_due = [](const pb::Disk& disk) {
+    return disk.has_former() && hindrance_to_drop_former(disk) == hindrance::none;
+  };
+  const auto old = w.vms_and_nodes.vm(id);
+  if (!old || std::ranges::none_of(old->disks(), is_due)) return;
+  pb::Vm vm = *old;
+  removal_lists lists;
+  for (auto& disk : *vm.mutable_disks()) {
+    if (!is_due(disk)) continue;
+    for (const auto& c : disk.former().copies())
+      lists[node_id{c.node()}].push_back(disk.former().id());
+    disk.clear_former();
+  }
+  w.vms_and_nodes.put_vm(std::move(vm));
+  request_removals(w.vms_and_nodes, lists);
 }
 
 bool awaits_rollback(const pb::Vm& vm) {

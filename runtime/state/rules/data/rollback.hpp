@@ -3,9 +3,11 @@
 //
 //   in place    the disks keep their ids and replicas, and only what differs is written
 //               (runtime/disks/files/rollback.hpp); the other replicas are then resynchronised
-//   new disks   they are created from the snapshot on any node, and the old files are deleted
+//   new disks   they are created from the snapshot on any node; the old files (pb::Disk.former) are
+//               deleted once a guest has run on them
 //
-// New disks are used for a qcow2 image, for a snapshot with memory, and if no replica is reachable.
+// New disks are used for a qcow2 image, for replicas that differ, and if no replica can be read.
+// Either way the snapshot is checked first, and deleting a damaged one cancels the rollback.
 #pragma once
 
 #include <cstdint>
@@ -26,13 +28,17 @@ void restore_snapshot(const command_context& w, const pb::SnapshotRestore& reque
 /// started.
 [[nodiscard]] bool awaits_rollback(const pb::Vm& vm);
 /// Gives a VM that awaits its rollback new disks instead, so that it no longer needs its replicas.
-/// Returns their files, for request_removals().
+/// Returns the files that can be deleted at once, for request_removals().
 [[nodiscard]] removal_lists recreate_disks(const command_context& w, pb::Vm& vm);
 /// Returns true if a node that is up has an in-sync replica of the VM's disks.
 [[nodiscard]] bool has_reachable_replica(const command_context& w, const pb::Vm& vm);
 
-/// Lets the VM keep the content of the disks that were to be rolled back in place, and stores it.
+/// Lets the VM keep the content of the disks that were to be rolled back, and stores it.
 /// Precondition: no node can be writing the snapshot to them.
 void cancel_rollback(const command_context& w, pb::Vm vm);
+
+[[nodiscard]] bool can_cancel_rollback(const pb::Vm& vm);
+/// Deletes the files that a rollback has replaced, once a guest has run on the new ones.
+void drop_former_disks(const command_context& w, vm_id id);
 
 }  // namespace blixard::state

@@ -11,8 +11,10 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
+#include "messages/domain/removals.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/replica_gate.hpp"
@@ -272,6 +274,7 @@ class survey_commands : command_context {
 
  private:
   void record_file(const held_file& file, pb::Node& node);
+  [[nodiscard]] bool continue_renaming(const held_file& file, pb::Node& node) const;
   [[nodiscard]] bool record_in(pb::Disk& disk, const held_file& file, pb::Node& node,
                                std::string_view tenant, std::string_view name) const;
   void keep_pools(const pb::NodeDisks& page, pb::Node& node) const;
@@ -283,7 +286,8 @@ bool survey_commands::record_in(pb::Disk& disk, const held_file& file, pb::Node&
                                 std::string_view tenant, std::string_view name) const {
   if (!disk.has_survey()) {
     if (disk.has_origin() && must_keep_late_file(file, disk.origin()) &&
-        replica_on(disk.copies(), node_id{node.id()}) == nullptr)
+        replica_on(disk.copies(), node_id{node.id()}) == nullptr &&
+        (level() < rescue_level || !awaits_removal(node, file.id())))
       keep_diverged(*this, node, file, tenant, name);
     return false;
   }
@@ -296,6 +300,28 @@ bool survey_commands::record_in(pb::Disk& disk, const held_file& file, pb::Node&
   if (held.size() > held_files_max)
     held.erase(std::ranges::min_element(held, {}, &held_file::generation));
   return true;
+}
+
+/// A node renames only the version of a file that it has listed. Returns true if the file is to be
+/// renamed, or deleted because it has never had any data.
+bool survey_commands::continue_renaming(const held_file& file, pb::Node& node) const {
+  auto& all = *node.mutable_survey()->mutable_diverged();
+  const auto known = std::ranges::find_if(all, [&](const held_file& f) {
+    return f.new_id() == file.id() || (f.id() == file.id() && !f.is_in_former_root());
+  });
+  if (known == all.end()) return false;
+  const auto* disk = living_disk(vms_and_nodes, file.id());
+  const bool is_settled =
+      known->new_id() == file.id() ||
+      (disk != nullptr && replica_on(disk->copies(), node_id{node.id()}) != nullptr);
+  if (!is_settled && (file.generation() != 0 || file.has_data())) {
+    keep_diverged(*this, node, file, {}, {});
+    return true;
+  }
+  all.erase(known);
+  if (!is_settled && std::cmp_less(node.removals_size(), limits::removals_max))
+    node.add_removals(encode_replica_removal(file.id(), 0));
+  return !is_settled;
 }
 
 /// A file with an unknown id counts for a disk that it has replaced since, by a rollback or a
@@ -357,17 +383,18 @@ void survey_commands::list(const pb::NodeDisks& page, pb::Answer& answer) {
     if (file.id().size() != uuid_bytes || file.bytes() > spec_limits::disk_max) continue;
     file.set_node(node.id());
     file.set_listing(survey.index());
-    record_file(file, node);
+    if (level() < rescue_level || !continue_renaming(file, node)) record_file(file, node);
   }
   survey.set_active_ms(time_ms);
   if (page.is_last()) {
     auto& diverged = *survey.mutable_diverged();
     const auto is_gone = [&](const held_file& f) { return f.listing() != survey.index(); };
-    diverged.erase(std::remove_if(diverged.begin(), diverged.end(), is_gone), diverged.end());
+    if (level() < rescue_level || !page.is_partial())  // otherwise they may be in the missing pool
+      diverged.erase(std::remove_if(diverged.begin(), diverged.end(), is_gone), diverged.end());
     survey.clear_adopted();
     survey.set_is_wanted(false);
     survey.set_is_partial(page.is_partial());
-    if (!diverged.empty()) request_listing(node, applied, time_ms);
+    if (!std::ranges::all_of(diverged, is_gone)) request_listing(node, applied, time_ms);
   }
   vms_and_nodes.put_node(std::move(node));
   answer.mutable_done();
@@ -409,6 +436,7 @@ void survey_commands::end(const pb::SurveyEnd& request, pb::Answer& answer) {
 
 void begin_survey(pb::Disk& disk, std::uint64_t generation) {
   if (!disk.has_survey()) disk.mutable_survey()->set_generation(generation);
+  disk.clear_former();  // like any pending deletion
   disk.mutable_survey()->clear_held();
   disk.mutable_survey()->clear_skips_others();
 }
@@ -420,6 +448,45 @@ void request_listing(pb::Node& node, log_index at, std::int64_t now_ms) {
   survey.clear_after();
   survey.clear_is_partial();
   survey.set_active_ms(now_ms);
+}
+
+std::string request_new_id(const command_context& w, pb::Node& node, const std::string& id) {
+  auto& all = *node.mutable_survey()->mutable_diverged();
+  if (node.state() == pb::NODE_LEFT) return {};
+  request_listing(node, w.applied, w.time_ms);
+  if (const auto known = std::ranges::find(all, id, &held_file::id); known != all.end())
+    return known->new_id();
+  if (all.size() >= diverged_files_max) return {};
+  auto& file = *all.Add();
+  file.set_id(id);
+  file.set_generation(UINT64_MAX);  // no file has it, so the listing comes first
+  file.set_new_id(derive_disk_id(w.applied, w.time_ms, id + std::to_string(node.id())));
+  return file.new_id();
+}
+
+const pb::Disk* living_disk(const fleet& all, const std::string& id) {
+  if (const auto* detached = all.detached_disk_of(id)) return &detached->disk();
+  if (const auto vm = all.owner_of(id))
+    for (const auto& disk : vm->disks())
+      if (disk.id() == id) return &disk;
+  return nullptr;
+}
+
+bool awaits_new_id(const pb::Node& node, const std::string& id) {
+  return std::ranges::count(node.survey().diverged(), id, &held_file::id) != 0;
+}
+
+void rename_unknown_copies(const command_context& w, pb::Node& node) {
+  if (w.level() < rescue_level || injected(replication_bug::kept_copy_overwritten)) return;
+  for (const auto& files : node.kept()) {
+    const auto* disk = files.has_found() ? living_disk(w.vms_and_nodes, files.id()) : nullptr;
+    // A survey judges the files of a former cluster.
+    if (disk != nullptr && !disk->format().empty() && !disk->has_survey() &&
+        !(disk->has_origin() && files.found().is_foreign()) &&
+        replica_on(disk->copies(), node_id{node.id()}) == nullptr &&
+        !awaits_removal(node, files.id()) && !awaits_new_id(node, files.id()))
+      request_new_id(w, node, files.id());
+  }
 }
 
 void request_all_listings(const command_context& w) {

@@ -27,6 +27,15 @@ inline constexpr std::int64_t other_nodes_timeout_ms = 60'000;
 void begin_survey(pb::Disk& disk, std::uint64_t generation);
 /// Asks the node to list its disks, from the beginning.
 void request_listing(pb::Node& node, log_index at, std::int64_t now_ms);
+/// Has the node keep its file under a new id, whenever it finds one. Returns that id, or an empty
+/// string if too many are waiting. The caller stores the node.
+std::string request_new_id(const command_context& w, pb::Node& node, const std::string& id);
+[[nodiscard]] bool awaits_new_id(const pb::Node& node, const std::string& id);
+/// Does that for the node's leftovers that have the id of a living disk, such as those that
+/// --accept-loss has kept below rescue_level.
+void rename_unknown_copies(const command_context& w, pb::Node& node);
+/// Returns the VM's or detached disk with that id, or null. It is valid until that changes.
+[[nodiscard]] const pb::Disk* living_disk(const fleet& all, const std::string& id);
 /// Asks all nodes that have not left.
 void request_all_listings(const command_context& w);
 /// Returns true if any node has ever been asked.

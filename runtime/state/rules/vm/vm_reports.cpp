@@ -19,6 +19,7 @@
 #include "runtime/state/placement/placement.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
@@ -421,6 +422,7 @@ void vm_report_applier::apply_all(const pb::VmReport& report, pb::Answer& answer
   auto* refused = answer.mutable_lines();
   for (const auto& one : report.vms())
     if (std::string why = apply_one(from, one); !why.empty()) refused->add_lines(std::move(why));
+  for (const auto& one : report.vms()) drop_former_disks(*this, vm_id{one.vm()});
 }
 
 }  // namespace

@@ -29,6 +29,7 @@
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/pools.hpp"
+#include "runtime/state/rules/data/rescue.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/survey.hpp"
@@ -313,7 +314,9 @@ bool vm_commands::may_still_run(const pb::Vm& vm) const {
 bool has_better_replica(const inventory& in, const pb::Vm& vm) {
   const auto own = usability_of(in, vm, node_id{vm.node()});
   if (vm.has_suspension()) return false;
-  if (own == pb::Disk::POOL_UNAVAILABLE) return has_readable_replica(in, vm);
+  if (own == pb::Disk::POOL_UNAVAILABLE ||
+      (own == pb::Disk::OUT_OF_DATE && in.level >= rescue_level))
+    return has_readable_replica(in, vm);
   return own == pb::Disk::DAMAGED && (!vm.disks_open() || vm.spec().copy_lag_seconds() == 0) &&
          std::ranges::count(preferred_locations(in, vm, {}), vm.node()) == 0;
 }
@@ -337,9 +340,13 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   if ((wanted && ended) || hangs || vm->phase() == pb::PHASE_FAILED)
     next.set_restarts(vm->restarts() + 1);
   const auto locations = locations_of(*vm, vms_and_nodes.inventory());
-  const bool trusts = accept_loss && (skip_unreachable_replicas(next) || trust_replicas(next));
+  const bool rescues = accept_loss && can_be_rescued(next, level());
+  if (rescues && !rescue_disks(*this, plan_rescue(vms_and_nodes.inventory(), next), next, answer))
+    return;
+  const bool gives_up = accept_loss && !rescues;
+  const bool trusts = gives_up && (skip_unreachable_replicas(next) || trust_replicas(next));
   const bool failed = vm->phase() == pb::PHASE_FAILED && !locations.empty() && !trusts;
-  const node_id failed_on{accept_loss && failed ? vm->node() : 0};
+  const node_id failed_on{gives_up && failed ? vm->node() : 0};
   const bool is_on_disk_node =
       locations.empty() || std::ranges::find(locations, vm->node()) != locations.end();
   if (level() != 0 && next.node() != 0 &&
@@ -348,13 +355,14 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
     leave_files(next, false);
     next.set_node(0);
   }
-  if (accept_loss && next.node() == 0 && !trusts) next = without_lost_disks(next, failed_on);
+  if (gives_up && next.node() == 0 && !trusts) next = without_lost_disks(next, failed_on);
   if (pb::Decision verdict; next.node() != 0)
     assign(*this, next, node_id{next.node()});
   else if (!find_node(next, {}, verdict))
     return unplaceable(vm->spec().name(), decision_at_level(std::move(verdict), level()), level(),
                        answer);
   reset_give_ups(next);
+  if (rescues) *answer.mutable_rescue() = conclude_rescue(*this, *vm, next);
   if (next.node() != vm->node() && may_still_run(*vm)) {
     // The VM goes there once its old node reports that it has stopped (vm_reports.cpp).
     next.set_move_to(next.node());
@@ -364,15 +372,24 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   }
   if (accept_loss && next.spec().os() == pb::OS_WINDOWS)
     next.mutable_windows()->set_losses(next.windows().losses() + 1);
-  if (accept_loss && old_disks.empty()) list_abandoned_disks(vms_and_nodes, *vm, next);
+  if (gives_up && old_disks.empty() && std::ranges::none_of(next.disks(), &pb::Disk::has_former))
+    list_abandoned_disks(vms_and_nodes, *vm, next);
   request_removals(vms_and_nodes, old_disks);
   store(std::move(next), answer);
 }
 
 /// The VM is placed when the survey of its disks has ended.
 void vm_commands::start_surveyed(pb::Vm vm, bool accept_loss, pb::Answer& answer) {
+  const pb::Vm before = vm;
+  const bool rescues = accept_loss && can_be_rescued(vm, level());
+  if (rescues && has_found_nothing(vms_and_nodes, vm))
+    for (auto& disk : *vm.mutable_disks())
+      for (auto& c : *disk.mutable_copies())
+        if (is_readable(usability_of(vms_and_nodes.inventory(), disk, c)))
+          c.set_file(pb::FILE_MISSING);
   if (accept_loss && !end_survey(*this, vm))
     return start(std::make_shared<const pb::Vm>(std::move(vm)), true, answer);
+  if (rescues) *answer.mutable_rescue() = conclude_rescue(*this, before, vm);
   if (vm.desired() == pb::DESIRED_STOPPED) {
     vm = with_next_generation(vm, reason::TOLD_TO_START);
     vm.set_desired(pb::DESIRED_RUNNING);

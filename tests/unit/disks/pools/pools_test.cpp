@@ -255,6 +255,30 @@ TEST_F(managed_pools, a_new_replica_is_refused_until_its_pool_is_known) {
   EXPECT_EQ(pool_of_disk(data_.path(), other), "hdd");
 }
 
+TEST_F(managed_pools, a_file_that_was_given_up_is_renamed_before_a_writer_gets_it) {
+  record_opened(disk(), 1'000);
+  manager_.set_replicas("VM 7", {{.disk = disk_uuid, .kept_below = 1'001}});
+  ASSERT_TRUE(manager_.place_replica(disk_uuid));
+  EXPECT_TRUE(std::filesystem::exists(disk()));
+  manager_.set_replicas("VM 7", {{.disk = disk_uuid, .kept_below = 1'002}});
+  ASSERT_TRUE(manager_.place_replica(disk_uuid));
+  const auto all = list_disks(data_.path(), {}, {});
+  ASSERT_EQ(all.held_size(), 1);
+  EXPECT_NE(uuid_text(all.held(0).id()), disk_uuid);
+}
+
+TEST_F(managed_pools, a_missing_file_is_reported_before_a_start_even_if_a_writer_has_recreated_it) {
+  manager_.set_replicas(
+      "VM 7", {{.disk = disk_uuid, .file = expected_file{.stamp = 1, .is_relayed = true}}});
+  std::filesystem::remove_all(disk());
+  EXPECT_EQ(manager_.check_files({disk_uuid}), "") << "below rescue_level";
+  manager_.report_losses();
+  EXPECT_NE(manager_.check_files({disk_uuid}), "");
+  ASSERT_TRUE(replica_file::open(data_.path(), disk_uuid, 4096, {}));
+  EXPECT_NE(manager_.check_files({disk_uuid}), "");
+  EXPECT_EQ(manager_.changes().replicas(0).file(), pb::FILE_MISSING);
+}
+
 TEST_F(managed_pools, a_report_has_a_bounded_number_of_replicas) {
   std::vector<wanted_replica> all;
   for (int n = 0; n <= pool_report_replicas_max; ++n)
