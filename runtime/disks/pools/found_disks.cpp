@@ -78,7 +78,9 @@ pb::HeldDisk held_disk(const std::string& data_dir, const std::string& disk) {
   out.set_rollback(last_rollback_of(directory));
   const bool is_only_image =
       out.generation() == 0 && ::access((directory + prefilled_name).c_str(), F_OK) == 0;
-  out.set_has_data(!is_only_image && allocated_bytes_of(directory + "/data") != 0);
+  // A renamed file has lost its stamp, but has been a replica even if it has only zeros.
+  out.set_has_data(found.is_foreign() ||
+                   (!is_only_image && allocated_bytes_of(directory + "/data") != 0));
   out.set_bytes(found.bytes());
   out.set_pool(pool_of_disk(data_dir, disk));
   if (const auto vm = described_vm(found)) {
@@ -144,7 +146,7 @@ std::optional<pb::ReplicaFile> examine_replica(const std::string& data_dir, cons
   const auto least_bytes = recorded_size_in(directory);
   struct stat file {};
   const bool exists = ::stat((directory + "/data").c_str(), &file) == 0;
-  if (!exists && errno != ENOENT) return std::nullopt;
+  if (!exists && errno != ENOENT && errno != EIO && errno != EUCLEAN) return std::nullopt;
   const auto status = read_stamp(directory).status;
   const bool is_shortened =
       status == condition::shortened || std::cmp_less(file.st_size, least_bytes);

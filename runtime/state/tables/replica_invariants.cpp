@@ -65,9 +65,12 @@ std::string broken_replica_invariant(const inventory& in, const pb::Vm& before, 
     const auto states = replica_states(disk);
     if (std::ssize(states) != disk.copies_size()) return "a node has two replicas of one disk";
     if (states != replica_states(after.disks(0))) return "its disks have different replicas";
-    if (!states.empty() && std::ranges::none_of(disk.copies(), is_in_sync))
-      return "no replica is in sync";
     const auto old = std::ranges::find(before.disks(), disk.id(), &pb::Disk::id);
+    // A delayed entry can place a replica of a disk that was never used, and has none.
+    const bool had_none = old != before.disks().end() && old->format().empty() &&
+                          std::ranges::none_of(old->copies(), is_in_sync);
+    if (!states.empty() && !had_none && std::ranges::none_of(disk.copies(), is_in_sync))
+      return "no replica is in sync";
     if (old == before.disks().end() || old->format().empty() || old->copies().empty()) continue;
     if (auto why = undeclared_change(in, before, *old, disk, declared); !why.empty()) return why;
   }
@@ -82,7 +85,9 @@ std::string broken_replica_invariant(const fleet_copy& before, const fleet& afte
     const auto now = after.vm(id);
     const auto why = broken_replica_invariant(before.inventory, old != nullptr ? *old->vm : absent,
                                               now ? *now : absent, declared);
-    if (!why.empty()) return "VM " + to_string(id) + ": " + why;
+    if (!why.empty())
+      return why + "\nbefore: " + (old != nullptr ? *old->vm : absent).ShortDebugString() +
+             "\nafter: " + (now ? *now : absent).ShortDebugString();
   }
   for (const auto& key : changed.disks) {
     const auto* old = before.disks.items.find(std::string_view{key});

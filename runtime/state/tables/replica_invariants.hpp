@@ -1,7 +1,7 @@
 // What must hold for replicas after every log entry. Test builds check it for the VMs and disks
 // that the entry has changed, and stop if it does not.
 //
-// - A disk with replicas has at most one per node, and at least one is in sync.
+// - A disk has at most one replica per node, and is never left with only out-of-date ones.
 // - All disks of a VM have their replicas on the same nodes and in the same states.
 // - The command has done no more than its rule declares (replica_effect).
 // - No replica was added or dropped past the gate (core/replica_gate.hpp).

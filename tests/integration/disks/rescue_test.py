@@ -78,7 +78,7 @@ class Rescue(Case):
         """Returns the text in the recovered disk."""
         name = self.follow(problem)["name"]
         eventually("its file is found", lambda: "seeking" not in run(
-            "ctl", "--connect", self.nodes[0].address, "disk", "show", name).stdout)
+            "ctl", "--connect", self.nodes[0].address, "disk", "show", name)[1])
         return text_in(self.file_of(name, problem["node"]))
 
     def bind(self, source, mount_point):
@@ -203,7 +203,7 @@ class Rescue(Case):
     def test_a_damaged_snapshot_does_not_cost_the_disk_that_a_drain_has_released(self):
         def drain():
             before = self.file_of("db")
-            self.ok("node", "drain", "1", "--no-wait")
+            self.ok("node", "drain", "1", "--leave", "--no-wait")
             self.ok("node", "undrain", "1")
             self.assertNotEqual(self.file_of("db"), before)
 

@@ -49,7 +49,8 @@ TEST(replica_gate, every_combination_of_facts_has_its_verdict) {
 TEST(replica_invariants, a_command_may_do_only_what_it_declares) {
   using enum replica_effect;
   const auto holds = [](const char* before, const char* after, replica_effect declared) {
-    return broken_replica_invariant({}, vm_with_replicas(before), vm_with_replicas(after), declared)
+    return broken_replica_invariant(inventory(), vm_with_replicas(before), vm_with_replicas(after),
+                                    declared)
         .empty();
   };
   EXPECT_TRUE(holds("so", "so", none));

@@ -381,6 +381,7 @@ TEST_F(vm_replicas, are_not_placed_on_a_node_that_may_have_set_an_older_replica_
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   EXPECT_EQ(node_for_replica(*f.sm.inventory(), vm), node_id{third});
   files.add_kept()->set_id(std::string(uuid_bytes, 'k'));
+  for (auto& kept : *files.mutable_kept()) kept.set_disk(true);
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   EXPECT_EQ(node_for_replica(*f.sm.inventory(), vm), node_id{})
       << "the node's list of kept files is full and may omit the old replica";

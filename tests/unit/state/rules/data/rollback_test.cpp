@@ -103,7 +103,19 @@ TEST_F(in_place, a_qcow2_image_gives_the_vm_new_disks) {
   ASSERT_EQ(roll_back("packed"), "");
   EXPECT_FALSE(has_its_disk());
   EXPECT_FALSE(disk("db").has_rollback());
+  EXPECT_EQ(removals(), testing::tested_level() < rescue_level ? 2U : 0U);
+  run_in_sync("db");
   EXPECT_EQ(removals(), 2U);
+}
+
+TEST_F(in_place, deleting_a_damaged_image_gives_the_vm_its_former_disks_back) {
+  if (testing::tested_level() < rescue_level) GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(add_snapshot("packed", "qcow2"), "");
+  ASSERT_EQ(roll_back("packed"), "");
+  ASSERT_EQ(roll_back("packed"), "");
+  report_snapshot_on(third, "damage { hash: '" + std::string(32, 'h') + "' }");
+  ASSERT_EQ(execute("image_delete: 'packed'").message(), "");
+  EXPECT_EQ(f.vm("db").disks(0).SerializeAsString(), before.disks(0).SerializeAsString());
 }
 
 TEST_F(in_place, the_vm_starts_from_the_snapshot_if_its_replicas_are_lost_meanwhile) {

@@ -361,7 +361,7 @@ TEST_F(found_disk, one_that_was_attached_to_a_known_vm_becomes_a_detached_disk) 
 
 TEST_F(found_disk, one_without_a_readable_description_becomes_a_detached_disk) {
   find("\xff\xff");
-  EXPECT_NE(recover(), "") << "it has no name";
+  EXPECT_NE(recover("name: 'No Name'"), "");
   ASSERT_EQ(recover("name: 'plain'"), "");
   EXPECT_EQ(disk("plain").id(), id);
   EXPECT_EQ(disk("plain").bytes(), 512U);

@@ -130,6 +130,8 @@ TEST_F(outage, a_start_elsewhere_waits_until_the_old_node_reports_the_vm_stopped
   auto failed = f.vm_report_for("db", pb::PHASE_FAILED);
   ASSERT_EQ(code_of(f.report(1, failed)), errc::ok);  // the node will restart the VM
   f.cordon(1);
+  f.run(testing::from_text<pb::Command>(
+      "node_pools { node: 1 incarnation: 1 pools { has_failed: true } }"));
   pb::Command start;
   start.mutable_vm_action()->set_name("db");
   start.mutable_vm_action()->set_accept_loss(true);

@@ -163,6 +163,8 @@ TEST_F(disks, accept_loss_starts_a_vm_with_a_new_disk_if_the_old_one_is_unreacha
   EXPECT_THAT(locations_of(vm, 1), ElementsAre(vm.node()));
   EXPECT_THAT(vm.traces(), ::testing::Contains(1));
   const auto has_event = std::ranges::any_of(vm.events(), [](const pb::VmEvent& e) {
+    if (testing::tested_level() >= rescue_level)
+      return e.text() == "disk 'db' is lost, and starts empty";
     return e.text() ==
            testing::worded("the user accepted the loss of its disk, whose files stay on node 1",
                            "its owner gave up its disk, which stays on node 1");
@@ -318,6 +320,9 @@ TEST_F(disks, accept_loss_replaces_the_disk_of_a_failed_vm_on_a_live_node) {
   f.observe("db", pb::PHASE_FAILED);
   EXPECT_EQ(start("db", false).vm().disks(0).id(), id('d'));
   f.observe("db", pb::PHASE_FAILED);
+  f.run(testing::from_text<pb::Command>(
+      "node_pools { node: 1 incarnation: 1 replicas { file: FILE_MISSING disk: '" + id('d') +
+      "' } }"));
   const auto vm = start("db", true).vm();
   EXPECT_NE(vm.disks(0).id(), id('d'));
   EXPECT_EQ(vm.disks(0).format(), "");
