@@ -209,6 +209,34 @@ class Rescue(Case):
 
         self.check_rollback_to_damage(drain)
 
+    @full
+    def test_a_rollback_in_place_resumes_from_the_memory(self):
+        self.start(2)
+        self.ok("vm", "start", "db", "--wait")
+        self.ok("snapshot", "create", "db@warm", "--memory")
+        before = self.file_of("db")
+        for _ in range(2):
+            self.stop()
+            self.ok("snapshot", "restore", "db@warm")
+            self.ok("vm", "start", "db", "--wait")
+            self.assertEqual(self.ok("vm", "show", "db")["warm"]["state"], "warm")
+            self.wait_for_replicas(2)
+        self.assertEqual(self.file_of("db"), before)
+
+    @full
+    def test_a_lost_file_is_replaced_at_rest_and_a_detached_disk_is_rescued(self):
+        self.start(2)
+        put(self.file_of("data", 1), "kept")
+        self.ok("disk", "detach", "data")
+        shutil.rmtree((second := self.file_of("data", 2)).parent)
+        eventually("the file is copied again", lambda: second.exists() and text_in(second) == "kept" and all(
+            c["state"] == "sync" for c in self.ok("disk", "show", "data")["copies"]))
+        for file in (self.file_of("data", 1), second):
+            os.truncate(file, 1 << 20)
+        self.follow(self.problem("disk.lost"))
+        eventually("the loss is accepted", lambda: not self.problems("disk.lost"))
+        self.assertEqual(text_in(self.file_of("data", self.ok("vm", "show", "data-rescue")["node"])), "kept")
+
     def test_a_snapshot_does_not_wait_for_a_pending_rollback(self):
         self.start()
         put(self.file_of("db"), "first")

@@ -183,7 +183,11 @@ bool disk_rollback::can_keep_disks(const pb::Vm& vm, const pb::Image& image) con
            disk.differed_index() <= image.created_index();
   };
   if (level() >= rescue_level && !has_readable_replica(vms_and_nodes.inventory(), vm)) return false;
-  return level() >= rollback_level && (!image.has_memory() || reads_before_deleting(level())) &&
+  // Only the VM's own node can tell that no guest has had the disks since (warm.hpp).
+  const bool suits_memory =
+      reads_before_deleting(level()) &&
+      is_readable(usability_of(vms_and_nodes.inventory(), vm, node_id{vm.node()}));
+  return level() >= rollback_level && (!image.has_memory() || suits_memory) &&
          can_be_replicated(vm) && vm.move_to() == 0 && !is_newest_replica_unknown(vm) &&
          has_reachable_replica(*this, vm) && std::ranges::all_of(vm.disks(), can_keep);
 }

@@ -182,9 +182,7 @@ void refuse_warm_clone(const command_context& w, const pb::Image& image, pb::Ans
 /// node may have been written without a report, so they count as used. `node` checks its own files.
 bool has_fresh_disks(const pb::Vm& vm, node_id node) {
   const auto is_fresh = [&](const pb::Disk& disk) {
-    // Opening replicated disks ends their rollback.
-    return disk.format().empty() &&
-           (disk.copies().empty() || disk.has_rollback() || vm.node() == node.value());
+    return disk.format().empty() && (disk.copies().empty() || vm.node() == node.value());
   };
   return std::ranges::all_of(vm.disks(), is_fresh) &&
          std::ranges::equal(vm.disks(), vm.warm().bases(), {}, &pb::Disk::base);

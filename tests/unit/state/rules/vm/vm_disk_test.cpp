@@ -204,6 +204,8 @@ TEST_F(disks, a_vm_cannot_stay_on_the_node_whose_disk_it_has_given_up) {
   f.observe("db", pb::PHASE_RUNNING);
   f.observe("db", pb::PHASE_FAILED);
   f.cordon(1);
+  f.run(testing::from_text<pb::Command>(
+      "node_pools { node: 1 incarnation: 1 pools { has_failed: true } }"));
   pb::Command cancel;
   cancel.mutable_vm_move()->set_name("db");
   const bool waits = start("db", true).vm().move_to() != 0;

@@ -302,7 +302,7 @@ TEST_F(templates, random_commands_never_plan_a_warm_start_for_disks_written_else
     } else if (what < 6) {
       stop(name);
     } else if (what < 8) {
-      restore(name);
+      if (code_of(restore(name)) == errc::ok) written_on.erase(vm.disks(0).id());
     } else if (what < 11) {
       f.act(name, pb::VM_START);
     } else {
