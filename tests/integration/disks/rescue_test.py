@@ -93,8 +93,10 @@ class Rescue(Case):
         put(self.file_of("db"), "work")
         shutil.rmtree(self.file_of("data").parent)
         lost = self.problem("disk.lost")
-        planned = self.nodes.ctl("vm", "start", "db", "--accept-loss", "--dry-run")[1]["rescue"]["disks"]
-        self.assertEqual([(d["name"], d["source"]) for d in planned], [("db", "current"), ("data", "empty")])
+        planned = self.nodes.ctl("vm", "start", "db", "--accept-loss", "--dry-run")[1]
+        self.assertTrue(planned["dry_run"])
+        self.assertEqual([(d["name"], d["source"]) for d in planned["rescue"]["disks"]],
+                         [("db", "current"), ("data", "empty")])
         self.assertEqual(self.ok("vm", "show", "db")["phase"], "stopped")
         self.follow(lost)
         self.wait_until_it_runs()
