@@ -5,6 +5,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/disks/io/damage_monitor.hpp"
 #include "runtime/disks/io/detached_replicator.hpp"
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/core/level.hpp"
@@ -12,9 +13,21 @@
 
 namespace blixard::actors {
 
+using monitored_disks = std::vector<disks::damage_monitor::disk_ptr>;
+
+void idle_disks::monitor_vm(std::uint64_t id, const std::shared_ptr<const pb::Vm>& vm) const {
+  if (info_.detached == nullptr) return;
+  monitored_disks all;
+  if (vm)
+    for (const auto& disk : vm->disks()) all.emplace_back(vm, &disk);
+  info_.detached->monitor().set_disks(std::to_string(id), std::move(all));
+}
+
 void idle_disks::sync(const consensus::vm_sync& all) {
   replicas_.clear();
   for (const auto& vm : all.list) replicas_.put(vm_id{vm->id()}, vm);
+  if (info_.detached != nullptr) info_.detached->monitor().forget_disks();
+  for (const auto& vm : all.list) monitor_vm(vm->id(), vm);
   nodes_ = all.nodes;
   has_all_disks_ = false;
   changed_ = true;
@@ -23,6 +36,11 @@ void idle_disks::sync(const consensus::vm_sync& all) {
 void idle_disks::update(const consensus::vm_update& u) {
   has_all_disks_ = true;
   if (u.nodes) nodes_ = u.nodes;
+  for (const auto& one : u.list) monitor_vm(one.id, one.vm);
+  for (const auto& [key, disk] : u.disks)
+    if (info_.detached != nullptr)
+      info_.detached->monitor().set_disks(
+          key, disk ? monitored_disks{{disk, &disk->disk()}} : monitored_disks{});
   bool is_affected = u.trash && replicas_.put(*u.trash);
   for (const auto& [key, disk] : u.disks) is_affected = replicas_.put(key, disk) || is_affected;
   for (const auto& one : u.list) is_affected = replicas_.put(vm_id{one.id}, one.vm) || is_affected;
@@ -74,6 +92,12 @@ void idle_disks::plan() {
   const auto usability_of = [this](const pb::Disk& disk, const pb::Disk::Copy& replica) {
     return state::usability_of(*nodes_, disk, replica);
   };
+  if (nodes_) replicas_.set_level(nodes_->level);
+  if (nodes_ && nodes_->level >= evidence_level && info_.detached != nullptr)
+    info_.detached->monitor().set_cluster(info_.cluster, [nodes = nodes_](node_id id) {
+      const auto* n = nodes->find(id);
+      return n != nullptr && state::is_healthy(*n->info) ? n->info->address() : "";
+    });
   auto next = incarnation_ == 0 ? replication::idle_replicas::plan{}
                                 : replicas_.next(address_of, usability_of);
   changes_ = std::move(next.changes);
@@ -82,7 +106,8 @@ void idle_disks::plan() {
     std::erase_if(changes_, [](const pb::CopiesChange& c) { return c.disk().empty(); });
   if (!changes_.empty() && nodes_->level < damage_level)
     std::erase_if(changes_, [](const auto& c) { return c.what() == pb::CopiesChange::CHECKED; });
-  is_copying_ = !next.tasks.empty() && (next.tasks.back().to || next.tasks.back().verify != 0);
+  is_copying_ =
+      !next.tasks.empty() && (next.tasks.back().to || next.tasks.back().rules.verify != 0);
   if (info_.detached != nullptr) info_.detached->set(info_.cluster, std::move(next.tasks));
 }
 
@@ -93,6 +118,9 @@ std::vector<pb::Command> idle_disks::tick(bool has_lease) {
   std::vector<pb::Command> out;
   out.reserve(changes_.size());
   for (const auto& change : changes_) out.push_back(command_for(change));
+  if (info_.detached != nullptr && incarnation_ != 0)
+    for (const auto& report : info_.detached->monitor().take_reports())
+      out.push_back(command_for(report));
   return out;
 }
 

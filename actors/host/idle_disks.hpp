@@ -32,6 +32,7 @@ class idle_disks {
  private:
   void update_incarnation(bool has_lease);
   void plan();
+  void monitor_vm(std::uint64_t id, const std::shared_ptr<const pb::Vm>& vm) const;
   [[nodiscard]] pb::Command command_for(const pb::CopiesChange& change) const;
 
   const shared_info& info_;

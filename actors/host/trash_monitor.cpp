@@ -61,7 +61,7 @@ void trash_monitor::update_vm(vm_id id, const pb::Vm* vm) {
   if (vm != nullptr && !previous.empty() && previous.mapped() == vm->verified().id())
     verifications_.add();
   if (vm != nullptr && vm->has_verifying()) verifying_[id] = vm->verifying().id();
-  if (vm != nullptr && needs_attention(*vm))
+  if (vm != nullptr && has_known_damage(*vm))
     differing_.insert(id);
   else
     differing_.erase(id);

@@ -112,9 +112,11 @@ void vm_manager::pass_to_supervisor(const std::shared_ptr<const pb::Vm>& vm) {
   if (!others.empty()) needs_addresses_[id] = vm;
   auto passed = vm;
   const bool waits = nodes_ && waits_for_pool_move(*vm, *nodes_);
-  if (!others.empty() && (waits || resync_bandwidth_ != 0)) {
+  const bool records_damage = nodes_ && nodes_->level >= evidence_level;
+  if (!others.empty() && (waits || resync_bandwidth_ != 0 || records_damage)) {
     auto annotated = std::make_shared<pb::Vm>(*vm);
     annotated->set_resync_bandwidth(resync_bandwidth_);
+    annotated->set_records_damage(records_damage);
     annotated->set_waits_for_pool_move(waits);
     passed = std::move(annotated);
   }

@@ -168,7 +168,7 @@ class node {
   heartbeat_time vm_heartbeat_{"vm actor"};
   const std::array<heartbeat_time*, 4> heartbeats_{&main_heartbeat_, &wal_heartbeat_,
                                                    &planner_heartbeat_, &vm_heartbeat_};
-  disks::pool_manager pools_{pool_settings(config_, [this] {
+  disks::pool_manager pools_{pool_settings(config_, mender_of(detached_), [this] {
     receiver_.close_unreachable_replicas();
     supervisor_->rescan_files();
   })};
@@ -348,7 +348,8 @@ start_result<void> node::start_vms() {
        .targets = [this] { return backups_->targets(); },
        .renamed = [this] { return backups_->renamed(); },
        .attach = [this](auto request) { supervisor_->attach_backup(std::move(request)); },
-       .claim_disk = options.claim_disk});
+       .claim_disk = options.claim_disk,
+       .mender = mender_of(detached_)});
   info_.tasks = &images_->tasks();
   backups_ = make_backup_service(config_, links_, info_, *images_);
   info_.backup_service = backups_.get();

@@ -10,6 +10,7 @@
 #include "apps/node/node_registration.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/disks/io/damage_monitor.hpp"
 #include "runtime/images/replica_filler.hpp"
 
 namespace blixard::apps {
@@ -63,7 +64,11 @@ std::unique_ptr<disks::detached_replicator> make_detached_replicator(
           }});
 }
 
-disks::pool_manager::settings pool_settings(const node_config& config,
+disks::mender_fn mender_of(const std::unique_ptr<disks::detached_replicator>& replicator) {
+  return [&replicator](const std::string& disk) { return replicator->monitor().mender_for(disk); };
+}
+
+disks::pool_manager::settings pool_settings(const node_config& config, disks::mender_fn mender,
                                             std::function<void()> on_files_changed) {
   const auto capacity_of = [preset = config.overcommit](std::uint64_t free, std::uint64_t used) {
     return vm::offered({.disk_bytes = vm::disk_capacity(free, used)}, {}, preset).disk_bytes;
@@ -71,7 +76,8 @@ disks::pool_manager::settings pool_settings(const node_config& config,
   disks::pool_manager::settings out{.data_dir = config.data_dir,
                                     .self = config.id,
                                     .capacity_of = capacity_of,
-                                    .on_files_changed = std::move(on_files_changed)};
+                                    .on_files_changed = std::move(on_files_changed),
+                                    .mender = std::move(mender)};
   if (config.disk_bytes != 0)
     out.default_capacity =
         vm::offered({.disk_bytes = config.disk_bytes}, {}, config.overcommit).disk_bytes;

@@ -20,6 +20,7 @@ namespace blixard::apps {
     const actors::links& links);
 
 [[nodiscard]] disks::pool_manager::settings pool_settings(const node_config& config,
+                                                          disks::mender_fn mender,
                                                           std::function<void()> on_files_changed);
 /// `pools` must outlive the receiver.
 [[nodiscard]] disks::receiver::settings receiver_settings(const node_config& config,
@@ -27,5 +28,9 @@ namespace blixard::apps {
 
 /// Returns vm::supervisor_options::off_since_ms. Call it before the lease is opened.
 [[nodiscard]] std::int64_t off_since_ms(const std::string& lease_path);
+
+/// The replicator must exist when the result is called.
+[[nodiscard]] disks::mender_fn mender_of(
+    const std::unique_ptr<disks::detached_replicator>& replicator);
 
 }  // namespace blixard::apps

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <set>
 
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
@@ -18,7 +19,17 @@ namespace blixard {
   const bool is_idle = level >= stored_checksums_level && vm.desired() == pb::DESIRED_STOPPED &&
                        can_copy_disks(vm) &&
                        std::ranges::none_of(vm.disks(), &pb::Disk::has_rollback);
-  return (is_wanted || is_idle) && can_be_replicated(vm) && vm.disks(0).copies_size() > 1;
+  // A single replica is checked against its checksums, or for the damage that a copy has found.
+  const bool has_evidence = vm.spec().tracks_changes() ||
+                            (is_idle && std::ranges::any_of(vm.disks(), &pb::Disk::differs));
+  const int needed = level >= evidence_level && has_evidence ? 1 : 2;
+  return (is_wanted || is_idle) && can_be_replicated(vm) && vm.disks(0).copies_size() >= needed;
+}
+
+[[nodiscard]] inline bool was_compared(const pb::Verified& found, std::uint64_t node) noexcept {
+  return node == found.node() || std::ranges::any_of(found.copies(), [node](const auto& c) {
+           return c.node() == node && c.earlier_ms() == 0;
+         });
 }
 
 [[nodiscard]] inline bool is_flawed(const pb::Verified::Copy& copy) noexcept {
@@ -27,9 +38,9 @@ namespace blixard {
 
 /// Returns true if the verification found a problem and did not repair it.
 [[nodiscard]] inline bool needs_attention(const pb::Verified& found) noexcept {
-  return found.unreadable() != 0 || std::ranges::any_of(found.copies(), [](const auto& c) {
-           return is_flawed(c) && !c.repaired();
-         });
+  return found.unreadable() + found.judged().lost() != 0 ||
+         std::ranges::any_of(found.copies(),
+                             [](const auto& c) { return is_flawed(c) && !c.repaired(); });
 }
 
 /// Like the above, but only for replicas that the disk still has. Problems in dropped replicas no
@@ -64,6 +75,25 @@ namespace blixard {
            return d.differs() && d.copies_size() > 1 &&
                   std::ranges::count(vm.verified().disks(), d.id()) == 0;
          });
+}
+
+/// Also includes the damage that a copy has found.
+[[nodiscard]] inline bool has_known_damage(const pb::Vm& vm) {
+  return has_unrepaired_difference(vm) || std::ranges::any_of(vm.disks(), [](const pb::Disk& d) {
+           return d.differs() && !d.differences().empty();
+         });
+}
+
+/// Returns pb::Disk.Copy.sources. Where earlier releases have left that empty, only a VM's first
+/// replicas, which are placed in its first generations, are known to be copies of the same data.
+[[nodiscard]] inline std::set<std::uint64_t> sources_of(const pb::Disk& disk,
+                                                        const pb::Disk::Copy& c) {
+  constexpr std::uint64_t first_generations = 2;
+  std::set<std::uint64_t> out{c.sources().begin(), c.sources().end()};
+  if (out.empty() && c.placed() > first_generations)
+    for (const auto& other : disk.copies()) out.insert(other.node());
+  out.insert(c.node());
+  return out;
 }
 
 /// Returns true if there are at least two other replicas and they all differ in the same way from

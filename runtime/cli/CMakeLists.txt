@@ -1,6 +1,6 @@
 # The command line: grammar, requests and output formatting.
 blixard_library(cli
-  LINK blixard_backup_archive blixard_base blixard_calendar blixard_formats blixard_imports blixard_messages
+  LINK blixard_describe blixard_backup_archive blixard_base blixard_calendar blixard_formats blixard_imports blixard_messages
     blixard_model blixard_proto blixard_stats blixard_tls)
 # libyaml parses YAML in the same way as cloud-init's parser.
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)

@@ -50,6 +50,16 @@ std::string damage_sentence(const text_context& v, const reason& why) {
     case reason::REPLICA_REPAIRED:
       return "the replica on " + v.node(first) + " was damaged in " +
              blocks_text(number_of(why, 1)) + ", and has been repaired; check its drive";
+    case reason::BLOCKS_SAVED:
+      return v.node(first) + " has saved " + blocks_text(number_of(why, 1)) +
+             " before overwriting them: see `disk show " + name_of(why, 0) + "`";
+    case reason::BLOCKS_NOT_SAVED:
+      return v.node(first) + " has overwritten " + blocks_text(number_of(why, 1)) +
+             " without saving them, because it has no room for more";
+    case reason::VERIFY_BEFORE_DROP:
+      return "its replicas are verified before one of them is deleted";
+    case reason::UNDONE:
+      return "complete, with the overwritten blocks put back";
     default:
       return {};
   }

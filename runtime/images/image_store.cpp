@@ -139,7 +139,8 @@ image_store::image_store(settings s)
              .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_),
              .attach = settings_.attach,
              .version = settings_.version,
-             .mirror = settings_.mirror},
+             .mirror = settings_.mirror,
+             .mender = settings_.mender},
             settings_.timeout) {}
 
 image_store::~image_store() { stop(); }

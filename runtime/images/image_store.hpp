@@ -55,6 +55,7 @@ class image_store {
     std::string version = {};  // of this program
     /// Makes replication release a local replica (vm::supervisor_options::claim_disk).
     std::function<tl::expected<unique_fd, error>(const std::string& disk)> claim_disk = {};
+    disks::mender_fn mender = {};
     std::string mirror = {};                 // of the vendors' images
     std::chrono::seconds forget_after{600};  // delay before deleting a file that no image uses
     // Delay before the node reports a temporary image (pb::Image.passing) to the cluster, which

@@ -61,10 +61,27 @@ tl::unexpected<error> snapshot_conflict(const pb::Vm& vm, const std::string& wha
 bool is_unchanged_on(node_id here, const pb::Vm& before, const pb::Vm& after) {
   const auto local_replica = [here](const pb::Vm& vm) {
     const auto* own = replica_on(vm, here);
-    return own == nullptr ? std::string{} : own->SerializeAsString();
+    auto copy = own == nullptr ? pb::Disk::Copy{} : *own;
+    copy.clear_damaged();  // this very copy may have reported that
+    copy.clear_sources();
+    return copy.SerializeAsString();
   };
   return after.id() == before.id() && after.generation() == before.generation() &&
          local_replica(after) == local_replica(before);
+}
+
+/// A backup reads all its data anyway. A snapshot that shares the disk's blocks reads none.
+void check_blocks(const disks::mender_fn& mender, bool is_backup, disks::vm_view& view) {
+  for (auto& disk : view.disks) {
+    auto mend = disk.file.ends_with(disk.id + "/data") ? mender(disk.id) : nullptr;
+    disk.checks_clones = is_backup;
+    if (!mend) continue;
+    disk.mend = [mend = std::move(mend), has_damage = view.has_damage](const auto& block) {
+      const bool is_mended = mend(block);
+      if (!is_mended) *has_damage = true;
+      return is_mended;
+    };
+  }
 }
 
 void mark_stopped_disks(const std::string& data_dir, const disks::mark_request& mark,
@@ -153,7 +170,7 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
   const auto before = find();
   if (!before) return tl::unexpected(before.error());
   if (auto ok = check_snapshot_allowed(*before, what); !ok) return tl::unexpected(ok.error());
-  const bool replicas_differ = has_unrepaired_difference(*before);
+  const bool replicas_differ = has_known_damage(*before);
   if (replicas_differ) mark = {};  // a mark would claim that the copy equals every replica
   const auto& pool = j.pool_of_vm = before->spec().pool();
   tl::expected<vm::snapshot_info, error> info;
@@ -180,7 +197,8 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
   }
   if (!info) return info;
   info->view.blixard_version = services_.version;
-  info->view.replicas_differed = replicas_differ;
+  *info->view.has_damage = replicas_differ;
+  if (services_.mender) check_blocks(services_.mender, what.name().empty(), info->view);
   if (info->view.is_stopped) mark_stopped_disks(files_.data_dir(), mark, info->view);
   return info;
 }
@@ -202,7 +220,10 @@ tl::expected<disks::vm_view, error> jobs::open_view(const pb::SnapshotTake& what
 
 tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTake& what) const {
   const bool records_disks = level_ >= file_ids_level && !what.name().empty();
-  auto info = capture_disks(j, what, {.mark = records_disks ? disks::new_kept_mark({}) : 0});
+  // Even a temporary snapshot needs a mark, which shows exactly which checksums are still valid.
+  const auto mark = disks::new_kept_mark(records_disks ? "" : "temporary snapshots");
+  auto info =
+      capture_disks(j, what, {.mark = records_disks || level_ >= evidence_level ? mark : 0});
   if (!info) return tl::unexpected(info.error());
   pb::Image image;
   image.set_name(what.name());
@@ -214,7 +235,6 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTak
   source.set_stopped(info->view.is_stopped);
   source.mutable_provenance()->set_blixard(info->view.blixard_version);
   source.mutable_provenance()->set_qemu(info->view.qemu_version);
-  source.mutable_provenance()->set_replicas_differed(info->view.replicas_differed);
 
   checked done;
   std::vector<disk_copy> copies;
@@ -231,6 +251,7 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTak
     copy.file.set_pool(pool);
   }
   if (done && info->view.confirm) done = info->view.confirm();
+  source.mutable_provenance()->set_replicas_differed(*info->view.has_damage);
   info->view = {};
   for (const auto& copy : copies)
     if (done) done = store_disk(j, copy, image);

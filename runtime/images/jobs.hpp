@@ -72,6 +72,7 @@ class jobs {
     attach_fn attach = {};
     std::string version = {};  // of this program
     std::string mirror = {};   // of the vendors' images
+    disks::mender_fn mender = {};
   };
   /// A client that has not polled for `timeout` is considered disconnected.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)

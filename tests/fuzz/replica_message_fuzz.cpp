@@ -10,8 +10,8 @@
 
 #include "messages/uuid.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/stamp.hpp"
-#include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/replica_server.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "tests/fuzz/fuzz.hpp"
@@ -163,7 +163,7 @@ void check_reply(const request& m, const request& reply, std::map<int, model_dis
     return std::span{disk}.subspan(head.offset, length);
   };
   const bool is_repaired = head.what == verb::repair && reply.head.length == 1 &&
-                           head.length != replication::only_unreadable;
+                           head.length != replication::unreadable_sum;
   if (head.what == verb::write || is_repaired) m.body.copy(part(m.body.size()).data(), SIZE_MAX);
   if (head.what == verb::zeroes)
     disk.replace(head.offset, head.length, part(head.length).size(), 0);

@@ -238,13 +238,14 @@ class backup_run {
     backup_.set_stopped(view->is_stopped);
     backup_.mutable_provenance()->set_blixard(view->blixard_version);
     backup_.mutable_provenance()->set_qemu(view->qemu_version);
-    backup_.mutable_provenance()->set_replicas_differed(view->replicas_differed);
+    has_damage_ = view->has_damage;
     backup_.set_has_layers(run_.writes_layers());
     return create_directory(disks::pool_of_disk(environment_.data_dir, view->disks.front().id))
         .map([&] { return std::move(*view); });
   }
 
   checked write_manifest(std::vector<archive::manifest::file> files) {
+    backup_.mutable_provenance()->set_replicas_differed(*has_damage_);
     auto vm = work_.vm;
     apply_pending_settings(vm);  // include changes that are pending until the next start
     archive::manifest about;
@@ -297,7 +298,7 @@ class backup_run {
     if (is_suspect(parent_)) return start_over("the previous backup is suspect");
     if (run_.options().full()) return start_over("a full backup was requested");
     if (is_in_doubt() || parent_.damaged()) return start_over("a backup could not be restored");
-    if (has_unrepaired_difference(work_.vm) || has_differed_since(work_.vm, parent_.run()))
+    if (has_known_damage(work_.vm) || has_differed_since(work_.vm, parent_.run()))
       return start_over("a verification has found that the replicas differ");
     if (is_parent_unusable_)
       return start_over("the repository lacks a part of the previous backup");
@@ -478,9 +479,10 @@ class backup_run {
   const backup_target target_;
   const watcher& watch_;
   const restic_options options_;
-  int store_number_ = 1;                            // number of the current repository
-  std::vector<pb::StoredBackup> existing_backups_;  // its existing backups
-  pb::StoredBackup parent_;                         // the last good one among them
+  int store_number_ = 1;                                 // number of the current repository
+  std::vector<pb::StoredBackup> existing_backups_;       // its existing backups
+  pb::StoredBackup parent_;                              // the last good one among them
+  std::shared_ptr<const std::atomic<bool>> has_damage_;  // of the view
   bool is_parent_unusable_ = false;
   bool is_replica_unreadable_ = false;
   std::string directory_;  // of the files that restic stores

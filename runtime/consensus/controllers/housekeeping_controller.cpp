@@ -90,7 +90,8 @@ bool housekeeping_controller::may_begin_verifying(const pb::Disk& disk,
                                                   std::int64_t unix_ms) {
   const auto& copies = disk.copies();
   const auto is_busy = [this](const auto& c) { return busy_.contains(node_id{c.node()}); };
-  const bool reads = running.id() != 0 && std::ranges::count_if(copies, is_in_sync) > 1 &&
+  const bool reads = running.id() != 0 &&
+                     (std::ranges::count_if(copies, is_in_sync) > 1 || running.may_be_alone()) &&
                      (running.begun() || unix_ms - running.since_ms() < start_timeout_ms);
   // The first pass only finds out which nodes are busy.
   const bool begins = pass_ != 0 && is_due && std::ranges::none_of(copies, is_busy);

@@ -28,8 +28,10 @@ std::string key_of(int what, const Parts&... parts) {
 std::string name_of(const pb::CopiesChange& c) {
   if (c.what() == pb::CopiesChange::HAND_OVER)
     return key_of(static_cast<int>(c.what()), c.vm(), c.vm_generation());
-  if (c.has_verified())
-    return key_of(static_cast<int>(c.what()), c.verified().id(), c.verified().copies_size());
+  if (c.what() == pb::CopiesChange::DAMAGE) return key_of(static_cast<int>(c.what()), c.disk_id());
+  if (c.what() == pb::CopiesChange::VERIFY)
+    return key_of(static_cast<int>(c.what()), c.verified().id(), c.verified().copies_size(),
+                  c.verified().has_judged());
   return key_of(static_cast<int>(c.what()), c.vm(), c.disk(), c.generation(), c.copy());
 }
 

@@ -18,6 +18,7 @@
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/consensus/storage/file_identity.hpp"
+#include "runtime/disks/files/file_time.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::disks {
@@ -145,6 +146,7 @@ change_file::change_file(std::string directory, std::uint64_t bytes)
       data_(::open((directory_ + "/data").c_str(), O_RDONLY | O_CLOEXEC)),
       map_(ranges_for(bytes), region_ranges),
       kept_(directory_, ranges_for(bytes)) {
+  restore_file_time(directory_ + "/data");
   if (::access((directory_ + changes_name).c_str(), F_OK) == 0) doubt_ = load();
   if (map_.has_marks()) return;
   // If the files cannot be deleted, the next write to the data file invalidates them.
@@ -184,7 +186,9 @@ std::string change_file::load() {
   intents_ = std::move(file);
   map_.restore(std::move(*periods), *intents);
   kept_.load(id_);
-  for_each_region(*intents, ranges_for(bytes_), [this](auto run) { kept_.record(run); });
+  replication::range_runs regions;
+  for_each_region(*intents, ranges_for(bytes_), [&](auto run) { regions.push_back(run); });
+  kept_.record_uncertain(regions);
   return {};
 }
 
@@ -216,7 +220,15 @@ bool change_file::record(std::uint64_t offset, std::uint64_t length) {
   const replication::range_run ranges{first, static_cast<std::uint32_t>(count)};
   const std::scoped_lock lock{mutex_};
   kept_.record(ranges);
+  for (auto& changed : since_watched_)
+    if (changed) changed->insert(ranges);
   return map_.record(ranges);
+}
+
+bool change_file::record_restored(std::uint64_t range) {
+  const std::scoped_lock lock{mutex_};
+  kept_.record_restored({range, 1});
+  return map_.record({range, 1});
 }
 
 void change_file::completed(bool has_succeeded) {
@@ -325,6 +337,8 @@ void change_file::keep(mark_id mark, mark_id spared, kept_marks::encoded_ranges 
   if (has_failed_) return;
   if (!map_.has_marks()) map_.set_mark(random_bits() | 1);  // a map without marks has no intents
   kept_.keep(mark, spared, std::move(changed));
+  watched_ = 0;
+  since_watched_ = {};
 }
 
 std::vector<mark_id> change_file::kept() const {
@@ -340,9 +354,14 @@ std::optional<replication::range_set> change_file::changes_since_kept(mark_id ma
   return has_failed_ ? std::nullopt : kept_.changes_since(mark);
 }
 
-bool change_file::is_unchanged_since(mark_id mark, std::uint64_t range) {
-  const auto changed = changes_since_kept(mark);
-  return changed && range < ranges_for(bytes_) && !changed->contains(range);
+change_file::written change_file::written_since(mark_id mark, std::uint64_t range) {
+  const std::scoped_lock lock{mutex_};
+  if (std::exchange(watched_, mark) != mark)
+    since_watched_ = {kept_.changes_since(mark), kept_.changes_since(twin_of(mark))};
+  const auto& [possibly, certainly] = since_watched_;
+  if (has_failed_ || !possibly || range >= ranges_for(bytes_)) return written::maybe;
+  if (!possibly->contains(range)) return written::no;
+  return certainly && !certainly->contains(range) ? written::maybe : written::yes;
 }
 
 std::optional<bool> change_file::is_saved(mark_id mark) const {

@@ -13,6 +13,7 @@
 // Only the holder of the replica's lock may open the map. All functions are thread-safe.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
@@ -58,6 +59,8 @@ class change_file {
   /// Records a write, and returns true if it may start. Otherwise call save_intents(), and then
   /// this function again.
   [[nodiscard]] bool record(std::uint64_t offset, std::uint64_t length);
+  /// Like record(), for a repair that brings back the range's stored checksum.
+  [[nodiscard]] bool record_restored(std::uint64_t range);
   /// Blocks. If the intents cannot be saved, the map is discarded. Fails only if that fails too.
   [[nodiscard]] tl::expected<void, error> save_intents();
   /// Reports the end of a write or sync. After a failure, this file may lack data that the other
@@ -84,8 +87,9 @@ class change_file {
   void keep(mark_id mark, mark_id spared, kept_marks::encoded_ranges changed = {});
   [[nodiscard]] std::vector<mark_id> kept() const;
   [[nodiscard]] std::optional<replication::range_set> changes_since_kept(mark_id mark);
-  /// Returns true if the mark is kept, and the range has not been written since.
-  [[nodiscard]] bool is_unchanged_since(mark_id mark, std::uint64_t range);
+  enum class written : std::uint8_t { no, maybe, yes };
+  /// Without the mark, the answer is `maybe`. Only the first call for a mark reads its files.
+  [[nodiscard]] written written_since(mark_id mark, std::uint64_t range);
   /// Returns whether a checkpoint has saved the kept mark, or nothing if the mark is not kept.
   [[nodiscard]] std::optional<bool> is_saved(mark_id mark) const;
 
@@ -104,6 +108,9 @@ class change_file {
   mutable std::mutex mutex_;  // protects the members below
   replication::change_map map_;
   kept_marks kept_;
+  // The changes since the last mark in written_since(), and since its twin.
+  mark_id watched_ = 0;
+  std::array<std::optional<replication::range_set>, 2> since_watched_;
   unique_fd intents_;
   std::uint64_t touched_ms_ = 0;
   bool has_failed_ = false;

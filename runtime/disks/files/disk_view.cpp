@@ -18,6 +18,8 @@
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/change_file.hpp"
+#include "runtime/disks/files/checksums.hpp"
+#include "runtime/disks/files/direct_io.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
@@ -72,9 +74,13 @@ void mark_idle_replica(const std::string& directory, const mark_request& wanted,
                        view_source& disk) {
   std::error_code unknown;
   const auto bytes = std::filesystem::file_size(directory + "/data", unknown);
-  if (wanted.mark == 0 || unknown || bytes != disk.bytes) return;
+  if (unknown || bytes != disk.bytes) return;
   const auto lock = lock_change_map(directory);
   change_file changes{directory, bytes};
+  if (wanted.mark == 0) {  // the map still says which checksums are valid
+    if (!changes.kept().empty()) disk.map_directory = directory;
+    return;
+  }
   changes.keep(wanted.mark, wanted.spared_in(directory));
   changes.close();
   if (changes.is_saved(wanted.mark) != true) return;
@@ -112,10 +118,18 @@ tl::expected<disk_view, error> disk_view::open(view_source source,
   const auto end = out.file_ ? ::lseek(out.file_.get(), 0, SEEK_END) : -1;
   if (end < 0) return tl::unexpected(system_error("cannot read " + from.file));
   out.file_bytes_ = std::min(from.bytes, static_cast<std::uint64_t>(end));
+  out.open_checksums();
   if (!from.connect) return out;
   out.saved_ = unique_fd{::open(from.saved.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!out.saved_) return tl::unexpected(system_error("cannot read " + from.saved));
   return out;
+}
+
+/// A list from after the point in time describes other data.
+void disk_view::open_checksums() {
+  if (!source_.mend || source_.map_directory.empty()) return;
+  const auto mark = checksums_.emplace(source_.map_directory).mark();
+  if (!source_.connect || mark == source_.checksums_mark) unchecked_ = changes_since(mark);
 }
 
 /// Connects at the first read, because QEMU may limit the number of connections.
@@ -194,16 +208,90 @@ view_result disk_view::read_export(std::uint64_t offset, std::span<std::byte> in
   return done;
 }
 
+view_result disk_view::read_bytes(std::uint64_t offset, std::span<std::byte> into) {
+  const auto stored =
+      into.first(std::min(into.size(), file_bytes_ - std::min(file_bytes_, offset)));
+  std::ranges::fill(into.subspan(stored.size()), std::byte{});
+  auto done = source_.connect ? read_export(offset, into) : read_at(file_.get(), offset, stored);
+  if (done) last_good_offset_ = offset;
+  return done;
+}
+
 tl::expected<std::span<const std::byte>, error> disk_view::read(replication::range_run ranges) {
   if (!should_continue_()) return view_cancelled();
   const auto begin = ranges.first * view_range_bytes;
   const auto all =
       std::span{buffer_}.first(std::min(ranges.end() * view_range_bytes, source_.bytes) - begin);
-  const auto stored = all.first(std::min(all.size(), file_bytes_ - std::min(file_bytes_, begin)));
-  std::ranges::fill(all.subspan(stored.size()), std::byte{});
-  const auto done = source_.connect ? read_export(begin, all) : read_at(file_.get(), begin, stored);
+  auto done = read_bytes(begin, all);
+  const bool is_read = done.has_value();
+  if (!is_read && source_.mend && done.error().code == errc::internal) done = {};
+  const auto required = required_sums(ranges);
+  for (std::size_t i = 0; i < ranges.count && done; ++i) {
+    const auto rest = all.subspan(i * view_range_bytes);
+    done = check_range({{.range = ranges.first + i, .stored = {required[i], true}},
+                        rest.first(std::min(rest.size(), view_range_bytes)),
+                        !source_.connect},
+                       is_read);
+  }
   return done.map([&] { return std::span<const std::byte>{all}; });
 }
+
+// ---------------------------------------------------------------- damage
+
+std::vector<block_sum> disk_view::required_sums(replication::range_run ranges) const {
+  if (!checksums_ || !unchecked_) return std::vector<block_sum>(ranges.count);
+  auto out = checksums_->sums(ranges.first, ranges.count);
+  for (std::size_t i = 0; i < out.size(); ++i)
+    if (unchecked_->contains(ranges.first + i)) out[i] = 0;
+  return out;
+}
+
+/// Reads whole ranges that were cloned to `offset` in a file.
+bool disk_view::is_intact(int fd, std::uint64_t offset, replication::range_run ranges) {
+  const auto all = std::span{buffer_}.first(ranges.count * view_range_bytes);
+  if (!should_continue_() || !read_at(fd, offset, all)) return false;
+  const auto required = required_sums(ranges);
+  for (std::size_t i = 0; i < required.size(); ++i)
+    if (required[i] != 0 &&
+        required[i] != block_sum_of(all.subspan(i * view_range_bytes, view_range_bytes)))
+      return false;
+  return true;
+}
+
+view_result disk_view::check_range(damaged_block block, bool is_read) {
+  const auto offset = block.found.range * view_range_bytes;
+  auto done = is_read ? view_result{} : read_bytes(offset, block.into);
+  if (done && block.found.stored.sum == 0) return done;
+  if (done) {
+    block.found.sum = block_sum_of(block.into);
+    if (block.found.sum != block.found.stored.sum) (void)source_.mend(block);
+    return done;
+  }
+  // QEMU also fails for other reasons than a bad sector, and a file may have lost its end.
+  const bool is_bad_sector =
+      std::cmp_greater_equal(::lseek(file_.get(), 0, SEEK_END), file_bytes_) &&
+      (!source_.connect || !read_at(file_.get(), offset, block.into));
+  if (!is_bad_sector || !salvage(offset, block.into)) return done;
+  if (source_.mend(block) || ++unreadable_ <= replication::differences_max) return {};
+  return done;
+}
+
+/// Reads what it can, with zeroes for the rest. Returns false if the whole drive may have failed.
+bool disk_view::salvage(std::uint64_t offset, std::span<std::byte> into) {
+  (void)::posix_fadvise(file_.get(), 0, 0, POSIX_FADV_DONTNEED);
+  const auto elsewhere = next_data(file_.get(), last_good_offset_.value_or(offset + into.size()));
+  bool works = elsewhere < file_bytes_ && read_bytes(elsewhere, into.first(1));
+  for (std::size_t at = 0; at < into.size(); at += page_bytes) {
+    const auto page = into.subspan(at, std::min(page_bytes, into.size() - at));
+    if (read_bytes(offset + at, page))
+      works = works || next_data(file_.get(), offset + at) == offset + at;
+    else
+      std::ranges::fill(page, std::byte{});
+  }
+  return works;
+}
+
+// ---------------------------------------------------------------- ranges
 
 /// The live file is searched first, because data moves from it to the saved file and never back.
 replication::range_set disk_view::data_ranges() const {
@@ -261,8 +349,8 @@ tl::expected<std::uint64_t, error> disk_view::copy(
       const replication::range_run run{at, static_cast<std::uint32_t>(std::min<std::uint64_t>(
                                                read_max_ranges, ranges.end() - at))};
       done += run.count * view_range_bytes;
-      if (is_right(run)) continue;
       const auto target = offset + (at - ranges.first) * view_range_bytes;
+      if (is_right(run) && (!source_.checks_clones || is_intact(to, target, run))) continue;
       const auto corrected =
           read(run).and_then([&](auto wanted) { return write_differences(to, target, wanted); });
       if (!corrected) return tl::unexpected(corrected.error());

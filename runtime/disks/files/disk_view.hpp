@@ -8,6 +8,9 @@
 //   mark ─► correct only those ranges from QEMU's export
 //
 // Without a mark, every range is compared. The copy still shares the blocks that are equal.
+//
+// What is read is checked against the stored checksums. A damaged or unreadable block comes from
+// another replica. If none has it, the copy continues with what is left of it.
 #pragma once
 
 #include <atomic>
@@ -23,6 +26,7 @@
 #include "messages/errc.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/disks/files/kept_marks.hpp"
+#include "runtime/disks/files/stored_checksums.hpp"
 
 namespace blixard::disks {
 
@@ -41,6 +45,16 @@ struct view_lease {
   std::vector<std::string> temporary_files;  // deleted with the lease
 };
 
+struct damaged_block {
+  replication::anomaly found;
+  std::span<std::byte> into;
+  bool is_idle = false;  // no guest has written since the point in time
+};
+/// Reports the damage, and returns true if it has fetched a good version.
+using mend_fn = std::function<bool(const damaged_block&)>;
+/// Returns that function for the disk with this UUID, or null.
+using mender_fn = std::function<mend_fn(const std::string& disk)>;
+
 /// Describes one disk at the point in time.
 struct view_source {
   std::string name = {};  // name of an attached disk; empty for the VM's own disk
@@ -54,6 +68,10 @@ struct view_source {
   std::string saved = {};  // the file that receives the old data
   std::string export_name = {};
   std::function<tl::expected<unique_fd, error>()> connect = {};  // to QEMU's NBD server
+  mend_fn mend = {};  // without it, nothing is checked, and a failed read is an error
+  mark_id checksums_mark =
+      0;  // with `connect`: that of the stored checksums before the point in time
+  bool checks_clones = false;  // reflinked ranges are read too
 };
 
 struct vm_view {
@@ -63,7 +81,8 @@ struct vm_view {
   bool is_stopped = false;              // no guest was running
   std::string blixard_version = {};     // as in pb::Provenance
   std::string qemu_version = {};
-  bool replicas_differed = false;
+  /// The replicas are known to differ, or a reader has met damage without a good version.
+  std::shared_ptr<std::atomic<bool>> has_damage = std::make_shared<std::atomic<bool>>();
   std::shared_ptr<view_lease> lease = {};
   /// Call this after the last read. Fails if what was read may not be from the point in time.
   std::function<tl::expected<void, error>()> confirm = {};
@@ -122,6 +141,14 @@ class disk_view {
 
  private:
   disk_view(view_source source, std::function<bool()> should_continue);
+  void open_checksums();
+  [[nodiscard]] std::vector<replication::block_sum> required_sums(
+      replication::range_run ranges) const;
+  [[nodiscard]] bool is_intact(int fd, std::uint64_t offset, replication::range_run ranges);
+  [[nodiscard]] tl::expected<void, error> read_bytes(std::uint64_t offset,
+                                                     std::span<std::byte> into);
+  [[nodiscard]] tl::expected<void, error> check_range(damaged_block block, bool is_read);
+  [[nodiscard]] bool salvage(std::uint64_t offset, std::span<std::byte> into);
   [[nodiscard]] tl::expected<void, error> connect();
   [[nodiscard]] tl::expected<void, error> read_export(std::uint64_t offset,
                                                       std::span<std::byte> into);
@@ -137,6 +164,10 @@ class disk_view {
   unique_fd export_;
   std::vector<std::byte> buffer_;
   bool has_cloned_ = false;
+  std::optional<checksum_reader> checksums_;
+  std::optional<replication::range_set> unchecked_;  // may have been written since the checksums
+  std::optional<std::uint64_t> last_good_offset_;
+  std::uint64_t unreadable_ = 0;  // ranges that no replica could supply
 };
 
 }  // namespace blixard::disks

@@ -13,6 +13,7 @@
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/direct_io.hpp"
 
 namespace blixard::disks {
 
@@ -70,6 +71,19 @@ tl::expected<void, error> write_differences(int fd, std::uint64_t offset,
                                  return tl::unexpected(system_error(failed, code));
                                return {};
                              });
+}
+
+std::vector<file_extent> read_readable_parts(int fd, std::uint64_t offset,
+                                             std::span<std::byte> into) {
+  if (read_at(fd, offset, into)) return {{offset, offset + into.size()}};
+  std::vector<file_extent> out;
+  for (std::size_t at = 0; at < into.size(); at += page_bytes) {
+    const auto page = into.subspan(at, std::min(page_bytes, into.size() - at));
+    if (!read_at(fd, offset + at, page)) continue;
+    if (out.empty() || out.back().end != offset + at) out.push_back({offset + at});
+    out.back().end = offset + at + page.size();
+  }
+  return out;
 }
 
 }  // namespace blixard::disks

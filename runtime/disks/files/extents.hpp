@@ -5,14 +5,21 @@
 #include <functional>
 #include <span>
 #include <tl/expected.hpp>
+#include <vector>
 
 #include "messages/errc.hpp"
+#include "runtime/base/files/sparse.hpp"
 
 namespace blixard::disks {
 
 /// Zeroes an extent, and frees its space if the file system supports that. Returns an errno value,
 /// or 0.
 [[nodiscard]] int zero_extent(int fd, std::uint64_t offset, std::uint64_t length);
+
+/// Reads as much as possible, page by page after an error, and returns the parts that it has read.
+/// The rest of `into` is unspecified.
+[[nodiscard]] std::vector<file_extent> read_readable_parts(int fd, std::uint64_t offset,
+                                                           std::span<std::byte> into);
 
 /// Receives a part that has to change. `data` is empty if the part is to be zeroed.
 using difference_fn = std::function<tl::expected<void, error>(

@@ -31,6 +31,18 @@ constexpr std::size_t words_file_max_bytes = 257 * limits::MiB;
 
 std::uint64_t series_of(mark_id mark) { return mark >> series_shift; }
 
+constexpr std::string_view checksums_series = "verification";
+
+std::uint64_t series_named(std::string_view name) {
+  return name.empty() ? 0 : hash_text(name) % 0xFFFF + 1;
+}
+
+/// A repository may have the same series, but not the zeroes. Earlier releases did not have them.
+bool is_for_checksums(mark_id mark) {
+  return series_of(mark) == series_named(checksums_series) && (mark & 0xFFFF) == 1;
+}
+bool is_twin(mark_id mark) { return is_for_checksums(twin_of(mark)); }
+
 std::string path_of_mark(const std::string& directory, mark_id mark) {
   return directory + "/" + std::string{mark_prefix} + hex_digits(mark);
 }
@@ -65,9 +77,10 @@ std::vector<std::uint64_t> read_words(const std::string& path) {
 }
 
 mark_id new_kept_mark(std::string_view repository) {
-  const auto series = repository.empty() ? 0 : hash_text(repository) % 0xFFFF + 1;
-  return series << series_shift | random_bits() >> (64 - series_shift) | 1;
+  return series_named(repository) << series_shift | random_bits() >> (64 - series_shift) | 3;
 }
+
+mark_id new_checksums_mark() { return new_kept_mark(checksums_series) & ~mark_id{0xFFFE}; }
 
 bool has_kept_mark(const std::string& directory, mark_id mark) {
   return ::access(path_of_mark(directory, mark).c_str(), F_OK) == 0;
@@ -117,15 +130,33 @@ void kept_marks::record(replication::range_run ranges) noexcept {
   if (!entries_.empty()) uncollected_.insert(ranges);
 }
 
-void kept_marks::collect_recent_writes() {
+void kept_marks::record_uncertain(const replication::range_runs& runs) {
+  collect_recent_writes();
+  for (const auto& run : runs) record(run);
+  collect_recent_writes(is_twin);
+}
+
+void kept_marks::record_restored(replication::range_run ranges) {
+  collect_recent_writes();
+  record(ranges);
+  collect_recent_writes([](mark_id mark) { return is_for_checksums(mark) || is_twin(mark); });
+}
+
+void kept_marks::collect_recent_writes(bool (*is_spared)(mark_id)) {
   if (uncollected_.empty()) return;
   const auto recent = std::make_shared<const encoded_ranges>(uncollected_.words());
   uncollected_.clear();
-  for (auto& e : entries_) e.unsaved.push_back(recent);
+  for (auto& e : entries_)
+    if (is_spared == nullptr || !is_spared(e.mark)) e.unsaved.push_back(recent);
 }
 
 void kept_marks::keep(mark_id mark, mark_id spared, encoded_ranges changed) {
   collect_recent_writes();
+  add(mark, spared, changed);
+  if (is_for_checksums(mark)) add(twin_of(mark), twin_of(spared), std::move(changed));
+}
+
+void kept_marks::add(mark_id mark, mark_id spared, encoded_ranges changed) {
   std::erase_if(entries_, [mark](const entry& e) { return e.mark == mark; });
   const auto make_room = [&](std::size_t limit, const auto& counts) {
     const auto oldest = std::ranges::find_if(

@@ -8,6 +8,9 @@
 // The marks of one backup repository form a series, and so do those of all snapshots and those of
 // verifications. A new mark displaces old ones of its own series, so frequent snapshots never cost
 // a backup its mark.
+//
+// After a crash, whole regions count as changed. The mark of a verification therefore has a twin
+// that leaves them out, and so shows what was certainly written.
 #pragma once
 
 #include <cstddef>
@@ -28,10 +31,13 @@ using replication::mark_id;
 inline constexpr std::size_t snapshot_marks_max = 4;
 /// The mark of the last good backup, and that of the latest attempt.
 inline constexpr std::size_t repository_marks_max = 2;
-inline constexpr std::size_t kept_marks_max = 14;
+inline constexpr std::size_t kept_marks_max = 16;
 
 /// Returns a random mark for a backup in `repository`, or for a snapshot if that is empty.
 [[nodiscard]] mark_id new_kept_mark(std::string_view repository);
+/// Returns a random mark for a new list of stored checksums.
+[[nodiscard]] mark_id new_checksums_mark();
+[[nodiscard]] constexpr mark_id twin_of(mark_id mark) noexcept { return ~mark; }
 /// Returns true if the replica in `directory` has a file for the mark.
 [[nodiscard]] bool has_kept_mark(const std::string& directory, mark_id mark);
 
@@ -65,6 +71,10 @@ class kept_marks {
   [[nodiscard]] bool has_unstored() const noexcept;
   /// Allocates no memory.
   void record(replication::range_run ranges) noexcept;
+  /// Records ranges that a crash may have written to.
+  void record_uncertain(const replication::range_runs& runs);
+  /// Records a repair that has brought back a stored checksum, which therefore stays valid.
+  void record_restored(replication::range_run ranges);
   /// Adds or replaces a mark, from which the disk now differs in `changed`. If that displaces a
   /// mark, it is not `spared`.
   void keep(mark_id mark, mark_id spared, encoded_ranges changed);
@@ -81,7 +91,8 @@ class kept_marks {
   void end_save(const std::vector<entry>& saved);
 
  private:
-  void collect_recent_writes();
+  void collect_recent_writes(bool (*is_spared)(mark_id) = nullptr);
+  void add(mark_id mark, mark_id spared, encoded_ranges changed);
   [[nodiscard]] bool update_file(const entry& e, std::uint64_t map) const;
 
   const std::string directory_;

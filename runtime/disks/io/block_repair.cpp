@@ -1,7 +1,6 @@
 #include "runtime/disks/io/block_repair.hpp"
 
 #include <fcntl.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
@@ -10,40 +9,16 @@
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/direct_io.hpp"
-#include "runtime/disks/io/checksums.hpp"
+#include "runtime/disks/files/file_time.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
+#include "runtime/disks/files/stored_checksums.hpp"
 
 namespace blixard::disks {
-namespace {
-
-bool is_hole(int fd, std::uint64_t offset, std::size_t length) {
-  return next_data(fd, offset) >= offset + length;
-}
-
-tl::expected<void, error> save_overwritten(const std::string& directory, std::uint64_t offset,
-                                           std::span<const std::byte> old) {
-  for (int n = 1; n <= overwritten_files_max; ++n) {
-    const auto path = directory + "/overwritten." + std::to_string(n);
-    const auto what = "cannot save a block in " + path;
-    const unique_fd file{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
-    if (!file) return tl::unexpected(system_error(what));
-    if (!is_hole(file.get(), offset, old.size()) ||
-        allocated_bytes_of(path) >= overwritten_file_max_bytes)
-      continue;
-    return write_at(file.get(), offset, old, what)
-        .and_then([&] { return sync_data(file.get(), what); })
-        .and_then([&] { return sync_path(directory); });
-  }
-  return tl::unexpected(make_error(
-      errc::disk_full, "no more blocks can be saved before they are overwritten: move or delete " +
-                           directory + "/overwritten.*"));
-}
-
-}  // namespace
 
 tl::expected<bool, error> repair_block(const repair_target& to, std::uint64_t offset,
-                                       std::span<const std::byte> data,
-                                       replication::block_sum damaged) {
+                                       std::span<const std::byte> data, replication::repair fix) {
   const aligned_buffer buffer{data.size()};
   const auto content = buffer.bytes();
   bool is_readable = true;
@@ -53,22 +28,28 @@ tl::expected<bool, error> repair_block(const repair_target& to, std::uint64_t of
     is_readable = false;
     std::ranges::copy(data.subspan(at, page.size()), page.begin());
   }
-  if (damaged != replication::only_unreadable) {
-    if (damaged != replication::any_content && (!is_readable || block_sum_of(content) != damaged))
-      return false;
-    if (!std::ranges::equal(content, data) && !is_hole(to.fd, offset, data.size()))
-      if (auto ok = save_overwritten(to.directory, offset, content); !ok)
-        return tl::unexpected(ok.error());
-    if (is_readable && std::ranges::equal(content, data)) return true;
+  const auto range = offset / range_bytes;
+  const auto stored =
+      anomalies_in(to.directory, to.changes, range, std::array{replication::unreadable_sum})
+          .front()
+          .stored;
+  const auto has = is_readable ? block_sum_of(content) : replication::unreadable_sum;
+  if (!may_repair(fix, stored, has, block_sum_of(data))) return false;
+  const bool replaces_all = fix.damaged != replication::unreadable_sum || stored.required() != 0;
+  if (replaces_all && !std::ranges::equal(content, data)) {
+    save_block(to.directory, offset, content);
     std::ranges::copy(data, content.begin());
+  } else if (is_readable && fix.damaged != replication::unreadable_sum) {
+    return true;
   }
-  while (!to.changes.record(offset, data.size()))
+  const bool restores = block_sum_of(content) == stored.sum;
+  while (!(restores ? to.changes.record_restored(range) : to.changes.record(offset, data.size())))
     if (auto ok = to.changes.save_intents(); !ok) return tl::unexpected(ok.error());
-  const auto what = "cannot repair " + to.directory + "/data";
-  struct stat before {};
-  if (::fstat(to.fd, &before) != 0) return tl::unexpected(system_error(what));
+  const auto path = to.directory + "/data";
+  const auto what = "cannot repair " + path;
+  remember_file_time(path);
   const auto written = write_at(to.fd, offset, content, what);
-  (void)::futimens(to.fd, std::array{before.st_atim, before.st_mtim}.data());
+  restore_file_time(path);
   const auto done = written.and_then([&] { return sync_data(to.fd, what); });
   to.changes.completed(done.has_value());
   to.changes.touch();

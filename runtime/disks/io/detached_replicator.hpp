@@ -1,11 +1,8 @@
-// Replicates idle disks (runtime/disks/replication/idle_replicas.hpp) to other nodes. Nothing
-// writes to such a disk, so a single pass over the local in-sync replica is enough:
-//
-//   ask the change maps ─► compare checksums ─► send the ranges that differ ─► sync ─► stamp
+// Runs the tasks on idle disks (runtime/disks/replication/idle_replicas.hpp).
 //
 // If the local replica is missing or was restored from a backup, it does not match the cluster's
 // record. It is then reported through settings::unfit and not replicated. This check also runs once
-// for each disk that needs no new replica. Verification is a task too (idle_verifier.hpp).
+// for each disk that needs no new replica.
 //
 // Tasks run one at a time on a dedicated thread. While a transfer is incomplete, the target's stamp
 // marks the replica as inconsistent.
@@ -35,6 +32,8 @@ class tls_credentials;
 
 namespace blixard::disks {
 
+class damage_monitor;
+
 class detached_replicator {
  public:
   using task = replication::idle_task;
@@ -53,7 +52,7 @@ class detached_replicator {
     std::function<void(const task&, const replication::idle_progress&)> progress = {};
   };
 
-  explicit detached_replicator(settings s) : settings_(std::move(s)) {}
+  explicit detached_replicator(settings s);
   ~detached_replicator();
   detached_replicator(const detached_replicator&) = delete;
   detached_replicator& operator=(const detached_replicator&) = delete;
@@ -68,15 +67,18 @@ class detached_replicator {
   /// Cancels the tasks for a disk that a local VM is about to open. On return, the disk is not
   /// being read and its lock is free.
   void release(const std::string& disk);
+  [[nodiscard]] damage_monitor& monitor() const noexcept { return *monitor_; }
 
  private:
   void run();
   [[nodiscard]] bool is_wanted(const task& t) const;  // requires mutex_
   [[nodiscard]] tl::expected<void, error> replicate(const task& t);
+  [[nodiscard]] tl::expected<void, error> undo(const task& t);
   void log_failure(const task& t, const std::string& why);
   [[nodiscard]] tl::unexpected<error> report_unusable(const task& t, const char* why) const;
 
   const settings settings_;
+  const std::unique_ptr<damage_monitor> monitor_;
   mutable std::mutex mutex_;  // protects the members below
   std::condition_variable changed_;
   cluster_id cluster_;

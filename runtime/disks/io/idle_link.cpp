@@ -87,12 +87,15 @@ tl::expected<idle_link::reply, error> idle_link::call(const message& m, slice bo
   return await_replies();
 }
 
-tl::expected<std::uint64_t, error> idle_link::await_checksums(std::span<checksum> into) {
+/// A read error on the other node has the code `internal`, and leaves the connection usable.
+tl::expected<std::uint64_t, error> idle_link::await_checksums(
+    std::span<replication::block_sum> into) {
   const auto got = await_replies();
+  if (!got && got.error().code == errc::internal && outstanding_ == 0) return 0;
   if (!got) return tl::unexpected(got.error());
-  if (got->body.size() != into.size_bytes())
+  if (got->body.size() != into.size() * checksum_bytes)
     return tl::unexpected(make_error(errc::internal, "its checksums do not match the request"));
-  std::memcpy(into.data(), got->body.bytes().data(), into.size_bytes());
+  shorten_all(got->body.bytes(), into);
   return got->head.offset;
 }
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "runtime/disks/files/change_file.hpp"
-#include "runtime/disks/io/checksums.hpp"
+#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/io/link.hpp"
 
 namespace blixard::disks {
@@ -35,8 +35,9 @@ class idle_link {
   [[nodiscard]] tl::expected<reply, error> await_replies();
   [[nodiscard]] tl::expected<reply, error> call(const message& m, slice body = {});
   /// Waits for the reply to verb::checksums, which must be the only pending request. Returns the
-  /// offset of the next data.
-  [[nodiscard]] tl::expected<std::uint64_t, error> await_checksums(std::span<checksum> into);
+  /// offset of the next data. If the node cannot read them, `into` stays as it is.
+  [[nodiscard]] tl::expected<std::uint64_t, error> await_checksums(
+      std::span<replication::block_sum> into);
 
   struct changes {
     std::optional<replication::range_runs> runs;  // nothing: any range may differ

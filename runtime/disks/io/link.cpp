@@ -76,7 +76,7 @@ void link::open_disks() {
                     .length = disk.bytes};
     stream_->send(m, slice::copy_of(disk.id + writer_.owner));
   }
-  state_ = state::opening;
+  state_ = writer_.disks.empty() ? state::ready : state::opening;
 }
 
 tl::expected<void, error> link::read_open_replies() {

@@ -8,6 +8,7 @@
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/io/block_repair.hpp"
@@ -45,18 +46,24 @@ local_jobs::local_jobs(const std::vector<local_disk>& files, const layout& where
       scratch_(range_bytes),
       worker_([this](local_job& job) { run_job(job); }) {}
 
+bool local_jobs::post(local_job job) {
+  for (const auto& file : files_) job.changes.push_back(file.changes);
+  return (job.changes.front() || job.what == local_job::kind::stamp) &&
+         worker_.post(std::move(job));
+}
+
 void local_jobs::run_job(const local_job& job) {
   local_result r;
   r.number = job.number;
   tl::expected<void, error> done;
   switch (job.what) {
     case local_job::kind::compare:
-      done = compare(job, r);
-      break;
     case local_job::kind::read_ranges:
-      layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t) {
-        if (done) done = read_extent(p, r);
-      });
+      done = read(job, r);
+      break;
+    case local_job::kind::read_list:
+      if (const auto part = read_list_part(files_[job.where.disk].directory, job.where.offset))
+        r.chunks.push_back({job.where, slice::copy_of(*part)});
       break;
     case local_job::kind::stamp:
       busy_since_ms_ = monotonic_ms();
@@ -74,39 +81,28 @@ void local_jobs::run_job(const local_job& job) {
       return update_lists(job);
   }
   busy_since_ms_ = 0;
-  if (!done) {
-    r.failure = done.error();
-    find_unreadable(job, r);
-  }
+  if (!done) r.failure = done.error();
   done_(std::move(r));
-}
-
-void local_jobs::find_unreadable(const local_job& job, local_result& to) {
-  for (auto range = job.ranges.first; range < job.ranges.end(); ++range)
-    if (local_result unused; !compare({.ranges = {range, 1}}, unused))
-      to.unreadable.push_back(range);
 }
 
 tl::expected<void, error> local_jobs::work_on_range(const local_job& job, local_result& to) {
   const auto& file = files_[job.where.disk];
+  auto& changes = *job.changes[job.where.disk];
   if (job.what == local_job::kind::look_up) {
-    to.stored = stored_checksum_of(file.directory, *job.changes, job.where.offset / range_bytes);
+    to.stored = stored_checksum_of(file.directory, changes, job.where.offset / range_bytes);
     to.is_done = to.stored.sum != 0;
     return {};
   }
-  const auto is_intact = [&job](std::span<const std::byte> data) {
-    return job.fix.intact == 0 || block_sum_of(data) == job.fix.intact;
-  };
   if (job.what == local_job::kind::read_block) {
     const aligned_buffer block{job.where.length};
     if (auto ok = read_at(file.data.fd.get(), job.where.offset, block.bytes()); !ok) return ok;
     to.chunks.push_back({job.where, block.share()});
-    to.is_done = is_intact(block.bytes());
+    to.is_done = job.fix.accepts(block_sum_of(block.bytes()));
     return {};
   }
-  if (auto ok = check_data_files(files_); !ok || !is_intact(job.data.bytes())) return ok;
-  return repair_block({file.directory, file.data.fd.get(), *job.changes}, job.where.offset,
-                      job.data.bytes(), job.fix.damaged)
+  if (auto ok = check_data_files(files_); !ok) return ok;
+  return repair_block({file.directory, file.data.fd.get(), changes}, job.where.offset,
+                      job.data.bytes(), job.fix)
       .map([&to](bool is_done) { to.is_done = is_done; });
 }
 
@@ -116,8 +112,8 @@ void local_jobs::update_lists(const local_job& job) {
     return layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t first) {
       auto& list = *lists_[p.disk];
       const auto count = ranges_in(p.length);
-      for (std::size_t i = 0; i < count && first + i < job.agreed.size(); ++i)
-        list.add(p.offset / range_bytes + i, 1, job.agreed[first + i]);
+      list.add_agreed(p.offset / range_bytes, std::span{job.agreed}.subspan(first, count),
+                      job.accepts_damage ? nullptr : job.changes[p.disk].get());
       if (first + count == job.ranges.count)
         list.add(p.offset / range_bytes + count, job.holes, block_sum_of_hole());
     });
@@ -129,43 +125,50 @@ void local_jobs::update_lists(const local_job& job) {
       lists_.push_back(std::make_unique<checksum_list>(file.directory, job.kept_mark));
 }
 
-tl::expected<void, error> local_jobs::compare(const local_job& job, local_result& to) {
-  tl::expected<void, error> done;
-  to.sums.resize(job.ranges.count);
+/// Fails only if a file is gone or has lost its end, which no repair of blocks can help.
+tl::expected<void, error> local_jobs::read(const local_job& job, local_result& to) {
   layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t first) {
-    const auto into = std::span{to.sums}.subspan(first, ranges_in(p.length));
+    const auto& file = files_[p.disk];
     const auto other = std::span{job.remote}.subspan(job.remote.empty() ? 0 : first);
-    if (done)
-      done = checksums_of(files_[p.disk].data.fd.get(), p.offset, p.length, into, scratch_.bytes(),
-                          other);
-    to.next_data = next_data(files_[p.disk].data.fd.get(), p.offset + p.length);
+    const auto sums = job.what == local_job::kind::read_ranges
+                          ? read_extent(p, to)
+                          : block_sums_of(file.data.fd.get(), {p.offset, p.offset + p.length},
+                                          scratch_.bytes(), other);
+    to.sums.insert(to.sums.end(), sums.begin(), sums.end());
+    to.next_data = next_data(file.data.fd.get(), p.offset + p.length);
+    for (auto one :
+         anomalies_in(file.directory, *job.changes[p.disk], p.offset / range_bytes, sums)) {
+      one.range += layout_.starts()[p.disk];
+      to.anomalies.push_back(one);
+    }
   });
-  return done;
+  return to.anomalies.empty() ? tl::expected<void, error>{} : check_data_files(files_);
 }
 
 /// Holes and ranges of zeroes are sent as `zeroes` requests, so that the replica stays sparse.
-tl::expected<void, error> local_jobs::read_extent(const place& from, local_result& to) {
-  const int fd = files_[from.disk].data.fd.get();
+/// Returns the checksums, or any_content if there are no stored ones to compare them with.
+std::vector<block_sum> local_jobs::read_extent(const place& from, local_result& to) {
+  const auto& file = files_[from.disk];
   const auto end = from.offset + from.length;
-  const auto range_end = [end](std::uint64_t at) {
-    return std::min(end, at / range_bytes * range_bytes + range_bytes);
-  };
-  for (auto at = from.offset; at < end;) {
-    const auto data = next_data(fd, at);
-    if (data >= range_end(at)) {
-      const auto until = data >= end ? end : data / range_bytes * range_bytes;
-      to.chunks.push_back({{from.disk, at, until - at}, {}});
-      at = until;
-      continue;
-    }
-    auto until = range_end(at);
-    while (until < end && next_data(fd, until) < range_end(until)) until = range_end(until);
-    const aligned_buffer chunk{until - at};
-    if (auto ok = read_at(fd, at, chunk.bytes()); !ok) return ok;
-    add_chunks({from.disk, at, until - at}, chunk.share(), to.chunks);
-    at = until;
+  if (next_data(file.data.fd.get(), from.offset) >= end) {
+    to.chunks.push_back({from, {}});
+    return block_sums_of(file.data.fd.get(), {from.offset, end}, scratch_.bytes());
   }
-  return {};
+  const bool has_list = mark_of_checksums(file.directory) != 0;
+  const aligned_buffer all{from.length};
+  std::vector<block_sum> sums(ranges_in(from.length), replication::unreadable_sum);
+  for (const auto& part : read_readable_parts(file.data.fd.get(), from.offset, all.bytes())) {
+    const auto length = part.end - part.begin;
+    add_chunks({from.disk, part.begin, length}, all.share().sub(part.begin - from.offset, length),
+               to.chunks);
+    for (auto i = ranges_in(part.begin - from.offset); i < sums.size(); ++i) {
+      const auto size = std::min<std::uint64_t>(range_bytes, from.length - i * range_bytes);
+      if (from.offset + i * range_bytes + size > part.end) break;
+      sums[i] = has_list ? block_sum_of(all.bytes().subspan(i * range_bytes, size))
+                         : replication::any_content;
+    }
+  }
+  return sums;
 }
 
 tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {

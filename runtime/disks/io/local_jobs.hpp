@@ -13,9 +13,9 @@
 
 #include "messages/buffer.hpp"
 #include "runtime/disks/files/change_file.hpp"
+#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/direct_io.hpp"
 #include "runtime/disks/files/stored_checksums.hpp"
-#include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/layout.hpp"
 #include "runtime/disks/io/worker.hpp"
 #include "runtime/disks/replication/relay.hpp"
@@ -27,6 +27,7 @@ struct local_job {
     compare,
     read_ranges,
     stamp,
+    read_list,  // the part at `where` of the stored checksums
     // These work on the range `where`:
     look_up,
     read_block,
@@ -42,12 +43,13 @@ struct local_job {
   replication::stamp mark = {};
   place where = {};
   replication::repair fix = {};
-  std::shared_ptr<change_file> changes = {};
-  slice data = {};                     // for repair
-  mark_id kept_mark = 0;               // for begin_list
+  std::vector<std::shared_ptr<change_file>> changes = {};  // by disk; set by post()
+  slice data = {};                                         // for repair
+  mark_id kept_mark = 0;                                   // for begin_list
   std::vector<block_sum> agreed = {};  // for add_to_list: one for each of `ranges`
-  std::vector<checksum> remote = {};   // for compare: `other` of checksums_of()
+  std::vector<block_sum> remote = {};  // for compare: `other` of block_sums_of()
   std::uint64_t holes = 0;             // for add_to_list: the ranges after those
+  bool accepts_damage = false;         // for add_to_list: the stored checksums do not count
 };
 
 struct local_result {
@@ -58,12 +60,12 @@ struct local_result {
   };
   std::uint32_t number = 0;
   std::optional<error> failure;
-  std::vector<checksum> sums;             // the result of kind::compare
-  std::uint64_t next_data = 0;            // for kind::compare: where data follows on the last disk
-  std::vector<chunk> chunks;              // the result of kind::read_ranges and read_block
-  std::vector<std::uint64_t> unreadable;  // after a failure: the ranges that cannot be read
-  bool is_done = false;                   // for a job on one range: its conditions held
-  stored_checksum stored;                 // the result of kind::look_up
+  std::vector<block_sum> sums;  // the result of kind::compare
+  std::uint64_t next_data = 0;  // for kind::compare: where data follows on the last disk
+  std::vector<chunk> chunks;    // the data that a job has read
+  std::vector<replication::anomaly> anomalies;  // for compare and read_ranges
+  bool is_done = false;                         // for a job on one range: its conditions held
+  stored_checksum stored;                       // the result of kind::look_up
 };
 
 /// The local replica of one disk.
@@ -87,8 +89,9 @@ class local_jobs {
   local_jobs(const std::vector<local_disk>& files, const layout& where,
              std::function<void(local_result)> done);
 
-  /// Queues a job. Returns false if the worker thread could not be started.
-  [[nodiscard]] bool post(local_job job) { return worker_.post(std::move(job)); }
+  /// Queues a job. Returns false if the worker thread could not be started, or if the job
+  /// needs files that are closed.
+  [[nodiscard]] bool post(local_job job);
   /// Returns when the running job began, as monotonic_ms(). Nothing if it only reads for a
   /// verification or a resynchronisation, which a bad sector may hold up without harm.
   [[nodiscard]] std::optional<std::uint64_t> busy_since_ms() const noexcept {
@@ -98,11 +101,10 @@ class local_jobs {
 
  private:
   void run_job(const local_job& job);
-  [[nodiscard]] tl::expected<void, error> compare(const local_job& job, local_result& to);
-  [[nodiscard]] tl::expected<void, error> read_extent(const place& from, local_result& to);
+  [[nodiscard]] tl::expected<void, error> read(const local_job& job, local_result& to);
+  [[nodiscard]] std::vector<block_sum> read_extent(const place& from, local_result& to);
   [[nodiscard]] tl::expected<void, error> stamp(const replication::stamp& mark);
   [[nodiscard]] tl::expected<void, error> work_on_range(const local_job& job, local_result& to);
-  void find_unreadable(const local_job& job, local_result& to);
   void update_lists(const local_job& job);
 
   const std::vector<local_disk>& files_;

@@ -368,10 +368,12 @@ void relay_shell::run_action(const action& a) {
     case action::kind::list_changes:
     case action::kind::compare:
     case action::kind::verify:
+    case action::kind::check_ranges:
     case action::kind::copy_ranges:
     case action::kind::sync:
     case action::kind::write_stamp:
       return start_job(a);
+    case action::kind::send_checksums:
     case action::kind::look_up:
     case action::kind::repair_local:
     case action::kind::repair_remote:

@@ -120,6 +120,7 @@ class relay_shell {
     std::uint64_t slow_until_ms = 0;
     bool was_reset = false;       // closed by freeze(); not yet reported to the relay
     bool has_kept_marks = false;  // the replica has been sent all kept marks
+    place next_checksums;         // the next part of the stored checksums to send
     replication::send_order<late_request> late;
   };
   struct job {
@@ -129,7 +130,8 @@ class relay_shell {
     std::uint32_t left = 0;      // replies still expected from the replica
     bool is_local_done = true;   // the helper thread has finished its share
     bool is_local_last = false;  // that share begins after the replies
-    std::vector<checksum> local_sums = {}, remote_sums = {};
+    std::vector<block_sum> local_sums = {}, remote_sums = {};
+    std::vector<replication::anomaly> anomalies = {};
     replication::range_run ranges = {};
     bool saves = false;  // this and the next two: as in the action
     bool records = false;
@@ -215,6 +217,8 @@ class relay_shell {
   void process_helper_results();
   void send_chunks(job& j, std::vector<local_result::chunk>& chunks);
   void on_helper_failure(job& j, const local_result& r);
+  void ask_for_checksums(connection* w, job& j, std::uint64_t op_field);
+  [[nodiscard]] std::uint64_t differences_in(const job& j);
   void finish_if_done(job& j);
 
   // relay_shell_repairs.cpp: failing drives
@@ -231,9 +235,10 @@ class relay_shell {
   void keep_checksums();
   void record_checksums(const job& j, std::uint64_t holes);
   [[nodiscard]] static bool is_range_job(const job& j) noexcept {
-    return j.what >= action::kind::look_up;
+    return j.what >= action::kind::look_up || j.what == action::kind::send_checksums;
   }
   void start_range_job(const action& a);
+  void on_checksums_sent(const job& j, bool wants_more);
   void ask_replica(job& j, message m, slice body = {});
   void ask_helper(job& j, local_job work);
   void on_range_reply(job& j, const message_stream::received& m);

@@ -226,6 +226,23 @@ relay_shell::job* relay_shell::find_job(std::uint64_t number) noexcept {
   return found == jobs_.end() ? nullptr : &*found;
 }
 
+/// `w` is null if only the local replica is verified.
+void relay_shell::ask_for_checksums(connection* w, job& j, std::uint64_t op_field) {
+  j.local_sums.resize(j.ranges.count);
+  j.remote_sums.resize(j.ranges.count);
+  layout_.for_each_extent(j.ranges, [&](const place& p, std::uint32_t first) {
+    j.last = p;
+    j.next_data = layout_.size_of(p.disk);
+    if (w == nullptr) return;
+    ++j.left;
+    w->to.send({.what = verb::checksums,
+                .disk = p.disk,
+                .op = op_field | std::uint64_t{first} << first_shift,
+                .offset = p.offset,
+                .length = p.length});
+  });
+}
+
 void relay_shell::start_job(const action& a) {
   const bool is_own = a.replica == writer_.self;
   auto* w = is_own ? nullptr : find_connection(a.replica);
@@ -245,17 +262,9 @@ void relay_shell::start_job(const action& a) {
   const bool compares = a.what == action::kind::compare || a.what == action::kind::verify;
   if (compares) {
     local_sums.what = local_job::kind::compare;
-    j.remote_sums.resize(a.ranges.count);
-    layout_.for_each_extent(a.ranges, [&](const place& p, std::uint32_t first) {
-      ++j.left;
-      j.last = p;
-      j.next_data = layout_.size_of(p.disk);
-      w->to.send({.what = verb::checksums,
-                  .disk = p.disk,
-                  .op = number | std::uint64_t{first} << first_shift,
-                  .offset = p.offset,
-                  .length = p.length});
-    });
+    ask_for_checksums(w, j, number);
+  } else if (a.what == action::kind::check_ranges) {
+    local_sums.what = local_job::kind::compare;
   } else if (a.what == action::kind::copy_ranges) {
     local_sums.what = local_job::kind::read_ranges;
   } else if (!is_own) {
@@ -272,7 +281,7 @@ void relay_shell::start_job(const action& a) {
     if (a.what != action::kind::verify) return fail(a.replica, no_helper_thread);
     j.is_local_done = j.seen.unreadable_locally = true;
   }
-  jobs_.push_back(std::move(j));
+  finish_if_done(jobs_.emplace_back(std::move(j)));
 }
 
 void relay_shell::on_job(connection& w, const message_stream::received& m) {
@@ -284,7 +293,7 @@ void relay_shell::on_job(connection& w, const message_stream::received& m) {
     if (m.body.size() != ranges_in(m.head.length) * checksum_bytes ||
         first + ranges_in(m.head.length) > j->remote_sums.size())
       return fail(w.node, "its checksums do not match the request");
-    std::memcpy(j->remote_sums.data() + first, m.body.data(), m.body.size());
+    shorten_all(m.body, std::span{j->remote_sums}.subspan(first));
   }
   if (m.head.what == verb::changes && !add_changes(*j, m))
     return fail(w.node, "its list of changes is invalid");
@@ -316,7 +325,9 @@ void relay_shell::process_helper_results() {
       continue;
     }
     if (r.failure) note("the local disk: " + r.failure->message);
-    j->seen.unreadable_locally = r.failure.has_value();
+    j->seen.unreadable_locally = std::ranges::count(r.sums, replication::unreadable_sum) != 0;
+    j->anomalies = std::move(r.anomalies);
+    if (j->replica == writer_.self) j->remote_sums = r.sums;
     j->is_local_done = true;
     j->local_sums = std::move(r.sums);
     j->next_data = std::min(j->next_data, r.next_data);
@@ -335,7 +346,7 @@ void relay_shell::on_helper_failure(job& j, const local_result& r) {
   if (auto* w = find_connection(replica)) close(*w);
   relay_->failed_locally(replica, "the local disk: " + r.failure->message, now_ms_);
   may_have_updates_ = true;
-  for (const auto range : r.unreadable) on_unreadable({range, 1});
+  on_drive_error(*r.failure);
 }
 
 void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) {
@@ -348,7 +359,7 @@ void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) 
               .op = op_use::job << op_use::shift | j.number,
               .offset = where.offset,
               .length = data.empty() ? where.length : 0};
-    if (j.saves) {
+    if (j.saves && !j.seen.unreadable_locally) {
       m.what = verb::repair;
       m.length = replication::any_content;
       if (data.empty()) data = slice::copy_of(std::string(where.length, '\0'));
@@ -357,25 +368,34 @@ void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) 
   }
 }
 
+/// Returns one bit for each range that counts as different.
+std::uint64_t relay_shell::differences_in(const job& j) {
+  static_assert(replication::compare_ranges_max <= 64);
+  std::uint64_t out = 0;
+  for (std::size_t i = 0; i < j.remote_sums.size(); ++i) {
+    const auto range = j.ranges.first + i;
+    if (j.local_sums[i] == j.remote_sums[i]) continue;
+    if (j.what == action::kind::verify ||
+        relay_->found_difference(j.number, range, j.local_sums[i], j.remote_sums[i],
+                                 expectation_of(j.anomalies, range)))
+      out |= std::uint64_t{1} << i;
+  }
+  return out;
+}
+
 void relay_shell::finish_if_done(job& j) {
   if (j.left > 0 || !j.is_local_done) return;
-  auto seen = j.seen;
-  static_assert(replication::compare_ranges_max <= 64);
   const bool verifies = j.what == action::kind::verify;
-  for (std::size_t i = 0; i < std::min(j.local_sums.size(), j.remote_sums.size()); ++i) {
-    const auto local = shortened(j.local_sums[i]);
-    const auto remote = shortened(j.remote_sums[i]);
-    if (i == 0) std::tie(seen.local, seen.remote) = std::pair{local, remote};
-    if (j.local_sums[i] != j.remote_sums[i] &&
-        (verifies || !relay_->is_reported(j.ranges.first + i, local, remote)))
-      seen.differ |= std::uint64_t{1} << i;
-  }
   const auto number = j.number;
+  relay_->found_anomalies(number, j.anomalies);
+  auto seen = j.seen;
+  seen.differ = differences_in(j);
+  if (verifies) std::tie(seen.local, seen.remote) = std::pair{j.local_sums[0], j.remote_sums[0]};
   const auto end = j.last.offset + j.last.length;
   const bool is_read = !seen.unreadable_locally && !seen.unreadable_remotely;
-  const auto holes = is_read && j.next_data > end ? (j.next_data - end) / range_bytes : 0;
-  if (holes != 0) relay_->skip_holes(number, holes);
-  if (j.records && is_read) record_checksums(j, holes);
+  seen.holes = is_read && j.next_data > end ? (j.next_data - end) / range_bytes : 0;
+  if (seen.holes != 0) relay_->skip_holes(number, seen.holes);
+  if (j.records && (is_read || j.ranges.count == 1)) record_checksums(j, seen.holes);
   if (j.what == action::kind::list_changes && layout_.fits_in_a_run())
     relay_->narrow(number, j.changed, j.discarded_map);
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });

@@ -149,9 +149,12 @@ void relay_shell::keep_checksums() {
 }
 
 void relay_shell::record_checksums(const job& j, std::uint64_t holes) {
-  local_job list{.what = local_job::kind::add_to_list, .ranges = j.ranges, .holes = holes};
+  local_job list{.what = local_job::kind::add_to_list,
+                 .ranges = j.ranges,
+                 .holes = holes,
+                 .accepts_damage = bool{relay_->decided().chosen}};
   for (std::size_t i = 0; i < j.local_sums.size(); ++i)
-    list.agreed.push_back(j.local_sums[i] == j.remote_sums[i] ? shortened(j.local_sums[i]) : 0);
+    list.agreed.push_back(j.local_sums[i] == j.remote_sums[i] ? j.local_sums[i] : 0);
   (void)helper_->post(std::move(list));
 }
 
@@ -159,6 +162,7 @@ void relay_shell::record_checksums(const job& j, std::uint64_t holes) {
 
 // Each of these jobs has one step here and one on the other node:
 //
+//   send_checksums  a part of the list ──► store_checksums
 //   look_up         the stored checksum ─► is_unchanged
 //   repair_remote   the local data ──────► repair
 //   repair_local    read ────────────────► repair_block()
@@ -167,6 +171,12 @@ void relay_shell::start_range_job(const action& a) {
   auto& j = jobs_.emplace_back(job{.number = a.job, .what = a.what, .replica = a.replica});
   j.ranges = a.ranges;
   j.fix = a.fix;
+  if (auto* const w = find_connection(a.replica);
+      w != nullptr && a.what == action::kind::send_checksums) {
+    if (a.ranges.first == 0) w->next_checksums = {};
+    j.last = w->next_checksums;
+    return ask_helper(j, {.what = local_job::kind::read_list});
+  }
   layout_.for_each_extent(a.ranges, [&j](const place& p, auto) { j.last = p; });
   if (a.what == action::kind::repair_local)
     return ask_replica(j, {.what = verb::read, .offset = j.last.offset, .length = j.last.length});
@@ -180,6 +190,7 @@ void relay_shell::ask_replica(job& j, message m, slice body) {
   j.left = 1;
   m.disk = j.last.disk;
   m.op = op_use::job << op_use::shift | j.number;
+  if (m.what == verb::store_checksums) return w->to.send(m, std::move(body));
   send_in_order(*w, m, std::move(body));
 }
 
@@ -187,9 +198,8 @@ void relay_shell::ask_helper(job& j, local_job work) {
   work.number = j.number;
   work.where = j.last;
   work.fix = j.fix;
-  work.changes = files_[j.last.disk].changes;
   j.is_local_done = false;
-  if (!work.changes || !helper_->post(std::move(work))) end_range_job(j, false);
+  if (!helper_->post(std::move(work))) end_range_job(j, false);
 }
 
 void relay_shell::on_range_reply(job& j, const message_stream::received& m) {
@@ -206,6 +216,11 @@ void relay_shell::on_range_result(job& j, local_result& r) {
     note(r.failure->message);
     if (j.what == action::kind::repair_local) on_drive_error(*r.failure);
   }
+  if (j.what == action::kind::send_checksums && !r.chunks.empty()) {
+    j.last.length = r.chunks.front().data.size();
+    return ask_replica(j, {.what = verb::store_checksums, .offset = j.last.offset},
+                       std::move(r.chunks.front().data));
+  }
   if (j.what == action::kind::repair_local || !r.is_done) return end_range_job(j, r.is_done);
   j.agreed = r.stored.sum;
   if (j.what == action::kind::look_up)
@@ -216,10 +231,18 @@ void relay_shell::on_range_result(job& j, local_result& r) {
               std::move(r.chunks.front().data));
 }
 
+void relay_shell::on_checksums_sent(const job& j, bool wants_more) {
+  const auto next = wants_more ? place{j.last.disk, j.last.offset + j.last.length}
+                               : place{static_cast<std::uint8_t>(j.last.disk + 1)};
+  if (auto* const w = find_connection(j.replica)) w->next_checksums = next;
+  relay_->finished(j.number, next.disk < files_.size() ? 1 : 0, now_ms_);
+}
+
 void relay_shell::end_range_job(const job& ended, bool is_done) {
   const auto j = ended;  // NOLINT(performance-unnecessary-copy-initialization): it is erased next
   std::erase_if(jobs_, [&j](const job& one) { return one.number == j.number; });
   may_have_updates_ = true;
+  if (j.what == action::kind::send_checksums) return on_checksums_sent(j, is_done);
   if (j.what == action::kind::look_up)
     return relay_->looked_up(j.number, is_done ? j.agreed : 0, now_ms_);
   const bool is_local = j.what == action::kind::repair_local;

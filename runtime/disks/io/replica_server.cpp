@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <sys/eventfd.h>
 
+#include <fcntl.h>
 #include <algorithm>
 #include <condition_variable>
 #include <cstring>
@@ -12,9 +13,10 @@
 #include "messages/check.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/file_io.hpp"
+#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/files/stored_checksums.hpp"
 #include "runtime/disks/io/block_repair.hpp"
-#include "runtime/disks/io/checksums.hpp"
 
 namespace blixard::disks {
 namespace {
@@ -197,6 +199,8 @@ tl::expected<void, error> replica_server::serve(const message_stream::received& 
     case verb::changes:
     case verb::checksums:
     case verb::is_unchanged:
+    case verb::store_checksums:
+    case verb::peek:
       return post_job(m);
     case verb::alive:
       break;
@@ -257,7 +261,7 @@ void replica_server::repair(const message_stream::received& m) {
   if (!ok) return reply(answer, ok);
   const auto is_done = with_keepalives([&] {
     return repair_block({file->directory(), file->fd(), file->changes()}, m.head.offset, m.body,
-                        m.head.length);
+                        {m.head.length});
   });
   answer.length = is_done == true ? 1 : 0;
   reply(answer, is_done.map([](bool) {}));
@@ -339,7 +343,8 @@ tl::expected<void, error> replica_server::post_job(const message_stream::receive
   if (worker_jobs_ >= jobs_max) return refuse("too many requests at a time");
   worker_job job{m.head, {}, {}};
   const std::string_view body{reinterpret_cast<const char*>(m.body.data()), m.body.size()};
-  if (m.head.what == verb::changes) job.text = body;
+  if (m.head.what == verb::changes || m.head.what == verb::store_checksums) job.text = body;
+  if (m.head.what == verb::peek) job.uuid = uuid_text(body);
   if (m.head.what == verb::open) {
     if (m.head.disk >= disks_max || disks_[m.head.disk] || body.size() < uuid_bytes)
       return refuse("the request to open a disk is invalid");
@@ -360,8 +365,10 @@ void replica_server::do_job(worker_job& job) {
   else if (job.what.what == verb::stamp)
     done = put_stamps(job);
   else if (job.what.what == verb::mark || job.what.what == verb::changes ||
-           job.what.what == verb::is_unchanged)
+           job.what.what == verb::is_unchanged || job.what.what == verb::store_checksums)
     done = use_change_map(job, r);
+  else if (job.what.what == verb::peek)
+    done = peek(job, r);
   else
     done = read_or_hash(job, r);
   if (!done) {
@@ -414,6 +421,19 @@ tl::expected<void, error> replica_server::read_or_hash(const worker_job& job, re
   return {};
 }
 
+tl::expected<void, error> replica_server::peek(const worker_job& job, result& to) const {
+  if (job.uuid.empty() || job.what.length > range_bytes) return refuse("the request is invalid");
+  const auto directory = directory_of(data_dir_, job.uuid);
+  const unique_fd data{::open((directory + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
+  return read_text_at(data.get(), job.what.offset, job.what.length, "cannot read the replica")
+      .map([&](const std::string& block) {
+        const auto mark = read_stamp(directory);
+        const bool is_complete = mark.status == replication::stamp::condition::complete;
+        to.reply.offset = is_complete ? mark.generation : 0;
+        to.body = slice::copy_of(block);
+      });
+}
+
 tl::expected<void, error> replica_server::use_change_map(const worker_job& job, result& to) {
   const auto* file = job.what.disk < disks_max ? disks_[job.what.disk].get() : nullptr;
   if (file == nullptr) return refuse("the disk is not open");
@@ -422,7 +442,12 @@ tl::expected<void, error> replica_server::use_change_map(const worker_job& job, 
     return {};
   }
   if (job.what.what == verb::is_unchanged) {
-    to.reply.length = file->changes().is_unchanged_since(job.what.offset, job.what.length) ? 1 : 0;
+    const auto written = file->changes().written_since(job.what.offset, job.what.length);
+    to.reply.length = written == change_file::written::no ? 1 : 0;
+    return {};
+  }
+  if (job.what.what == verb::store_checksums) {
+    to.reply.length = store_list_part(file->directory(), job.what.offset, job.text) ? 1 : 0;
     return {};
   }
   to.reply.offset = 0;

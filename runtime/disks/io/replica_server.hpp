@@ -90,8 +90,8 @@ class replica_server {
 
   struct worker_job {
     message what;
-    std::string text;  // open: the contents of vm.json; changes: the marks
-    std::string uuid;  // open only
+    std::string text;  // open: the contents of vm.json; otherwise the body
+    std::string uuid;  // open and peek only
   };
   struct sync_job {
     std::uint64_t mark = 0;   // the value of written_ that the sync covers
@@ -135,6 +135,7 @@ class replica_server {
   void do_job(worker_job& job);
   [[nodiscard]] tl::expected<void, error> open(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> read_or_hash(const worker_job& job, result& to);
+  [[nodiscard]] tl::expected<void, error> peek(const worker_job& job, result& to) const;
   [[nodiscard]] tl::expected<void, error> use_change_map(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> put_stamps(const worker_job& job);
   void do_sync(sync_job& job);

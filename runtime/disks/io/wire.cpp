@@ -50,7 +50,7 @@ std::optional<envelope> decode(std::span<const std::byte> bytes) noexcept {
   if (sum != get<std::uint32_t>(bytes, checked_bytes)) return std::nullopt;
   const auto what = get<std::uint8_t>(bytes, 0);
   const auto result = get<std::uint8_t>(bytes, 2);
-  if (what < static_cast<int>(verb::open) || what > static_cast<int>(verb::repair))
+  if (what < static_cast<int>(verb::open) || what > static_cast<int>(verb::peek))
     return std::nullopt;
   envelope e;
   e.head = {.what = static_cast<verb>(what),

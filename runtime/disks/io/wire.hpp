@@ -18,6 +18,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
+#include "runtime/disks/files/checksums.hpp"
 
 namespace blixard::disks {
 
@@ -56,6 +57,13 @@ enum class verb : std::uint8_t {
   /// Rewrites the range at `offset` with the body, in order with the writes, if it is as
   /// replication::repair::damaged in `length` says.
   repair = 14,
+  // These two are sent only at feature level 5.
+  /// The body is the part at `offset` of the stored checksums, and empty at their end. The reply's
+  /// `length` is 1 if the next part is wanted.
+  store_checksums = 15,
+  /// Like `read`, for the disk whose UUID is the body, which need not be open. The reply's `offset`
+  /// is the generation of its stamp, or 0 unless it is complete.
+  peek = 16,
 };
 
 namespace feature {
@@ -65,8 +73,6 @@ inline constexpr std::byte change_maps{1};  // the server knows `mark` and the l
 inline constexpr std::size_t header_bytes = 40;
 inline constexpr std::size_t body_max_bytes = limits::MiB;
 inline constexpr std::size_t disks_max = 16;  // per connection
-inline constexpr std::size_t range_bytes = 64 * limits::KiB;
-inline constexpr std::size_t checksum_bytes = 16;
 /// Checksums per request. Limited so that even a slow disk replies within seconds.
 inline constexpr std::size_t checksums_max = 256;
 static_assert(checksums_max * checksum_bytes <= body_max_bytes);

@@ -3,12 +3,16 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <filesystem>
 
+#include "messages/uuid.hpp"
 #include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
@@ -31,19 +35,6 @@ move_result check_room(const std::string& root, std::uint64_t bytes) {
                                                         format_size(system->free_bytes) + " free"));
 }
 
-move_result copy_data(const std::string& from, const std::string& to,
-                      const std::function<bool(std::uint32_t)>& progress) {
-  if (::access(from.c_str(), F_OK) != 0 && errno == ENOENT) return {};  // it was never used
-  const auto total = std::max<std::uint64_t>(allocated_bytes_of(from), 1);
-  bool is_wanted = true;
-  const auto copied = copy_sparse_file(from, to, [&](std::uint64_t) {
-    const auto percent = std::min<std::uint64_t>(100 * allocated_bytes_of(to) / total, 99);
-    return is_wanted = progress(static_cast<std::uint32_t>(percent));
-  });
-  if (!is_wanted) return tl::unexpected(make_error(errc::cancelled, "the move was cancelled"));
-  return copied.and_then([&] { return sync_path(to); });
-}
-
 move_result copy_record(const std::string& from, const std::string& to, const char* name) {
   const auto text = read_file(from + name);
   if (text) return write_file(to + name, *text, true);
@@ -62,6 +53,48 @@ move_result copy_stamp(const std::string& from, const std::string& to) {
   return stamp.status == replication::stamp::condition::complete
              ? write_stamp(to, stamp, last_written(from))
              : copy_record(from, to, "/stamp");
+}
+
+/// Keeps the old file under a new id, for `disk recover`.
+move_result keep_source(const disk_move& move) {
+  const auto from = directory_of(move.data_dir, move.disk);
+  const auto id = uuid_text(text_of_words(std::array{random_bits(), random_bits()}));
+  const auto to = directory_of(move.data_dir, id);
+  auto done = place_disk(move.data_dir, id, pool_of_disk(move.data_dir, move.disk)).and_then([&] {
+    return make_directory(to);
+  });
+  if (done && ::link((from + "/data").c_str(), (to + "/data").c_str()) != 0)
+    return tl::unexpected(system_error("cannot keep " + from + "/data"));
+  return done.and_then([&] { return copy_record(from, to, "/vm.json"); });
+}
+
+move_result copy_data(const disk_move& move, const std::string& to,
+                      const std::function<bool(std::uint32_t)>& progress) {
+  const auto from = directory_of(move.data_dir, move.disk);
+  std::error_code failed;
+  view_source source{.bytes = std::filesystem::file_size(from + "/data", failed),
+                     .file = from + "/data",
+                     .map_directory = from};
+  if (failed == std::errc::no_such_file_or_directory) return {};  // it was never used
+  if (failed) return tl::unexpected(system_error("cannot read " + source.file, failed.value()));
+  (void)change_file{from, source.bytes};  // discards a map that cannot be trusted
+  bool has_lost_blocks = false;
+  if (move.mend)
+    source.mend = [&](const damaged_block& block) {
+      const bool is_mended = move.mend(block);
+      if (!is_mended && block.found.sum == replication::unreadable_sum) has_lost_blocks = true;
+      return is_mended;
+    };
+  std::uint64_t percent = 0;
+  const auto should_continue = [&] { return progress(static_cast<std::uint32_t>(percent)); };
+  const auto count = [&percent](std::uint64_t done, std::uint64_t total) {
+    percent = std::min<std::uint64_t>(100 * done / total, 99);
+  };
+  return disk_view::open(source, should_continue)
+      .and_then([&](disk_view view) { return view.copy_to(to + "/data", count); })
+      .and_then([&](bool) { return sync_path(to + "/data"); })
+      .map([&] { copy_checksums(from, to, source.bytes); })
+      .and_then([&] { return has_lost_blocks ? keep_source(move) : move_result{}; });
 }
 
 /// The hard link in the VM's directory (runtime/vm/host/disks.hpp) would keep the old file.
@@ -94,7 +127,8 @@ move_result move_disk(const disk_move& move, const std::function<bool(std::uint3
   auto done = check_room(root, allocated_bytes_of(from + "/data"))
                   .and_then([&] { return make_directory(root + "/moving"); })
                   .and_then([&] { return make_directory(to); })
-                  .and_then([&] { return copy_data(from + "/data", to + "/data", progress); })
+                  .and_then([&] { return copy_data(move, to, progress); })
+                  .and_then([&] { return copy_saved_blocks(from, to); })
                   .and_then([&] { return copy_records(from, to); })
                   .and_then([&] { return copy_stamp(from, to); })
                   .and_then([&] {

@@ -1,8 +1,8 @@
 // Moves a replica to another pool of the same node: copies its files, and then switches to the copy
 // in one atomic step. After a crash the disk is whole in one of the two pools.
 //
-// The stamp is written again for the new file. The change map is not, so the next
-// resynchronisation is a full one unless the replicas have run in sync since.
+// The stamp and the stored checksums are written again for the new file. Other marks are not, so
+// the next resynchronisation is a full one unless the replicas have run in sync since.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
+#include "runtime/disks/files/disk_view.hpp"
 
 namespace blixard::disks {
 
@@ -20,6 +21,7 @@ struct disk_move {
   std::string disk;  // the UUID as text
   std::string pool;  // empty means "default"
   vm_id vm;          // the VM that has the disk; unset if there is none
+  mend_fn mend = {};
 };
 
 /// Blocks until the move is complete. `progress` gets the percentage, and cancels by returning

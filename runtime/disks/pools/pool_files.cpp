@@ -22,6 +22,7 @@
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
 
 namespace blixard::disks {
 namespace {
@@ -303,6 +304,18 @@ pool_result discard_disk(const std::string& data_dir, const std::string& disk) {
   if (const auto pool = pool_of_disk(data_dir, disk); !pool.empty() && is_reachable(link))
     if (auto moved = move_to_trash(pool_root(data_dir, pool), disk); !moved) return moved;
   return rename_entry(link, new_trash_path(data_dir));
+}
+
+pool_result discard_replica(const std::string& data_dir, const std::string& disk) {
+  const auto directory = data_dir + "/disks/" + disk + "/";
+  if (saved_sets_in(directory).empty()) return discard_disk(data_dir, disk);
+  const auto root = pool_root(data_dir, pool_of_disk(data_dir, disk));
+  auto names = names_in(directory);
+  std::ranges::sort(names, {}, [](const std::string& name) { return name == "lock"; });
+  for (const auto& name : names)
+    if (!is_for_saved_blocks(name))
+      if (auto moved = rename_entry(directory + name, new_trash_path(root)); !moved) return moved;
+  return sync_path(directory);
 }
 
 pool_result rename_disk(const std::string& data_dir, const std::string& disk,

@@ -75,6 +75,10 @@ void detach_pool(const std::string& data_dir, const std::string& pool);
 [[nodiscard]] tl::expected<void, error> discard_disk(const std::string& data_dir,
                                                      const std::string& disk);
 
+/// Like discard_disk(), but leaves the replica's saved blocks.
+[[nodiscard]] tl::expected<void, error> discard_replica(const std::string& data_dir,
+                                                        const std::string& disk);
+
 /// Gives a disk another id. Precondition: the caller holds its lock.
 [[nodiscard]] tl::expected<void, error> rename_disk(const std::string& data_dir,
                                                     const std::string& disk,

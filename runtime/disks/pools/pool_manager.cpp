@@ -457,7 +457,8 @@ void pool_manager::move(std::unique_lock<std::mutex>& lock, const wanted_replica
   moving_ = what.disk;
   is_cancelled_ = false;
   lock.unlock();
-  const auto done = move_disk({settings_.data_dir, what.disk, what.pool, what.vm}, progress);
+  const auto done = move_disk(
+      {settings_.data_dir, what.disk, what.pool, what.vm, settings_.mender(what.disk)}, progress);
   if (done) settings_.on_files_changed();
   lock.lock();
   moving_.clear();

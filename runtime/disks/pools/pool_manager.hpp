@@ -23,6 +23,7 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/pools.pb.h"
+#include "runtime/disks/files/disk_view.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
 
 namespace blixard::disks {
@@ -59,6 +60,7 @@ class pool_manager {
     /// After this long, a disk whose lock stays held counts as failed, so that starts go on.
     std::uint64_t lock_timeout_ms = 15'000;
     std::uint64_t retry_after_ms = 60'000;
+    mender_fn mender = [](const std::string&) { return mend_fn{}; };
   };
 
   explicit pool_manager(settings s) : settings_(std::move(s)) {}

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,10 +19,11 @@ enum class replica_state : std::uint8_t { in_sync, out, rewritten };
 struct replica {
   node_id node;
   replica_state state = replica_state::in_sync;
-  std::uint64_t stamp = 0;   // the minimum generation that the replica's stamp must have
-  std::uint64_t placed = 0;  // pb::Disk.Copy.placed; a different value means a new replica
-  std::string address;       // the node's host:port; empty: unknown
-  bool is_failing = false;   // pb::Disk.Copy.failing_ms is set
+  std::uint64_t stamp = 0;            // the minimum generation that the replica's stamp must have
+  std::uint64_t placed = 0;           // pb::Disk.Copy.placed; a different value means a new replica
+  std::string address;                // the node's host:port; empty: unknown
+  bool is_failing = false;            // pb::Disk.Copy.failing_ms is set
+  std::vector<node_id> sources = {};  // pb::Disk.Copy.sources
   friend bool operator==(const replica&, const replica&) = default;
 };
 
@@ -43,16 +45,28 @@ struct vm_location {
 /// The short checksum of one range. It is odd, so that even values can have other meanings.
 using block_sum = std::uint64_t;
 
+struct block_id {
+  std::uint32_t disk = 0;
+  std::uint64_t index = 0;  // counted from the start of the disk
+  friend bool operator==(const block_id&, const block_id&) = default;
+};
+
 /// A range in which a verification has left two replicas different (pb::Difference).
 struct difference {
   std::uint32_t disk = 0;
   std::uint64_t block = 0;  // counted from the start of the disk
   block_sum first = 0;
   block_sum second = 0;
-  node_id damaged;  // the replica with `first`, if it is known to be the damaged one
+  node_id damaged;           // the replica with `first`, if it is known to be the damaged one
+  bool is_outvoted = false;  // no checksum proves that
 
+  [[nodiscard]] block_id id() const noexcept { return {disk, block}; }
+  /// Returns true if `first` is readable, and a stored checksum has shown it to be damaged.
+  [[nodiscard]] bool is_proven() const noexcept {
+    return damaged && !is_outvoted && first != 0 && second != 0;
+  }
   [[nodiscard]] bool is_between(block_sum a, block_sum b) const noexcept {
-    return (a == first && b == second) || (a == second && b == first);
+    return a != 0 && b != 0 && ((a == first && b == second) || (a == second && b == first));
   }
   friend bool operator==(const difference&, const difference&) = default;
 };
@@ -73,6 +87,10 @@ struct decision {
   bool is_rolled_back = false;  // only the local replica has had a rollback
   std::vector<difference> differences = {};
   bool has_more_differences = false;
+  bool records_damage = false;  // the cluster has evidence_level
+  bool is_scheduled = false;    // this and the next two: as in pb::Verifying
+  bool may_be_alone = false;
+  node_id chosen = {};
   friend bool operator==(const decision&, const decision&) = default;
 };
 
@@ -103,6 +121,16 @@ struct finding {
   friend bool operator==(const finding&, const finding&) = default;
 };
 
+/// Matches pb::Judged.
+struct judged_blocks {
+  std::uint64_t by_majority = 0;
+  std::uint64_t by_default = 0;
+  std::uint64_t need_choice = 0;
+  std::uint64_t need_stop = 0;
+  std::uint64_t lost = 0;
+  friend bool operator==(const judged_blocks&, const judged_blocks&) = default;
+};
+
 /// A change for the cluster to apply. It stays pending until a decision fulfils it or makes it
 /// obsolete, so it may be lost or sent more than once.
 struct proposal {
@@ -117,7 +145,7 @@ struct proposal {
   // For verify:
   std::uint64_t verify = 0;      // decision::verify
   std::uint64_t unreadable = 0;  // unreadable ranges in the local replica
-  std::vector<finding> found;    // empty: still running, at `percent`
+  std::vector<finding> found;    // one for each other replica
   // For hand_over, which does not use `generation`:
   std::uint64_t vm_generation = 0;
   std::uint64_t still_ms = 0;      // the downtime until the target had all of the memory
@@ -125,9 +153,15 @@ struct proposal {
   std::string discarded_map = {};  // why the resynchronisation compares everything, if it does
   std::string failure = {};        // this and the next: as in pb::CopiesChange
   bool diskless = false;
-  // For verify:
-  std::uint64_t rewritten = 0;  // unreadable ranges of the local replica that were repaired
+  // For verify and in_sync:
+  std::uint64_t rewritten = 0;  // other ranges of the local replica that were repaired
   std::vector<difference> differences = {};
+  std::optional<judged_blocks> judged = {};
+  bool has_more_damage = false;  // this and the next: as in pb::CopiesChange
+  bool has_doubts = false;
+
+  /// For verify: returns false while it is still running, at `percent`.
+  [[nodiscard]] bool has_result() const noexcept { return !found.empty() || judged; }
   friend bool operator==(const proposal&, const proposal&) = default;
 };
 

@@ -23,18 +23,16 @@ struct idle_task {
   /// The size of a disk that has never been written to, which is created if it is missing. 0 for
   /// all other disks.
   std::uint64_t fresh_bytes = 0;
-  std::string pool = {};                     // where such a disk is created
-  std::vector<difference> differences = {};  // this and the next: as in decision
-  bool has_more_differences = false;
-
-  // For a verification, which has no target:
-  std::uint64_t verify = 0;          // pb::Verifying.id
-  std::uint32_t index = 0;           // of the disk, among those of its VM
-  std::vector<replica> others = {};  // the replicas to compare with
-  std::size_t others_with_data = 0;  // these, and those that are down or out of date
-  bool repairs_damage = false;
-  bool overwrites = false;  // any other difference is repaired with the local data
-  bool is_open = false;     // the last guest was killed
+  std::string pool = {};    // where such a disk is created
+  std::uint32_t index = 0;  // of the disk, among those of its VM
+  /// The replicas, with the addresses of those that are up, and the verification if that is the
+  /// task. `open` says that the last guest was killed.
+  decision rules = {};
+  bool only_reads = false;    // reads what a copy to the target would, and leaves the target alone
+  bool is_suspended = false;  // saved memory may hold data from the local replica
+  /// For `disk undo`: the local disk from which this one is created, and its set of saved blocks.
+  std::string undone_from = {};
+  std::int64_t saved_ms = 0;
   friend bool operator==(const idle_task&, const idle_task&) = default;
 };
 
@@ -42,23 +40,10 @@ struct idle_task {
 struct idle_progress {
   std::uint32_t percent = 0;
   std::uint32_t seconds_left = 0;
-  std::string discarded_map = {};         // why the task compares everything, if it does
-  std::string failure = {};               // why the target has failed, if it has
-  std::optional<proposal> verified = {};  // the result of a verification
+  std::string discarded_map = {};       // why the task compares everything, if it does
+  std::string failure = {};             // why the target has failed, if it has
+  std::optional<proposal> result = {};  // what it has found, at its end
 };
-
-/// What a copy does with a range that differs.
-enum class treatment : std::uint8_t { overwrite, save, leave };
-/// A difference that a verification has reported stays for the user to decide. If it has changed
-/// since, the target's version is saved before it is overwritten.
-[[nodiscard]] inline treatment treatment_of(const idle_task& task, std::uint64_t range,
-                                            block_sum local, block_sum remote) noexcept {
-  auto out = task.has_more_differences ? treatment::save : treatment::overwrite;
-  for (const auto& d : task.differences)
-    if (d.block == range)
-      out = std::max(out, d.is_between(local, remote) ? treatment::leave : treatment::save);
-  return out;
-}
 
 /// Returns the reason why the replica must not be used as a source, or null if it may. `at_least`
 /// is the stamp generation that the cluster has recorded; 0 means that the disk was never stamped.

@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/disks/replication/relay.hpp"
@@ -33,22 +34,65 @@ std::uint64_t stamp_on(const pb::Vm& vm, std::uint64_t node) {
   return least == none ? 0 : least;
 }
 
-}  // namespace
-
-std::vector<difference> differences_in(const pb::Disk& disk, std::uint32_t index) {
-  std::vector<difference> out;
-  for (const auto& one : disk.differences())
-    out.push_back({index, one.block(), one.first(), one.second(), node_id{one.damaged()}});
+replica replica_of(const pb::Disk& disk, const pb::Disk::Copy& c) {
+  replica out{.node = node_id{c.node()},
+              .state = static_cast<replica_state>(c.state()),
+              .stamp = c.stamp(),
+              .placed = c.placed()};
+  for (const auto node : sources_of(disk, c)) out.sources.emplace_back(node);
   return out;
 }
 
+void add_recorded(const pb::Disk& disk, std::uint32_t index, decision& to) {
+  for (const auto& one : disk.differences())
+    if (disk.differs())
+      to.differences.push_back({index, one.block(), one.first(), one.second(),
+                                node_id{one.damaged()}, one.is_outvoted()});
+  to.has_more_differences = to.has_more_differences || disk.has_more_differences();
+  to.is_rolled_back = to.is_rolled_back || disk.has_rollback();
+}
+
+decision request_of(const pb::Verifying& wanted) {
+  return {.verify = wanted.id(),
+          .repair_from = node_id{wanted.repair_from()},
+          .uses_checksums = wanted.uses_checksums(),
+          .repairs_damage = wanted.repairs_damage(),
+          .is_scheduled = wanted.scheduled(),
+          .may_be_alone = wanted.may_be_alone(),
+          .chosen = node_id{wanted.chosen()}};
+}
+
+void write_difference(const difference& from, pb::Difference& to) {
+  to.set_disk(from.disk);
+  to.set_block(from.block);
+  to.set_first(from.first);
+  to.set_second(from.second);
+  to.set_damaged(from.damaged.value());
+  to.set_is_outvoted(from.is_outvoted);
+}
+
+void write_judged(const judged_blocks& from, pb::Judged& to) {
+  to.set_by_majority(from.by_majority);
+  to.set_by_default(from.by_default);
+  to.set_need_choice(from.need_choice);
+  to.set_need_stop(from.need_stop);
+  to.set_lost(from.lost);
+}
+
+}  // namespace
+
+decision decision_of(const pb::Disk& disk, std::uint32_t index, const pb::Verifying& wanted) {
+  auto d = request_of(wanted);
+  add_recorded(disk, index, d);
+  for (const auto& c : disk.copies()) d.replicas.push_back(replica_of(disk, c));
+  return d;
+}
+
 decision decision_of(const pb::Vm& vm, const node_addresses& where) {
-  decision d;
+  auto d = request_of(vm.verifying());
   d.generation = vm.copies_generation();
   d.open = vm.disks_open();
   d.opener = vm.disks_opener();
-  d.verify = vm.verifying().id();
-  d.repair_from = node_id{vm.verifying().repair_from()};
   d.vm = {.generation = vm.generation(),
           .node = node_id{vm.node()},
           .placed = vm.placed_index(),
@@ -61,22 +105,15 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
           .bandwidth = vm.moving().bandwidth()};
   d.resync_bandwidth = vm.resync_bandwidth();
   d.is_ending = vm.move_to() != 0 || vm.desired() == pb::DESIRED_STOPPED;
-  d.uses_checksums = vm.verifying().uses_checksums();
-  d.repairs_damage = vm.verifying().repairs_damage();
-  for (std::uint32_t index = 0; const auto& disk : vm.disks()) {
-    std::ranges::copy(differences_in(disk, index++), std::back_inserter(d.differences));
-    d.has_more_differences = d.has_more_differences || disk.has_more_differences();
-    d.is_rolled_back = d.is_rolled_back || disk.has_rollback();
-  }
+  d.records_damage = vm.records_damage();
+  for (std::uint32_t index = 0; const auto& disk : vm.disks()) add_recorded(disk, index++, d);
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
-    const auto address = where.find(node_id{c.node()});
-    d.replicas.push_back({.node = node_id{c.node()},
-                          .state = static_cast<replica_state>(c.state()),
-                          .stamp = stamp_on(vm, c.node()),
-                          .placed = c.placed(),
-                          .address = address == where.end() ? std::string{} : address->second,
-                          .is_failing = c.failing_ms() != 0});
+    auto& one = d.replicas.emplace_back(replica_of(vm.disks(0), c));
+    one.stamp = stamp_on(vm, c.node());
+    one.is_failing = c.failing_ms() != 0;
+    if (const auto address = where.find(one.node); address != where.end())
+      one.address = address->second;
   }
   return d;
 }
@@ -99,6 +136,12 @@ pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {
   out.set_vm_generation(w.vm_generation);
   out.set_still_ms(w.still_ms);
   for (const auto node : w.stamped) out.add_stamped(node.value());
+  out.set_has_more_damage(w.has_more_damage);
+  out.set_has_doubts(w.has_doubts);
+  if (w.rewritten != 0) out.mutable_verified()->set_rewritten(w.rewritten);
+  for (const auto& one : w.differences)
+    write_difference(one, w.what == change::verify ? *out.mutable_verified()->add_differences()
+                                                   : *out.add_damage());
   if (w.what != change::verify) return out;
   auto& verified = *out.mutable_verified();
   verified.set_id(w.verify);
@@ -115,15 +158,7 @@ pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {
     one.set_intact(found.intact);
     one.set_unsettled(found.unsettled);
   }
-  verified.set_rewritten(w.rewritten);
-  for (const auto& left : w.differences) {
-    auto& one = *verified.add_differences();
-    one.set_disk(left.disk);
-    one.set_block(left.block);
-    one.set_first(left.first);
-    one.set_second(left.second);
-    one.set_damaged(left.damaged.value());
-  }
+  if (w.judged) write_judged(*w.judged, *verified.mutable_judged());
   return out;
 }
 

@@ -11,6 +11,7 @@
 namespace blixard::pb {
 class CopiesChange;
 class Disk;
+class Verifying;
 class Vm;
 class Why;
 }  // namespace blixard::pb
@@ -21,8 +22,10 @@ namespace blixard::replication {
 using node_addresses = std::map<node_id, std::string>;
 
 [[nodiscard]] decision decision_of(const pb::Vm& vm, const node_addresses& where = {});
-/// Returns the differences in a disk that has the index `index` among its VM's disks.
-[[nodiscard]] std::vector<difference> differences_in(const pb::Disk& disk, std::uint32_t index);
+/// Returns what a task on an idle disk needs. `index` is the disk's among those of its VM.
+[[nodiscard]] decision decision_of(const pb::Disk& disk, std::uint32_t index,
+                                   const pb::Verifying& wanted);
+
 /// Returns the command to propose for `w`.
 [[nodiscard]] pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self);
 /// Returns the value for pb::MoveProgress.failed.
@@ -30,8 +33,8 @@ using node_addresses = std::map<node_id, std::string>;
 
 /// Returns true for a progress report. Send those only once, because no decision confirms them.
 [[nodiscard]] inline bool is_progress(const proposal& w) noexcept {
-  return (w.what == change::progress && w.failure.empty()) ||
-         (w.what == change::verify && w.found.empty());
+  return (w.what == change::progress && w.failure.empty() && w.rewritten == 0) ||
+         (w.what == change::verify && !w.has_result());
 }
 
 }  // namespace blixard::replication

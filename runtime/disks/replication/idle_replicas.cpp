@@ -4,8 +4,10 @@
 #include <iterator>
 
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/disks/replication/entries.hpp"
 
 namespace blixard::replication {
@@ -16,6 +18,16 @@ void add_result(proposal& all, const proposal& disk) {
   all.unreadable += disk.unreadable;
   all.rewritten += disk.rewritten;
   all.differences.insert(all.differences.end(), disk.differences.begin(), disk.differences.end());
+  all.has_more_damage = all.has_more_damage || disk.has_more_damage;
+  all.has_doubts = all.has_doubts || disk.has_doubts;
+  if (disk.judged) {
+    auto sum = all.judged.value_or(judged_blocks{});
+    for (const auto count :
+         {&judged_blocks::by_majority, &judged_blocks::by_default, &judged_blocks::need_choice,
+          &judged_blocks::need_stop, &judged_blocks::lost})
+      sum.*count += (*disk.judged).*count;
+    all.judged = sum;
+  }
   for (const auto& one : disk.found) {
     const auto sum = std::ranges::find(all.found, one.node, &finding::node);
     if (sum == all.found.end()) {
@@ -64,8 +76,12 @@ pb::CopiesChange idle_replicas::subject::change(pb::CopiesChange::What what, nod
 /// Builds one plan, a subject at a time.
 class idle_replicas::planner {
  public:
-  planner(node_id self, const address_fn& address_of, const usability_fn& usability_of)
-      : self_(self), address_of_(address_of), usability_of_(usability_of) {}
+  planner(node_id self, std::uint32_t level, const address_fn& address_of,
+          const usability_fn& usability_of)
+      : self_(self),
+        records_damage_(level >= evidence_level),
+        address_of_(address_of),
+        usability_of_(usability_of) {}
 
   void visit(const std::string& key, const subject& s, const results& known) {
     const auto disks = s.disks();
@@ -74,26 +90,22 @@ class idle_replicas::planner {
     // The only in-sync replica is kept even if it is unfit: there is no better one.
     if (known.unfit && std::ranges::count_if(it.replicas, is_in_sync) > 1)
       return propose(s, pb::CopiesChange::OUT, self_);
-    const bool is_checked = schedule(it, {}, checks_);
+    const bool is_checked = schedule(it, {}, false, checks_);
     if (is_checked && !known.unfit) {
       confirm_check(it);
       verify(it);
     }
     if (source_of(it) != self_) return;
-    const auto unclaimed = std::ranges::find_if(it.replicas, [&](const auto& c) {
-      return s.vm && is_target(c) &&
-             (s.vm->resync_node() != self_.value() || c.state() != pb::Disk::COPY_REWRITTEN);
-    });
-    if (unclaimed != it.replicas.end()) {
-      // An out-of-date replica is the last resort for `vm start --accept-loss`, until it is
-      // claimed.
-      if (is_checked && !known.unfit && copies_.size() + changes_.size() < tasks_max)
-        propose(s, pb::CopiesChange::REWRITE, node_id{unclaimed->node()});
-      return;
-    }
+    const auto is_unclaimed = [&](const auto& c) {
+      const bool is_marked = c.state() == pb::Disk::COPY_REWRITTEN;
+      return is_target(c) && (s.vm ? s.vm->resync_node() != self_.value() || !is_marked
+                                   : !is_marked && records_damage_);
+    };
     for (const auto& c : it.replicas)
-      if (is_target(c) && schedule(it, node_id{c.node()}, copies_))
-        propose(s, pb::CopiesChange::IN_SYNC, node_id{c.node()});
+      if (is_unclaimed(c) && is_checked && !known.unfit && claim(it, c)) return;
+    for (const auto& c : it.replicas)
+      if (is_target(c) && !is_unclaimed(c) && schedule(it, node_id{c.node()}, false, copies_))
+        propose_result(it, change::in_sync, node_id{c.node()});
   }
 
   plan take() {
@@ -141,24 +153,68 @@ class idle_replicas::planner {
     const auto first = std::ranges::find_if(it.replicas, is_usable, &pb::Disk::Copy::node);
     return node_id{first == it.replicas.end() ? 0 : first->node()};
   }
+  /// An out-of-date replica is the last resort for `vm start --accept-loss` until it is claimed, so
+  /// what is to replace it is read first. Returns true if the claim is proposed.
+  bool claim(const item& it, const pb::Disk::Copy& c) {
+    const bool is_complete = c.state() == pb::Disk::COPY_OUT && c.stamp() != 0 && records_damage_ &&
+                             !injected(replication_bug::spoils_before_reading);
+    if ((is_complete && !schedule(it, node_id{c.node()}, true, copies_)) ||
+        copies_.size() + changes_.size() >= tasks_max)
+      return false;
+    propose_result(it, change::rewrite, node_id{c.node()});
+    return true;
+  }
+
+  [[nodiscard]] idle_task task_for(const item& it, std::uint32_t index) const {
+    const auto& disk = *it.disks[index];
+    const auto* own = replica_on(disk.copies(), self_);
+    idle_task task{.key = it.key,
+                   .disk = uuid_text(disk.id()),
+                   .generation = it.of.generation(),
+                   .stamp = own == nullptr ? 0 : own->stamp(),
+                   .pool = disk.pool(),
+                   .index = index,
+                   .is_suspended = it.of.vm && it.of.vm->has_suspension(),
+                   .undone_from = uuid_text(disk.undone_from())};
+    if (!task.undone_from.empty() && !disk.saved().empty())
+      task.saved_ms = disk.saved(0).time_ms();
+    else if (task.stamp == 0 && disk.format().empty() && disk.base().empty())
+      task.fresh_bytes = disk.bytes();  // it may have no file yet
+    return task;
+  }
+
+  [[nodiscard]] decision rules_for(const item& it, std::uint32_t index,
+                                   const pb::Verifying& wanted) const {
+    auto out = decision_of(*it.disks[index], index, wanted);
+    out.open = it.of.vm ? it.of.vm->disks_open() : it.of.detached->open();
+    out.records_damage = records_damage_;
+    for (auto& c : out.replicas)
+      if (const auto* address = address_of_(c.node)) c.address = *address;
+    return out;
+  }
+
   /// Adds the tasks that check the disks, or copy them if `to` is set. Returns true if all are
   /// done.
-  bool schedule(const item& it, node_id to, std::vector<idle_task>& out) const {
+  bool schedule(const item& it, node_id to, bool only_reads, std::vector<idle_task>& out) const {
     bool is_done = true;
-    for (const auto* disk : it.disks) {
-      const auto* own = replica_on(disk->copies(), self_);
-      const auto stamp = own == nullptr ? 0 : own->stamp();
-      const bool is_unwritten = stamp == 0 && disk->format().empty();
-      auto id = uuid_text(disk->id());
-      if ((!to && is_unwritten) || it.known.done.contains({id, to})) continue;
+    for (std::uint32_t index = 0; index < it.disks.size(); ++index) {
+      auto task = task_for(it, index);
+      const bool is_unwritten =
+          task.stamp == 0 && it.disks[index]->format().empty() && task.undone_from.empty();
+      if ((!to && is_unwritten) || it.known.done.contains({task.disk, to, only_reads})) continue;
       is_done = false;
       if (out.size() == tasks_max) break;
-      out.push_back({it.key, std::move(id), it.of.generation(), to, to ? *address_of_(to) : "",
-                     stamp, is_unwritten && disk->base().empty() ? disk->bytes() : 0, disk->pool(),
-                     differences_in(*disk, 0), disk->has_more_differences()});
+      if (to) {
+        task.to = to;
+        task.address = *address_of_(to);
+        task.rules = rules_for(it, index, {});
+        task.only_reads = only_reads;
+      }
+      out.push_back(std::move(task));
     }
     return is_done;
   }
+
   void confirm_check(const item& it) {
     const auto wanted = it.disks.front()->check();
     if (wanted == it.of.generation() && replica_on(it.replicas, self_)->checked() != wanted)
@@ -170,48 +226,37 @@ class idle_replicas::planner {
         first_in_sync(it, {it.of.vm ? it.of.vm->node() : 0}, pb::Disk::DAMAGED) != self_ ||
         std::ranges::any_of(it.disks, &pb::Disk::has_rollback))
       return;
-    proposal all{.what = change::verify, .generation = it.of.generation(), .verify = wanted.id()};
+    const auto is_comparable = [this](const auto& c) { return is_in_sync(c) && is_up(c.node()); };
+    if (std::ranges::count_if(it.replicas, is_comparable) < 2 && !wanted.may_be_alone()) return;
     for (std::uint32_t index = 0; index < it.disks.size(); ++index) {
-      auto task = verification_of(it, index);
-      if (task.others.empty()) return;
-      const auto known = it.known.verified.find(task.disk);
-      if (known == it.known.verified.end() || known->second.verify != wanted.id()) {
-        if (verifications_.size() < tasks_max) verifications_.push_back(std::move(task));
-        return;
-      }
-      add_result(all, known->second);
+      auto task = task_for(it, index);
+      const auto known = it.known.found.find({task.disk, {}});
+      if (known != it.known.found.end() && known->second.verify == wanted.id()) continue;
+      task.rules = rules_for(it, index, wanted);
+      if (verifications_.size() < tasks_max) verifications_.push_back(std::move(task));
+      return;
     }
-    propose(it.of, pb::CopiesChange::VERIFY, self_);
-    *changes_.back().mutable_verified() = change_of(all, {}, self_).verified();
+    propose_result(it, change::verify, {});
   }
-  [[nodiscard]] idle_task verification_of(const item& it, std::uint32_t index) const {
-    const auto& disk = *it.disks[index];
-    const auto& wanted = it.of.verifying();
-    idle_task task{.key = it.key,
-                   .disk = uuid_text(disk.id()),
-                   .generation = it.of.generation(),
-                   .verify = wanted.id(),
-                   .index = index,
-                   .repairs_damage = wanted.repairs_damage(),
-                   .overwrites = wanted.repair_from() == self_.value(),
-                   .is_open = it.of.vm ? it.of.vm->disks_open() : it.of.detached->open()};
-    for (const auto& c : disk.copies())
-      if (const node_id node{c.node()}; node == self_)
-        task.stamp = c.stamp();
-      else if (is_in_sync(c) && is_up(c.node()))
-        task.others.push_back({.node = node, .stamp = c.stamp(), .address = *address_of_(node)});
-    for (const auto& c : disk.copies())
-      if (c.node() != self_.value() && (is_in_sync(c) || c.stamp() != 0)) ++task.others_with_data;
-    // A disk that was never written to may have no file yet.
-    if (task.stamp == 0 && disk.format().empty()) task.fresh_bytes = disk.bytes();
-    task.pool = disk.pool();
-    return task;
+
+  /// Proposes a change with what the tasks for that target have found in all disks.
+  void propose_result(const item& it, change what, node_id to) {
+    proposal all{.what = what, .verify = it.of.verifying().id()};
+    for (const auto* disk : it.disks)
+      if (const auto one = it.known.found.find({uuid_text(disk->id()), to});
+          one != it.known.found.end())
+        add_result(all, one->second);
+    const auto found = change_of(all, {}, self_);
+    propose(it.of, found.what(), to ? to : self_);
+    changes_.back().MergeFrom(found);
   }
+
   void propose(const subject& s, pb::CopiesChange::What what, node_id replica) {
     changes_.push_back(s.change(what, self_, replica));
   }
 
   const node_id self_;
+  const bool records_damage_;
   const address_fn& address_of_;
   const usability_fn& usability_of_;
   std::vector<idle_task> checks_;
@@ -222,9 +267,10 @@ class idle_replicas::planner {
 
 bool idle_replicas::replace(const std::string& key, subject now) {
   const auto is_here = [&](const disk_replicas& all) { return replica_on(all, self_) != nullptr; };
-  // A VM's only replica has no target, and nothing could replace it.
+  // A VM's only replica has no target, and nothing could replace it. It can only be verified.
   const bool is_local =
-      now.vm ? now.vm->disks(0).copies_size() > 1 && is_here(now.vm->disks(0).copies())
+      now.vm ? (now.vm->disks(0).copies_size() > 1 || now.vm->verifying().may_be_alone()) &&
+                   is_here(now.vm->disks(0).copies())
              : now.detached && is_here(now.detached->disk().copies());
   if (!is_local) return subjects_.erase(key) != 0;
   subjects_[key] = std::move(now);
@@ -255,16 +301,16 @@ void idle_replicas::finish(const idle_task& task, bool unfit) {
   if (task.generation < known.generation) return;
   if (task.generation > known.generation) known = {.generation = task.generation};
   known.unfit = known.unfit || unfit;
-  if (!unfit || !task.to) known.done.emplace(task.disk, task.to);
+  if (!unfit || !task.to) known.done.emplace(task.disk, task.to, task.only_reads);
 }
 
 std::optional<pb::CopiesChange> idle_replicas::report(const idle_task& task,
                                                       const idle_progress& progress) {
   const auto found = subjects_.find(task.key);
   if (found == subjects_.end() || found->second.generation() != task.generation) return {};
-  if (progress.verified) {
+  if (progress.result) {
     finish(task, false);
-    results_[task.key].verified[task.disk] = *progress.verified;
+    results_[task.key].found[{task.disk, task.to}] = *progress.result;
     return {};
   }
   const auto disks = found->second.disks();
@@ -275,10 +321,10 @@ std::optional<pb::CopiesChange> idle_replicas::report(const idle_task& task,
   out.set_percent(progress.percent);
   out.set_seconds_left(progress.seconds_left);
   out.set_discarded_map(progress.discarded_map);
-  if (task.verify != 0) {
+  if (task.rules.verify != 0) {
     out.set_what(pb::CopiesChange::VERIFY);
     out.set_percent((100 * task.index + progress.percent) / static_cast<unsigned>(disks.size()));
-    out.mutable_verified()->set_id(task.verify);
+    out.mutable_verified()->set_id(task.rules.verify);
   }
   return out;
 }
@@ -289,7 +335,7 @@ idle_replicas::plan idle_replicas::next(const address_fn& address_of,
     const auto found = subjects_.find(r.first);
     return found == subjects_.end() || found->second.generation() != r.second.generation;
   });
-  planner out{self_, address_of, usability_of};
+  planner out{self_, level_, address_of, usability_of};
   const results none;
   for (const auto& [key, s] : subjects_) {
     const auto known = results_.find(key);

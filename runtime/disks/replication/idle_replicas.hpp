@@ -3,7 +3,7 @@
 // replica is resynchronised in one pass from an in-sync one
 // (runtime/disks/io/detached_replicator.hpp).
 //
-//   check the local files ─► REWRITE ─► copy each disk ─► IN_SYNC
+//   check and read the local files ─► REWRITE ─► copy each disk ─► IN_SYNC
 //            └─► OUT, if they are not the files that the cluster has recorded
 //
 // Before a replica is removed, the nodes confirm their check with CHECKED. A verification
@@ -22,10 +22,12 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "messages/ids.hpp"
+#include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/disks/replication/detached.hpp"
 
@@ -48,6 +50,8 @@ class idle_replicas {
 
   explicit idle_replicas(node_id self) : self_(self) {}
 
+  /// Passes the cluster's feature level.
+  void set_level(std::uint32_t level) noexcept { level_ = level; }
   /// Forgets all disks, but not the results of tasks. The caller passes the disks in again.
   void clear() { subjects_.clear(); }
   // These return true if the plan may have changed. Null means that the object is gone.
@@ -58,7 +62,7 @@ class idle_replicas {
 
   /// Records the result of a task. `unfit` means that the local file cannot be a source.
   void finish(const idle_task& task, bool unfit);
-  /// Records a verification's result. Returns the change that reports any other progress of a task,
+  /// Records what a task has found. Returns the change that reports any other progress of a task,
   /// unless the task is obsolete or the cluster knows.
   [[nodiscard]] std::optional<pb::CopiesChange> report(const idle_task& task,
                                                        const idle_progress& progress);
@@ -81,15 +85,16 @@ class idle_replicas {
   };
   struct results {
     std::uint64_t generation = 0;
-    std::set<std::pair<std::string, node_id>> done;  // idle_task::disk and ::to
+    std::set<std::tuple<std::string, node_id, bool>> done;  // idle_task::disk, to and only_reads
     bool unfit = false;
-    std::map<std::string, proposal> verified = {};  // by idle_task::disk
+    std::map<std::pair<std::string, node_id>, proposal> found = {};  // by idle_task::disk and to
   };
   class planner;
 
   bool replace(const std::string& key, subject now);
 
   node_id self_;
+  std::uint32_t level_ = limits::level;
   std::map<std::string, subject> subjects_;  // by idle_task::key
   std::map<std::string, results> results_;   // by idle_task::key
 };

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,7 +17,6 @@
 
 #include "runtime/disks/replication/range_set.hpp"
 #include "runtime/disks/replication/relay.hpp"
-#include "runtime/disks/replication/scan.hpp"
 
 namespace blixard::replication {
 
@@ -36,18 +36,26 @@ using clock_ms = std::uint64_t;
 
 struct backlog {
   explicit backlog(std::uint64_t ranges)
-      : unknown(ranges), missed(ranges), todo(ranges), unsynced(ranges), syncing(ranges) {}
+      : unknown(ranges),
+        unread(ranges),
+        disputed(ranges),
+        missed(ranges),
+        todo(ranges),
+        unsynced(ranges),
+        syncing(ranges) {}
 
   /// Any range may differ, until the change maps have been asked which ones are `unknown`.
   bool may_differ_anywhere = true;
   range_set unknown;   // may differ; must be compared
+  range_set unread;    // dirty; must be read locally before the replica becomes inconsistent
+  range_set disputed;  // the replica saves its version before it is overwritten
   range_set missed;    // dirty; must be copied in a later round
   range_set todo;      // must be copied in the current round
   range_set unsynced;  // sent, but a power failure could lose them
   range_set syncing;   // sent, and covered by the sync in progress
 
   [[nodiscard]] bool needs_comparison() const noexcept {
-    return may_differ_anywhere || !unknown.empty();
+    return may_differ_anywhere || !unknown.empty() || !unread.empty();
   }
   /// Returns the ranges that are left to compare, or else to copy.
   [[nodiscard]] std::uint64_t left() const noexcept {
@@ -64,6 +72,15 @@ struct late_op {
   range_run ranges;       // empty for a flush
   clock_ms acked_ms = 0;  // when it was acknowledged; 0: the guest is still waiting
   bool arrived = false;
+};
+
+/// What a resynchronisation has found in the local replica.
+struct source_flaws {
+  std::map<std::uint64_t, anomaly> damage;  // by range; not repaired
+  std::vector<std::uint64_t> postponed;     // those that become dirty if their repair fails
+  std::uint64_t repaired = 0;
+  bool has_more = false;
+  bool has_doubts = false;
 };
 
 struct peer {
@@ -91,14 +108,18 @@ struct peer {
   backlog ranges;
   std::uint64_t differs = 0;           // ranges found to differ in a complete replica
   std::optional<std::uint32_t> flush;  // the guest flush that covers ranges.syncing
-  std::unique_ptr<scan> verified;      // the verification's progress; null: not started
 
   // True if its file has every acknowledged write outside the dirty ranges, so that it can stand in
   // for an unreadable local range even while it is out of date.
   bool has_old_writes = false;
   // Until it first connects: the stamp that would prove this; 0: none would.
   std::uint64_t has_old_writes_with = 0;
-  std::vector<std::uint64_t> disputed;  // ranges that the user's repair overwrites
+  bool is_overruled = false;  // the user's repair overwrites it
+  /// It has replaced an unreadable local block, which the cluster must know before a vote.
+  bool is_unreported_source = false;
+  source_flaws flaws;
+  /// The next part of the stored checksums that it is to get, if any.
+  std::optional<std::uint64_t> checksums_part;
 
   // Asynchronous replication. first_late is the number of the oldest pending request.
   std::deque<late_op> late;

@@ -6,6 +6,7 @@
 #include "messages/check.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/disks/replication/peer.hpp"
+#include "runtime/disks/replication/scan.hpp"
 
 namespace blixard::replication {
 namespace {
@@ -28,7 +29,7 @@ void backlog::lost() noexcept {
 
 void backlog::mark_in_sync() noexcept {
   may_differ_anywhere = false;
-  for (auto* set : {&unknown, &missed, &todo, &unsynced, &syncing}) set->clear();
+  for (auto* set : {&unknown, &unread, &missed, &todo, &unsynced, &syncing}) set->clear();
 }
 
 relay::relay(const settings& s) : settings_(s), ops_(s.ops_max), local_stamp_(s.own) {

@@ -16,15 +16,16 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "messages/ids.hpp"
 #include "runtime/disks/replication/change_map.hpp"
 #include "runtime/disks/replication/decision.hpp"
+#include "runtime/disks/replication/evidence.hpp"
 #include "runtime/disks/replication/pace.hpp"
 #include "runtime/disks/replication/range_set.hpp"
-#include "runtime/disks/replication/repair.hpp"
 
 namespace blixard::replication {
 
@@ -42,13 +43,10 @@ inline constexpr std::uint64_t silence_ms = 2'000;
 /// A replica that sends keepalives but does not complete a request is lost after this long.
 inline constexpr std::uint64_t stuck_ms = 20'000;
 
-/// Limits of a verification: the ranges compared in one pause (1 MiB), and the number of
-/// differences after which it stops for that replica.
+/// The ranges that a verification compares in one pause (1 MiB).
 inline constexpr std::uint32_t pause_ranges_max = 16;
-inline constexpr std::uint64_t differences_max = 256;
-
 /// Limits of repairs: those that wait, and the unreadable ranges that one relay rewrites.
-inline constexpr std::size_t repairs_max = 256;
+inline constexpr std::size_t repairs_max = 1'024;
 inline constexpr std::size_t rewritten_max = 4'096;
 /// The local drive has failed if it leaves a request unanswered for this long.
 inline constexpr std::uint64_t hung_ms = 60'000;
@@ -93,8 +91,12 @@ struct action {
     hang_up,       // disconnect from `replica` and cancel its jobs, without reporting back
     list_changes,  // ask the change maps where `replica` may differ; see narrow()
     compare,       // compare `ranges` locally and on `replica` by checksum; holes equal zeroes
-    verify,        // like compare, but call verify_finished(); a read error does not disconnect
-    copy_ranges,   // copy `ranges` from the local file to `replica`
+    verify,        // like compare, but call verify_finished(); `replica` may be the local one
+    check_ranges,  // only read `ranges` locally
+    copy_ranges,   // copy what is readable of `ranges` from the local file to `replica`
+    // Send part `ranges.first` of the stored checksums to `replica`. The result is 1 if more
+    // follow.
+    send_checksums,
     sync,          // make the data on `replica` durable
     write_stamp,   // sync the data of `replica` (may be local), then write `mark` durably
     mark_changed,  // record `ranges` in the local change maps, as if the guest had written them
@@ -145,9 +147,11 @@ struct verify_result {
   bool unreadable_remotely = false;
   block_sum local = 0;  // this and the next: of the first range
   block_sum remote = 0;
+  std::uint64_t holes = 0;  // as for relay::skip_holes()
 };
 
 struct peer;
+struct scan;
 
 class relay {
  public:
@@ -247,16 +251,18 @@ class relay {
   /// the job is completed; without it, the whole replica is compared. `discarded_map` says why a
   /// change map could not be used, if that is so.
   void narrow(std::uint32_t job, const range_runs& runs, std::string discarded_map = {});
-  /// Reports that the `count` ranges after those of a compare or verify job are holes in both
+  /// Reports that the `count` ranges after those of a compare job are holes in both
   /// files, so that they need no jobs of their own. Call it just before the job is completed.
   void skip_holes(std::uint32_t job, std::uint64_t count) noexcept;
   /// Reports a completed job. For a comparison, bit i of `differ` is set if the i-th range differs.
   /// Cancelled jobs are ignored.
   void finished(std::uint32_t job, std::uint64_t differ, std::uint64_t now_ms);
-  /// Returns true if a comparison must not count a range with these checksums as different. A
-  /// verification has reported it, so the user is to choose.
-  [[nodiscard]] bool is_reported(std::uint64_t range, block_sum local,
-                                 block_sum remote) const noexcept;
+  /// Reports what a job has found while it read the local file. Call it before any other result.
+  void found_anomalies(std::uint32_t job, std::span<const anomaly> all);
+  /// Reports a range in which a compare job has found different checksums. `stored` is that of its
+  /// anomaly, if it has one. Returns false if the range must not count as different.
+  [[nodiscard]] bool found_difference(std::uint32_t job, std::uint64_t range, block_sum local,
+                                      block_sum remote, expectation stored);
   void verify_finished(std::uint32_t job, const verify_result& seen, std::uint64_t now_ms);
   /// `agreed` is the range's stored checksum, if both replicas have its mark and show no write to
   /// the range since. Otherwise it is 0.
@@ -310,10 +316,12 @@ class relay {
   struct pending_repair {
     std::uint64_t range = 0;
     repair fix;
-    node_id target;         // unset: the local replica, from any other that has the range
-    node_id verified;       // the replica whose verification waits for it, if any
-    std::uint32_t job = 0;  // 0: not started
-    node_id with = {};      // the other replica, once it has started
+    node_id target = {};     // unset: the local replica
+    node_id verified = {};   // the other replica, if the verification waits for it; unset: any
+    bool counts = true;      // false if that verification was cancelled
+    std::uint8_t tried = 0;  // bit i: peers_[i] has had no good version
+    std::uint32_t job = 0;   // 0: not started
+    node_id with = {};       // the other replica, once it has started
     clock_ms since_ms = 0;
   };
   /// One round of resynchronisation. It copies the ranges that were dirty at the last pause.
@@ -322,15 +330,12 @@ class relay {
     std::uint64_t copied = 0;
     bool last = false;  // the guest stays paused during this round
   };
-  /// A pending action::kind::verify.
+  /// A pending action::kind::verify or look_up.
   struct verify_read {
     std::uint32_t number = 0;
     node_id replica;
-    range_run ranges;
-    clock_ms since_ms = 0;
-    bool is_conclusive =
-        false;           // the guest has been paused throughout, and the replica had every write
-    bool counts = true;  // false if its verification was cancelled
+    std::uint64_t first = 0;  // of its ranges
+    bool counts = true;       // false if its verification was cancelled
   };
   /// The verification that the cluster has requested.
   struct verification {
@@ -342,8 +347,6 @@ class relay {
     std::uint32_t timed_out_pauses = 0;  // consecutive pauses that hit their deadline
     std::uint32_t reported_percent = 0;
     clock_ms reported_ms = 0;
-    node_id recorded;  // the replica whose comparison fills the new list of checksums
-    bool has_ended_list = false;
   };
   enum class drive : std::uint8_t { works, holding, diskless, given_up };
   enum class guest : std::uint8_t { waits, runs, pausing, paused, gone };
@@ -377,6 +380,7 @@ class relay {
   void update_mode(std::size_t slot, clock_ms now_ms);
   void check_before_start(peer& p, clock_ms now_ms);
   void hang_up(peer& p, std::string why, clock_ms now_ms);
+  void postpone(peer& p, std::string why, clock_ms now_ms);
   void lose(std::size_t slot, std::string why, clock_ms now_ms);
   void drop_jobs(peer& p);
   void dial(clock_ms now_ms);
@@ -391,6 +395,7 @@ class relay {
   void request_pause(peer& p, clock_ms now_ms);
   void pause_to_quiesce();
   void compare(peer& p, clock_ms now_ms);
+  void send_checksums(const peer& p, clock_ms now_ms);
   void start_copy_jobs(peer& p, clock_ms now_ms);
   void next_round(peer& p, clock_ms now_ms);
   void start_mirroring(peer& p, clock_ms now_ms);
@@ -398,24 +403,32 @@ class relay {
 
   // relay_verify.cpp: verifying mirroring replicas
   void reset_verification();
-  [[nodiscard]] peer* next_to_verify() const noexcept;
-  [[nodiscard]] std::size_t others_with_data() const noexcept;
+  void cancel_scan();
+  [[nodiscard]] bool prepare_scan();
   void verify(clock_ms now_ms);
-  void verify_while_paused(peer& p, clock_ms now_ms);
-  void start_verify_read(const peer& p, range_run ranges, clock_ms now_ms);
-  void begin_checksums(const peer& p);
-  void note_unreadable(peer& p, range_run ranges, const verify_result& seen);
-  void end_pass(peer& p, clock_ms now_ms);
-  void end_scan(peer& p, clock_ms now_ms);
+  void verify_while_paused(clock_ms now_ms);
+  [[nodiscard]] bool are_close_behind(clock_ms now_ms) const;
+  void start_reading(range_run ranges, clock_ms now_ms);
+  [[nodiscard]] std::optional<verify_read> take_verify_read(std::uint32_t number);
+  void end_reading(std::uint64_t first, clock_ms now_ms);
+  [[nodiscard]] bool judge_next();
+  void drop_full_replicas();
+  void end_scan(clock_ms now_ms);
+  void overrule(peer& p, clock_ms now_ms);
   void drop_verify_reads(peer& p);
   [[nodiscard]] std::optional<proposal> verify_proposal(clock_ms now_ms);
 
   // relay_repair.cpp: damaged and unreadable ranges
-  [[nodiscard]] std::uint64_t range_of(const difference& d) const noexcept;
-  [[nodiscard]] difference difference_at(std::uint64_t range) const noexcept;
+  [[nodiscard]] std::uint64_t range_of(block_id block) const noexcept;
+  [[nodiscard]] block_id block_at(std::uint64_t range) const noexcept;
+  void note_flaw(peer& p, const anomaly& found);
+  [[nodiscard]] bool may_copy_despite_flaws(peer& p, clock_ms now_ms);
+  void report_flaws(const peer& p, proposal& to) const;
+  [[nodiscard]] bool has_due_repair() const noexcept;
   [[nodiscard]] bool must_save(const peer& p, std::uint64_t range) const noexcept;
   void add_repair(const pending_repair& r);
   void repair_known_damage();
+  void on_local_repair(std::uint64_t range, const peer* source);
   [[nodiscard]] peer* partner_for(const pending_repair& r) const noexcept;
   [[nodiscard]] bool is_repairing() const noexcept;
   [[nodiscard]] bool run_repairs(clock_ms now_ms);
@@ -463,6 +476,7 @@ class relay {
   round round_;
   pacer pacer_;
   verification verifying_;
+  std::unique_ptr<scan> scan_;  // null: not started
   std::vector<verify_read> verify_reads_;
 
   std::vector<pending_repair> repairs_;

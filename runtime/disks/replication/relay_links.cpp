@@ -149,6 +149,7 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
       p.status = replica_status::mode::out_of_date;
     return;
   }
+  if (recorded_replica(p.node)->state == replica_state::in_sync) p.flaws = {};  // now recorded
   if (p.status == replica_status::mode::out_of_date ||
       (p.status == replica_status::mode::mirroring && may_differ)) {
     p.status = replica_status::mode::held;
@@ -192,6 +193,11 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
   p->has_old_writes = (ours && p->has_old_writes) ||
                       (proof != 0 && !p->known_stamp && proves(reported, {.stamp = proof}));
   if (injected(replication_bug::compare_skipped)) p->ranges.may_differ_anywhere = false;
+  if (reported.status == stamp::condition::complete &&
+      !injected(replication_bug::spoils_before_reading))
+    p->ranges.unread.insert(p->ranges.missed);
+  for (auto& r : repairs_) r.tried &= static_cast<std::uint8_t>(~bit(slot_of(*p)));
+  if (decision_.records_damage) p->checksums_part = 0;
   p->known_stamp = reported;
   p->requested_stamp = reported;
   p->progress = {p->ranges.left(), now_ms};
@@ -248,9 +254,13 @@ void relay::failed(node_id replica, std::string why, std::uint64_t now_ms) {
 void relay::failed_locally(node_id replica, std::string why, std::uint64_t now_ms) {
   auto* const p = find(replica);
   if (p == nullptr || !p->connected) return;
-  p->retry_ms = now_ms + retry_delay(p->failures + 3, retry_failed_max_ms);
-  hang_up(*p, std::move(why), now_ms);
+  postpone(*p, std::move(why), now_ms);
   settle(now_ms);
+}
+
+void relay::postpone(peer& p, std::string why, clock_ms now_ms) {
+  p.retry_ms = now_ms + retry_delay(p.failures + 3, retry_failed_max_ms);
+  hang_up(p, std::move(why), now_ms);
 }
 
 /// Precondition: p.retry_ms has been set.

@@ -26,6 +26,7 @@ void relay::settle(clock_ms now_ms) {
     auto& p = *find(next->replica);
     p.in_sync_proposed_at = decision_.generation;
     next->differed = p.differs;
+    report_flaws(p, *next);
     next->discarded_map = p.discarded_map;
   }
   if (next && next->what == change::out && injected(replication_bug::proposed_is_decided) &&
@@ -52,6 +53,12 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
   };
   for (const auto& p : peers_)
     if (p && p->status == replica_status::mode::held) return about(*p, change::out);
+  for (const auto& p : peers_) {
+    if (p && std::ranges::count(own->sources, p->node) != 0) p->is_unreported_source = false;
+    if (!p || !p->is_unreported_source) continue;
+    w.rewritten = 1;
+    return about(*p, change::progress);
+  }
   for (const auto& p : peers_)
     if (p && p->status == replica_status::mode::mirroring &&
         recorded_replica(p->node)->state != replica_state::in_sync)
@@ -72,7 +79,8 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
     w.failure = (*failing)->failure;
     return about(**failing, change::progress);
   }
-  const bool compared = !p->ranges.needs_comparison() && jobs_of(p->node) == 0;
+  const bool compared =
+      p->connected && !p->ranges.needs_comparison() && jobs_of(p->node) == 0 && !has_due_repair();
   if (compared && !p->ranges.missed.empty() && !is_marked_inconsistent(*p))
     return about(*p, change::rewrite);
   return progress_of(*p, now_ms);
@@ -190,7 +198,9 @@ bool relay::stamp_for(proposal& w, clock_ms now_ms) {
     if (w.what == change::rewrite && w.replica == p->node) {
       const stamp inconsistent{.generation = w.generation + 1,
                                .status = stamp::condition::inconsistent};
-      all = is_stamped(p->node, *p->known_stamp, inconsistent, now_ms) && all;
+      // Last, because the local stamp shows that the source's drive still works.
+      all = (all || injected(replication_bug::spoils_before_reading)) &&
+            is_stamped(p->node, *p->known_stamp, inconsistent, now_ms) && all;
     } else if (p->status == replica_status::mode::mirroring &&
                (may_be_in_sync(*p) || w.replica == p->node)) {
       all = is_stamped(p->node, *p->known_stamp, complete, now_ms) && all;

@@ -6,6 +6,7 @@
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/disks/replication/peer.hpp"
 #include "runtime/disks/replication/relay.hpp"
+#include "runtime/disks/replication/scan.hpp"
 
 namespace blixard::replication {
 namespace {
@@ -19,34 +20,85 @@ bool lists(const std::vector<std::uint64_t>& ranges, std::uint64_t range) noexce
 
 }  // namespace
 
-// --- reported differences
+// --- what a resynchronisation finds
 
 /// Returns a range beyond the end if the disk is unknown.
-std::uint64_t relay::range_of(const difference& d) const noexcept {
+std::uint64_t relay::range_of(block_id block) const noexcept {
   const auto& starts = settings_.disk_starts;
-  return d.disk < starts.size() ? starts[d.disk] + d.block : settings_.ranges;
+  return block.disk < starts.size() ? starts[block.disk] + block.index : settings_.ranges;
 }
 
-difference relay::difference_at(std::uint64_t range) const noexcept {
+block_id relay::block_at(std::uint64_t range) const noexcept {
   const auto& starts = settings_.disk_starts;
   const auto start = std::ranges::upper_bound(starts, range) - 1;
-  return {.disk = static_cast<std::uint32_t>(start - starts.begin()), .block = range - *start};
+  return {static_cast<std::uint32_t>(start - starts.begin()), range - *start};
 }
 
-bool relay::is_reported(std::uint64_t range, block_sum local, block_sum remote) const noexcept {
-  return !injected(replication_bug::differences_forgotten) &&
-         std::ranges::any_of(decision_.differences, [&](const difference& d) {
-           return range_of(d) == range && d.is_between(local, remote);
-         });
+void relay::note_flaw(peer& p, const anomaly& found) {
+  auto& flaws = p.flaws;
+  if (found.sum != unreadable_sum && injected(replication_bug::copies_unchecked)) return;
+  flaws.has_doubts = flaws.has_doubts || found.is_doubt();
+  if (!found.is_damage() || flaws.damage.contains(found.range)) return;
+  if (flaws.damage.size() == differences_max) {
+    flaws.has_more = true;
+    return;
+  }
+  flaws.damage[found.range] = found;
+  flaws.postponed.push_back(found.range);
+  add_repair({.range = found.range, .fix = {found.sum, found.stored.required()}});
+  if (std::exchange(round_.last, false)) end_pause();
 }
 
-/// Returns true if the replica's version of the range may be the only good one. With its repair,
-/// the user has accepted the loss of the differences that are too many to list.
+bool relay::found_difference(std::uint32_t number, std::uint64_t range, block_sum local,
+                             block_sum remote, expectation stored) {
+  const auto j = std::ranges::find(jobs_, number, &job::number);
+  if (j == jobs_.end()) return false;
+  auto& p = *find(j->replica);
+  if (lists(p.flaws.postponed, range)) return false;
+  const auto [disk, index] = block_at(range);
+  const auto how = treatment_of(decision_, {disk, index, local, remote, {}}, stored,
+                                p.has_old_writes && !p.ranges.missed.contains(range));
+  if (how == treatment::save) p.ranges.disputed.insert(range);
+  return how != treatment::leave;
+}
+
+/// Returns true if the replica's version of the range may be the only good one.
 bool relay::must_save(const peer& p, std::uint64_t range) const noexcept {
-  if (injected(replication_bug::differences_forgotten)) return false;
-  return (decision_.has_more_differences && p.disputed.empty()) || lists(p.disputed, range) ||
-         std::ranges::any_of(decision_.differences,
-                             [&](const difference& d) { return range_of(d) == range; });
+  if (injected(replication_bug::differences_forgotten) || recorded_replica(p.node)->stamp == 0)
+    return p.ranges.disputed.contains(range);
+  return (decision_.has_more_differences && !p.is_overruled) || p.ranges.disputed.contains(range) ||
+         (decision_.records_damage && p.flaws.damage.contains(range)) ||
+         std::ranges::count(decision_.differences, block_at(range), &difference::id) != 0;
+}
+
+/// Call this when no repair can run. What is left has no good version, and is copied as it is. But
+/// a complete replica is worth more than the copy of a drive that fails everywhere.
+bool relay::may_copy_despite_flaws(peer& p, clock_ms now_ms) {
+  const auto is_unreadable = [](const auto& one) { return one.second.sum == unreadable_sum; };
+  const bool is_complete = p.known_stamp->status == stamp::condition::complete;
+  const bool must_stop =
+      decision_.records_damage
+          ? p.flaws.has_more && is_complete
+          : p.flaws.has_more || std::ranges::any_of(p.flaws.damage, is_unreadable);
+  for (const auto range : std::exchange(p.flaws.postponed, {})) p.ranges.missed.insert(range);
+  if (!must_stop) return true;
+  for (const auto& [range, unused] : p.flaws.damage) p.ranges.missed.insert(range);
+  p.flaws = {};
+  p.ranges.may_differ_anywhere = true;
+  postpone(p, source_is_damaged, now_ms);
+  return false;
+}
+
+void relay::report_flaws(const peer& p, proposal& to) const {
+  if (!decision_.records_damage) return;
+  for (const auto& [range, one] : p.flaws.damage) {
+    const auto [disk, index] = block_at(range);
+    for (const auto node : {settings_.self, p.node})
+      to.differences.push_back({disk, index, one.sum, one.stored.required(), node});
+  }
+  to.rewritten = p.flaws.repaired;
+  to.has_more_damage = p.flaws.has_more;
+  to.has_doubts = p.flaws.has_doubts;
 }
 
 // --- repairs
@@ -54,6 +106,11 @@ bool relay::must_save(const peer& p, std::uint64_t range) const noexcept {
 bool relay::can_read_from(node_id replica, range_run ranges) const noexcept {
   const auto* const p = find(replica);
   if (p == nullptr || !p->connected) return false;
+  // An error is better than data that is known to be wrong.
+  for (auto range = ranges.first; range < ranges.end() && drive_ == drive::works; ++range)
+    if (is_recorded_as_damaged(decision_, block_at(range), replica) ||
+        (p->flaws.damage.contains(range) && !lists(p->flaws.postponed, range)))
+      return false;
   if (p->status == replica_status::mode::mirroring || injected(replication_bug::repairs_from_stale))
     return true;
   // After a crash, it may differ from the replicas that are in sync in unacknowledged writes.
@@ -68,35 +125,51 @@ bool relay::can_read_from(node_id replica, range_run ranges) const noexcept {
          p->ranges.todo.lacks(ranges) == ranges.count && std::ranges::none_of(jobs_, is_copied);
 }
 
+/// Adds a repair of the local replica from any other. It replaces one that has failed, or that
+/// knows less.
 void relay::add_repair(const pending_repair& r) {
-  if (repairs_.size() < repairs_max || r.verified) repairs_.push_back(r);
+  const auto same = std::ranges::find_if(
+      repairs_, [&r](const pending_repair& one) { return one.range == r.range && !one.verified; });
+  if (same == repairs_.end() && repairs_.size() < repairs_max)
+    repairs_.push_back(r);
+  else if (same != repairs_.end() && same->job == 0 && (same->tried != 0 || r.fix.intact != 0))
+    *same = r;
 }
 
 void relay::unreadable(range_run ranges, std::uint64_t now_ms) {
   for (auto range = ranges.first; range < ranges.end(); ++range)
     if (rewritten_.size() < rewritten_max && !lists(rewritten_, range) &&
-        std::ranges::count(repairs_, range, &pending_repair::range) == 0)
+        std::ranges::none_of(repairs_, [range](const pending_repair& r) {
+          return r.range == range && r.fix.intact == 0;
+        }))
       add_repair({.range = range});
   settle(now_ms);
 }
 
-/// Keeps a resynchronisation from copying ranges that are known to be damaged here.
+/// Keeps a resynchronisation from copying ranges that a checksum has shown to be damaged here.
 void relay::repair_known_damage() {
   for (const auto& d : decision_.differences)
-    if (const auto range = range_of(d);
-        d.damaged == settings_.self && range < settings_.ranges && !lists(rewritten_, range) &&
+    if (const auto range = range_of(d.id());
+        d.damaged == settings_.self && d.is_proven() && range < settings_.ranges &&
+        !lists(rewritten_, range) &&
         std::ranges::count(repairs_, range, &pending_repair::range) == 0)
-      add_repair({.range = range, .fix = {d.first, d.second}});
+      add_repair({.range = range, .fix = {d.first, d.second, true}});
 }
 
-/// Returns the other replica of a repair, or null if none is available now.
+/// Returns the other replica of a repair, or null if none is available now. If the right checksum
+/// is known, a replica that is out of date is as good a source as any.
 peer* relay::partner_for(const pending_repair& r) const noexcept {
-  if (const auto named = r.target ? r.target : r.verified)
-    return gets_all_writes(named) ? find(named) : nullptr;
-  const auto found = std::ranges::find_if(peers_, [&](const auto& p) {
-    return p && can_read_from(p->node, {r.range, 1});
-  });
-  return found == peers_.end() ? nullptr : found->get();
+  if (r.verified) return gets_all_writes(r.verified) ? find(r.verified) : nullptr;
+  for (std::size_t slot = 0; slot < peers_max; ++slot)
+    if (auto* const p = peers_[slot].get();
+        p != nullptr && p->connected && (r.tried & bit(slot)) == 0 &&
+        (r.fix.intact != 0 || can_read_from(p->node, {r.range, 1})))
+      return p;
+  return nullptr;
+}
+
+bool relay::has_due_repair() const noexcept {
+  return std::ranges::any_of(repairs_, [this](const auto& r) { return partner_for(r); });
 }
 
 bool relay::is_repairing() const noexcept { return !repairs_.empty() && repairs_.front().job != 0; }
@@ -104,7 +177,6 @@ bool relay::is_repairing() const noexcept { return !repairs_.empty() && repairs_
 /// Returns true while resynchronisation and verification have to wait.
 bool relay::run_repairs(clock_ms now_ms) {
   if (is_repairing()) return true;
-  std::erase_if(repairs_, [this](const auto& r) { return r.target && !partner_for(r); });
   const auto next =
       std::ranges::find_if(repairs_, [this](const auto& r) { return partner_for(r); });
   if (next == repairs_.end()) {
@@ -125,7 +197,7 @@ bool relay::run_repairs(clock_ms now_ms) {
     return true;
   }
   auto& p = *partner_for(*next);
-  std::iter_swap(repairs_.begin(), next);
+  std::rotate(repairs_.begin(), next, next + 1);
   auto& r = repairs_.front();
   r.job = ++last_job_;
   r.with = p.node;
@@ -140,26 +212,37 @@ bool relay::run_repairs(clock_ms now_ms) {
   return true;
 }
 
+/// The other replicas may have been compared with the old content, or have got it. They save
+/// their own version, because the source may have been wrong.
+void relay::on_local_repair(std::uint64_t range, const peer* source) {
+  if (rewritten_.size() < rewritten_max) rewritten_.push_back(range);
+  for (const auto& p : peers_) {
+    if (!p || gets_all_writes(p->node)) continue;
+    p->flaws.repaired += p->flaws.damage.erase(range);
+    const bool was_postponed = std::erase(p->flaws.postponed, range) != 0;
+    if (p.get() != source || was_postponed) p->ranges.missed.insert(range);
+    if (p->has_old_writes && decision_.records_damage) p->ranges.disputed.insert(range);
+  }
+}
+
 void relay::repaired(std::uint32_t number, bool is_done, std::uint64_t now_ms) {
   if (!is_repairing() || repairs_.front().job != number) return;
-  const auto r = repairs_.front();
+  auto r = repairs_.front();
   repairs_.erase(repairs_.begin());
   auto* const p = find(r.with);
   const bool is_connected = p != nullptr && std::exchange(p->awaits_repair, false);
   if (is_connected) --p->outstanding;
   if (is_connected && is_done) p->failures = 0;
-  if (!r.target && !r.verified && is_connected) rewritten_.push_back(r.range);
-  for (const auto& other : peers_)  // it may have been compared with the old content
-    if (other && other.get() != p && !r.target && is_done && !gets_all_writes(other->node))
-      other->ranges.missed.insert(r.range);
-  if (r.verified && is_done && p != nullptr && p->verified) {
-    auto& s = *p->verified;
-    s.bad.erase(r.range, r.range + 1);
-    std::erase_if(s.left, [&](const difference& d) { return range_of(d) == r.range; });
-    if (!r.target && r.fix.damaged == only_unreadable) {
-      --s.unreadable_locally;
-      ++s.rewritten_locally;
-    }
+  if (is_done && !r.target) on_local_repair(r.range, p);
+  if (is_done && p != nullptr && !r.verified && r.fix.intact == 0 && decision_.records_damage &&
+      decision_.replicas.size() > 2)
+    p->is_unreported_source = true;
+  if (is_done && r.verified && r.counts) {
+    scan_->found.repaired({block_at(r.range), r.with, r.target ? r.target : settings_.self, r.fix});
+  } else if (!is_done && !r.verified) {  // it waits for another one
+    if (is_connected) r.tried |= bit(slot_of(*p));
+    r.job = 0;
+    repairs_.push_back(r);
   }
   next_repair_ms_ = now_ms + std::max(repair_gap_ms, now_ms - r.since_ms);
   end_pause();

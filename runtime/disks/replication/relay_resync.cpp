@@ -13,6 +13,7 @@
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/disks/replication/peer.hpp"
 #include "runtime/disks/replication/relay.hpp"
+#include "runtime/disks/replication/scan.hpp"
 
 namespace blixard::replication {
 namespace {
@@ -21,6 +22,17 @@ namespace {
 constexpr std::uint64_t last_round_ranges = 16;
 /// Ranges copied between two syncs (32 MiB), so that no sync takes long.
 constexpr std::uint64_t unsynced_max = 512;
+
+void record_comparison(peer& p, range_run ranges, std::uint64_t differ) {
+  for (std::uint32_t i = 0; i < ranges.count; ++i)
+    if ((differ >> i & 1) != 0) p.ranges.missed.insert(ranges.first + i);
+  // Count differences only in a complete replica; they are expected in a new or inconsistent one.
+  if (p.known_stamp->status == stamp::condition::complete)
+    p.differs += static_cast<std::uint64_t>(std::popcount(differ));
+  if (p.differs != 0)
+    p.why = "it differs from the local disk in " + std::to_string(p.differs) +
+            " blocks of 64 KiB, which are overwritten with the local data";
+}
 
 }  // namespace
 
@@ -56,9 +68,6 @@ void relay::narrow(std::uint32_t number, const range_runs& runs, std::string dis
 void relay::skip_holes(std::uint32_t number, std::uint64_t count) noexcept {
   if (const auto j = std::ranges::find(jobs_, number, &job::number); j != jobs_.end())
     find(j->replica)->ranges.unknown.erase(j->ranges.end(), j->ranges.end() + count);
-  const auto read = std::ranges::find(verify_reads_, number, &verify_read::number);
-  if (read != verify_reads_.end() && read->counts)
-    find(read->replica)->verified->todo.erase(read->ranges.end(), read->ranges.end() + count);
 }
 
 void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t now_ms) {
@@ -83,18 +92,11 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
       p.progress = {p.ranges.left(), now_ms};
       break;
     case action::kind::compare:
-      for (std::uint32_t i = 0; i < j.ranges.count; ++i)
-        if ((differ >> i & 1) != 0) p.ranges.missed.insert(j.ranges.first + i);
-      // Count differences only in a complete replica; they are expected in a new or inconsistent
-      // one.
-      if (p.known_stamp->status == stamp::condition::complete)
-        p.differs += static_cast<std::uint64_t>(std::popcount(differ));
-      if (p.differs != 0)
-        p.why = "it differs from the local disk in " + std::to_string(p.differs) +
-                " blocks of 64 KiB, which are overwritten with the local data";
+      record_comparison(p, j.ranges, differ);
       break;
     case action::kind::copy_ranges:
       p.ranges.unsynced.insert(j.ranges);
+      p.ranges.disputed.erase(j.ranges.first, j.ranges.end());
       round_.copied += j.ranges.count;
       release_throttled(false);
       break;
@@ -105,6 +107,11 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     case action::kind::write_stamp:
       p.known_stamp = j.mark;
       break;
+    case action::kind::send_checksums:  // it may have started over meanwhile
+      if (p.checksums_part == j.ranges.first)
+        p.checksums_part = differ != 0 ? std::optional{j.ranges.end()} : std::nullopt;
+      break;
+    case action::kind::check_ranges:
     case action::kind::verify:
     case action::kind::forward:
     case action::kind::answer:
@@ -163,10 +170,15 @@ void relay::resync(clock_ms now_ms) {
   if (p != nullptr) repair_known_damage();
   if (run_repairs(now_ms)) return;
   if (p == nullptr) return verify(now_ms);
+  if (!may_copy_despite_flaws(*p, now_ms)) return end_pause();
   auto& r = p->ranges;
   if (p->needs_pause && guest_ != guest::paused) return request_pause(*p, now_ms);
   p->needs_pause = false;
   if (r.needs_comparison()) return compare(*p, now_ms);
+  if (p->checksums_part) {
+    end_pause();
+    return send_checksums(*p, now_ms);
+  }
   if (!r.todo.empty() && r.unsynced.count() < unsynced_max) return start_copy_jobs(*p, now_ms);
   if (jobs_of(p->node) != 0) return;
   if (r.todo.empty() && round_.last) return start_mirroring(*p, now_ms);
@@ -188,6 +200,11 @@ void relay::request_pause(peer& p, clock_ms now_ms) {
 
 void relay::compare(peer& p, clock_ms now_ms) {
   end_pause();
+  while (!p.ranges.unread.empty() && jobs_of(p.node) < jobs_max)
+    start({.what = action::kind::check_ranges,
+           .replica = p.node,
+           .ranges = p.ranges.unread.take_first(compare_ranges_max)},
+          now_ms);
   if (!p.is_synced || p.ranges.may_differ_anywhere) {
     const auto first = p.is_synced ? action::kind::list_changes : action::kind::sync;
     if (jobs_of(p.node) == 0) start({.what = first, .replica = p.node}, now_ms);
@@ -198,6 +215,14 @@ void relay::compare(peer& p, clock_ms now_ms) {
            .replica = p.node,
            .ranges = p.ranges.unknown.take_first(compare_ranges_max),
            .mark = *p.known_stamp},
+          now_ms);
+}
+
+void relay::send_checksums(const peer& p, clock_ms now_ms) {
+  if (jobs_of(p.node) == 0)
+    start({.what = action::kind::send_checksums,
+           .replica = p.node,
+           .ranges = {p.checksums_part.value_or(0), 1}},
           now_ms);
 }
 
@@ -240,7 +265,8 @@ void relay::start_mirroring(peer& p, clock_ms now_ms) {
   p.status = replica_status::mode::mirroring;
   p.mirroring_since_ms = now_ms;
   p.has_old_writes = true;
-  p.disputed.clear();
+  p.ranges.disputed.clear();
+  p.is_overruled = false;
   p.why.clear();
   p.failure.clear();
   resyncing_ = {};
@@ -253,7 +279,8 @@ void relay::end_pause() {
   guest_ = guest::runs;
   is_paused_for_repair_ = false;
   verifying_.pause_until_ms = 0;
-  for (auto& one : verify_reads_) one.is_conclusive = false;
+  if (scan_)
+    for (auto& [first, reading] : scan_->readings) reading.is_conclusive = false;
   actions_.push_back({.what = action::kind::resume_guest});
 }
 

@@ -24,15 +24,34 @@ Enum enum_from_json(const std::array<const char*, N>& names, const json& name) {
 
 json encode_differences(const std::vector<replication::difference>& all) {
   json out = json::array();
-  for (const auto& d : all) out.push_back({d.disk, d.block, d.first, d.second, d.damaged.value()});
+  for (const auto& d : all)
+    out.push_back({d.disk, d.block, d.first, d.second, d.damaged.value(), d.is_outvoted});
   return out;
 }
 
 std::vector<replication::difference> differences_of(const json& parent) {
   std::vector<replication::difference> out;
   for (const auto& d : parent.value("differences", json::array()))
-    out.push_back({d.at(0), d.at(1), d.at(2), d.at(3), node_id{d.at(4).get<std::uint64_t>()}});
+    out.push_back({d.at(0), d.at(1), d.at(2), d.at(3), node_id{d.at(4).get<std::uint64_t>()},
+                   d.size() > 5 && d.at(5).get<bool>()});
   return out;
+}
+
+json encode_nodes(const std::vector<node_id>& all) {
+  json out = json::array();
+  for (const auto node : all) out.push_back(node.value());
+  return out;
+}
+
+std::vector<node_id> nodes_in(const json& all) {
+  std::vector<node_id> out;
+  for (const auto& node : all) out.emplace_back(node.get<std::uint64_t>());
+  return out;
+}
+
+json encode_judged(const std::optional<replication::judged_blocks>& j) {
+  if (!j) return nullptr;
+  return {j->by_majority, j->by_default, j->need_choice, j->need_stop, j->lost};
 }
 
 template <class F>
@@ -54,7 +73,8 @@ std::string encode(const replication::decision& d) {
                         {"stamp", c.stamp},
                         {"placed", c.placed},
                         {"address", c.address},
-                        {"is_failing", c.is_failing}});
+                        {"is_failing", c.is_failing},
+                        {"sources", encode_nodes(c.sources)}});
   return json{{"generation", d.generation},
               {"open", d.open},
               {"opener", d.opener},
@@ -68,6 +88,10 @@ std::string encode(const replication::decision& d) {
               {"is_rolled_back", d.is_rolled_back},
               {"differences", encode_differences(d.differences)},
               {"has_more_differences", d.has_more_differences},
+              {"records_damage", d.records_damage},
+              {"is_scheduled", d.is_scheduled},
+              {"may_be_alone", d.may_be_alone},
+              {"chosen", d.chosen.value()},
               {"vm", json{{"generation", d.vm.generation},
                           {"node", d.vm.node.value()},
                           {"placed", d.vm.placed},
@@ -82,8 +106,6 @@ std::string encode(const replication::decision& d) {
 }
 
 std::string encode(const replication::proposal& w) {
-  json stamped = json::array();
-  for (const auto node : w.stamped) stamped.push_back(node.value());
   json found = json::array();
   for (const auto& f : w.found)
     found.push_back({{"node", f.node.value()},
@@ -105,7 +127,10 @@ std::string encode(const replication::proposal& w) {
               {"rewritten", w.rewritten},
               {"differences", encode_differences(w.differences)},
               {"opener", w.opener},
-              {"stamped", std::move(stamped)},
+              {"stamped", encode_nodes(w.stamped)},
+              {"judged", encode_judged(w.judged)},
+              {"has_more_damage", w.has_more_damage},
+              {"has_doubts", w.has_doubts},
               {"disks", w.disks},
               {"differed", w.differed},
               {"verify", w.verify},
@@ -132,6 +157,10 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
     d.is_rolled_back = j.value("is_rolled_back", true);  // an earlier release does not tell
     d.differences = differences_of(j);
     d.has_more_differences = j.value("has_more_differences", false);
+    d.records_damage = j.value("records_damage", false);
+    d.is_scheduled = j.value("is_scheduled", !d.repair_from);
+    d.may_be_alone = j.value("may_be_alone", false);
+    d.chosen = node_id{j.value("chosen", std::uint64_t{0})};
     if (const auto vm = j.find("vm"); vm != j.end())
       d.vm = {.generation = vm->at("generation").get<std::uint64_t>(),
               .node = node_id{vm->at("node").get<std::uint64_t>()},
@@ -149,7 +178,8 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
                             .stamp = c.at("stamp").get<std::uint64_t>(),
                             .placed = c.at("placed").get<std::uint64_t>(),
                             .address = c.at("address").get<std::string>(),
-                            .is_failing = c.value("is_failing", false)});
+                            .is_failing = c.value("is_failing", false),
+                            .sources = nodes_in(c.value("sources", json::array()))});
     return d;
   });
 }
@@ -171,7 +201,11 @@ tl::expected<replication::proposal, error> decode_proposal(std::string_view text
     w.differences = differences_of(j);
     w.disks = j.value("disks", 0U);
     w.differed = j.value("differed", std::uint64_t{0});
-    for (const auto& node : j.at("stamped")) w.stamped.emplace_back(node.get<std::uint64_t>());
+    w.stamped = nodes_in(j.at("stamped"));
+    if (const auto n = j.value("judged", json{}); !n.is_null())
+      w.judged = replication::judged_blocks{n.at(0), n.at(1), n.at(2), n.at(3), n.at(4)};
+    w.has_more_damage = j.value("has_more_damage", false);
+    w.has_doubts = j.value("has_doubts", false);
     w.verify = j.value("verify", std::uint64_t{0});
     w.unreadable = j.value("unreadable", std::uint64_t{0});
     w.vm_generation = j.value("vm_generation", std::uint64_t{0});

@@ -19,6 +19,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/json_depth.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/disks/files/file_time.hpp"
 
 namespace blixard::vm {
 
@@ -118,6 +119,7 @@ tl::expected<memory_header, error> header_in(std::string_view text) try {
 }  // namespace
 
 tl::expected<disk_mark, error> mark_of(const std::string& path) {
+  disks::restore_file_time(path);
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error("its disk " + path));
   constexpr std::int64_t ns_per_second = 1'000'000'000;

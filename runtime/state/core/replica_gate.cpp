@@ -44,12 +44,15 @@ bool keeps_file_of(const pb::Node& node, const pb::Vm& vm, std::uint32_t level) 
   });
 }
 
+/// An idle replica loses its stamp while it is resynchronised, but keeps most of its blocks.
+bool has_own_blocks(const pb::Disk::Copy& c) { return was_complete(c) || !c.sources().empty(); }
+
 /// Returns true if the replica may have the only good version of a block that a verification has
 /// left different or could not read elsewhere.
 bool may_have_last_good_block(const pb::Vm& vm, std::uint64_t node) {
   return std::ranges::any_of(vm.disks(), [node](const pb::Disk& disk) {
     const auto* own = replica_on(disk.copies(), node_id{node});
-    if (!disk.differs() || own == nullptr || !was_complete(*own) ||
+    if (!disk.differs() || own == nullptr || !has_own_blocks(*own) ||
         injected(replication_bug::differences_forgotten))
       return false;
     const auto is_elsewhere = [node](const pb::Difference& d) { return d.damaged() != node; };
@@ -57,6 +60,16 @@ bool may_have_last_good_block(const pb::Vm& vm, std::uint64_t node) {
            std::ranges::count_if(disk.copies(), &pb::Disk::Copy::damaged) > 1 ||
            std::ranges::any_of(disk.differences(), is_elsewhere);
   });
+}
+
+/// Returns true if the data of the replica has been read in the others. The trash is not verified.
+bool is_read_elsewhere(const pb::Vm& vm, node_id node) {
+  return vm.has_trashing() || injected(replication_bug::dropped_unread) ||
+         std::ranges::all_of(vm.disks(), [node](const pb::Disk& disk) {
+           const auto* own = replica_on(disk.copies(), node);
+           return disk.is_read() || disk.format().empty() || own == nullptr ||
+                  !has_own_blocks(*own) || has_lost_file(*own);
+         });
 }
 
 bool is_in_same_history(std::uint64_t earlier, std::uint64_t later) {
@@ -159,7 +172,8 @@ hindrance hindrance_to_drop(const inventory& in, const pb::Vm& vm, node_id node)
       {.may_have_last_good_block = can_return && may_have_last_good_block(vm, node.value()),
        .has_other_in_sync =
            !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), is_other),
-       .has_other_readable = has_readable_replica(in, vm, node)});
+       .has_other_readable = has_readable_replica(in, vm, node),
+       .is_replaced = !can_return || in.level < evidence_level || is_read_elsewhere(vm, node)});
 }
 
 hindrance hindrance_to_reuse(const pb::HeldDisk& file, const pb::DiskOrigin& origin) {
@@ -181,7 +195,11 @@ tl::expected<void, error> check_gate(const inventory& in, const pb::Vm& vm,
   return {};
 }
 
-bool was_complete(const pb::Disk::Copy& c) noexcept { return is_in_sync(c) || c.stamp() != 0; }
+/// A rollback clears the stamps, but may yet be cancelled.
+bool was_complete(const pb::Disk::Copy& c) noexcept {
+  return is_in_sync(c) || c.stamp() != 0 ||
+         (c.state() == pb::Disk::COPY_OUT && !c.sources().empty());
+}
 
 bool awaits_removal(const pb::Node& node, const std::string& id) {
   return std::ranges::any_of(node.removals(),

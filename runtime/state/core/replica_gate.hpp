@@ -53,7 +53,7 @@ enum class hindrance : std::uint8_t {
   last_good_block,  // a verification has left a block different, or could not read it elsewhere
   last_in_sync,
   last_readable,  // the other in-sync replicas cannot be read now
-  not_replaced,   // a rollback has yet to create the disk that replaces it
+  not_replaced,   // what replaces it has yet to be read, or to be created by a rollback
 };
 
 /// What is known about the copy. The defaults describe a node that has none.

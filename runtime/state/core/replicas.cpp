@@ -176,7 +176,8 @@ void keep_unresolved_findings(const pb::Vm& vm, const pb::Verified& before, pb::
   keep(unread, before.node(), 0);
 }
 
-/// Moves the differences from the result into the disks. Those of a replica that was skipped stay.
+/// Like record_verdicts(), for the results of earlier releases. The differences of a replica that
+/// was skipped stay.
 void record_damage(pb::Vm& vm) {
   auto& found = *vm.mutable_verified();
   const bool has_skipped = std::ranges::any_of(found.copies(), &pb::Verified::Copy::earlier_ms);
@@ -244,7 +245,7 @@ tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange
     return replica_error(errc::conflict, "that verification of the VM's replicas has ended");
   if (static_cast<std::uint32_t>(updates.copies_size()) > replicas_max)
     return replica_error(errc::invalid_argument, "the result lists too many replicas");
-  if (updates.copies().empty()) {
+  if (updates.copies().empty() && !updates.has_judged()) {
     vm.mutable_verifying()->set_begun(true);
     vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
     return {};
@@ -260,7 +261,7 @@ tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange
   keep_unresolved_findings(vm, before, found);
   if (!uses_checksums) return {};
   found.set_repaired_ms(has_repaired_damage(found) ? now_ms : before.repaired_ms());
-  record_damage(vm);
+  found.has_judged() ? record_verdicts(vm) : record_damage(vm);
   return {};
 }
 
@@ -362,7 +363,8 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation) {
       if (vm.spec().copies() > 1 || is_in_sync(c)) set_replica_state(c, replica_step::doubt, 0);
 }
 
-void forget_settled_differences(const pb::Verified& found, pb::Disk& disk) {
+void forget_settled_differences(const pb::Verified& found, pb::Disk& disk, std::uint32_t level) {
+  if (level >= evidence_level) return forget_damage_of_dropped(disk);
   const bool is_verified = std::ranges::count(found.disks(), disk.id()) != 0;
   if (!disk.differs() || (is_verified ? needs_attention(found, disk) : disk.copies_size() > 1))
     return;
@@ -389,8 +391,9 @@ tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request
   for (auto& disk : *vm.mutable_disks()) {
     forget_replicas(disk, [drop](std::uint64_t node) { return drop != 0 && node == drop; });
     if (request.check()) disk.set_check(vm.copies_generation());
-    if (drop != 0) forget_settled_differences(vm.verified(), disk);
+    if (drop != 0) forget_settled_differences(vm.verified(), disk, in.level);
     if (!adds) continue;
+    disk.clear_is_read();
     auto& fresh = add_replica(disk, request.add(), pb::Disk::COPY_OUT);
     fresh.set_since_ms(now_ms);
     fresh.set_placed(vm.copies_generation());

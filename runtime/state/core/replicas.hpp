@@ -21,15 +21,13 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/damage.hpp"
 #include "runtime/state/core/replica_gate.hpp"
 
 namespace blixard::state {
 
 /// The maximum number of replicas that a VM can be configured with.
 inline constexpr std::uint32_t replicas_max = 3;
-
-/// The maximum length of pb::Disk.differences.
-inline constexpr int listed_differences_max = 512;
 
 /// Applies a decision of the node that runs the VM. An error leaves the VM unchanged: conflict (the
 /// generation differs, or another node runs the VM), invalid_state (no in-sync replica would
@@ -63,7 +61,7 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation);
 /// true if that reason is new.
 bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::int64_t now_ms);
 /// Call this after a replica was dropped, which may have been the one that differed.
-void forget_settled_differences(const pb::Verified& found, pb::Disk& disk);
+void forget_settled_differences(const pb::Verified& found, pb::Disk& disk, std::uint32_t level);
 /// Records the progress or result of a verification. Errors: conflict if it has ended.
 [[nodiscard]] tl::expected<void, error> record_verification(pb::Vm& vm,
                                                             const pb::CopiesChange& change,

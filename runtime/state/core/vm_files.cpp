@@ -256,6 +256,8 @@ std::vector<node_id> nodes_with_files(const pb::Vm& vm, node_id except) {
   for (const auto& disk : vm.disks())
     for (const auto* each : {&disk, &disk.former()})
       for (const auto& copy : each->copies()) out.emplace_back(copy.node());
+  for (const auto& disk : vm.disks())
+    for (const auto& set : disk.saved()) out.emplace_back(set.node());
   if (vm.node() != 0) out.emplace_back(vm.node());
   std::ranges::sort(out);
   out.erase(std::unique(out.begin(), out.end()), out.end());

@@ -427,6 +427,11 @@ std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& 
 
 std::optional<pb::CopyPlace> with_check_first(const inventory& in, const pb::Vm& vm,
                                               std::optional<pb::CopyPlace> wanted) {
+  if (wanted && hindrance_to_drop(in, vm, node_id{wanted->drop()}) == hindrance::not_replaced) {
+    wanted->set_verify(true);
+    wanted->clear_drop();
+    return vm.verifying().may_be_alone() ? std::nullopt : wanted;
+  }
   if (!wanted || in.level < damage_level || has_guard(vm, in.level)) return wanted;
   const auto* dropped = replica_on(vm, node_id{wanted->drop()});
   if (dropped == nullptr || has_left(in, *dropped) || !was_complete(*dropped)) return wanted;

@@ -52,7 +52,8 @@ struct patience {
                                                            const patience& limits);
 
 /// Returns what the leader should propose for a wanted change. Nothing notices when an idle file is
-/// lost or shortened. So before a replica is removed, another node must check its own files anew.
+/// lost or shortened. So before a replica is removed, another node must check its own files.
+/// Unless a new replica has just read the disk, a verification must do that too.
 [[nodiscard]] std::optional<pb::CopyPlace> with_check_first(const inventory& in, const pb::Vm& vm,
                                                             std::optional<pb::CopyPlace> wanted);
 

@@ -13,6 +13,7 @@
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/damage.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/migration_state.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -217,6 +218,7 @@ void fleet::put_vm(pb::Vm vm) {
   if (inventory_.level >= pools_level) update_pools_in_spec(vm);
   // A source repeats its work after an interruption, so its earlier report must become invalid.
   if (vm.resync_node() != 0 && !has_idle_disks(vm)) vm.clear_resync_node();
+  for (auto& disk : *vm.mutable_disks()) forget_read_if_unneeded(disk, vm.spec().copies());
   if (vm.pid() == 0 || vm.node() == 0) vm.clear_reported_addresses();
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
   if (known != nullptr) {
@@ -273,6 +275,7 @@ void fleet::mark_changed(const std::string& disk) {
 
 void fleet::put_disk(pb::NamedDisk disk) {
   remove_disk(disk.key());
+  if (disk.has_disk()) forget_read_if_unneeded(*disk.mutable_disk(), disk.copies());
   charge(disk, sign::plus);
   mark_changed(disk.key());
   disk_files_.add(disk.disk().id(), disk.key());

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/replica_gate.hpp"
 
@@ -66,9 +67,8 @@ std::string broken_replica_invariant(const inventory& in, const pb::Vm& before, 
     if (std::ssize(states) != disk.copies_size()) return "a node has two replicas of one disk";
     if (states != replica_states(after.disks(0))) return "its disks have different replicas";
     const auto old = std::ranges::find(before.disks(), disk.id(), &pb::Disk::id);
-    // A delayed entry can place a replica of a disk that was never used, and has none.
-    const bool had_none = old != before.disks().end() && old->format().empty() &&
-                          std::ranges::none_of(old->copies(), is_in_sync);
+    // At earlier levels, a delayed entry can place a replica of an unused disk that has none.
+    const bool had_none = in.level < rescue_level && disk.format().empty();
     if (!states.empty() && !had_none && std::ranges::none_of(disk.copies(), is_in_sync))
       return "no replica is in sync";
     if (old == before.disks().end() || old->format().empty() || old->copies().empty()) continue;

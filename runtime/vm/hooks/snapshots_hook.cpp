@@ -95,6 +95,7 @@ std::vector<disks::view_source> snapshots_hook::disks_to_snapshot() const {
     const auto directory = vm_.directory_of_disk(id);
     const bool has_map = has_change_maps() && name != firmware_disk_name;
     out.push_back({name, id, size, directory + "/data", has_map ? directory : std::string{}});
+    if (has_map) out.back().checksums_mark = disks::mark_of_checksums(directory);
   };
   add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);

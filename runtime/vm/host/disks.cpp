@@ -23,6 +23,7 @@
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
@@ -531,8 +532,12 @@ std::optional<vm_store::stored_directory> vm_store::scan_disk_directory(
   if (!disks::check_disk_reachable(data_dir_, name))
     return stored_directory{path, name, {}, true, true};
   auto owner = owner_of(path);
-  // The disk is being created, or a cancelled start has left it unfinished.
-  const auto names_it = [&](const auto& id) { return uuid_text(removal_file_id(id)) == name; };
+  // The disk is being created, or a cancelled start has left it unfinished. Or only the saved
+  // blocks of a replica are left.
+  const auto names_it = [&](const auto& id) {
+    return uuid_text(removal_file_id(id)) == name &&
+           (id.size() != replica_removal_bytes || disks::saved_sets_in(path).empty());
+  };
   if (owner.vm == 0 && !stat_of(path + "/" + data_name) &&
       std::ranges::none_of(to_remove(), names_it))
     return std::nullopt;
@@ -599,18 +604,19 @@ void vm_store::run_removals() {
     const auto one = fs::path{found.path}.parent_path().filename() == "vms"
                          ? scan_vm_directory(name)
                          : scan_disk_directory(name);
-    if (one && one->id == found.id && should_remove(*one)) discard_set_aside(*one);
+    if (one && one->id == found.id && should_remove(*one))
+      discard_set_aside(*one, !deleted.contains(one->id) && requested[one->id] != UINT64_MAX);
   }
   (void)sync_path(data_dir_ + "/trash");
 }
 
-void vm_store::discard_set_aside(const stored_directory& one) {
+void vm_store::discard_set_aside(const stored_directory& one, bool is_replica) {
   // If a process still holds the directory's lock, retry later.
   const std::string lock_path = one.path + "/" + name_of::lock;
   const auto lock = stat_of(lock_path) ? take_lock(lock_path) : unique_fd{};
   if (!lock) return wake();
   drop_hard_links(one);
-  (void)discard(one.path);
+  (void)(is_replica ? disks::discard_replica(data_dir_, one.id) : discard(one.path));
 }
 
 /// Removes the disk.raw links to a disk, because its space is freed only with the last link.

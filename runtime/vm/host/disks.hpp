@@ -224,7 +224,7 @@ class vm_store {
   [[nodiscard]] std::vector<stored_directory> scan() const;
   void work();
   void run_removals();
-  void discard_set_aside(const stored_directory& one);
+  void discard_set_aside(const stored_directory& one, bool is_replica);
   void drop_hard_links(const stored_directory& disk) const;
   void list();
   void examine_disks(std::vector<pb::KeptFiles>& all);

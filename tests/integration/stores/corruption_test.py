@@ -1,42 +1,16 @@
 #!/usr/bin/env python3
 """Tests that corrupt, unreadable and lost replicas are found and repaired, and that the good one is never lost."""
-import mmap
 import os
 import shutil
 import subprocess
 
-from modelled_vm import BLOCK, MIB, ModelledVm, blocks_of, damage
+from damaged_vm import CONFLICT, RANGE, DamagedVm
+from modelled_vm import BLOCK, MIB, blocks_of, damage
 from harness import TIMEOUT, eventually, full, main
 from receiver import Receiver
 
-CONFLICT = 6
-RANGE = 64 << 10  # what verification calls a block
 
-
-class Corruption(ModelledVm):
-    EXTENTS_MIB = (0, 20)
-    DISK_MIB = 64
-
-    def begin(self, file_system="ext4", nodes=2):
-        self.start_on(file_system, nodes, 4, 1024)
-        own = self.nodes.ok("vm", "show", "web")["node"]
-        self.own, self.other = sorted(self.replica_files(), key=lambda file: self.node_of(file) != own)
-
-    def node_of(self, file):
-        return next(node.number for node in self.nodes.nodes if node.data in file.parents)
-
-    def verify(self, *flags, name="web"):
-        code, answer = self.nodes.ctl("disk", "verify", name, *flags)
-        self.assertIn("result", answer, answer)
-        return code, answer["result"]
-
-    def damaged_nodes(self, shown):
-        return [copy["node"] for copy in shown["copies"] if copy.get("problem") == "damaged"]
-
-    def assert_intact(self):
-        for file in (self.own, self.other):
-            self.assert_content(file, self.model, "a replica")
-
+class Corruption(DamagedVm):
     def check_repair(self, file, offset, name="web"):
         """Damages the file. A plain verification must name it and change nothing, and a repair must fix it."""
         damage(file, offset)
@@ -48,20 +22,6 @@ class Corruption(ModelledVm):
         self.assert_intact()
         self.assertEqual(blocks_of(file.with_name("overwritten.1"))[offset // BLOCK], damaged[offset // BLOCK])
         self.assertEqual(self.verify(name=name)[0], 0)
-
-    def make_unreadable(self, file, content):
-        """Damages the block with this content in the image of the file system. Other files have that content too."""
-        with open(f"{self.mount}.img", "r+b") as image, mmap.mmap(image.fileno(), 0) as device, open(file) as cached:
-            at = -1
-            while (at := device.find(content, at + 1)) >= 0:
-                device[at] ^= 1
-                os.posix_fadvise(cached.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-                try:
-                    blocks_of(file)
-                except OSError:
-                    return
-                device[at] ^= 1
-        self.fail(f"{file} is still readable")
 
     def test_either_replica_is_repaired_while_the_vm_runs_is_stopped_or_is_gone(self):
         self.begin()
@@ -114,10 +74,6 @@ class Corruption(ModelledVm):
         self.assert_content(self.own, self.model, "the good replica")
         self.assert_content(self.other, damaged, "the damaged replica")
 
-    def wait_for_three_replicas(self, in_sync=3):
-        eventually("the replicas are in sync", lambda: [
-            c["state"] for c in self.nodes.ok("disk", "show", "web")["copies"]].count("sync") == in_sync, 2 * TIMEOUT)
-
     @full
     def test_copies_of_a_damaged_replica_never_outvote_the_good_one_that_was_away(self):
         self.begin(nodes=3)
@@ -134,9 +90,7 @@ class Corruption(ModelledVm):
         good.start()
         self.wait_for_three_replicas()
         self.assertNotIn(good.number, self.damaged_nodes(self.verify()[1]))
-        for _ in range(2):  # the first repair leaves the new replica different from the two others
-            self.verify("--repair")
-            self.wait_for_three_replicas()
+        self.assertEqual(self.verify("--repair")[0], 0)
         for file in self.replica_files():
             self.assert_content(file, self.model, "a replica")
 

@@ -5,7 +5,7 @@ from backed_up import BackedUp  # adds lib/ to sys.path
 import disk
 import guests
 import restic
-from harness import BACKGROUND_TIMEOUT, TIMEOUT, Cluster, eventually
+from harness import BACKGROUND_TIMEOUT, BIN, TIMEOUT, Cluster, eventually
 
 BLOCK = 4096
 MIB = 1 << 20
@@ -43,6 +43,8 @@ class ModelledVm(BackedUp):
 
     EXTENTS_MIB = (0, 250, 700)
     DISK_MIB = 1024
+    program = BIN
+    replicas = 2
 
     def start_on(self, file_system, nodes, data_mib, size_mib=4096, flags=()):
         """An XFS file system becomes the VM's pool, and another one holds the data directories."""
@@ -51,6 +53,7 @@ class ModelledVm(BackedUp):
         directory = self.directory if self.pool else self.mount
         self.addCleanup(self._end_all)  # before the logs are unmounted
         self.nodes = Cluster(directory, ["--backend", "qemu", "--disk", "20G", "--memory", "4G"], self.restic.env)
+        self.nodes.program = self.program
         self.clusters.append(self.nodes)
         for _ in range(nodes):
             self.nodes.add()
@@ -93,7 +96,7 @@ class ModelledVm(BackedUp):
             return [c["state"] for c in self.nodes.ok("disk", "show", vm)["copies"]]
 
         eventually(lambda: f"the replicas are in sync: {states()}",
-                   lambda: states() == ["sync"] * min(2, len(self.nodes.nodes)), 2 * TIMEOUT)
+                   lambda: states() == ["sync"] * min(self.replicas, len(self.nodes.nodes)), 2 * TIMEOUT)
 
     def write(self, *extents):
         """Writes new content to each (first block, count)."""

@@ -130,7 +130,7 @@ class DataSafety(Case):
         self.assertTrue(is_corrupt() and in_sync(), "verifying must change nothing")
         self.assertIn("in 1 block of 64K", cluster.ok("vm", "show", "db")["events"][-1]["text"])
         hint = cluster.ctl("disk", "verify", "db", timeout=SECONDS)[1]["error"]["hint"]
-        self.assertEqual(hint, "to rewrite these blocks, run `disk verify db --repair`", "the checksums decide")
+        self.assertEqual(hint, "run `disk verify db --repair`", "the checksums decide")
         eventually(metric, lambda: metric() == "blixard_vm_copies_differing 1")
         self.assertEqual(self.verify(cluster, "--repair"), (0, 1, True))
         eventually("the replica is repaired", lambda: not is_corrupt() and in_sync(), SECONDS)

@@ -237,6 +237,7 @@ void world::follow_plan(host& h) {
     h.idle.put(f_.sm.trash_on(node_id{h.id}));
   }
   const auto in = f_.sm.inventory();
+  h.idle.set_level(level_);
   auto plan = h.idle.next([&](node_id id) {
     const auto& node = *in->find(id)->info;
     return state::is_healthy(node) ? &node.address() : nullptr;
@@ -256,7 +257,11 @@ void world::follow_plan(host& h) {
   const bool unfit = (task.to || o_.environment_bug != mutant::nobody_looks) &&
                      (!h.now.there ||
                       replication::why_unusable_as_source(h.now.file_stamp, task.stamp) != nullptr);
-  if (unfit || !task.to) return h.idle.finish(task, unfit);
+  if (!unfit && task.rules.verify != 0)  // the files have no damage
+    (void)h.idle.report(task,
+                        {.result = replication::proposal{.verify = task.rules.verify,
+                                                         .judged = replication::judged_blocks{}}});
+  if (unfit || !task.to || task.only_reads) return h.idle.finish(task, unfit);
   transfers_.push_back({.from = h.id, .task = task, .mark = h.now.file_stamp});
 }
 

@@ -206,12 +206,14 @@ void world::check_drop(const host& dropped) const {
   }
 }
 
-/// Repairs until nothing differs. Damage that the checksums do not explain takes a second round.
+/// Repairs until nothing differs. Damage that the checksums do not explain takes the user's choice.
 void world::repair_everything() {
   for (int round = 0; round == 0 || state.latest().vm.disks(0).differs(); ++round) {
     if (round == 8) throw failure("a repair makes replicas equal", describe_state());
+    chooses_source = round > 1;
     verify_to_end(true);
   }
+  chooses_source = false;
 }
 
 void world::check_damage_is_repaired() {

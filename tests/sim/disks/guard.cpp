@@ -245,6 +245,9 @@ void guard::execute(const replication::action& a) {
       return is_unreadable(a) ? void() : compare(a);
     case kind::verify:
       return verify(a);
+    case kind::check_ranges:
+    case kind::send_checksums:
+      return run_checksums_job(a);
     case kind::copy_ranges:
       return is_unreadable(a) ? void() : replica(a);
     case kind::sync:
@@ -488,10 +491,12 @@ void guard::compare(const replication::action& a) {
         if (there.empty())
           return core_->finished(a.job, ~std::uint64_t{0} >> (64 - a.ranges.count), now_ms());
         const auto here = reads_first || host_.drive_failed ? before : read(a.ranges);
+        const auto anomalies = check(a, here);
         auto differ = differences(here, there);
         for (std::uint32_t i = 0; i < a.ranges.count; ++i)
           if ((differ >> i & 1) != 0 &&
-              core_->is_reported(a.ranges.first + i, sum_at(here, i), sum_at(there, i)))
+              !core_->found_difference(a.job, a.ranges.first + i, sum_at(here, i), sum_at(there, i),
+                                       expectation_of(anomalies, a.ranges.first + i)))
             differ &= ~(std::uint64_t{1} << i);
         core_->finished(a.job, differ, now_ms());
         world_.maybe_strike(world_.at(a.replica));
@@ -520,9 +525,13 @@ void guard::verify(const replication::action& a) {
                                                 .unreadable_remotely = there.second,
                                                 .local = sum_at(here, 0),
                                                 .remote = sum_at(there.first, 0)};
+          check(a, here);
           const bool records = a.records && !seen.unreadable_locally && !there.second;
           for (std::uint32_t i = 0; records && i < a.ranges.count; ++i)
-            if ((seen.differ >> i & 1) == 0)
+            if (const auto kept = required_sum(a.ranges.first + i);
+                kept != 0 && !last_decision_.chosen)
+              new_checksums_.sums[a.ranges.first + i] = kept;
+            else if ((seen.differ >> i & 1) == 0)
               new_checksums_.sums[a.ranges.first + i] = sum_at(here, i);
           core_->verify_finished(a.job, seen, now_ms());
           act();
@@ -550,7 +559,10 @@ void guard::replica(const replication::action& a) {
           h.file.write(ranges.first * cells_per_range, data);
           return true;
         },
-        [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
+        [this, a, data](bool) {
+          check(a, data);
+          core_->finished(a.job, 0, now_ms());
+        });
   });
 }
 

@@ -131,6 +131,9 @@ class guard {
   [[nodiscard]] bool is_unreadable(const replication::action& a);
   void begin_checksums();
   void share_kept_marks();
+  [[nodiscard]] replication::block_sum required_sum(std::uint64_t range) const;
+  std::vector<replication::anomaly> check(const replication::action& a, const cell_values& read);
+  void run_checksums_job(const replication::action& a);
   void look_up(const replication::action& a);
   void repair(const replication::action& a);
   void repair_locally(const replication::action& a, const cell_values& data);

@@ -11,17 +11,24 @@
 namespace blixard::sim::disks {
 namespace {
 
+bool is_unchanged(const world& w, const host& h, std::uint64_t mark, std::uint64_t range) {
+  const auto kept = h.file.kept.find(mark);
+  return kept != h.file.kept.end() &&
+         (!kept->second.contains(range) || w.o.environment_bug == mutant::checksums_outlive_writes);
+}
+
 /// Models disks::repair_block(). Returns false if the range is not as `fix` says.
 bool repair_range(world& w, host& h, std::uint64_t range, std::vector<record> data,
                   replication::repair fix) {
   const auto first = range * cells_per_range;
   const auto old = h.file.read(first, cells_per_range);
-  if (fix.damaged == replication::only_unreadable) {
+  if (fix.damaged == replication::unreadable_sum) {
     for (std::size_t i = 0; i < cells_per_range; ++i)
       if (h.file.can_read(first + i, 1)) data[i] = old[i];
-  } else if (!h.file.can_read(first, cells_per_range) || w.sum_of(old) != fix.damaged) {
+  } else if (fix.damaged != replication::any_content &&
+             (!h.file.can_read(first, cells_per_range) || w.sum_of(old) != fix.damaged)) {
     return false;
-  } else if (!h.file.has_flaw_in(range)) {
+  } else if (!h.file.has_flaw_in(range) && w.state.latest().vm.verifying().chosen() == 0) {
     throw failure("a repair overwrites only damage",
                   "range " + std::to_string(range) + " on host " + std::to_string(h.id.value()));
   }
@@ -111,18 +118,48 @@ void guard::share_kept_marks() {
   }
 }
 
+replication::block_sum guard::required_sum(std::uint64_t range) const {
+  const auto& [mark, sums] = host_.file.checksums;
+  return is_unchanged(world_, host_, mark, range) && sums.contains(range) ? sums.at(range) : 0;
+}
+
+/// Reports the ranges of a job that do not have their stored checksums.
+std::vector<replication::anomaly> guard::check(const replication::action& a,
+                                               const cell_values& read) {
+  std::vector<replication::anomaly> out;
+  for (std::uint32_t i = 0; i < a.ranges.count; ++i)
+    if (const auto required = required_sum(a.ranges.first + i);
+        required != 0 && required != sum_at(read, i))
+      out.push_back({a.ranges.first + i, sum_at(read, i), {required, true}});
+  core_->found_anomalies(a.job, out);
+  return out;
+}
+
+void guard::run_checksums_job(const replication::action& a) {
+  const bool sends = a.what == replication::action::kind::send_checksums;
+  if (!sends && is_unreadable(a)) return;
+  const auto& list = host_.file.checksums;
+  ask(
+      links_[a.replica], world_.takes(1 * ms),
+      [list, is_wanted = sends && host_.file.kept.contains(list.mark)](host& h) {
+        if (is_wanted) h.file.checksums = list;
+        return true;
+      },
+      [this, a, sends](bool) {
+        if (!sends) check(a, read(a.ranges));
+        core_->finished(a.job, 0, now_ms());
+      });
+}
+
 void guard::look_up(const replication::action& a) {
-  const auto range = a.ranges.first;
-  const auto is_unchanged = [range, mark = host_.file.checksums.mark,
-                             bug = world_.o.environment_bug](const host& h) {
-    const auto kept = h.file.kept.find(mark);
-    return kept != h.file.kept.end() &&
-           (!kept->second.contains(range) || bug == mutant::checksums_outlive_writes);
-  };
-  const auto& stored = host_.file.checksums.sums;
-  const auto sum = is_unchanged(host_) && stored.contains(range) ? stored.at(range) : 0;
-  ask(links_[a.replica], world_.takes(1 * ms), is_unchanged,
-      [this, job = a.job, sum](bool there) { core_->looked_up(job, there ? sum : 0, now_ms()); });
+  ask(
+      links_[a.replica], world_.takes(1 * ms),
+      [&w = world_, a, mark = host_.file.checksums.mark](const host& h) {
+        return is_unchanged(w, h, mark, a.ranges.first);
+      },
+      [this, job = a.job, sum = required_sum(a.ranges.first)](bool there) {
+        core_->looked_up(job, there ? sum : 0, now_ms());
+      });
 }
 
 // --- repairs

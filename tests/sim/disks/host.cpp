@@ -208,7 +208,9 @@ void host::reconcile_without_guard(const view& v, bool is_sure) {
 }
 
 void host::supervise_guard(const view& v) {
-  vm->decide(replication::decision_of(v.vm));
+  auto decided = replication::decision_of(v.vm);
+  decided.records_damage = world_.o.drives;
+  vm->decide(decided);
   if (v.vm.node() == id.value() && (v.leaving || is_leaving(v.vm))) vm->shut_down();
   if (vm->is_finished()) {
     world_.note("host %d: the VM has ended", int(id.value()));

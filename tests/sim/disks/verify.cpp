@@ -31,6 +31,8 @@ void world::ask_to_verify(bool repair, bool is_scheduled) {
     v.vm.mutable_verifying()->set_id(state.index() + 1);
     v.vm.mutable_verifying()->set_uses_checksums(o.drives);
     v.vm.mutable_verifying()->set_repairs_damage(o.drives && (repair || is_scheduled));
+    v.vm.mutable_verifying()->set_scheduled(!repair && is_scheduled);
+    if (repair && chooses_source) v.vm.mutable_verifying()->set_chosen(v.vm.node());
     if (repair) v.vm.mutable_verifying()->set_repair_from(v.vm.node());
     return true;
   });

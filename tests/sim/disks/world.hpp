@@ -71,7 +71,8 @@ class world {
   us lag = 0;  // how far replicas may lag behind
   /// The guest makes small writes all over its disk, faster than they can be copied.
   bool guest_is_fast = false;
-  bool reads_slowly = false;  // verification reads are slow on the VM's host
+  bool chooses_source = false;  // a repair has --from with the VM's node
+  bool reads_slowly = false;    // verification reads are slow on the VM's host
   bool has_disk = true;
   bool is_healed = false;
   std::uint64_t last_step = 0;  // the last step that any guest has taken

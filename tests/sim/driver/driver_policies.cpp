@@ -79,6 +79,12 @@ pb::Command next_replica_report(const pb::Vm& vm, dice& chance) {
     change.set_what(is_leaving(vm) ? pb::CopiesChange::CLOSE : pb::CopiesChange::OPEN);
     return c;
   }
+  if (vm.has_verifying()) {
+    change.set_what(pb::CopiesChange::VERIFY);
+    change.mutable_verified()->set_id(vm.verifying().id());
+    change.mutable_verified()->mutable_judged();
+    return c;
+  }
   for (const auto& copy : vm.disks(0).copies()) {
     if (copy.node() == vm.node() || !chance.one_in(is_in_sync(copy) ? 12 : 3)) continue;
     change.set_what(is_in_sync(copy) ? pb::CopiesChange::OUT : pb::CopiesChange::IN_SYNC);

@@ -280,6 +280,13 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::REPLICA_REPAIRED, {3, 2}),
        "the replica on node 3 was damaged in 2 blocks of 64K, and has been repaired; check its "
        "drive"},
+      {make(reason::BLOCKS_SAVED, {3, 2}, {"db"}),
+       "node 3 has saved 2 blocks of 64K before overwriting them: see `disk show db`"},
+      {make(reason::BLOCKS_NOT_SAVED, {3, 2}),
+       "node 3 has overwritten 2 blocks of 64K without saving them, because it has no room for "
+       "more"},
+      {make(reason::VERIFY_BEFORE_DROP), "its replicas are verified before one of them is deleted"},
+      {make(reason::UNDONE), "complete, with the overwritten blocks put back"},
       {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
       {make(reason::TIME_IS_UP), "being deleted: its TTL has expired"},
       {make(reason::GOES_ON_EXIT), "being deleted: it has exited"},

@@ -21,7 +21,15 @@ inline std::vector<pb::Command> idle_proposals_of(fixture& f, std::uint64_t id,
   const auto address_of = [&](node_id of) {
     return is_healthy(*in->find(of)->info) ? &in->find(of)->info->address() : nullptr;
   };
-  for (const auto& task : node.next(address_of).tasks) node.finish(task, unfit);
+  node.set_level(in->level);
+  for (int round = 0; round < 4; ++round)  // some tasks follow from others
+    for (const auto& task : node.next(address_of).tasks) {
+      node.finish(task, unfit);
+      if (task.rules.may_be_alone)
+        (void)node.report(
+            task, {.result = replication::proposal{.verify = task.rules.verify,
+                                                   .judged = replication::judged_blocks{}}});
+    }
   std::vector<pb::Command> out;
   for (const auto& change : node.next(address_of).changes) {
     *out.emplace_back().mutable_copies_change() = change;

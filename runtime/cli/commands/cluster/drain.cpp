@@ -463,7 +463,9 @@ class drain final : public procedure {
     if (!stuck_replicas_.empty())
       out += (out.empty() ? "disk replicas of " : "; disk replicas of ") + stuck_replicas_.text() +
              from + ": the VM " +
-             (level_ >= idle_replicas_level ? "has failed or never run" : "is stopped") +
+             (level_ >= idle_replicas_level
+                  ? "has failed, or must first start to create or roll back its disks"
+                  : "is stopped") +
              ", or no other node can store a replica";
     if (const auto full = capacity_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
     return out;

@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -36,7 +37,12 @@ inline constexpr std::array undelete_flags{
     tenant};
 inline constexpr std::array verify_flags{
     flag_spec{.name = "--repair",
-              .help = "rewrite damaged blocks, and other differing ones from the VM's node"},
+              .help = "rewrite the blocks that differ, from the replica that the evidence favours"},
+    flag_spec{.name = "--from",
+              .value = "NODE",
+              .help = "with --repair: keep this node's data where no checksum decides",
+              .kind = completes::node,
+              .level = evidence_level},
     flag_spec{.name = "--no-wait",
               .help = "start the comparison and return; `disk show` reports the result"},
     flag_spec{.name = "--abort", .help = "cancel the comparison in progress"}, tenant};
@@ -60,5 +66,11 @@ result disk_verify(const invocation& i, const request_context& c);
 [[nodiscard]] std::string verify_text(const pb::NamedDisk& disk, const node_names& names);
 /// Adds the JSON keys `verifying` and `verified`.
 void add_verify_json(const pb::NamedDisk& disk, json& to);
+
+[[nodiscard]] command_spec disk_undo_command();
+/// Lists the sets of saved blocks, or says that `disk undo` is still creating the disk.
+[[nodiscard]] std::string saved_blocks_text(const pb::NamedDisk& disk, const node_names& names);
+/// Adds the JSON keys `saved` and `copying`.
+void add_saved_blocks_json(const pb::NamedDisk& disk, json& to);
 
 }  // namespace blixard::cli

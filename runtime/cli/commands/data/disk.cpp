@@ -450,6 +450,7 @@ const resource& disk_resource() {
                         contract::log_entry("Disk").waits(
                             "compared", "respond when the replicas have been compared"),
                         action::request, disk_verify, make_verify},
+           disk_undo_command(),
            command_spec{"disk", "list", no_args, disk_list_flags,
                         "list disks, and leftover files on nodes", "disk list",
                         contract::read("DiskList"), action::request, vm_list, make_disk_list},
@@ -460,7 +461,8 @@ const resource& disk_resource() {
       .views = {{pb::Answer::kDisksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& disks = r.answer->disks();
-                   const bool in_full = inv.spec->verb == "show" || inv.spec->verb == "verify";
+                   const bool in_full = inv.spec->verb == "show" || inv.spec->verb == "verify" ||
+                                        inv.spec->verb == "undo";
                    const auto limited =
                        disks.items_size() == 1 ? limits_text(disks.items(0).disk().io()) : "";
                    return disks_text(disk_items_of(disks), inv, columns) +
@@ -470,7 +472,8 @@ const resource& disk_resource() {
                                : "") +
                           (limited.empty() ? "" : "limited to " + limited + "\n") +
                           (in_full && disks.items_size() == 1
-                               ? verify_text(disks.items(0), inv.names())
+                               ? verify_text(disks.items(0), inv.names()) +
+                                     saved_blocks_text(disks.items(0), inv.names())
                                : "");
                  },
                  [](const command_result& r, const invocation*) {
@@ -479,6 +482,7 @@ const resource& disk_resource() {
                    auto out = disk_row_json(disks.rows[0]);
                    out["io"] = limits_json(r.answer->disks().items(0).disk().io());
                    add_verify_json(r.answer->disks().items(0), out);
+                   add_saved_blocks_json(r.answer->disks().items(0), out);
                    return out;
                  }}}};
   return all;

@@ -13,6 +13,7 @@
 #include "runtime/cli/commands/data/data_safety.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
+#include "runtime/describe/repair_advice.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -57,6 +58,23 @@ std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
          (c.repaired() ? "; repaired with the data from " + from : "; nothing was overwritten");
 }
 
+void add_judgement(const pb::Verified& found, const node_names& names,
+                   std::vector<std::string>& to) {
+  const auto& judged = found.judged();
+  const auto node = "node " + names.of(found.node());
+  const auto add = [&to](std::uint64_t blocks, const std::string& text) {
+    if (blocks != 0) to.push_back("in " + blocks_text(blocks) + ", " + text);
+  };
+  if (found.copies().empty() && !needs_attention(found)) to.push_back(node + " shows no damage");
+  add(judged.by_majority(), "the majority has decided");
+  add(judged.by_default(), "there was no evidence, so the VM's " + node + " has won");
+  add(judged.need_choice(), "the evidence does not show which replica is right");
+  add(judged.need_stop(), "the VM's own replica can be overwritten only while the VM is stopped");
+  if (judged.lost() != 0)
+    to.insert(to.begin(),
+              "all replicas that were compared are damaged in " + blocks_text(judged.lost()));
+}
+
 /// Returns one sentence for each replica's result.
 std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names& names) {
   const auto& found = disk.verified();
@@ -72,46 +90,43 @@ std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names
     if (c.node() != found.node() &&
         std::ranges::find(found.copies(), c.node(), &pb::Verified::Copy::node) ==
             found.copies().end())
-      out.push_back("node " + names.of(c.node()) + " was not compared: it had no in-sync replica");
+      out.push_back("node " + names.of(c.node()) +
+                    " was not compared: it was out of date or unreachable");
+  add_judgement(found, names, out);
   return out;
 }
 
 std::string verify_progress_text(const pb::NamedDisk& disk) {
   const auto& replicas = disk.disk().copies();
-  if (std::ranges::count_if(replicas, [](const auto& c) { return is_in_sync(c); }) < 2)
+  if (std::ranges::count_if(replicas, [](const auto& c) { return is_in_sync(c); }) < 2 &&
+      !disk.verifying().may_be_alone())
     return "waiting until another replica is in sync";
+  if (!disk.verifying().begun() && disk.verifying().may_be_alone() && !disk.vm().empty())
+    return "waiting for the node; a VM that release 0.9.0 has started must restart first";
   if (!disk.verifying().begun()) return "waiting for the node that compares them";
   return std::to_string(disk.verifying().percent()) + " %";
 }
 
-/// Returns the hint on how to repair the disk. Unless the stored checksums show which replica is
-/// correct, the user must choose.
 std::string repair_hint(const pb::NamedDisk& disk, const node_names& names) {
+  const auto tenant = tenant_of_disk(disk);
+  const auto prefix = tenant == default_tenant ? "" : tenant + "/";
+  const describe::namer namer = [&names](std::uint64_t node) { return names.of(node); };
   const auto& found = disk.verified();
-  const auto quoted_command = [&](const char* command, const std::string& name) {
-    return "`" + command_about(command, tenant_of_disk(disk), name);
-  };
-  const auto repair = quoted_command("disk verify", disk.disk().name()) + " --repair`";
+  const bool has_guest = !disk.vm().empty() && (disk.open() || found.judged().need_stop() != 0);
+  auto out = describe::advice_sentence(
+      describe::repair_advice(
+          {disk.disk(), found, prefix + disk.disk().name(), has_guest ? prefix + disk.vm() : ""},
+          namer),
+      namer);
   const auto is_undecided = [](const auto& c) { return c.differing() > c.damaged() + c.intact(); };
-  if (disk.disk().differs() && std::ranges::none_of(found.copies(), is_undecided))
-    return "to rewrite these blocks, run " + repair;
-  if (disk.vm().empty())
-    return "to choose the replica to keep, attach the disk to a VM and verify it there";
-  const auto other = std::ranges::find_if(found.copies(), is_flawed);
-  const auto& to = other == found.copies().end() ? found.copies(0) : *other;
-  // Migrate cold: after a live migration the guest would still have cached data from the other
-  // replica.
-  const auto migrate =
-      quoted_command("vm migrate", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
-  if (found.unreadable() != 0)
-    return "to rewrite these blocks, run " + migrate + " and then " + repair;
-  if (to.differing() == 0) return "to rewrite these blocks, run " + repair;
-  const auto reference_node = "node " + names.of(found.node());
-  if (is_outvoted(found))
-    return "the replica on " + reference_node +
-           " is probably the damaged one: to overwrite it, run " + migrate + " and then " + repair;
-  return repair + " keeps the replica on the node that runs the VM, which was " + reference_node +
-         "; to keep the replica on node " + names.of(to.node()) + " instead, first run " + migrate;
+  if (found.judged().need_choice() + found.judged().need_stop() != 0 ||
+      std::ranges::none_of(found.copies(), is_undecided))
+    return out;
+  return "without evidence, a repair keeps the data on the VM's node, which was node " +
+         names.of(found.node()) +
+         (found.has_judged() ? ", unless you add --from NODE"
+                             : ", so first migrate the VM with --cold if another one is right") +
+         "; " + out;
 }
 
 class verification final : public procedure {
@@ -186,6 +201,8 @@ class verification final : public procedure {
     for (const auto& line : findings_of(disk, inv_.names()))
       all += (all.empty() ? "" : ". ") + line;
     r.failure = make_error(errc::conflict, std::move(all), repair_hint(disk, inv_.names()));
+    if (inv_.has("--from") && !disk.verified().has_judged())
+      r.failure.hint = "the VM's guard is too old for --from: stop the VM, and repeat the command";
     return r;
   }
 
@@ -209,6 +226,12 @@ build::result build::disk_verify(const invocation& i, const request_context& c) 
   verify.set_tenant(tenant_of(i));
   verify.set_name(i.args[0]);
   verify.set_repair(i.has("--repair"));
+  if (const auto from = i.value("--from")) {
+    const auto node = node_number(*from);
+    if (!node) return at_flag("--from", node.error());
+    if (!i.has("--repair")) return refuse("--from needs --repair");
+    verify.set_from(*node);
+  }
   verify.set_abort(i.has("--abort"));
   return propose(frame_kind::command, command, c);
 }
@@ -230,7 +253,9 @@ std::string verify_text(const pb::NamedDisk& disk, const node_names& names) {
                : out;
   out += "compared " + format_utc(disk.verified().time_ms()) + ":\n";
   for (const auto& line : findings_of(disk, names)) out += "  " + line + "\n";
-  if (needs_attention(disk.verified(), disk.disk()) && !disk.verified().copies().empty())
+  if (disk.disk().differs() && !needs_attention(disk.verified()))
+    out += "but damage is on record that this comparison has not seen\n";
+  if (needs_attention(disk.verified(), disk.disk()) || disk.disk().differs())
     out += "fix: " + repair_hint(disk, names) + "\n";
   if (disk.disk().differs()) out += "until then, no replica that may be the good one is removed\n";
   return out;
@@ -258,14 +283,20 @@ void add_verify_json(const pb::NamedDisk& disk, json& to) {
                         {"unreadable_blocks", c.unreadable()},
                         {"repaired", c.repaired()},
                         {"found_ms", c.earlier_ms() != 0 ? c.earlier_ms() : found.time_ms()}});
-  to["verified"] = !disk.has_verified() ? json(nullptr)
-                                        : json{{"id", found.id()},
-                                               {"time_ms", found.time_ms()},
-                                               {"ok", !needs_attention(found)},
-                                               {"node", found.node()},
-                                               {"unreadable_blocks", found.unreadable()},
-                                               {"rewritten_blocks", found.rewritten()},
-                                               {"copies", std::move(replicas)}};
+  to["verified"] = !disk.has_verified()
+                       ? json(nullptr)
+                       : json{{"id", found.id()},
+                              {"time_ms", found.time_ms()},
+                              {"ok", !needs_attention(found)},
+                              {"node", found.node()},
+                              {"unreadable_blocks", found.unreadable()},
+                              {"rewritten_blocks", found.rewritten()},
+                              {"blocks_by_majority", found.judged().by_majority()},
+                              {"blocks_by_default", found.judged().by_default()},
+                              {"blocks_needing_choice", found.judged().need_choice()},
+                              {"blocks_needing_stop", found.judged().need_stop()},
+                              {"lost_blocks", found.judged().lost()},
+                              {"copies", std::move(replicas)}};
 }
 
 }  // namespace blixard::cli

@@ -11,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_stops.hpp"
@@ -104,11 +105,10 @@ std::string downtime_text(const pb::Vm& vm) {
          (vm.accelerator() == "kvm" ? ", apart from as many pages as KVM itself may write" : "");
 }
 
-/// Returns true if the VM stopped before the target had its disk. The disk of a stopped VM is not
-/// copied, so the migration cannot proceed.
+/// Returns true if the VM stopped before the target had its disk, and must start for the copy.
 bool is_stuck(const pb::Vm& vm) {
   return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
-         !is_ready_to_migrate(vm);
+         !is_ready_to_migrate(vm) && !can_copy_disks(vm);
 }
 
 class migration_watch final : public procedure {
@@ -197,7 +197,7 @@ class migration_watch final : public procedure {
                      request_.name() + " was stopped before its disk was copied to node " +
                          inv_.names().of(target_node_),
                      "run `" + command_for_vm("vm start") +
-                         "` and migrate again: the disk is copied only while the VM runs"));
+                         "` and migrate again: the disk must first be created or rolled back"));
     if (vm.move().index() == migration_id_ || vm.arrival().moved().index() == migration_id_)
       return wait(now, "migrating " + request_.name() + " " + migration_text(vm, inv_.names()));
     const auto& moved = vm.moved();

@@ -116,6 +116,7 @@ typed_command tenant_command(const pb::Command& c) {
   if (c.has_disk_set()) return {"`disk set`", c.disk_set().tenant()};
   if (c.has_disk_move()) return {"`disk move`", c.disk_move().tenant()};
   if (c.has_disk_delete()) return {"`disk delete`", c.disk_delete().tenant()};
+  if (c.has_disk_undo()) return {"`disk undo`", c.disk_undo().tenant()};
   if (c.has_disk_verify()) return {"`disk verify`", c.disk_verify().tenant()};
   if (c.has_trash_delete()) return {"`trash delete`", c.trash_delete().tenant()};
   if (c.has_snapshot_restore()) return {"`snapshot restore`", c.snapshot_restore().tenant()};

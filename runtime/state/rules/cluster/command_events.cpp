@@ -256,6 +256,8 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
       return with_detail(tenant_object_summary("disk", c.disk_move()), c.disk_move().pool());
     case cmd::kDiskDelete:
       return tenant_object_summary("disk", c.disk_delete());
+    case cmd::kDiskUndo:
+      return with_detail(tenant_object_summary("disk", c.disk_undo()), c.disk_undo().new_name());
     case cmd::kDiskVerify:
       return tenant_object_summary("disk", c.disk_verify(), c.disk_verify().abort() ? 1 : 0);
     case cmd::kDiskRemove: {

@@ -173,6 +173,11 @@ advice_list problem_search::vm_advice(const pb::Vm& vm, const subject& about, co
       return {advice_of({stop, run_step({"snapshot", "delete", image->second}), start},
                         "to cancel the rollback and keep its disks")};
   if (vm.disks(0).copies().empty()) return {advice_of({look})};
+  for (const auto& disk : vm.disks())
+    if (disk.format().empty() && damaged_files_.contains(disk.base()))
+      return {lossy_advice_of(followed_by(before_rescue(vm, about, plan_rescue(nodes_, vm), false),
+                                          {run_step({"vm", "start", name, "--accept-loss"})}),
+                              "to start without the damaged snapshot")};
   if (const auto plan = plan_rescue(nodes_, vm);
       plan.loses_data() || plan.unmounted != nullptr || is_newest_replica_unknown(vm))
     return rescue_advice(vm, about, plan);
@@ -191,8 +196,9 @@ void problem_search::check_loss(const pb::Vm& vm, const subject& about) {
     if (is_active_on_node(vm) && vm.move_to() == 0 && pool_users_.count(pool) < pool_users_max)
       pool_users_.emplace(pool, about.text());
   if (!can_be_rescued(vm, nodes_.level) || is_surveyed(vm) || has_readable_replica(nodes_, vm) ||
-      !ways_back(vm, true).empty() ||
-      std::ranges::all_of(vm.disks(), [](const auto& d) { return d.format().empty(); }))
+      !ways_back(vm, true).empty() || std::ranges::all_of(vm.disks(), [](const auto& d) {
+        return d.format().empty() && !d.has_former();
+      }))
     return;
   const auto plan = plan_rescue(nodes_, vm);
   if (!plan.loses_data()) return;

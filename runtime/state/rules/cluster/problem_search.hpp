@@ -86,8 +86,7 @@ class problem_search {
   void check_loss(const pb::Vm& vm, const subject& about);
   void check_kept_copies();
   void report_kept_copy(const kept_copy& one);
-  void check_damage(const char* noun, const subject& about, bool differs,
-                    const pb::Verified& found);
+  void check_damage(const char* noun, const subject& about, bool differs, const pb::Vm& vm);
   void check_images();
   void check_backup(const pb::Cover& row);
   void check_policy(const pb::Policy& policy);

@@ -124,7 +124,7 @@ problem_list problem_search::run() {
     const auto wrapped = as_vm(*i.message);
     if (!has_no_file_yet(*i.message)) check_replicas("disk ", about, wrapped);
     check_loss(wrapped, about);
-    check_damage("disk ", about, disk.differs(), i.message->verified());
+    check_damage("disk ", about, disk.differs(), wrapped);
   });
   check_kept_copies();
   in_.covers.items.for_each([&](const auto& i) { check_backup(*i.message); });
@@ -207,8 +207,7 @@ void problem_search::check_vm(const pb::Vm& vm) {
     }
   if (!vm.disks().empty() && can_be_replicated(vm)) check_replicas("VM ", about, vm);
   check_loss(vm, about);
-  if (vm.has_verified() && nodes_.level >= stored_checksums_level)
-    check_damage("VM ", about, has_unrepaired_difference(vm), vm.verified());
+  if (nodes_.level >= stored_checksums_level) check_damage("VM ", about, has_known_damage(vm), vm);
   check_outage(vm, about);
   if (vm.desired() == pb::DESIRED_STOPPED) return;
   const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;

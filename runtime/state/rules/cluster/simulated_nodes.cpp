@@ -156,6 +156,7 @@ void simulated_nodes::settle_replicas(pb::Vm& vm) {
   for (std::uint32_t step = 0; step < steps_max; ++step) {
     const auto wanted = replicas_wanted(nodes(), vm, {});
     const pb::Vm old = vm;
+    for (auto& disk : *vm.mutable_disks()) disk.set_is_read(true);
     if (!wanted || !place_replica(vm, *wanted, 0, nodes())) return;
     mark_replica_in_sync(vm, wanted->add());
     nodes_.count_as(old, vm);

@@ -9,6 +9,7 @@
 #include "messages/domain/removals.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/state/core/damage.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replica_gate.hpp"
@@ -87,8 +88,9 @@ std::optional<pb::CopyPlace> replica_change_for_vm(const inventory& in, const pb
     return request;
   }
   const auto surplus = std::find_if(all.begin(), all.end(), [&](const disk_replica& c) {
+    const auto why = hindrance_to_drop(in, as_vm(disk), node_id{c.node()});
     return c.node() != source && std::ranges::find(nodes, c.node()) == nodes.end() &&
-           hindrance_to_drop(in, as_vm(disk), node_id{c.node()}) == hindrance::none;
+           (why == hindrance::none || why == hindrance::not_replaced);
   });
   if (surplus == all.end()) return std::nullopt;
   request.set_drop(surplus->node());
@@ -110,12 +112,14 @@ void keep_one_in_sync(const inventory& in, pb::NamedDisk& disk, std::int64_t now
 
 /// Chooses the node that resynchronises the out-of-date replicas, if there is one. Marks them as
 /// rewritten before any write reaches them, because they then hold a mix of old and new blocks.
+/// From evidence_level on, the source claims a complete one itself, once it has read its own data.
 void assign_resync_source(const fleet& all, pb::NamedDisk& disk) {
   disk.set_node(0);
   if (needs_resync(all.inventory(), disk)) disk.set_node(source_of(all.inventory(), disk));
   if (disk.node() == 0) return;
   for (auto& c : *disk.mutable_disk()->mutable_copies())
-    if (!is_in_sync(c) && all.is_present(node_id{c.node()})) {
+    if (!is_in_sync(c) && all.is_present(node_id{c.node()}) &&
+        (all.inventory().level < evidence_level || !was_complete(c))) {
       set_replica_state(c, replica_step::rewrite);
       c.clear_stamp();
     }
@@ -149,6 +153,13 @@ void record_check(const command_context& w, pb::NamedDisk disk, const pb::Copies
     return record_detached_verification(w, std::move(disk), change, answer);
   for (auto& c : *disk.mutable_disk()->mutable_copies())
     if (c.node() == change.node()) c.set_checked(change.generation());
+  if (auto& made = *disk.mutable_disk(); !made.undone_from().empty()) {
+    made.clear_undone_from();
+    made.clear_saved();
+    made.set_format(std::string{raw_format});
+    emit_event(w, {"disk", tenant_of_disk(disk), made.name(), change.node()},
+               make_reason(reason::UNDONE));
+  }
   w.vms_and_nodes.put_disk(std::move(disk));
   answer.mutable_done();
 }
@@ -186,7 +197,8 @@ std::optional<pb::CopyPlace> next_detached_replica_change(const inventory& in,
                                                           const patience& limits) {
   const auto& all = disk.disk().copies();
   if (all.empty()) return std::nullopt;  // never used, so it is empty on any node
-  if (disk.doubted() || has_no_file_yet(disk)) return std::nullopt;
+  if (disk.doubted() || has_no_file_yet(disk) || !disk.disk().undone_from().empty())
+    return std::nullopt;
   const auto source = source_of(in, disk);
   if (source == 0) return std::nullopt;
   auto request = request_for(disk);
@@ -228,23 +240,26 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
   if (const auto allowed = check_gate(fleet.inventory(), as_vm(*old), request); !allowed)
     return reject(allowed.error().code, allowed.error().message);
   next.set_generation(old->generation() + 1);
-  if (request.drop() != 0 && replica_on(all, node_id{request.drop()}) != nullptr) {
+  if (request.drop() != 0 && replica_on(all, node_id{request.drop()}) != nullptr &&
+      !forget_read_if_void(*next.mutable_disk(), next.verified(), request.drop(), w.time_ms)) {
     forget_replicas(*next.mutable_disk(), [&](std::uint64_t n) { return n == request.drop(); });
-    forget_settled_differences(next.verified(), *next.mutable_disk());
+    forget_settled_differences(next.verified(), *next.mutable_disk(), w.level());
     request_removals(fleet, {{node_id{request.drop()},
                               {encode_replica_removal(old->disk().id(), next.generation())}}});
   }
   if (request.add() != 0 && replica_on(all, node_id{request.add()}) == nullptr) {
-    if (!fleet.is_present(node_id{request.add()}) ||
+    if (!fleet.is_present(node_id{request.add()}) || (all.empty() && w.level() >= rescue_level) ||
         static_cast<std::uint32_t>(all.size()) > replicas_max)
       return reject(errc::invalid_state,
                     w.worded("that node cannot have a replica", "that node cannot have a copy"));
     auto& fresh = add_replica(*next.mutable_disk(), request.add(), pb::Disk::COPY_REWRITTEN);
+    next.mutable_disk()->clear_is_read();
     fresh.set_placed(next.generation());
     fresh.set_since_ms(w.time_ms);
     withdraw_removals(fleet, as_vm(next), node_id{request.add()});
   }
   if (request.check()) next.mutable_disk()->set_check(next.generation());
+  if (request.verify() && w.level() >= evidence_level) verify_before_drop(w, next);
   const bool only_resyncs = request.add() == 0 && request.drop() == 0 && !request.check();
   if (next.open() && only_resyncs && !next.waits_for().empty())
     keep_one_in_sync(fleet.inventory(), next, w.time_ms);
@@ -274,8 +289,11 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
   const bool is_current = is_recent && (old->node() == change.node() || gives_up);
   const bool is_progress =
       change.what() == pb::CopiesChange::PROGRESS && w.level() >= transfers_level;
+  const bool claims = change.what() == pb::CopiesChange::REWRITE && w.level() >= evidence_level &&
+                      old != nullptr &&
+                      !is_in_sync_on(old->disk().copies(), node_id{change.copy()});
   if (old == nullptr || (!is_current && !injected(replication_bug::detached_any_generation)) ||
-      (change.what() != pb::CopiesChange::IN_SYNC && !gives_up && !is_progress))
+      (change.what() != pb::CopiesChange::IN_SYNC && !gives_up && !is_progress && !claims))
     return refuse(answer, errc::conflict,
                   w.worded("the disk's replicas have changed in the meantime",
                            "its copies have changed meanwhile"));
@@ -292,6 +310,11 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
                discarded_map_reason(change));
   for (auto& c : *next.mutable_disk()->mutable_copies()) {
     if (c.node() != change.copy() || is_progress) continue;
+    if (claims) {
+      set_replica_state(c, replica_step::rewrite, w.time_ms);
+      c.clear_stamp();
+      continue;
+    }
     if (c.stamp() == 0)
       inherit_damage(fleet.inventory(), *next.mutable_disk(), node_id{change.node()},
                      node_id{c.node()});
@@ -299,6 +322,9 @@ void change_detached_replica(const command_context& w, const pb::CopiesChange& c
     c.set_since_ms(w.time_ms);
     if (!injected(replication_bug::detached_unstamped)) c.set_stamp(from->stamp());
   }
+  for (auto& event : record_copy_findings(w, old->disk(), *next.mutable_disk(), 0, change))
+    emit_event(w, {"disk", tenant_of_disk(next), next.disk().name(), change.node()},
+               std::move(event));
   if (!needs_resync(fleet.inventory(), next)) next.set_node(0);
   fleet.put_disk(std::move(next));
   answer.mutable_done();

@@ -38,6 +38,7 @@ void set_replica_nodes(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
     set_replica_state(replica, replica_step::outdate);
     replica.set_since_ms(now_ms);
     replica.clear_stamp();  // the replica is useless without the other disks
+    replica.clear_sources();
     replica.set_placed(generation);
   }
 }

@@ -162,6 +162,10 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
                       worded(" is being attached to VM ", " is to go to VM ") +
                       quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
+  if (!found->disk().undone_from().empty())
+    return refuse(answer, errc::invalid_state,
+                  disk_label(request.name()) + " is still being copied",
+                  "`disk show " + request.name() + "` says so until it is complete");
   if (!check_not_test_vm(*vm, answer) || !check_newest_replica_known(*vm, answer) ||
       !check_supports_disks(*vm, answer) ||
       !check_allowed(operation::attach_disk, *vm, level(), answer))
@@ -437,6 +441,7 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
         disk_label(request.name()) + " is protected, so it cannot be deleted",
         "an admin of its tenant can run `disk set " + request.name() + " --protection off`");
   removal_lists lists;
+  for (const auto& set : found->disk().saved()) lists[node_id{set.node()}] = {found->disk().id()};
   for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
   for (const auto& former = found->disk().former(); const auto& c : former.copies())
     lists[node_id{c.node()}].push_back(former.id());

@@ -596,10 +596,16 @@ void replace_missing_bases(const command_context& w, pb::Vm& vm) {
   if (own != nullptr && w.level() >= snapshot_identity_level &&
       own->created_index() > vm.created_index())
     own = nullptr;
+  // Unlike an image, a damaged snapshot cannot be added again.
+  const auto is_lost = [&w](const pb::Image& image) {
+    return w.level() >= rescue_level && image.has_source() && is_damaged(image);
+  };
+  if (own != nullptr && is_lost(*own)) own = nullptr;
   for (auto& disk : *vm.mutable_disks()) {
     if (disk.base().empty() || !disk.format().empty()) continue;
     bool base_exists = false;
     images(w.tables).items().for_each([&](const image_table::item& i) {
+      if (is_lost(*i.message) && !disk.has_rollback() && !disk.has_former()) return;
       base_exists =
           base_exists || std::ranges::any_of(i.message->files(), [&](const pb::ImageFile& f) {
             return f.hash() == disk.base();

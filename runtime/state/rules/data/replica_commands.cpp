@@ -8,6 +8,8 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/removals.hpp"
+#include "messages/domain/verification.hpp"
+#include "runtime/state/core/damage.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
@@ -139,6 +141,8 @@ bool replica_commands::mark_all_replicas_uncertain(const pb::Vm& old,
 }
 
 void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
+  if (change.what() == pb::CopiesChange::DAMAGE && level() >= evidence_level)
+    return apply_damage_report(*this, change, answer);
   if (!change.disk().empty()) return change_detached_replica(*this, change, answer);
   const auto old = find(change.vm(), change.deleted());
   if (!old) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(change.vm()));
@@ -168,6 +172,10 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
     for (auto& disk : *next.mutable_disks())
       inherit_damage(vms_and_nodes.inventory(), disk, node_id{change.node()},
                      node_id{change.copy()});
+  for (int i = 0; i < next.disks_size(); ++i)
+    for (auto& event : record_copy_findings(*this, old->disks(i), *next.mutable_disks(i),
+                                            static_cast<std::uint32_t>(i), change))
+      emit_event(next, now(), std::move(event));
   if (is_map_discarded) emit_event(next, now(), discarded_map_reason(change));
   if (change.what() == pb::CopiesChange::REFIT)
     apply_disk_changes(*this, next);
@@ -205,8 +213,20 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
   if (is_in_trash(request.deleted()) && request.add() != 0 &&
       vms_and_nodes.node(node_id{request.add()})->trash_size() >= node_trash_max)
     return refuse(answer, errc::conflict, "the trash of " + node_label(request.add()) + " is full");
+  if (level() >= rescue_level && !old->disks().empty() && old->disks(0).copies().empty())
+    return refuse(answer, errc::conflict, "it has no replica to copy");
   pb::Vm next = *old;
+  if (request.verify() && level() >= evidence_level) {
+    if (request.generation() != next.copies_generation() || !can_be_verified(next, level()))
+      return refuse(answer, errc::conflict, "its replicas have changed in the meantime");
+    verify_before_drop(*this, next);
+    return store(std::move(next), request.deleted(), answer);
+  }
   if (const node_id dropped{request.drop()}; dropped && level() >= damage_level) {
+    bool must_read = false;
+    for (auto& disk : *next.mutable_disks())
+      must_read = forget_read_if_void(disk, next.verified(), request.drop(), time_ms) || must_read;
+    if (must_read) return store(std::move(next), request.deleted(), answer);
     // A drive may have failed since the request was made.
     if (!has_readable_replica(vms_and_nodes.inventory(), next, dropped))
       return refuse(answer, errc::conflict, "no other replica is usable");

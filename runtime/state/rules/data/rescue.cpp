@@ -139,7 +139,8 @@ pb::Rescue::Item rescued_disk(const pb::Vm& before, const pb::Vm& after, int ind
   const auto& disk = after.disks(index);
   pb::Rescue::Item out;
   out.set_name(disk.name().empty() ? after.spec().name() : disk.name());
-  if (disk.copies().empty() || (disk.id() != old.id() && disk.format().empty())) {
+  if (disk.copies().empty() || disk.base() != old.base() ||
+      (disk.id() != old.id() && disk.format().empty())) {
     out.set_source(disk.base().empty()             ? pb::Rescue::EMPTY
                    : purpose == rescue_for::backup ? pb::Rescue::BACKUP
                                                    : pb::Rescue::IMAGE);
@@ -197,6 +198,7 @@ bool rescue_disks(const command_context& w, const rescue_plan& plan, pb::Vm& vm,
   }
   if (!plan.loses_data()) {
     if (is_newest_replica_unknown(vm)) trust_files(vm);
+    replace_missing_bases(w, vm);
     return true;
   }
   if (vm.node() != 0) leave_files(vm, false);

@@ -20,6 +20,7 @@
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/saved_blocks.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -43,6 +44,9 @@ void check_files_again(pb::Vm& vm) {
   if (has_idle_disks(vm)) vm.set_copies_generation(vm.copies_generation() + 1);
 }
 
+const pb::Disk& first_disk_of(const pb::NamedDisk& disk) { return disk.disk(); }
+const pb::Disk& first_disk_of(const pb::Vm& vm) { return vm.disks(0); }
+
 /// `owner` is a VM or a detached disk.
 template <class Owner>
 pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose why) {
@@ -54,6 +58,7 @@ pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose w
   out.set_uses_checksums(w.level() >= stored_checksums_level);
   if (out.uses_checksums()) check_files_again(owner);
   out.set_repairs_damage(out.uses_checksums() && why != purpose::report);
+  out.set_may_be_alone(w.level() >= evidence_level && first_disk_of(owner).copies_size() == 1);
   if (const auto& who = w.tables.who;
       why != purpose::schedule && (!who.name().empty() || who.node() != 0))
     out.set_by(name_of(who));
@@ -62,7 +67,7 @@ pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose w
 
 bool has_comparable_files(const pb::NamedDisk& disk) {
   const auto& stored = disk.disk();
-  return !disk.doubted() && stored.copies_size() > 1 && !stored.has_rollback() &&
+  return !disk.doubted() && !stored.has_rollback() &&
          (stored.base().empty() || !stored.format().empty());
 }
 
@@ -72,7 +77,9 @@ bool check_has_two_replicas(const command_context& w, const pb::Vm& vm, const st
   const auto is_left = [&](const pb::Disk::Copy& c) {
     return is_readable(usability_of(w.vms_and_nodes.inventory(), vm, node_id{c.node()}));
   };
-  if (std::ranges::count_if(vm.disks(0).copies(), is_left) > 1) return true;
+  const auto& disk = vm.disks(0);
+  const bool is_alone = w.level() >= evidence_level && disk.copies_size() == 1;
+  if (std::ranges::count_if(disk.copies(), is_left) > (is_alone ? 0 : 1)) return true;
   refuse(
       answer, errc::invalid_state,
       "fewer than two replicas of " + quote(name) + " are usable, so there is nothing to compare",
@@ -80,18 +87,43 @@ bool check_has_two_replicas(const command_context& w, const pb::Vm& vm, const st
   return false;
 }
 
+/// Returns DiskVerify.from if the cluster's level has it.
+std::uint64_t chosen_in(const command_context& w, const pb::DiskVerify& request) {
+  return w.level() >= evidence_level && request.repair() ? request.from() : 0;
+}
+
+bool check_choice(const command_context& w, const pb::Vm& vm, const pb::DiskVerify& request,
+                  pb::Answer& answer) {
+  const node_id chosen{chosen_in(w, request)};
+  if (!chosen || is_readable(usability_of(w.vms_and_nodes.inventory(), vm, chosen))) return true;
+  refuse(answer, errc::invalid_state,
+         "node " + to_string(chosen) + " has no usable in-sync replica of " + quote(request.name()),
+         "`disk show " + request.name() + "` shows their state");
+  return false;
+}
+
+/// Returns true if the verification in progress would repair less than the request asks for.
+bool asks_for_more(const command_context& w, const pb::DiskVerify& request,
+                   const pb::Verifying& running) {
+  return w.level() >= evidence_level && request.repair() &&
+         (running.scheduled() || running.chosen() != request.from());
+}
+
 void verify_detached(const command_context& w, pb::NamedDisk disk, const pb::DiskVerify& request,
                      pb::Answer& answer) {
   if (request.abort()) {
     disk.clear_verifying();
-  } else if (!check_has_two_replicas(w, as_vm(disk), request.name(), answer)) {
+  } else if (!check_has_two_replicas(w, as_vm(disk), request.name(), answer) ||
+             !check_choice(w, as_vm(disk), request, answer)) {
     return;
   } else if (!has_comparable_files(disk)) {
     return refuse(answer, errc::invalid_state,
                   "the replicas of " + quote(request.name()) +
                       " cannot be compared until a VM has started with the disk");
-  } else if (!disk.has_verifying() || (request.repair() && !disk.verifying().repairs_damage())) {
-    begin_verifying(w, disk, request.repair() ? purpose::repair : purpose::report);
+  } else if (!disk.has_verifying() || (request.repair() && !disk.verifying().repairs_damage()) ||
+             asks_for_more(w, request, disk.verifying())) {
+    begin_verifying(w, disk, request.repair() ? purpose::repair : purpose::report)
+        .set_chosen(chosen_in(w, request));
   }
   *answer.mutable_disks()->add_items() = disk;
   w.vms_and_nodes.put_disk(std::move(disk));
@@ -133,16 +165,17 @@ void refuse_to_verify(const pb::Vm& vm, std::uint32_t level, pb::Answer& answer)
                   "`vm start " + name + "`");
   if (vm.spec().copies() <= 1 && vm.disks(0).copies_size() <= 1)
     return reject("has only one replica of its disk, so there is nothing to compare",
-                  "`vm set " + name + " --replicas 2` adds another one");
+                  "`vm set " + name + " --replicas 2` adds another one" +
+                      (level >= evidence_level ? "; with --track-changes, one is enough" : ""));
   reject("has no second replica of its disk yet, so there is nothing to compare",
          "`vm show " + name + "` shows where its disk is");
 }
 
 /// Returns true if the last verification found that the replica on the VM's current node differs
-/// from all the others.
+/// from all the others, and its guard does not know what to do about that.
 bool has_outvoted_replica(const pb::Vm& vm) {
-  return vm.verified().node() == vm.node() && is_outvoted(vm.verified()) && needs_attention(vm) &&
-         vm.verified().copies(0).intact() == 0;
+  return !vm.verified().has_judged() && vm.verified().node() == vm.node() &&
+         is_outvoted(vm.verified()) && needs_attention(vm) && vm.verified().copies(0).intact() == 0;
 }
 
 bool has_undecided_difference(const pb::Vm& vm) {
@@ -161,7 +194,13 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
   const auto old = vm_to_verify(w, request, answer);
   if (!old) return;
   pb::Vm vm = *old;
-  const auto repair_from = request.repair() ? vm.node() : 0;
+  const auto chosen = chosen_in(w, request);
+  // The guards of 0.9.0 ignore the choice and the verdicts, and would overwrite the other replicas.
+  const bool is_overruled = chosen != 0 ? chosen != vm.node()
+                                        : w.level() >= evidence_level &&
+                                              usability_of(w.vms_and_nodes.inventory(), vm,
+                                                           node_id{vm.node()}) == pb::Disk::DAMAGED;
+  const auto repair_from = request.repair() && !is_overruled ? vm.node() : 0;
   if (request.abort()) {
     if (vm.has_verifying()) abort_verifying(w, vm);
   } else if (!check_allowed(request.repair() ? operation::repair : operation::verify, vm, w.level(),
@@ -169,27 +208,31 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
     return;
   } else if (!can_be_verified(vm, w.level())) {
     return refuse_to_verify(vm, w.level(), answer);
-  } else if (vm.desired() == pb::DESIRED_STOPPED &&
-             !check_has_two_replicas(w, vm, request.name(), answer)) {
+  } else if ((vm.desired() == pb::DESIRED_STOPPED &&
+              !check_has_two_replicas(w, vm, request.name(), answer)) ||
+             !check_choice(w, vm, request, answer)) {
     return;
-  } else if (request.repair() && vm.node() == 0 && has_undecided_difference(vm)) {
+  } else if (request.repair() && w.level() < evidence_level && vm.node() == 0 &&
+             has_undecided_difference(vm)) {
     return refuse(answer, errc::invalid_state,
                   "VM " + quote(vm.spec().name()) + " is on no node, so no replica is preferred",
                   "`vm start " + vm.spec().name() + "` first");
-  } else if (request.repair() && has_outvoted_replica(vm)) {
+  } else if (request.repair() && chosen == 0 && has_outvoted_replica(vm)) {
     const auto other = std::to_string(vm.verified().copies(0).node());
     return refuse(answer, errc::invalid_state,
                   "VM " + quote(vm.spec().name()) +
                       " runs on the replica that differs from all others, and a repair would "
                       "overwrite them with it",
                   "`vm migrate " + vm.spec().name() + " --to " + other + " --cold` first");
-  } else if (!vm.has_verifying() ||
+  } else if (!vm.has_verifying() || asks_for_more(w, request, vm.verifying()) ||
              (request.repair() &&
               (vm.verifying().repair_from() != repair_from ||
                vm.verifying().uses_checksums() != vm.verifying().repairs_damage()))) {
     begin_verifying(w, vm, request.repair() ? purpose::repair : purpose::report)
         .set_repair_from(repair_from);
-    emit_event(vm, w.now(), make_reason(reason::TOLD_TO_VERIFY, {repair_from}));
+    vm.mutable_verifying()->set_chosen(chosen);
+    emit_event(vm, w.now(),
+               make_reason(reason::TOLD_TO_VERIFY, {chosen != 0 ? chosen : repair_from}));
   }
   *answer.mutable_disks()->add_items() =
       to_named_disk(vm, std::max(0, index_of_disk(vm, request.name())));
@@ -235,6 +278,7 @@ std::vector<reason> events_of(const pb::Verified& found) {
   if (found.unreadable() != 0)
     out.push_back(make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
   add_damage(found.node(), found.rewritten(), true);
+  add_damage(found.node(), found.judged().lost(), false);
   for (const auto& c : found.copies()) {
     if (c.earlier_ms() != 0) continue;  // already recorded by an earlier verification
     const std::uint64_t repaired = c.repaired() ? 1 : 0;
@@ -247,7 +291,7 @@ std::vector<reason> events_of(const pb::Verified& found) {
       out.push_back(make_reason(reason::COPY_DIFFERS,
                                 {c.node(), found.node(), undecided, c.more() ? 1U : 0U, repaired}));
   }
-  if (equal.n_size() > 1 && found.unreadable() + found.rewritten() == 0)
+  if (equal.n_size() > 1 && found.unreadable() + found.rewritten() + found.judged().lost() == 0)
     out.push_back(std::move(equal));
   return out;
 }
@@ -258,7 +302,8 @@ void record_when_they_differed(const command_context& w, pb::Vm& vm) {
   for (auto& disk : *vm.mutable_disks()) {
     if (std::ranges::any_of(found.copies(), differs_now))
       disk.set_differed_index(w.applied.value());
-    disk.set_differs(needs_attention(found, disk));
+    if (!found.has_judged()) disk.set_differs(needs_attention(found, disk));
+    disk.set_is_read(w.level() >= evidence_level);
   }
 }
 
@@ -288,7 +333,7 @@ bool is_due_to_verify(const pb::NamedDisk& disk, std::uint32_t every_seconds, st
                       std::uint32_t level) {
   const auto last_ms = disk.has_verified() ? disk.verified().time_ms() : disk.since_ms();
   return level >= stored_checksums_level && every_seconds != 0 && !disk.has_verifying() &&
-         has_comparable_files(disk) &&
+         has_comparable_files(disk) && disk.disk().copies_size() > 1 &&
          std::abs(now_ms - last_ms) >= std::int64_t{every_seconds} * 1000 &&
          std::ranges::all_of(disk.disk().copies(), [](const auto& c) { return is_in_sync(c); });
 }
@@ -325,6 +370,70 @@ void record_detached_verification(const command_context& w, pb::NamedDisk disk,
   answer.mutable_done();
 }
 
+void verify_before_drop(const command_context& w, pb::Vm& vm) {
+  if (!vm.verifying().uses_checksums()) {
+    begin_verifying(w, vm, purpose::schedule);
+    emit_event(vm, w.now(), reason::VERIFY_BEFORE_DROP);
+  }
+  vm.mutable_verifying()->set_may_be_alone(true);
+}
+
+void verify_before_drop(const command_context& w, pb::NamedDisk& disk) {
+  if (!disk.has_verifying()) begin_verifying(w, disk, purpose::schedule);
+  disk.mutable_verifying()->set_may_be_alone(true);
+}
+
+std::vector<reason> record_copy_findings(const command_context& w, const pb::Disk& before,
+                                         pb::Disk& disk, std::uint32_t index,
+                                         const pb::CopiesChange& change) {
+  const auto* target = replica_on(before.copies(), node_id{change.copy()});
+  const bool has_ended = change.what() == pb::CopiesChange::IN_SYNC;
+  std::vector<reason> out;
+  if (w.level() < evidence_level || target == nullptr || change.what() == pb::CopiesChange::VERIFY)
+    return out;
+  const auto repaired = change.verified().rewritten();
+  if (repaired != 0) record_repair_from_others(disk, change.node());
+  if (!has_ended && change.what() != pb::CopiesChange::REWRITE) return out;
+  const auto damaged = has_ended ? record_reported_damage(disk, index, change) : 0;
+  if (has_ended) record_resynchronisation(disk, *target, change);
+  if (repaired + damaged != 0) disk.set_differed_index(w.applied.value());
+  if (repaired != 0 && index == 0)
+    out.push_back(make_reason(reason::REPLICA_REPAIRED, {change.node(), repaired}));
+  if (damaged != 0) out.push_back(make_reason(reason::REPLICA_DAMAGED, {change.node(), damaged}));
+  return out;
+}
+
+/// New damage starts a verification, which repairs it if another replica has a good version.
+void apply_damage_report(const command_context& w, const pb::CopiesChange& report,
+                         pb::Answer& answer) {
+  const auto record = [&](pb::Disk& disk, std::string_view tenant, const std::string& name) {
+    if (disk.id() != report.disk_id() || !disk.undone_from().empty() ||
+        replica_on(disk.copies(), node_id{report.node()}) == nullptr)
+      return false;
+    record_saved_blocks(w, disk, report, tenant, name);
+    const auto damaged = record_reported_damage(disk, 0, report);
+    if (damaged == 0) return false;
+    emit_event(w, {"disk", tenant, name, report.node()},
+               make_reason(reason::REPLICA_DAMAGED, {report.node(), damaged}));
+    return disk.copies_size() > 1;
+  };
+  answer.mutable_done();
+  if (const auto* detached = w.vms_and_nodes.detached_disk_of(report.disk_id())) {
+    auto next = *detached;
+    if (record(*next.mutable_disk(), tenant_of_disk(next), next.disk().name()) &&
+        !next.has_verifying() && has_comparable_files(next))
+      begin_verifying(w, next, purpose::schedule);
+    w.vms_and_nodes.put_disk(std::move(next));
+  } else if (const auto owner = w.vms_and_nodes.owner_of(report.disk_id())) {
+    pb::Vm vm = *owner;
+    for (auto& disk : *vm.mutable_disks())
+      if (record(disk, vm.spec().tenant(), disk.name().empty() ? vm.spec().name() : disk.name()) &&
+          !vm.has_verifying() && can_be_verified(vm, w.level()))
+        begin_verifying(w, vm, purpose::schedule);
+    w.vms_and_nodes.put_vm(std::move(vm));
+  }
+}
+
 std::uint32_t machine::verify_every_seconds() const { return verify_every(*t_); }
 
 const rule_set& verify_rules() {
@@ -333,6 +442,8 @@ const rule_set& verify_rules() {
       .commands = {
           {c::kDiskVerifyFieldNumber, verify_level, proposer::client, size_check::not_needed,
            replica_effect::verify, needs::tenant_operator, run<&c::disk_verify, verify_on_request>},
+          {c::kDiskUndoFieldNumber, evidence_level, proposer::client, size_check::asked,
+           replica_effect::adopt, needs::tenant_operator, run<&c::disk_undo, undo_disk>},
           {c::kVerifyDueFieldNumber, verify_level, proposer::node, size_check::not_needed,
            replica_effect::verify, needs::nodes_only, verify_by_schedule},
           {c::kDiskVerifyDueFieldNumber, stored_checksums_level, proposer::node,

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/table.hpp"
@@ -30,5 +31,20 @@ void abort_verifying(const command_context& w, pb::Vm& vm);
 void conclude_verification(const command_context& w, pb::Vm& vm);
 void record_detached_verification(const command_context& w, pb::NamedDisk disk,
                                   const pb::CopiesChange& change, pb::Answer& answer);
+
+/// These start the verification that must precede the removal of a replica.
+void verify_before_drop(const command_context& w, pb::Vm& vm);
+void verify_before_drop(const command_context& w, pb::NamedDisk& disk);
+
+/// Records what a resynchronisation of the disk with that index has found, after `change` has been
+/// applied to it. Returns the events.
+[[nodiscard]] std::vector<pb::Why> record_copy_findings(const command_context& w,
+                                                        const pb::Disk& before, pb::Disk& disk,
+                                                        std::uint32_t index,
+                                                        const pb::CopiesChange& change);
+
+/// Applies pb::CopiesChange::DAMAGE.
+void apply_damage_report(const command_context& w, const pb::CopiesChange& report,
+                         pb::Answer& answer);
 
 }  // namespace blixard::state

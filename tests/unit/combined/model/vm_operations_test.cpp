@@ -90,7 +90,8 @@ TEST(vm_operations, every_command_that_changes_an_existing_vm_or_its_disks_has_a
       "snapshot delete", "backup list", "backup test", "backup delete", "backup protect",
       "backup unprotect", "backup attach", "backup detach", "trash list",
       // These create a VM, or affect only detached disks.
-      "vm create", "vm import", "backup restore", "disk create", "disk delete", "disk recover"};
+      "vm create", "vm import", "backup restore", "disk create", "disk delete", "disk recover",
+      "disk undo"};
   for (const auto& row : vm_operations())
     for (const auto& command : cli::split_choices(row.commands))
       covered.insert(command.substr(0, command.find(' ', command.find(' ') + 1)));

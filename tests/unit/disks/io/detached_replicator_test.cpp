@@ -56,7 +56,10 @@ struct detached : ::testing::Test {
                              .done = [&](const auto&) { record(outcome::done); },
                              .unfit = [&](const auto&) { record(outcome::unfit); },
                              .again = 10ms,
-                             .progress = [this](auto&, auto& now) { last_progress = now; }}};
+                             .progress =
+                                 [this](auto&, auto& now) {
+                                   if (!now.result) last_progress = now;
+                                 }}};
     all.set(cluster, {task});
     std::unique_lock lock{mutex};
     changed.wait_for(lock, 60s, [&] { return seen != outcome::none; });

@@ -8,8 +8,8 @@
 #include <optional>
 
 #include "messages/uuid.hpp"
+#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/stamp.hpp"
-#include "runtime/disks/io/checksums.hpp"
 #include "runtime/disks/io/link.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/net/transport/handshake.hpp"

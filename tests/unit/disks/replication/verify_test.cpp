@@ -18,6 +18,12 @@ rig asked_to_verify(node_id repair_from = {}, std::uint64_t lag_ms = 0) {
   return r;
 }
 
+verify_result with_checksums(verify_result seen) {
+  seen.local = 11;
+  seen.remote = (seen.differ & 1) != 0 ? 13 : 11;
+  return seen;
+}
+
 bool has_result(rig& r) { return r->wanted() && !r->wanted()->found.empty(); }
 
 /// Runs the verification until it has a result or the replica is not in sync. Returns how often the
@@ -30,7 +36,7 @@ int verify_with(rig& r, const compare_function& compare_ranges) {
     if (all.empty()) r.advance(100);
     for (const auto& a : all) {
       if (a.what == kind::verify)
-        r->verify_finished(a.job, compare_ranges(a, guest_paused), r.now());
+        r->verify_finished(a.job, with_checksums(compare_ranges(a, guest_paused)), r.now());
       if (a.what == kind::resume_guest) guest_paused = false;
       if (a.what != kind::pause_guest) continue;
       guest_paused = true;
@@ -54,8 +60,7 @@ TEST(replica_verify, skips_the_holes_that_both_files_have) {
   std::vector<std::uint64_t> firsts;
   verify_with(r, [&](const action& a, bool) {
     firsts.push_back(a.ranges.first);
-    if (a.ranges.first == 0) r->skip_holes(a.job, 900);
-    return verify_result{};
+    return verify_result{.holes = a.ranges.first == 0 ? 900U : 0};
   });
   EXPECT_THAT(firsts, ::testing::ElementsAre(0, 964));
   EXPECT_TRUE(has_result(r));

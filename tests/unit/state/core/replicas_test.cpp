@@ -290,6 +290,12 @@ TEST_F(vm_replicas, a_pending_removal_does_not_cover_a_newer_replica_on_the_same
     c.mutable_copy_place()->set_drop(drop);
     return code_of(f.run(c));
   };
+  if (testing::tested_level() >= evidence_level) {
+    EXPECT_EQ(place(0, node), errc::invalid_state) << "nothing has read the other replica";
+  }
+  const std::uint64_t third = node == 2 ? 3 : 2;
+  ASSERT_EQ(place(third, 0), errc::ok);
+  ASSERT_EQ(change_replicas(change::IN_SYNC, third), errc::ok);
   ASSERT_EQ(place(0, node), errc::ok);
   const auto removals = f.sm.node(node_id{node})->removals();
   ASSERT_EQ(removals.size(), 1);

@@ -286,11 +286,12 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
          {"problem_unsilence: 'x'", admins_of_all},
          {"power_off {}", admins_of_all},
          {"power_off_next {}", admins_of_all}});
+  ASSERT_EQ(code_as("", "cluster_level { level: 5 }"), errc::ok);
+  check({{"disk_undo { tenant: 'shop' name: 'x' new_name: 'y' }", in_shop}});
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(all.field(i)->number()));
-    ASSERT_NE(rule, nullptr);
-    EXPECT_TRUE(rule->from == proposer::node || tried.contains(rule->field))
+    EXPECT_TRUE(rule != nullptr && (rule->from == proposer::node || tried.contains(rule->field)))
         << all.field(i)->name();
   }
 }

@@ -31,6 +31,7 @@ const std::array<std::vector<int>, 2> released{
 const std::vector<int> of_level_3{116, 117, 118, 119, 174, 175, 176, 177, 178, 181, 182,
                                   183, 184, 185, 205, 206, 207, 208, 215, 216, 217, 218};
 const std::vector<int> of_level_4{241, 242, 243, 244, 245, 246, 247, 248, 249};
+const std::vector<int> of_level_5{250};
 
 TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -42,7 +43,8 @@ TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
     const auto contains_field = [&](const auto& numbers) {
       return std::ranges::count(numbers, field.number()) == 1;
     };
-    EXPECT_EQ(rule->level, contains_field(of_level_4) ? 4
+    EXPECT_EQ(rule->level, contains_field(of_level_5)   ? 5
+                           : contains_field(of_level_4) ? 4
                            : contains_field(of_level_3)
                                ? 3
                                : std::ranges::find_if(released, contains_field) - released.begin())
@@ -68,6 +70,7 @@ constexpr std::array storing{
     R"(service_create { name: "new" selector { key: "a" } ports { host: 81 guest: 80 } })",
     R"(service_set { name: "old" selector { key: "b" } })",
     R"(disk_recover { id: "0123456789abcdef" name: "found" })",
+    R"(disk_undo { name: "saved" new_name: "undone" })",
     R"(rule_create { name: "new" })"};
 
 TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
@@ -87,6 +90,15 @@ TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
       "service_create { name: 'old' selector { key: 'a' } ports { host: 80 guest: 80 } }"));
   f.run(testing::from_text<pb::Command>(R"(node_files { node: 1 incarnation: 1 kept {
       disk: true id: "0123456789abcdef" found { id: "0123456789abcdef" bytes: 512 } } })"));
+  for (
+      const char* text :
+      {R"(vm_create { uuid: "0123456789-saved" disk_id: "0123456789-disks"
+           spec { name: "saved" backend: BACKEND_QEMU disk_bytes: 1048576 } })",
+       R"(copies_change { what: DAMAGE node: 1 disk_id: "0123456789-disks" saved { blocks: 1 } })"})
+    f.run(testing::from_text<pb::Command>(text));
+  f.observe("saved", pb::PHASE_RUNNING);
+  f.run(testing::from_text<pb::Command>("vm_action { name: 'saved' action: VM_STOP }"));
+  f.observe("saved", pb::PHASE_STOPPED);
   f.put("old", "");
   f.put("rest", "");
   testing::fill(f.sm);

@@ -105,6 +105,11 @@ TEST_F(named_disks, attaching_a_disk_cancels_the_pending_removal_of_a_needed_rep
   pb::Command drop;
   drop.mutable_copy_place()->set_vm(f.vm("db").id());
   drop.mutable_copy_place()->set_generation(f.vm("db").copies_generation());
+  auto add = drop;
+  add.mutable_copy_place()->set_add(6 - nodes[0] - nodes[1]);
+  ASSERT_EQ(code_of(f.run(add)), errc::ok);
+  ASSERT_EQ(change_replicas("db", change::IN_SYNC, add.copy_place().add()), errc::ok);
+  drop.mutable_copy_place()->set_generation(f.vm("db").copies_generation());
   drop.mutable_copy_place()->set_drop(other);
   ASSERT_EQ(code_of(f.run(drop)), errc::ok);
   ASSERT_EQ(removals(), 1u) << "the removal stays pending, as if the node were offline";

@@ -1,8 +1,8 @@
-// Verifies the replicas of one idle disk against the local one, as the relay does for a running VM
-// (replication/README.md). Nothing writes to the disk, so one pass is enough.
+// The files and connections behind a task on an idle disk (replication/idle_work.hpp).
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <tl/expected.hpp>
@@ -12,17 +12,17 @@
 
 namespace blixard::disks {
 
-/// What a task on an idle disk works with.
 struct idle_disk {
   const writer_info& who;  // lists only this disk
   std::string directory;   // the caller holds its lock for reading
   int fd = -1;
   const std::atomic<bool>& cancelled;
+  const std::atomic<std::uint64_t>& bandwidth;  // for a copy, in bytes per second; 0: no limit
   std::function<void(const replication::idle_progress&)> progress;
 };
 
-/// Returns the findings. Replicas that cannot be opened are skipped, unless that leaves none.
-[[nodiscard]] tl::expected<replication::proposal, error> verify_idle_disk(
-    const idle_disk& disk, const replication::idle_task& task);
+/// Copies or verifies the disk, and reports the result as progress.
+[[nodiscard]] tl::expected<void, error> run_idle_task(const idle_disk& disk,
+                                                      const replication::idle_task& task);
 
 }  // namespace blixard::disks

@@ -1,8 +1,9 @@
-#include "runtime/disks/io/checksums.hpp"
+#include "runtime/disks/files/checksums.hpp"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include <fcntl.h>
 #include <algorithm>
 #include <cstring>
 
@@ -45,20 +46,17 @@ replication::block_sum block_sum_of_hole() {
 }
 
 tl::expected<void, error> checksums_of(int fd, std::uint64_t offset, std::uint64_t length,
-                                       std::span<checksum> out, std::span<std::byte> scratch,
-                                       std::span<const checksum> other) {
+                                       std::span<checksum> out, std::span<std::byte> scratch) {
   CHECK_GE(scratch.size(), range_bytes);
   CHECK_EQ(out.size(), ranges_in(length));
   static const checksum hole_checksum = checksum_of(zero_range);
+  if (offset == 0) (void)::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
   std::uint64_t data = next_data(fd, offset);
-  for (std::size_t i = 0; i < out.size(); ++i) {
-    auto& sum = out[i];
+  for (auto& sum : out) {
     const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, range_bytes));
     if (data < offset) data = next_data(fd, offset);
     if (data >= offset + size) {
       sum = size == range_bytes ? hole_checksum : checksum_of(std::span{zero_range}.first(size));
-    } else if (i < other.size() && other[i] == hole_checksum) {
-      sum = {};
     } else {
       if (auto ok = read_at(fd, offset, scratch.first(size)); !ok) return ok;
       sum = checksum_of(scratch.first(size));
@@ -67,6 +65,32 @@ tl::expected<void, error> checksums_of(int fd, std::uint64_t offset, std::uint64
     length -= size;
   }
   return {};
+}
+
+std::vector<replication::block_sum> block_sums_of(int fd, file_extent part,
+                                                  std::span<std::byte> scratch,
+                                                  std::span<const replication::block_sum> other) {
+  std::vector<replication::block_sum> out;
+  for (auto at = part.begin; at < part.end; at += range_bytes) {
+    const auto size = std::min<std::uint64_t>(part.end - at, range_bytes);
+    checksum sum{};
+    if (out.size() < other.size() && other[out.size()] == block_sum_of_hole() &&
+        next_data(fd, at) < at + size)
+      out.push_back(replication::any_content);
+    else if (checksums_of(fd, at, size, {&sum, 1}, scratch))
+      out.push_back(shortened(sum));
+    else
+      out.push_back(replication::unreadable_sum);
+  }
+  return out;
+}
+
+void shorten_all(std::span<const std::byte> reply, std::span<replication::block_sum> into) {
+  for (std::size_t i = 0; i < reply.size() / checksum_bytes; ++i) {
+    checksum sum{};
+    std::ranges::copy(reply.subspan(i * checksum_bytes, checksum_bytes), sum.begin());
+    into[i] = shortened(sum);
+  }
 }
 
 }  // namespace blixard::disks

@@ -8,17 +8,20 @@
 #include <cstdint>
 #include <span>
 #include <tl/expected.hpp>
+#include <vector>
 
 #include "messages/errc.hpp"
+#include "messages/limits.hpp"
 #include "runtime/base/files/sparse.hpp"
-#include "runtime/disks/io/wire.hpp"
-#include "runtime/disks/replication/decision.hpp"
+#include "runtime/disks/replication/evidence.hpp"
 
 namespace blixard::disks {
 
+inline constexpr std::size_t range_bytes = 64 * limits::KiB;
+inline constexpr std::size_t checksum_bytes = 16;
 using checksum = std::array<std::byte, checksum_bytes>;
 
-/// Returns the short form of a checksum, which is stored and replicated.
+/// Returns the short form of a checksum, which is compared, stored and replicated.
 [[nodiscard]] replication::block_sum shortened(const checksum& sum) noexcept;
 [[nodiscard]] replication::block_sum block_sum_of(std::span<const std::byte> range);
 /// Precondition: `range` has at most range_bytes.
@@ -30,12 +33,20 @@ using checksum = std::array<std::byte, checksum_bytes>;
 /// start of a range; the last range may be shorter. Holes count as zeroes and are not read.
 /// `scratch` must hold range_bytes. Fails if a read fails.
 ///
-/// `other` may have the checksums of another replica. Data is then not read where that replica has
-/// only zeroes, and gets a checksum that differs.
+/// A pass from the file's start drops its page cache, so that the drive is read.
 [[nodiscard]] tl::expected<void, error> checksums_of(int fd, std::uint64_t offset,
                                                      std::uint64_t length, std::span<checksum> out,
-                                                     std::span<std::byte> scratch,
-                                                     std::span<const checksum> other = {});
+                                                     std::span<std::byte> scratch);
+
+/// Like checksums_of(), but a range that cannot be read gets unreadable_sum. `other` may have the
+/// checksums of another replica. Data is then not read where that replica has only zeroes, and gets
+/// any_content.
+[[nodiscard]] std::vector<replication::block_sum> block_sums_of(
+    int fd, file_extent part, std::span<std::byte> scratch,
+    std::span<const replication::block_sum> other = {});
+
+/// Shortens the checksums in a reply. Precondition: `into` has room for all.
+void shorten_all(std::span<const std::byte> reply, std::span<replication::block_sum> into);
 
 [[nodiscard]] constexpr std::size_t ranges_in(std::uint64_t length) noexcept {
   return static_cast<std::size_t>((length + range_bytes - 1) / range_bytes);

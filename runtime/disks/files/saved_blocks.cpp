@@ -1,0 +1,132 @@
+#include "runtime/disks/files/saved_blocks.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <tuple>
+
+#include "messages/domain/saved_blocks.hpp"
+#include "messages/unique_fd.hpp"
+#include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/file_io.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/disks/replication/relay.hpp"
+
+namespace blixard::disks {
+namespace {
+
+constexpr const char* set_prefix = "overwritten.";
+constexpr const char* unsaved_name = "overwritten.unsaved";
+constexpr std::int64_t same_set_within_ms = 600'000;
+
+std::int64_t modified_ms(const struct stat& file) {
+  return file.st_mtim.tv_sec * 1000 + file.st_mtim.tv_nsec / 1'000'000;
+}
+
+unique_fd open_or_create(const std::string& directory, const std::string& name) {
+  return unique_fd{::open((directory + "/" + name).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
+}
+
+/// Returns the file for a block, or none at the limits.
+unique_fd open_set(const std::string& directory, file_extent block, std::uint64_t max_bytes) {
+  auto all = saved_sets_in(directory);
+  std::erase_if(all, [](const saved_set& one) { return one.blocks == 0; });
+  std::uint64_t bytes = 0;
+  for (const auto& one : all) bytes += one.blocks * replication::range_bytes;
+  if (bytes >= max_bytes) return {};
+  if (!all.empty() && unix_time_ms() - all.back().time_ms < same_set_within_ms)
+    if (auto last = open_or_create(directory, all.back().name);
+        next_data(last.get(), block.begin) >= block.end)
+      return last;
+  for (int n = 1; n <= saved_sets_max; ++n)
+    if (const auto name = set_prefix + std::to_string(n);
+        std::ranges::count(all, name, &saved_set::name) == 0)
+      return open_or_create(directory, name);
+  return {};
+}
+
+/// Unlike copy_sparse_file(), this also writes blocks of zeroes.
+tl::expected<void, error> write_set_into(const std::string& path, int to) {
+  const unique_fd set{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!set) return tl::unexpected(system_error("cannot open " + path));
+  const auto what = "cannot copy " + path;
+  const auto size = static_cast<std::uint64_t>(::lseek(set.get(), 0, SEEK_END));
+  const auto copied = for_each_chunk(set.get(), size, [&](file_extent chunk) {
+    return read_text_at(set.get(), chunk.begin, chunk.end - chunk.begin, what)
+        .and_then([&](const std::string& data) { return write_at(to, chunk.begin, data, what); });
+  });
+  return copied.and_then([&] { return sync_data(to, what); });
+}
+
+}  // namespace
+
+/// The count needs no free space, so a full file system is reported too.
+void save_block(const std::string& directory, std::uint64_t offset, std::span<const std::byte> old,
+                std::uint64_t max_bytes) {
+  const auto unsaved = open_or_create(directory, unsaved_name);
+  const auto set = open_set(directory, {offset, offset + old.size()}, max_bytes);
+  if (!set || !write_at(set.get(), offset, old, {}) || !sync_data(set.get(), {}) ||
+      !sync_path(directory))
+    std::ignore = ::ftruncate(unsaved.get(), ::lseek(unsaved.get(), 0, SEEK_END) + 1);
+}
+
+bool is_for_saved_blocks(const std::string& file_name) { return file_name.starts_with(set_prefix); }
+
+std::vector<saved_set> saved_sets_in(const std::string& directory) {
+  std::vector<saved_set> out;
+  for (const auto& name : names_in(directory)) {
+    const auto path = directory + "/" + name;
+    struct stat file {};
+    if (!is_for_saved_blocks(name) || ::stat(path.c_str(), &file) != 0 || file.st_size == 0)
+      continue;
+    auto& one = out.emplace_back(saved_set{.name = name, .time_ms = modified_ms(file)});
+    if (name == unsaved_name)
+      one.unsaved = static_cast<std::uint64_t>(file.st_size);
+    else
+      one.blocks = std::max<std::uint64_t>(allocated_bytes_of(path) / replication::range_bytes, 1);
+  }
+  std::ranges::sort(out, {}, [](const saved_set& one) {
+    return std::tuple{one.time_ms, one.name.size(), one.name};
+  });
+  return out;
+}
+
+void expire_saved_blocks(const std::string& directory, std::int64_t now_ms) {
+  auto all = saved_sets_in(directory);
+  struct stat unsaved {};
+  if (all.empty() || ::fstat(open_or_create(directory, unsaved_name).get(), &unsaved) != 0) return;
+  const auto known_since_ms = unsaved.st_size == 0 ? modified_ms(unsaved) : 0;
+  std::erase_if(all, [&](const saved_set& one) {
+    return now_ms - std::max(one.time_ms, known_since_ms) >= saved_blocks_expire_ms &&
+           ::unlink((directory + "/" + one.name).c_str()) == 0;
+  });
+  if (all.empty()) (void)::unlink((directory + "/" + unsaved_name).c_str());
+}
+
+tl::expected<void, error> copy_saved_blocks(const std::string& from_directory,
+                                            const std::string& to_directory) {
+  for (const auto& one : saved_sets_in(from_directory)) {
+    if (one.blocks == 0) continue;
+    const auto to = open_or_create(to_directory, one.name);
+    if (auto done = write_set_into(from_directory + "/" + one.name, to.get()); !done) return done;
+    const timespec time{one.time_ms / 1000, one.time_ms % 1000 * 1'000'000};
+    (void)::futimens(to.get(), std::array{time, time}.data());
+  }
+  return {};
+}
+
+tl::expected<void, error> put_back_blocks(const std::string& directory, std::int64_t time_ms,
+                                          int to) {
+  for (const auto& one : saved_sets_in(directory))
+    if (one.blocks != 0 && one.time_ms >= time_ms)
+      return write_set_into(directory + "/" + one.name, to);
+  return tl::unexpected(system_error("cannot find the saved blocks in " + directory, ENOENT));
+}
+
+}  // namespace blixard::disks

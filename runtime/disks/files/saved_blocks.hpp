@@ -1,0 +1,51 @@
+// The blocks that repairs and resynchronisations have overwritten in a replica, for `disk undo`.
+//
+//   disks/UUID/overwritten.N         one set: a sparse file with the blocks at their offsets
+//   disks/UUID/overwritten.unsaved   its size counts the blocks for which there was no room
+//
+// Blocks that are saved in close succession form a set. The sets outlive a replica that is removed
+// from its node, until they expire.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <tl/expected.hpp>
+#include <vector>
+
+#include "messages/errc.hpp"
+#include "messages/limits.hpp"
+
+namespace blixard::disks {
+
+inline constexpr std::uint64_t saved_max_bytes = 1'024 * limits::MiB;
+
+/// Saves a block durably, or counts it as unsaved. Only the replica's writer may call this.
+void save_block(const std::string& directory, std::uint64_t offset, std::span<const std::byte> old,
+                std::uint64_t max_bytes = saved_max_bytes);
+
+/// A set, or the count of the unsaved blocks.
+struct saved_set {
+  std::string name;  // of its file
+  std::uint64_t blocks = 0;
+  std::uint64_t unsaved = 0;
+  std::int64_t time_ms = 0;  // of its last change
+};
+
+[[nodiscard]] bool is_for_saved_blocks(const std::string& file_name);
+
+/// Returns the sets, oldest first.
+[[nodiscard]] std::vector<saved_set> saved_sets_in(const std::string& directory);
+
+/// Deletes the sets that have expired. Those of an earlier release count from the first call.
+void expire_saved_blocks(const std::string& directory, std::int64_t now_ms);
+
+/// Errors of these two: those of system_error.
+[[nodiscard]] tl::expected<void, error> copy_saved_blocks(const std::string& from_directory,
+                                                          const std::string& to_directory);
+/// Writes the blocks of the set with that time, or else of the next one, into the file `to`.
+[[nodiscard]] tl::expected<void, error> put_back_blocks(const std::string& directory,
+                                                        std::int64_t time_ms, int to);
+
+}  // namespace blixard::disks

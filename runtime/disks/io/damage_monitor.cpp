@@ -1,0 +1,198 @@
+#include "runtime/disks/io/damage_monitor.hpp"
+
+#include <unistd.h>
+#include <algorithm>
+#include <chrono>
+#include <filesystem>
+#include <iterator>
+#include <utility>
+
+#include "messages/domain/saved_blocks.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
+#include "runtime/disks/io/idle_link.hpp"
+#include "runtime/disks/replication/entries.hpp"
+
+namespace blixard::disks {
+namespace {
+
+constexpr std::chrono::seconds monitor_every{2};
+constexpr std::uint64_t expire_every_rounds = 1'800;
+/// The cluster's list may be full, or a repair may have been quicker than this node's next look.
+constexpr int damage_attempts_max = 30;
+
+/// Lists the replica's saved blocks, and returns true if the cluster has recorded others.
+bool add_saved(const std::string& directory, const pb::Disk& disk, pb::CopiesChange& to) {
+  for (const auto& set : saved_sets_in(directory)) {
+    if (to.saved_size() > saved_sets_max) break;
+    auto& one = *to.add_saved();
+    one.set_node(to.node());
+    one.set_blocks(set.blocks);
+    one.set_unsaved(set.unsaved);
+    one.set_time_ms(set.time_ms);
+  }
+  std::vector<std::string> recorded;
+  for (const auto& one : disk.saved())
+    if (one.node() == to.node()) recorded.push_back(one.SerializeAsString());
+  return !std::ranges::equal(recorded, to.saved(), {}, {}, &pb::SavedBlocks::SerializeAsString);
+}
+
+/// The directory of a replica that was removed goes with its last set.
+void expire_in(const std::string& data_dir, const std::string& disk) {
+  const auto directory = directory_of(data_dir, disk);
+  if (saved_sets_in(directory).empty()) return;
+  expire_saved_blocks(directory, unix_time_ms());
+  std::error_code not_empty;
+  if (std::filesystem::remove(std::filesystem::canonical(directory, not_empty), not_empty))
+    (void)::unlink(directory.c_str());  // its link, if it was in a pool
+}
+
+}  // namespace
+
+damage_monitor::damage_monitor(std::string data_dir, writer_info who)
+    : data_dir_(std::move(data_dir)), self_(who.self), who_(std::move(who)) {}
+
+damage_monitor::~damage_monitor() {
+  {
+    const std::scoped_lock lock{mutex_};
+    stopping_ = true;
+  }
+  stopped_.notify_all();
+  if (thread_.joinable()) thread_.join();
+}
+
+void damage_monitor::set_cluster(cluster_id cluster, address_fn address_of) {
+  const std::scoped_lock lock{mutex_};
+  who_.cluster = cluster;
+  address_of_ = std::move(address_of);
+  if (!thread_.joinable()) thread_ = std::thread{[this] { run(); }};
+}
+
+void damage_monitor::set_disks(const std::string& owner, std::vector<disk_ptr> disks) {
+  std::erase_if(disks, [this](const disk_ptr& disk) {
+    return disk->id().size() != uuid_bytes || replica_on(disk->copies(), self_) == nullptr;
+  });
+  const std::scoped_lock lock{mutex_};
+  for (const auto& disk : disks)
+    if (const auto pending = damage_.find(disk->id()); pending != damage_.end())
+      for (const auto& one : disk->differences())
+        if (one.damaged() == self_.value()) pending->second.blocks.erase(one.block());
+  if (disks.empty())
+    disks_.erase(owner);
+  else
+    disks_[owner] = std::move(disks);
+}
+
+void damage_monitor::forget_disks() {
+  const std::scoped_lock lock{mutex_};
+  disks_.clear();
+}
+
+// ---------------------------------------------------------------- damaged blocks
+
+damage_monitor::disk_ptr damage_monitor::record_of(const std::string& disk) const {
+  const auto id = uuid_of(disk);
+  const std::scoped_lock lock{mutex_};
+  for (const auto& [owner, all] : disks_)
+    for (const auto& one : all)
+      if (one->id() == id && address_of_) return one;
+  return nullptr;
+}
+
+mend_fn damage_monitor::mender_for(const std::string& disk) {
+  if (!record_of(disk)) return {};
+  return [this, disk](const damaged_block& wanted) {
+    const auto record = record_of(disk);
+    if (!record) return false;
+    const bool is_mended = fetch(*record, wanted);
+    const std::scoped_lock lock{mutex_};
+    auto& pending = damage_[record->id()];
+    pending.attempts = 0;
+    if (pending.blocks.size() < replication::differences_max)
+      pending.blocks[wanted.found.range] = wanted.found;
+    return is_mended;
+  };
+}
+
+/// If the right checksum is known, a replica that is out of date is as good a source as any.
+bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
+  std::unique_lock lock{mutex_};
+  const auto who = who_;
+  const auto address_of = address_of_;
+  lock.unlock();
+  const auto rules = replication::decision_of(disk, 0, {});
+  const auto range = wanted.found.range;
+  const replication::repair fix{.intact = wanted.found.stored.required()};
+  return std::ranges::any_of(rules.replicas, [&](const replication::replica& c) {
+    const bool is_current = wanted.is_idle && c.state == replication::replica_state::in_sync &&
+                            !is_recorded_as_damaged(rules, {0, range}, c.node);
+    const auto address = address_of(c.node);
+    if (c.node == self_ || address.empty() || (fix.intact == 0 && !is_current)) return false;
+    idle_link to{who, stopping_};
+    const auto got = to.open(c.node, address, 0).and_then([&] {
+      return to.call(
+          {.what = verb::peek, .offset = range * range_bytes, .length = wanted.into.size()},
+          slice::copy_of(disk.id()));
+    });
+    if (!got || got->body.size() != wanted.into.size() ||
+        !fix.accepts(block_sum_of(got->body.bytes())) ||
+        (fix.intact == 0 && got->head.offset < c.stamp))
+      return false;
+    std::ranges::copy(got->body.bytes(), wanted.into.begin());
+    return true;
+  });
+}
+
+// ---------------------------------------------------------------- reports
+
+void damage_monitor::add_damage(const pb::Disk& disk, pb::CopiesChange& to) {
+  const std::scoped_lock lock{mutex_};
+  const auto pending = damage_.find(disk.id());
+  if (pending == damage_.end()) return;
+  for (const auto& [range, found] : pending->second.blocks) {
+    auto& one = *to.add_damage();
+    one.set_block(range);
+    one.set_first(found.sum);
+    one.set_second(found.stored.required());
+    one.set_damaged(self_.value());
+  }
+}
+
+std::vector<pb::CopiesChange> damage_monitor::take_reports() {
+  const std::scoped_lock lock{mutex_};
+  return std::exchange(reports_, {});
+}
+
+void damage_monitor::run() {
+  std::unique_lock lock{mutex_};
+  for (std::uint64_t round = 0; !stopping_; ++round) {
+    std::vector<disk_ptr> disks;
+    for (const auto& [owner, all] : disks_) std::ranges::copy(all, std::back_inserter(disks));
+    lock.unlock();
+    if (round % expire_every_rounds == 0)
+      for (const auto& name : names_in(data_dir_ + "/disks")) expire_in(data_dir_, name);
+    std::vector<pb::CopiesChange> reports;
+    for (const auto& disk : disks) {
+      const auto directory = directory_of(data_dir_, uuid_text(disk->id()));
+      if (::access((directory + "/data").c_str(), F_OK) != 0) continue;
+      pb::CopiesChange one;
+      one.set_what(pb::CopiesChange::DAMAGE);
+      one.set_node(self_.value());
+      one.set_disk_id(disk->id());
+      add_damage(*disk, one);
+      if (add_saved(directory, *disk, one) || !one.damage().empty())
+        reports.push_back(std::move(one));
+    }
+    lock.lock();
+    reports_ = std::move(reports);
+    for (auto& [id, pending] : damage_) ++pending.attempts;
+    std::erase_if(damage_, [](auto& one) { return one.second.attempts > damage_attempts_max; });
+    stopped_.wait_for(lock, monitor_every, [this] { return stopping_.load(); });
+  }
+}
+
+}  // namespace blixard::disks

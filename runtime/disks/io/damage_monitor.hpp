@@ -1,0 +1,73 @@
+// What a node does about damage in its replicas, apart from resynchronisation and verification:
+//
+// - A snapshot, a backup or a move to another pool has no connection to the other replicas. If it
+//   meets a damaged block, it gets that from here, and the cluster learns of the damage.
+// - A thread reports the blocks that the replicas have saved, and lets them expire.
+//
+// All functions are thread-safe. Nothing happens below evidence_level.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/disks/files/disk_view.hpp"
+#include "runtime/disks/io/link.hpp"
+
+namespace blixard::disks {
+
+class damage_monitor {
+ public:
+  using disk_ptr = std::shared_ptr<const pb::Disk>;
+  /// Returns the host:port of a node that is up, or an empty string. Called on any thread.
+  using address_fn = std::function<std::string(node_id)>;
+
+  /// `who` has no disks.
+  damage_monitor(std::string data_dir, writer_info who);
+  ~damage_monitor();
+  damage_monitor(const damage_monitor&) = delete;
+  damage_monitor& operator=(const damage_monitor&) = delete;
+
+  /// Starts the monitor, or updates the addresses. Call this only at evidence_level.
+  void set_cluster(cluster_id cluster, address_fn address_of);
+  /// Replaces the disks that were last passed for `owner`, a VM or a detached disk.
+  void set_disks(const std::string& owner, std::vector<disk_ptr> disks);
+  void forget_disks();
+
+  /// Returns view_source::mend for the disk with this UUID, or null before set_cluster().
+  [[nodiscard]] mend_fn mender_for(const std::string& disk);
+  /// Returns the reports to propose. Each comes again until the cluster has recorded it.
+  [[nodiscard]] std::vector<pb::CopiesChange> take_reports();
+
+ private:
+  struct unreported {
+    std::map<std::uint64_t, replication::anomaly> blocks;
+    int attempts = 0;
+  };
+
+  [[nodiscard]] disk_ptr record_of(const std::string& disk) const;
+  [[nodiscard]] bool fetch(const pb::Disk& disk, const damaged_block& wanted);
+  void add_damage(const pb::Disk& disk, pb::CopiesChange& to);
+  void run();
+
+  const std::string data_dir_;
+  const node_id self_;
+  std::atomic<bool> stopping_{false};  // written under mutex_
+  mutable std::mutex mutex_;           // protects the members below
+  std::condition_variable stopped_;
+  writer_info who_;
+  address_fn address_of_;
+  std::map<std::string, std::vector<disk_ptr>> disks_;  // those with a replica here, by owner
+  std::map<std::string, unreported> damage_;            // by pb::Disk.id
+  std::vector<pb::CopiesChange> reports_;
+  std::thread thread_;
+};
+
+}  // namespace blixard::disks

@@ -1,0 +1,119 @@
+// Decides which version of a block is the good one, and what a copy may do to a block that differs.
+// Every repair and resynchronisation asks here, with or without a running guest. Pure.
+//
+// A verification stores checksums together with a mark. A replica whose change map shows no write
+// to a block since that mark must still have the checksum, or it is damaged. No replica is judged
+// by another one's map, so an old checksum never undoes a write.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "messages/ids.hpp"
+#include "runtime/disks/replication/decision.hpp"
+
+namespace blixard::replication {
+
+/// Values that no checksum has.
+inline constexpr block_sum unreadable_sum = 0;
+inline constexpr block_sum any_content = 2;
+
+/// The number of damaged or differing blocks that are tracked for one replica.
+inline constexpr std::uint64_t differences_max = 256;
+/// Why a resynchronisation stops beyond that number.
+inline constexpr const char* source_is_damaged = "the local disk is damaged or cannot be read";
+
+/// The conditions of a repair, which are checked just before the write, while no other write can
+/// happen. The overwritten bytes are saved.
+struct repair {
+  /// The target must have this checksum. With unreadable_sum, only what it cannot read is
+  /// rewritten.
+  block_sum damaged = unreadable_sum;
+  block_sum intact = 0;  // the source must have this one, unless it is 0
+  /// It rests on an earlier verdict. A later write voids that, even if it equals the damage.
+  bool is_from_record = false;
+
+  [[nodiscard]] bool accepts(block_sum source) const noexcept {
+    return intact == 0 || intact == source;
+  }
+};
+
+/// A block's stored checksum.
+struct expectation {
+  block_sum sum = 0;  // 0: there is none, or the block has been written since
+  /// False if a crash or the loss of the change map has left it unknown whether it was written.
+  bool is_certain = false;
+  bool is_written = false;
+
+  /// Returns the checksum that the block must have, or 0.
+  [[nodiscard]] block_sum required() const noexcept { return is_certain ? sum : 0; }
+  [[nodiscard]] bool is_met_by(block_sum seen) const noexcept {
+    return seen != unreadable_sum && (sum == 0 || sum == seen);
+  }
+};
+
+/// A local block that is unreadable, or does not have its stored checksum.
+struct anomaly {
+  std::uint64_t range = 0;
+  block_sum sum = unreadable_sum;
+  expectation stored = {};
+
+  [[nodiscard]] bool is_damage() const noexcept {
+    return sum == unreadable_sum || stored.required() != 0;
+  }
+  [[nodiscard]] bool is_doubt() const noexcept { return !is_damage() && !stored.is_written; }
+};
+
+/// Returns the stored checksum that the range does not have, if it is among the anomalies.
+[[nodiscard]] expectation expectation_of(std::span<const anomaly> all,
+                                         std::uint64_t range) noexcept;
+
+/// Returns true if a block with the checksum `has` may be overwritten with one that has `gets`.
+[[nodiscard]] bool may_repair(repair fix, expectation stored, block_sum has,
+                              block_sum gets) noexcept;
+
+/// What the in-sync replicas have in one block at one instant.
+struct block_versions {
+  struct version {
+    node_id node;
+    block_sum sum = unreadable_sum;
+    block_sum required = 0;  // by its own change map; 0: unknown
+  };
+  block_id block;
+  std::vector<version> all;  // the local one first
+  block_sum doubted = 0;     // a stored checksum that is not certain, and that the local one lacks
+};
+
+struct verdict {
+  enum class basis : std::uint8_t {
+    checksum,
+    agreement,  // all that can read the block have the same
+    record,     // an earlier verification has named the damaged replica
+    majority,
+    choice,     // of the user
+    ambiguous,  // there is evidence, but not enough
+    lost,       // all versions are known to be damaged
+    none,
+  };
+  basis by = basis::none;
+  block_sum good = 0;  // 0: unknown
+
+  friend bool operator==(const verdict&, const verdict&) = default;
+};
+
+/// Uses the checksums, then the user's choice, then the recorded verdict, then the majority.
+[[nodiscard]] verdict judge(const block_versions& seen, const decision& d);
+
+/// What a resynchronisation does with a block that differs.
+enum class treatment : std::uint8_t { overwrite, save, leave };
+
+/// `seen` has the source's checksum first. `stored` is the source's. `has_all_writes` says that the
+/// target lacks no acknowledged write to the block.
+[[nodiscard]] treatment treatment_of(const decision& d, const difference& seen, expectation stored,
+                                     bool has_all_writes) noexcept;
+
+/// Returns true if the cluster has recorded damage in that replica's block.
+[[nodiscard]] bool is_recorded_as_damaged(const decision& d, block_id block, node_id node) noexcept;
+
+}  // namespace blixard::replication
