@@ -1,0 +1,26 @@
+# The exhaustive check of repair and rescue, see README.md.
+blixard_library(stories LINK blixard_cli blixard_consensus blixard_replication blixard_state blixard_proto)  # has main()
+add_executable(blixard-stories ${BLIXARD_EMPTY_SOURCE})
+target_link_libraries(blixard-stories PRIVATE blixard_stories)
+
+blixard_add_test(stories_of_one_event COMMAND blixard-stories --events 1)
+blixard_add_test(stories_smoke COMMAND blixard-stories --events 6 --seeds 200)
+
+if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
+  foreach(replicas 1 2 3)
+    blixard_add_test(stories_with_${replicas}_replicas COMMAND blixard-stories --replicas ${replicas} FULL TIMEOUT 3600)
+  endforeach()
+  blixard_add_test(stories_by_seed COMMAND blixard-stories --events 8 --seeds 5000 FULL)
+  blixard_with_injected_bugs(injected_stories blixard_stories)
+  add_executable(blixard-stories-mutants ${BLIXARD_EMPTY_SOURCE})
+  target_link_libraries(blixard-stories-mutants PRIVATE injected_stories injected_cluster)
+  foreach(name spoils_before_reading copies_unchecked doubts_not_saved verdict_ignored majority_ignored
+      related_replicas_vote dropped_unread healthy_disks_reset lost_drive_ignored deleted_before_rollback)
+    blixard_add_test(stories_mutants.${name} COMMAND blixard-stories-mutants --mutant ${name} FULL TIMEOUT 3600)
+  endforeach()
+  string(JOIN ", " longer_story "1x2 running" "n2 is away" "the guest overwrites the block" "n1 is away" "n2 returns"
+    "vm start v --accept-loss" "n1 returns" "vm migrate v --cold --to n1")
+  blixard_add_test(stories_kept_copy COMMAND blixard-stories --replay ${longer_story} FULL)
+  blixard_add_test(stories_mutants.kept_copy_overwritten FULL
+    COMMAND blixard-stories-mutants --mutant kept_copy_overwritten --replay ${longer_story})
+endif()

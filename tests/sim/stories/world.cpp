@@ -1,0 +1,258 @@
+#include "tests/sim/stories/world.hpp"
+
+#include <algorithm>
+#include <cstdio>
+#include <iterator>
+#include <sstream>
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/proto.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/commands.hpp"
+#include "runtime/consensus/controllers/disk_controller.hpp"
+#include "runtime/consensus/controllers/replica_controller.hpp"
+#include "runtime/state/rules/cluster/simulated_nodes.hpp"
+#include "tests/sim/failure.hpp"
+
+namespace blixard::sim::stories {
+namespace {
+
+std::string text_of(const block& b) {
+  const auto one = [](sector s) { return s == bad_sector ? "X" : std::to_string(s); };
+  return one(b[0]) + "." + one(b[1]) + " ";
+}
+
+std::string text_of(const file& f) {
+  auto out = std::string{" "} + pool_names.at(f.disk) + "[";
+  for (std::uint64_t at = 0; at < disk_blocks; ++at) {
+    out += text_of(f.data.at(at));
+    if (const auto stored = f.stored(at); stored.sum != 0)
+      out += std::string{f.anomaly_at(at) ? "!" : "="} + (stored.is_certain ? " " : "? ");
+  }
+  for (const auto& [at, old] : f.saved) out += "saved " + text_of(old);
+  return out + "stamp " + std::to_string(static_cast<int>(f.stamp.status)) + "]";
+}
+
+/// Only the order of the stamps matters.
+std::string text_of(const pb::Disk& disk) {
+  std::ostringstream out;
+  out << "\n  disk " << disk.name() << " " << disk.format() << " " << disk.has_rollback()
+      << disk.has_former() << disk.has_origin() << disk.is_read() << disk.differs()
+      << disk.base().empty() << (disk.differed_index() != 0);
+  for (const auto& c : disk.copies()) {
+    const auto is_older = [&c](const auto& other) { return other.stamp() <= c.stamp(); };
+    out << " n" << c.node() << ":" << pb::Disk::CopyState_Name(c.state()).substr(5) << ","
+        << (c.stamp() == 0 ? 0 : std::ranges::count_if(disk.copies(), is_older)) << c.damaged()
+        << c.file() << (c.failing_ms() != 0) << ",from";
+    for (const auto source : c.sources()) out << source;
+  }
+  for (const auto& d : disk.differences()) out << " {" << d.ShortDebugString() << "}";
+  return out.str();
+}
+
+}  // namespace
+
+world::world(const setup& s, observer& o) : truths(s.disks), observer_(&o) {
+  const auto must = [this](const std::string& line) {
+    if (!command(line)) throw failure("the setup works", line);
+  };
+  for (std::uint64_t id = 1; id <= std::max(s.replicas + 1, 3U); ++id)
+    start_host(hosts.emplace_back(host{node_id{id}}));
+  pb::Command level;
+  level.mutable_cluster_level()->set_level(limits::level);
+  apply(level);
+  for (std::size_t i = 0; i < s.disks; ++i)
+    must(std::string{"pool add "} + pool_names.at(i) + " /" + pool_names.at(i));
+  for (auto& h : hosts) report_pools(h);
+  const auto replicas = " --replicas " + std::to_string(s.replicas);
+  must("vm create v --backend qemu --disk 1M --pool a --stopped" + replicas +
+       (s.replicas == 1 && s.is_verified ? " --track-changes" : ""));
+  if (s.disks > 1) {
+    must("disk create data --size 1M --pool b" + replicas);
+    must("disk attach data v");
+  }
+  must("vm start v");
+  settle();
+  for (std::uint64_t range = 0; range < s.disks * disk_blocks; ++range) {
+    if (!running) throw failure("the setup works", summary());
+    running->write(*this, range, truths[range / disk_blocks].data.at(range % disk_blocks) = {1, 1});
+  }
+  last_write = 1;
+  take_snapshot();
+  if (s.is_verified) must("disk verify v");
+  settle();
+  if (!s.runs) must("vm stop v");
+  settle();
+}
+
+/// The snapshot is from before the guest's first writes, so that it does not stand in for them.
+void world::take_snapshot() {
+  constexpr sector older = first_rot - 1;
+  pb::Command c;
+  auto& image = *c.mutable_image_add()->mutable_image();
+  image.set_name("s");
+  image.mutable_source()->set_tenant("default");
+  image.mutable_source()->set_vm("v");
+  image.mutable_source()->set_vm_id(vm()->id());
+  image.mutable_source()->set_stopped(true);
+  pb::Command held;
+  for (const auto& disk : disks()) {
+    auto& one = *image.add_files();
+    one.set_hash(std::string(32, disk.pool().front()));
+    one.set_bytes(disk.bytes());
+    one.set_disk_bytes(disk.bytes());
+    one.set_format("raw");
+    one.set_disk(disk.name());
+    held.mutable_image_files()->add_here(one.hash());
+    snapshot.push_back({{{older, older}, {older, older}}});
+  }
+  c.mutable_image_add()->set_node(vm()->node());
+  if (const auto added = apply(c); added.error() != 0)
+    throw failure("the setup works", added.message());
+  for (const auto& h : hosts) {
+    held.mutable_image_files()->set_node(h.id.value());
+    held.mutable_image_files()->set_incarnation(h.incarnation);
+    apply(held);
+  }
+}
+
+void world::note(const std::function<std::string()>& text) const {
+  if (observer_->is_verbose) std::printf("%s\n", text().c_str());
+}
+
+// --- the log
+
+pb::Answer world::apply(pb::Command c) {
+  c.set_time_ms(++now_ms);
+  auto out = sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, to_slice(c)});
+  note([&] { return "    " + c.ShortDebugString().substr(0, 300) + " " + out.answer->message(); });
+  if (out.answer->error() == 0) {
+    ++progress;
+    observer_->effects.insert(state::rule_of_command(c.op_case())->effect);
+  }
+  return std::move(*out.answer);
+}
+
+bool world::command(const std::string& line) {
+  std::istringstream in{line};
+  std::vector<std::string> words{std::istream_iterator<std::string>{in}, {}};
+  for (auto& word : words)
+    if (word.size() == 2 && word[0] == 'n') word.erase(0, 1);  // the CLI looks up a node's name
+  if (line.starts_with(removal_command)) {
+    pb::ConfChange change;
+    change.add_changes()->set_op(pb::CONF_REMOVE);
+    change.mutable_changes(0)->set_node(std::stoull(words.back()));
+    (void)sm.apply({term{1}, sm.applied_index().next(), entry_kind::conf, to_slice(change)});
+    return true;
+  }
+  const auto request = cli::parse_command(words).and_then(
+      [this](const cli::invocation& i) { return i.spec->build(i, {.now_ms = now_ms}); });
+  pb::Command c;
+  if (!request || !parse(c, request->body))
+    throw failure("advice is a command", line + ": " + (request ? "" : request.error().message));
+  if (c.has_vm_create()) {  // the leader's part
+    c.mutable_vm_create()->set_uuid(std::string(uuid_bytes, 'v'));
+    c.mutable_vm_create()->set_disk_id(std::string(uuid_bytes, 'd'));
+  }
+  return apply(std::move(c)).error() == 0;
+}
+
+/// The controllers are new each time, so they know of no earlier proposals.
+void world::lead(bool is_patient) {
+  const std::int64_t timeout_ms = is_patient ? INT32_MAX : 0;
+  auto due = consensus::replica_controller{timeout_ms}.due(sm, now_ms, 1);
+  std::ranges::move(consensus::disk_controller{timeout_ms}.due(sm, now_ms, 1),
+                    std::back_inserter(due));
+  for (const auto& bytes : due)
+    if (pb::Command c; parse(c, bytes)) apply(std::move(c));
+  const auto v = vm();
+  if (v->phase() != pb::PHASE_PENDING) return;
+  pb::Command c;
+  c.mutable_vm_place()->set_vm(v->id());
+  c.mutable_vm_place()->set_generation(v->generation());
+  const auto& plan = *c.mutable_vm_place()->mutable_decision() =
+      state::plan_pending_vm(*sm.inventory(), *v, {});
+  if (plan.node() != 0 &&
+      (std::ranges::count(v->gave_up(), plan.node()) == 0 || now_ms >= v->retry_ms()))
+    apply(std::move(c));
+}
+
+void world::settle(bool is_patient) {
+  constexpr int rounds_max = 300;
+  for (int round = 0; round < rounds_max; ++round) {
+    const auto before = progress;
+    for (auto& h : hosts)
+      if (h.is_up) run_node(h);
+    lead(is_patient);
+    for (int waits = 0; waits < 3 && running && progress == before; ++waits)
+      running->pass_time(*this);
+    if (progress != before) continue;
+    if (!running || !running->has_ended) return;
+    running.reset();  // a guard does not wait for ever for its relay
+  }
+  throw failure("the cluster comes to rest", summary());
+}
+
+// --- files
+
+std::vector<pb::Disk> world::disks() const {
+  std::vector<pb::Disk> out;
+  if (const auto v = vm()) out.assign(v->disks().begin(), v->disks().end());
+  for (const auto& one : sm.disks_after({}, SIZE_MAX)) out.push_back(one->disk());
+  return out;
+}
+
+file* world::open(node_id node, const pb::Disk& disk) {
+  auto& h = at(node);
+  if (!h.is_up || h.drives.at(number_of(disk)) != drive::works) return nullptr;
+  auto& f = h.files.try_emplace(disk.id(), file{.disk = number_of(disk)}).first->second;
+  if (f.bytes != 0 && f.bytes < disk.bytes())
+    std::ranges::replace(truths.at(f.disk).checksum, truth::proof::certain, truth::proof::doubted);
+  f.grow(disk.bytes());
+  return &f;
+}
+
+void world::keep_checksums(file& in, const checksum_list& list) {
+  in.list = list;
+  auto& t = truths.at(in.disk);
+  for (std::uint64_t at = 0; at < disk_blocks; ++at)
+    if (list.sums.at(at) == sum_of(t.data.at(at))) t.checksum.at(at) = truth::proof::certain;
+}
+
+std::string world::summary() const {
+  const auto v = vm();
+  const auto all = disks();
+  std::ostringstream out;
+  out << "  VM " << pb::Phase_Name(v->phase()) << " on " << v->node() << " to " << v->move_to()
+      << " replicas " << v->spec().copies() << " disks " << v->disks_size() << " " << v->desired()
+      << v->disks_open() << v->has_verifying() << v->verifying().repairs_damage()
+      << v->verifying().repair_from() << v->gave_up_size() << is_snapshot_damaged
+      << (running ? running->summary() : "") << " " << v->verified().judged().need_choice()
+      << v->verified().judged().need_stop() << v->verified().judged().lost();
+  for (const auto& t : truths)
+    for (std::uint64_t at = 0; at < disk_blocks; ++at)
+      out << " " << text_of(t.data.at(at)) << static_cast<int>(t.checksum.at(at));
+  for (const auto& disk : all) out << text_of(disk);
+  for (const auto& h : hosts) {
+    const auto node = sm.node(h.id);
+    out << "\n  n" << h.id.value() << (h.is_up ? "" : " down")
+        << (h.is_away_briefly ? " briefly" : "") << (node->removed() ? " removed" : "")
+        << (node->draining() ? " drains" : "") << " drives " << static_cast<int>(h.drives[0])
+        << static_cast<int>(h.drives[1]) << node->removals_size()
+        << std::ranges::count(v->traces(), h.id.value());
+    std::multiset<std::string> files;
+    for (const auto& [id, f] : h.files) {
+      const auto disk = std::ranges::find(all, id, &pb::Disk::id);
+      files.insert(text_of(f) + (disk == all.end()         ? "kept"
+                                 : f.bytes < disk->bytes() ? disk->name() + " smaller"
+                                                           : disk->name()));
+    }
+    for (const auto& f : h.dropped) files.insert(text_of(f));
+    for (const auto& text : files) out << text;
+  }
+  return out.str();
+}
+
+}  // namespace blixard::sim::stories
