@@ -43,6 +43,7 @@ struct world::lasting {
       {};  // by VM: where, and when
   std::uint64_t elected_at = 0;
   std::uint64_t ends_at = 0;
+  bool is_extended = false;
 
   [[noreturn]] void fail(const char* check, const std::string& what) const {
     std::string drives;
@@ -170,13 +171,21 @@ struct world::lasting {
         fail("faults are named", "no problem names node " + to_string(id));
   }
 
+  [[nodiscard]] bool has_slow_leader() const {
+    return w.leader() != nullptr && plans.at(w.leader()->core().id()).slow_at <= w.now_;
+  }
+
   void run() {
     start_vms();
     plan_faults();
     for (std::uint64_t round = 0; w.now_ < ends_at; ++round) {
       const auto elections = w.counts_.elections;
       inject();
+      const bool had_slow_leader = has_slow_leader();
       run_for(2 * tick_ns);
+      // A slow leader hands over at its first stall, which can come late. Its successor must last.
+      if (had_slow_leader && !has_slow_leader() && !std::exchange(is_extended, true))
+        ends_at = std::max(ends_at, w.now_ + 30 * second);
       if (w.counts_.elections != elections) elected_at = w.now_;
       if (are_all_slow) continue;
       check_vms();
