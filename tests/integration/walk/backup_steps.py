@@ -48,6 +48,7 @@ def import_disk(s):
 @operation
 def backup_run(s):
     s.hurry_guest()
+    # troubleshooting.md: "a disk has nothing to back up before its first guest starts"
     (run,) = s.act("backup run", *s.random.choice(((), (), (), ("--full",), ("--full-check",))),
                    may=[s.vm and not s.vm.system.markers and "has not used its disk"])["runs"]
     copy = s.world.backups[s.slot] = Copy.made_of(s.vm)
@@ -62,6 +63,7 @@ def backup_unattached_disk(s):
     name = a_disk(s, *s.world.detached)
     if not (disk := s.world.detached.get(name)):
         raise Refused
+    # troubleshooting.md: "a disk has nothing to back up before its first guest starts"
     (run,) = s.attempt("backup", "run", name, *s.slot.of_tenant, may=[not disk.markers and "has not been used"])["runs"]
     with restic.unpacked(s.rig.directory / "target" / run["path"]) as directory:
         copy = Copy.made_of(Vm("stopped", disk))
@@ -112,6 +114,7 @@ def own_backup(s):
 @operation
 def backup_replace(s):
     backup = own_backup(s)
+    # troubleshooting.md: "a snapshot or backup is not restored onto a smaller disk"
     s.attempt("backup", "restore", "--vm", *s.slot.words, "--replace", "--stopped", row="snapshot restore",
               must=[s.vm.disks.keys() - backup.disks.keys() and "does not contain disk"],
               may=[any(saved.megabytes > s.vm.disks.get(name, saved).megabytes

@@ -35,6 +35,7 @@ def pool_remove(s):
     s.settle()
     is_used = any(disk["pool"] == "ssd" and disk["copies"] for disk in s.rig.read("disk", "list")["disks"])
     with contextlib.suppress(Refused):
+        # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
         s.attempt("pool", "remove", "ssd", must=[is_used and "pool 'ssd'"], may=["pool 'ssd'"])
         s.rig.add_pool()
 

@@ -1,13 +1,16 @@
 """The operations in which a drive fails, is slow or corrupts data. Nothing may be lost."""
+import contextlib
 import os
 import shutil
 
 import checks
 import pattern
+from backup_steps import backup_create, backup_run
 from expected import UNKNOWN
 from rig import SECONDS
+from snapshot_steps import snapshot_create, snapshot_restore
 from step import Refused
-from steps import kill_host, node_of_vm, operation, resume, revive_all, start, verify_disk
+from steps import kill_host, migrate, node_of_vm, operation, resume, revive_all, start, verify_disk
 
 RETRY_SECONDS_MAX = 60  # until a replica is tried again, if it has failed often, or its node was down just before
 
@@ -91,7 +94,7 @@ def fail_slow_host(s):
 
 
 @operation
-def lose_file(s):
+def lose_file(s, *flags):
     """The replica of a stopped VM is deleted or shortened, and then the VM starts."""
     shown, node = replicated_vm(s)
     if s.vm.state != "stopped" or s.has_partner():
@@ -103,12 +106,17 @@ def lose_file(s):
     else:
         s.rig.script.append(f"truncate -s 1M {file}")
         os.truncate(file, 1 << 20)
-    start(s)
+    start(s, *flags)
 
 
 @operation
-def rot_block(s):
-    """A block that never changes is damaged between two verifications, and the second one repairs it."""
+def accept_needless_loss(s):
+    """--accept-loss changes nothing while a complete replica is left."""
+    lose_file(s, "--accept-loss")
+
+
+def rot_after_verification(s):
+    """Damages a block that never changes."""
     shown, node = replicated_vm(s)
     verify_disk(s)
     file, offset = system_disk_file(s, shown, node), 2 * s.random.randrange(1, pattern.LEVELS) * pattern.CLUSTER
@@ -118,5 +126,52 @@ def rot_block(s):
         os.pwrite(data.fileno(), b"rot", offset + pattern.SECTOR)
         os.fsync(data.fileno())
     os.utime(file, ns=(times.st_atime_ns, times.st_mtime_ns))
+
+
+@operation
+def rot_block(s):
+    rot_after_verification(s)
     s.hurry_guest()
     verify_disk(s, "--repair")
+
+
+def add_replica(s):
+    s.act("vm set", "--replicas", "3")
+    s.vm.replicas = 3
+
+
+def keep_one_replica(s):
+    s.act("vm set", "--replicas", "1", "--replica-lag", "0")
+    s.vm.replicas = 1
+    s.settle()
+
+
+def restore_and_start(s):
+    snapshot_restore(s)
+    start(s)
+
+
+@operation
+def rot_before_copy(s):
+    """The damage is unknown when the disk is copied, rolled back or loses replicas. The copy must be intact, and a
+    repair must still find a good version.
+    """
+    def is_busy():
+        vm = s.shown()
+        states = [copy["state"] for copy in vm["disks"][0]["copies"]]
+        if vm["move_to"] or vm["phase"] != s.vm.state or states != ["sync"] * s.vm.replicas:
+            yield "a VM with a damaged replica does not settle", vm
+
+    revive_all(s)
+    if s.slot in s.world.snapshots and s.vm and s.vm.state == "stopped":
+        copy = restore_and_start
+    else:
+        copy = s.random.choice((backup_create, backup_run, add_replica, keep_one_replica, migrate,
+                                *(() if s.slot in s.world.snapshots else (snapshot_create,))))
+    rot_after_verification(s)
+    with contextlib.suppress(Refused):
+        copy(s)
+    checks.wait_until_equal(is_busy)
+    s.vm.passing = ()
+    if s.vm.replicas > 1:
+        verify_disk(s, "--repair")

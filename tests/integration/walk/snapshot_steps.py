@@ -33,6 +33,7 @@ def snapshot_with_memory(s):
 
 @operation
 def snapshot_delete(s):
+    # troubleshooting.md: "a VM or disk has yet to be created from it"
     s.attempt("snapshot", "delete", *s.slot.snapshot_words, must=[s.slot not in s.world.snapshots and "there is no"],
               may=["to start from it", "yet to be created from it"])
     del s.world.snapshots[s.slot]
@@ -51,6 +52,7 @@ def snapshot_restore(s):
     snapshot = s.world.snapshots.get(s.slot)
     disks = s.vm.disks if s.vm and snapshot else {}
     saved = {name: snapshot.disks[name][0] for name in disks if name in snapshot.disks}
+    # troubleshooting.md: "a snapshot is restored only while a node with its files is up"
     s.attempt("snapshot", "restore", *s.slot.snapshot_words, "--cold", row="snapshot restore",
               must=[not snapshot and "there is no", disks and snapshot.of is not s.vm and "earlier",
                     len(saved) < len(disks) and "does not contain disk",

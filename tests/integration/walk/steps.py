@@ -94,6 +94,8 @@ def not_in_trash(s):
 def undelete_to(s, slot, *flags):
     vm = s.world.trash.get(s.slot)
     lacks_disk = vm and any(s.world.detached.get(name) is not disk for name, disk in vm.attached.items())
+    # verify-and-undelete.md: "an attached disk is deleted, in use or on other nodes", "no node ... is up"
+    # verify-and-undelete.md: "an attached disk is deleted, in use or on other nodes", "no node ... is up"
     s.attempt("vm", "undelete", *s.slot.words, *flags,
               must=[not_in_trash(s), vm and slot in s.world.vms and "another VM is called", lacks_disk and "had disk",
                     vm and vm.network == "lab" and not s.world.has_network and "network"],
@@ -120,8 +122,8 @@ def purge(s):
 # ---------------------------------------------------------------- starting and stopping
 
 @operation
-def start(s):
-    s.act("vm start", may=[s.no_node()])
+def start(s, *flags):
+    s.act("vm start", *flags, may=[s.no_node()])
     s.enter("running", "starting", "suspending", "stalled", boots=s.vm.state in ("new", "stopped"))
 
 
@@ -165,6 +167,7 @@ def resume(s):
 
 @operation
 def suspend(s):
+    # troubleshooting.md: "until an attachment or detachment ends, ... its VM cannot be suspended"
     s.act("vm suspend", may=[s.vm and s.vm.passing and "being attached or detached"])
     s.enter("suspended", "suspending")
 
@@ -191,6 +194,7 @@ def stop_and_wait(s):
 
 @operation
 def suspend_without_waiting(s):
+    # troubleshooting.md: "until an attachment or detachment ends, ... its VM cannot be suspended"
     s.act("vm suspend", "--no-wait", may=[s.vm and s.vm.passing and "being attached or detached"])
     s.enter("suspended", "suspending")
 
@@ -201,6 +205,7 @@ def migrate_vm(s, *flags):
         s.settle()
     lacks_file = stays and not all(disk["format"] for disk in s.shown()["disks"])
     s.hurry_guest()
+    # replication.md: "A disk that has yet to be created or rolled back is not copied, migrated or verified"
     answer = s.act("vm migrate", "--no-wait", *flags,
                    may=[s.has_partner() and "no other node can", stays and "is not on a node",
                         lacks_file and "no in-sync replica", lacks_file and "only on node",
@@ -332,6 +337,7 @@ def disk_create(s):
 def disk_attach(s):
     name = a_disk(s, *s.world.detached)
     is_stopped = s.vm and s.vm.state in ("new", "stopped")
+    # troubleshooting.md: "a stopped VM takes a disk only if one node has all of them in sync"
     s.attempt("disk", "attach", name, *s.slot.words, row="disk attach",
               must=[not disk_named(s, name) and "there is no disk", s.world.user_of(name) and "has disk"],
               may=[is_stopped and "has its disks on"])
@@ -386,6 +392,7 @@ def disk_move(s):
     name = s.random.choice((s.slot.name, a_disk(s, *(s.vm.attached if s.vm else ()))))
     is_system_disk = name == s.slot.name
     user = s.vm and s.slot if is_system_disk else s.world.user_of(name)
+    # troubleshooting.md: "until an attachment or detachment ends, the disk cannot move"
     s.attempt("disk", "move", name, "--pool", s.random.choice(POOLS), *s.slot.of_tenant, row=user and "disk move",
               slot=user, must=[not (s.vm if is_system_disk else disk_named(s, name)) and "there is no disk"],
               may=["is being attached"])
@@ -408,7 +415,7 @@ def disk_delete(s):
 def verify_disk(s, *flags):
     if s.vm and (s.vm.passing or s.rig.down()):
         revive_all(s)
-    has_one = s.vm and len(s.shown()["disks"][0]["copies"]) < 2
+    has_one = s.vm and len(s.shown()["disks"][0]["copies"]) < (1 if s.shown()["track_changes"] else 2)
     disk = s.attempt("disk", "verify", *s.slot.words, *flags, row=s.vm and " ".join(("disk verify", *flags)),
                      must=[not s.vm and "there is no disk", has_one and "nothing to compare"],
                      may=[s.vm and checks.must_start_to_replicate(s.shown()) and "before its next start"])
@@ -566,10 +573,12 @@ def pool_remove_and_add(s):
     root = s.rig.cluster.node(node).data / "pools/ssd"
     add = ("pool", "add", "ssd", str(s.rig.directory / "ssd"), "--node", str(node))
     with contextlib.suppress(Refused):
+        # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
         s.attempt(*add, "--replace", may=["is available, and"])
         s.rig.ok(*add)
     is_used = any(disk.get("pool") == "ssd" and disk["format"] and node in checks.in_sync(disk)
                   for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies"))
+    # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
     s.attempt("pool", "remove", "ssd", "--node", str(node), must=[is_used and "uses pool"], may=["uses pool"])
 
     def remains():

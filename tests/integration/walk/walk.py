@@ -35,6 +35,7 @@ SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_resto
 # problems.md: "a VM has had three outages in a row", and "damage was repaired in the last day"
 AFTERMATH = {"fail_host": {"vm.interrupted"}, "replace_host": {"vm.interrupted"}, "rot_block": {"disk.damaged"},
              "fail_drive": {"vm.interrupted", "disk.damaged"}, "fail_slow_host": {"vm.interrupted"},
+             "rot_before_copy": {"disk.damaged"},
              "drain_keeping_replicas": {"cluster.no_reserve"}}  # misplaced replicas stay on that node for a minute
 
 
