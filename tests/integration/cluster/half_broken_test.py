@@ -4,6 +4,7 @@ network namespace, and the nodes have their default timings.
 
     ROUNDS=20 python3 tests/integration/cluster/half_broken_test.py Fencing
 """
+import json
 import os
 import pathlib
 import socket
@@ -197,6 +198,20 @@ class BadNetwork(Hosts):
             for number in hosts:
                 lan.heal(number)
             time.sleep(self.random.uniform(4, 5))
+
+    @full
+    def test_an_outage_of_three_seconds_pauses_no_guest(self):
+        def were_paused():
+            return [json.loads(path.read_text())["frozen_since_ms"] != 0
+                    for node in self.nodes for path in node.data.glob("vms/*/state.json")]
+
+        self.start("qemu")
+        for number in "123":
+            self.nodes.ok("vm", "create", f"on{number}", "--node", number, "--memory", "128M", "--wait")
+        self.outages(3)
+        self.assertEqual(were_paused(), [False] * 3)
+        lan.cut(3)
+        eventually("a longer outage does", lambda: were_paused()[2])
 
     @full
     def test_an_outage_of_four_seconds_expires_no_lease(self):
