@@ -214,6 +214,7 @@ class Screens(PageCase):
         b.sees("may have 2 VMs", ".dry-run")
         b.fill("Tenant", "office")
         b.choose("Image", "debian-12")
+        b.sees("would run on", ".dry-run")  # so that the dialog does not change during the click
         b.click("office", ".chips button")
         b.sees(r"would run on host-\d, with its disk on host-\d and host-\d", ".dry-run")
         self.screenshot("create")
