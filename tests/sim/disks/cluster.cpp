@@ -7,6 +7,7 @@
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/disks/replication/entries.hpp"
+#include "runtime/state/core/damage.hpp"
 #include "runtime/state/core/migration_state.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "tests/sim/disks/host.hpp"
@@ -127,6 +128,8 @@ bool cluster::execute(view& v, const pb::CopiesChange& change) {
                 done ? "done" : done.error().message.c_str());
   if (!done) return false;
   ++world_.counts.decisions;
+  if (change.what() == pb::CopiesChange::PROGRESS && change.verified().rewritten() != 0)
+    for (auto& disk : *v.vm.mutable_disks()) state::record_repair_from_others(disk, change.node());
   if (change.what() == pb::CopiesChange::CLOSE) world_.acknowledged.closed();
   if (change.what() == pb::CopiesChange::OUT) ++world_.counts.outs;
   if (change.what() == pb::CopiesChange::IN_SYNC) ++world_.counts.caught_up;
