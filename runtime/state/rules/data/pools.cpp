@@ -229,9 +229,10 @@ void pool_commands::remove(const pb::PoolRemove& request, pb::Answer& answer) {
                   "see `pool list`");
   for (const auto& node : nodes)
     if (const auto user = user_of(node_id{node->id()}, name); !user.empty())
-      return refuse(answer, errc::invalid_state,
-                    user + " uses " + pool_label(name) + " on node " + std::to_string(node->id()),
-                    "move or delete its disks: see `disk list` and `trash list`");
+      return refuse(
+          answer, errc::invalid_state,
+          user + " uses pool " + quote(shown_pool(name)) + " on node " + std::to_string(node->id()),
+          "move or delete its disks: see `disk list` and `trash list`");
   std::get<image_table>(tables.all).items().for_each([&](const image_table::item& i) {
     const bool is_snapshot = i.message->has_source();
     if (!is_snapshot && !(i.message->passing() && level() >= damage_level)) return;
