@@ -88,10 +88,11 @@ using disk_replicas = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 }
 
 /// Returns true if no replica of the disk has a stamp (runtime/disks/replication) yet, because the
-/// disk was added after the VM last started. It is ignored when the stamps of the VM's other disks
-/// are evaluated.
+/// disk was added after the VM last started, or if a rollback is about to replace its content. It
+/// is ignored when the stamps of the VM's other disks are evaluated.
 [[nodiscard]] inline bool is_unstamped(const pb::Disk& disk) noexcept {
-  return std::ranges::none_of(disk.copies(), [](const auto& c) { return c.stamp() != 0; });
+  return disk.has_rollback() ||
+         std::ranges::none_of(disk.copies(), [](const auto& c) { return c.stamp() != 0; });
 }
 
 /// Returns the tenant of a disk that is not attached to a VM.

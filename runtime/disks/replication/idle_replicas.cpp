@@ -171,7 +171,7 @@ class idle_replicas::planner {
     idle_task task{.key = it.key,
                    .disk = uuid_text(disk.id()),
                    .generation = it.of.generation(),
-                   .stamp = own == nullptr ? 0 : own->stamp(),
+                   .stamp = own == nullptr || is_unstamped(disk) ? 0 : own->stamp(),
                    .pool = disk.pool(),
                    .index = index,
                    .is_suspended = it.of.vm && it.of.vm->has_suspension(),

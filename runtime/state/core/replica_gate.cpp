@@ -195,7 +195,7 @@ tl::expected<void, error> check_gate(const inventory& in, const pb::Vm& vm,
   return {};
 }
 
-/// A rollback clears the stamps, but may yet be cancelled.
+/// `--accept-loss` clears the stamps of complete replicas.
 bool was_complete(const pb::Disk::Copy& c) noexcept {
   return is_in_sync(c) || c.stamp() != 0 ||
          (c.state() == pb::Disk::COPY_OUT && !c.sources().empty());

@@ -193,12 +193,14 @@ bool disk_rollback::can_keep_disks(const pb::Vm& vm, const pb::Image& image) con
 }
 
 /// Any in-sync replica can be rolled back. Because the disks count as open, the start then marks
-/// the others as out of date. No stamp is required, because nothing of the old content is kept.
+/// the others as out of date. No stamp is required meanwhile (is_unstamped()), but the stamps are
+/// kept, because the rollback may be cancelled.
 void disk_rollback::plan_in_place(pb::Vm& vm, const pb::Image& image) const {
   for (auto& disk : *vm.mutable_disks()) {
     const auto* file = file_for(*this, image, vm, disk);
     disk.mutable_rollback()->set_index(applied.value());
     disk.mutable_rollback()->set_mark(file->disk_id() == disk.id() ? file->mark() : 0);
+    if (level() >= rescue_level) continue;
     for (auto& replica : *disk.mutable_copies()) replica.clear_stamp();
   }
   vm.set_disks_open(is_replicated(vm));

@@ -2,6 +2,7 @@
 #include "runtime/state/rules/data/rollback.hpp"
 #include "messages/domain/levels.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/cluster/problems.hpp"
 
 #include <gmock/gmock.h>
 
@@ -116,6 +117,27 @@ TEST_F(in_place, deleting_a_damaged_image_gives_the_vm_its_former_disks_back) {
   report_snapshot_on(third, "damage { hash: '" + std::string(32, 'h') + "' }");
   ASSERT_EQ(execute("image_delete: 'packed'").message(), "");
   EXPECT_EQ(f.vm("db").disks(0).SerializeAsString(), before.disks(0).SerializeAsString());
+}
+
+TEST_F(in_place, a_cancelled_rollback_leaves_the_replicas_their_stamps) {
+  if (testing::tested_level() < rescue_level) GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(roll_back(), "");
+  report_snapshot_on(third, "damage { hash: '" + std::string(32, 'h') + "' }");
+  ASSERT_EQ(execute("image_delete: 'db@good'").message(), "");
+  EXPECT_EQ(f.vm("db").disks(0).SerializeAsString(), before.disks(0).SerializeAsString());
+}
+
+TEST_F(in_place, a_kept_disk_without_a_file_has_no_replica_to_lose) {
+  if (testing::tested_level() < rescue_level) GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(execute("vm_create { spec { name: 'new' image: 'db@good' copies: 2 desired: "
+                    "DESIRED_RUNNING } }")
+                .message(),
+            "");
+  ASSERT_EQ(act("new", pb::VM_DELETE, true).message(), "");
+  ASSERT_EQ(report_gone("new").message(), "");
+  ASSERT_EQ(disk("new").copies_size(), 2);
+  const auto found = find_problems({f.sm.contents(), {.now_ms = f.clock_ms + 3'600'000}});
+  for (const auto& [key, problem] : found.all) EXPECT_NE(problem.name(), "new") << problem.text();
 }
 
 TEST_F(in_place, the_vm_starts_from_the_snapshot_if_its_replicas_are_lost_meanwhile) {
