@@ -42,7 +42,7 @@ std::uint64_t number_from(input& in) {
 std::vector<request> requests_from(input in) {
   std::vector<request> out;
   while (!in.empty() && out.size() < messages_max)
-    out.push_back({{.what = static_cast<verb>(in.byte() % static_cast<int>(verb::repair) + 1),
+    out.push_back({{.what = static_cast<verb>(in.byte() % static_cast<int>(verb::peek) + 1),
                     .disk = in.byte(),
                     .op = out.size(),
                     .offset = number_from(in),
@@ -153,6 +153,14 @@ void check_reply(const request& m, const request& reply, std::map<int, model_dis
     return;
   }
   if (head.what == verb::flush || head.what == verb::stamp) return;
+  if (head.what == verb::peek) {
+    CHECK(std::ranges::any_of(model, [&](const auto& one) {
+      return one.second.uuid == uuid_text(m.body) &&
+             (reply.body.empty() ||
+              one.second.content.substr(head.offset, head.length) == reply.body);
+    }));
+    return;
+  }
   if (head.what == verb::open) {
     CHECK_LE(head.length, disk_max_bytes);
     model[head.disk] = {uuid_text(m.body.substr(0, uuid_bytes)), std::string(head.length, '\0')};
@@ -218,10 +226,13 @@ std::vector<std::string> examples() {
   const auto write = entry(verb::write, 65'532, 0, "some data");
   const auto data = write + entry(verb::zeroes, 65'536, 4) + entry(verb::flush, 0, 0) +
                     entry(verb::repair, 65'536, 0, "new") + entry(verb::read, 65'528, 32) +
-                    entry(verb::checksums, 0, 140'000) + entry(verb::stamp, 4, 4);
+                    entry(verb::checksums, 0, 140'000) + entry(verb::stamp, 4, 4) +
+                    entry(verb::peek, 65'528, 32, "0123456789abcdef");
   const auto marks = entry(verb::mark, 8, 0) + entry(verb::kept_changes, 0, 0, words({0, 1})) +
                      entry(verb::keep, 12, 0) + write + entry(verb::is_unchanged, 12, 0) +
-                     entry(verb::mark, 16, 0) + entry(verb::changes, 0, 64, words({8, 2}));
+                     entry(verb::mark, 16, 0) + entry(verb::changes, 0, 64, words({8, 2})) +
+                     entry(verb::store_checksums, 0, 0, words({12, 3, 1, 2, 3})) +
+                     entry(verb::store_checksums, 40, 0);
   return {"0" + open + data, "0" + open + marks, "1abc" + open + data, "1abc" + marks};
 }
 
