@@ -116,7 +116,7 @@ def accept_needless_loss(s):
 
 
 def rot_after_verification(s):
-    """Damages a block that never changes."""
+    """Damages a block that never changes. Returns the nodes of the intact replicas."""
     shown, node = replicated_vm(s)
     verify_disk(s)
     file, offset = system_disk_file(s, shown, node), 2 * s.random.randrange(1, pattern.LEVELS) * pattern.CLUSTER
@@ -126,13 +126,16 @@ def rot_after_verification(s):
         os.pwrite(data.fileno(), b"rot", offset + pattern.SECTOR)
         os.fsync(data.fileno())
     os.utime(file, ns=(times.st_atime_ns, times.st_mtime_ns))
+    return checks.in_sync(shown["disks"][0]) - {node}
 
 
 @operation
 def rot_block(s):
-    rot_after_verification(s)
+    """The repair follows the checksums, or the user's choice of an intact replica."""
+    intact = rot_after_verification(s)
     s.hurry_guest()
-    verify_disk(s, "--repair")
+    chooses = s.vm.state == "stopped" and s.random.random() < 0.5
+    verify_disk(s, "--repair", *(("--from", str(min(intact))) if chooses else ()))
 
 
 def add_replica(s):

@@ -416,7 +416,7 @@ def verify_disk(s, *flags):
     if s.vm and (s.vm.passing or s.rig.down()):
         revive_all(s)
     has_one = s.vm and len(s.shown()["disks"][0]["copies"]) < (1 if s.shown()["track_changes"] else 2)
-    disk = s.attempt("disk", "verify", *s.slot.words, *flags, row=s.vm and " ".join(("disk verify", *flags)),
+    disk = s.attempt("disk", "verify", *s.slot.words, *flags, row=s.vm and " ".join(("disk verify", *flags[:1])),
                      must=[not s.vm and "there is no disk", has_one and "nothing to compare"],
                      may=[s.vm and checks.must_start_to_replicate(s.shown()) and "before its next start"])
 
