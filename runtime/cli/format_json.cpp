@@ -95,8 +95,7 @@ json json_of(const command_result& r, const invocation* inv) {
   if (r.ok() || has_result) out["result"] = result_json(r, inv);
   if (!r.warnings.empty()) out["warnings"] = r.warnings;
   if (!r.notes.empty()) out["notes"] = r.notes;
-  if (inv != nullptr && inv->spec != nullptr && inv->spec->verb == "start" && inv->has("--dry-run"))
-    out["dry_run"] = true;
+  if (inv != nullptr && inv->spec != nullptr && inv->has("--dry-run")) out["dry_run"] = true;
   add_node_warnings(r, out);
   if (r.ok() && r.answer && inv != nullptr &&
       (inv->spec->verb == "create" || inv->spec->verb == "set"))

@@ -18,15 +18,20 @@ std::string node_warnings_text(const command_result& r) {
   return out;
 }
 
-std::string dry_start_text(const command_result& r, const invocation& inv) {
+std::string dry_run_text(const command_result& r, const invocation& inv) {
   const auto& vm = r.answer->vm();
+  if (inv.spec->verb == "restore") {
+    auto out = vm.spec().name() + ": would be restored (dry run: nothing was changed)\n";
+    for (const auto& line : r.warnings) out += printable(line) + "\n";
+    return out;
+  }
   const auto node = vm.move_to() != 0 ? vm.move_to() : vm.node();
   return vm.spec().name() + ": would " +
          (node == 0 ? "wait for a node" : "run on node " + inv.names().of(node)) +
          " (dry run: nothing was changed)\n" + node_warnings_text(r);
 }
 
-bool is_dry_start(const command_result& r, const invocation& inv) {
+bool is_dry_run(const command_result& r, const invocation& inv) {
   return r.ok() && r.answer && r.answer->has_vm() && inv.has("--dry-run");
 }
 
@@ -34,8 +39,8 @@ bool is_dry_start(const command_result& r, const invocation& inv) {
 std::string each_text(const std::vector<command_result>& each, const invocation& inv) {
   std::string out;
   for (const auto& r : each)
-    if (is_dry_start(r, inv))
-      out += dry_start_text(r, inv);
+    if (is_dry_run(r, inv))
+      out += dry_run_text(r, inv);
     else if (r.ok())
       out += (r.answer && r.answer->has_vm() ? vm_change_text(r.answer->vm(), inv)
                                              : r.about + ": ok\n") +
@@ -95,7 +100,7 @@ std::string render_text(const command_result& r, const invocation& inv, std::siz
   const bool has_report = r.answer && (r.answer->has_import_report() || r.answer->has_selftest() ||
                                        r.answer->has_status() || r.answer->has_plan());
   if (!r.ok() && !has_report) return {};
-  if (is_dry_start(r, inv)) return dry_start_text(r, inv);
+  if (is_dry_run(r, inv)) return dry_run_text(r, inv);
   if (r.disks) return disks_text(*r.disks, inv, columns);
   if (!r.answer) return r.text;
   const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);

@@ -93,11 +93,12 @@ class jobs::backup_restorer {
           return find();
         });
     if (wanted_.has_attach()) return record_damage(found.and_then([&] { return attach(); }));
-    auto done = found.and_then([&] { return read_manifest(); })
-                    .and_then([&] { return check_vm(); })
-                    .and_then([&] { return save_replaced_disks(); })
-                    .and_then([&] { return download_disks(); })
-                    .and_then([&] { return make_vm(); });
+    auto done =
+        found.and_then([&] { return read_manifest(); }).and_then([&] { return check_vm(); });
+    if (wanted_.restore().dry_run()) return done;
+    done = done.and_then([&] { return save_replaced_disks(); })
+               .and_then([&] { return download_disks(); })
+               .and_then([&] { return make_vm(); });
     // After any other error, the proposal may have been applied.
     if (!done && (!job_.is_proposed || done.error().code == errc::conflict ||
                   done.error().code == errc::quota_exceeded))
@@ -108,6 +109,10 @@ class jobs::backup_restorer {
   [[nodiscard]] const pb::BackupFetched& fetched() const noexcept { return out_; }
 
  private:
+  void note_rescue(const pb::Rescue& rescue) {
+    for (const auto& disk : rescue.disks())
+      add_note(describe::rescue_text(disk, "node " + std::to_string(disk.node())));
+  }
   [[nodiscard]] checked check_request() const;
   [[nodiscard]] tl::expected<std::vector<backup_target>, error> targets() const;
   [[nodiscard]] checked find();
@@ -357,6 +362,7 @@ checked jobs::backup_restorer::check_vm() {
   auto is = ask_to_check();
   if (is) {
     pool_ = is->vm().spec().pool();
+    if (wanted_.restore().dry_run()) note_rescue(is->rescue());
     if (restore_command_.has_replace())
       add_note(describe_unattached(manifest_, is->vm()));
     else if (!wanted_.has_test() && !manifest_.is_disk)
@@ -474,8 +480,7 @@ checked jobs::backup_restorer::make_vm() {
   pb::Command c;
   *c.mutable_backup_return() = restore_command_;
   return propose(std::move(c)).map([&](const pb::Answer& answer) {
-    for (const auto& disk : answer.rescue().disks())
-      add_note(describe::rescue_text(disk, "node " + std::to_string(disk.node())));
+    note_rescue(answer.rescue());
     out_.set_vm(wanted_.has_test() ? wanted_.vm() : restore_command_.create().spec().name());
   });
 }

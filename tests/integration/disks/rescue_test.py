@@ -146,10 +146,18 @@ class Rescue(Case):
 
         def replace_drive():
             subprocess.run(["umount", drive], check=True)
-            subprocess.run(["mkfs.xfs", "-qf", f"{drive}.img"], check=True)
+            os.unlink(f"{drive}.img")  # another mount namespace may keep its dead file system alive
+            subprocess.run(["mkfs.xfs", "-q", "-d", f"file,name={drive}.img,size=400m"], check=True)
             subprocess.run(["mount", "-o", "loop", f"{drive}.img", drive], check=True)
 
-        self.follow(self.problem("disk.lost"), replace_drive=replace_drive)
+        lost = self.problem("disk.lost")
+        before = self.ok("disk", "show", "data")["id"]
+        restore = lost["advice"][0]["steps"].pop()["command"]
+        self.follow(lost, replace_drive=replace_drive)
+        _, plan, error = run("ctl", "--connect", self.nodes[0].address, *restore, "--dry-run")
+        self.assertRegex(plan, "(?s)nothing was changed.*was taken 2.*'db' keeps its current.*'data' is lost", error)
+        self.assertEqual(self.ok("disk", "show", "data")["id"], before)
+        self.ok(*restore)
         self.wait_until_it_runs()
         self.assertEqual([text_in(self.file_of(name)) for name in ("db", "data")], ["since then", "backed up"])
 

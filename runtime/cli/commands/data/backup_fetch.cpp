@@ -77,22 +77,24 @@ class backup_fetch final : public procedure {
     auto wanted = fetch_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     fetch_ = std::move(*wanted);
-    pb::JobStart what;
-    *what.mutable_restore() = fetch_;
-    what.set_lasts(true);
-    auto first = job_.start(std::move(what), {});
-    first.note = secrets_warning(fetch_.from());
-    return first;
+    checks_level_ = is_dry_run();  // a node of an earlier release would carry out the restore
+    return checks_level_ ? send_one(build::local_status(timeout_ms_)) : start_job();
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    if (std::exchange(checks_level_, false)) {
+      const auto got = result_of(r);
+      if (!got.ok()) return finish_with(got);
+      return got.answer->status().level() < rescue_level ? finish_with(feature_level_error())
+                                                         : start_job();
+    }
     if (!has_job_ended_) {
       if (auto next = job_.on_reply(r)) return std::move(*next);
       return on_job_end();
     }
     auto shown = result_of(r);
-    if (const auto& note = job_.end().answer->job().fetched().note(); !note.empty())
-      shown.warnings.push_back(note);
+    if (is_dry_run()) shown.warnings.push_back(taken_text());
+    if (!fetched().note().empty()) shown.warnings.push_back(fetched().note());
     return finish_with(std::move(shown));
   }
 
@@ -102,17 +104,35 @@ class backup_fetch final : public procedure {
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
+  [[nodiscard]] bool is_dry_run() const { return fetch_.restore().dry_run(); }
+  [[nodiscard]] const pb::BackupFetched& fetched() const {
+    return job_.end().answer->job().fetched();
+  }
+  [[nodiscard]] std::string taken_text() const {
+    return "the backup was taken " + format_utc(fetched().taken_ms());
+  }
+
+  task::step start_job() {
+    pb::JobStart what;
+    *what.mutable_restore() = fetch_;
+    what.set_lasts(true);
+    auto first = job_.start(std::move(what), {});
+    first.note = secrets_warning(fetch_.from());
+    return first;
+  }
+
   task::step on_job_end() {
     if (!job_.end().ok() || !fetch_.has_restore()) return finish_with(job_.end());
     has_job_ended_ = true;
-    const auto& fetched = job_.end().answer->job().fetched();
+    const auto& fetched = this->fetched();
     request_context c;
     c.timeout_ms = timeout_ms_;
+    if (is_dry_run())
+      return send_one(build::show_vm_or_disk(fetch_.tenant(), target_vm_of(fetch_), false, c));
     auto next =
         send_one(build::show_vm_or_disk(fetch_.tenant(), fetched.vm(), fetched.is_disk(), c));
     next.note =
-        "the backup was taken " + format_utc(fetched.taken_ms()) +
-        (fetched.note().empty() ? "" : "; " + fetched.note()) +
+        taken_text() + (fetched.note().empty() ? "" : "; " + fetched.note()) +
         (fetched.snapshot().empty() ? ""
                                     : "; the replaced disks are in snapshot " + fetched.snapshot());
     return next;
@@ -121,6 +141,7 @@ class backup_fetch final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   pb::BackupFetch fetch_;
+  bool checks_level_ = false;
   bool has_job_ended_ = false;
   node_job job_;
 };

@@ -590,7 +590,7 @@ build::result build::restore_all(const invocation& i, const request_context& c) 
   if (!i.args.empty()) return refuse("FILE cannot be combined with --all or --label");
   if (i.has("--no-wait"))
     return refuse("--no-wait works only with --vm", "the client starts one restore after another");
-  for (const std::string_view flag : {"--vm", "--as", "--ip", "--port", "--taken"})
+  for (const std::string_view flag : {"--vm", "--as", "--ip", "--port", "--taken", "--dry-run"})
     if (i.has(flag))
       return refuse(std::string{flag} +
                     " is for a single VM, not for --all, --label or a whole --tenant");

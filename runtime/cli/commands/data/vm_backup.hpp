@@ -50,6 +50,10 @@ inline constexpr std::array restore_flags{
               .help = "with --replace: take no snapshot, and restore only the disks whose hosts, "
                       "drives or files are lost; with --all, do that for all such VMs",
               .offered = offered_in::calls},
+    flag_spec{
+        .name = "--dry-run",
+        .help = "with --vm and --accept-loss: change nothing, and show what each disk would get",
+        .offered = offered_in::terminals},
     flag_spec{.name = "--as",
               .value = "NAME",
               .help = "name of the restored VM",

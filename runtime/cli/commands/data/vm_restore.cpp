@@ -164,6 +164,10 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
   if (i.has("--accept-loss") && !i.has("--replace")) return refuse("--accept-loss needs --replace");
+  if (i.has("--dry-run") && !i.has("--accept-loss"))
+    return refuse("--dry-run needs --replace and --accept-loss");
+  if (i.has("--dry-run") && i.has("--no-wait"))
+    return refuse("--dry-run cannot be combined with --no-wait");
   for (const std::string_view flag : {"--no-publish", "--ip", "--port"})
     if (i.has(flag) && i.has("--replace"))
       return refuse(
@@ -171,6 +175,7 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
           "see `help vm set`");
   out.set_replace(i.has("--replace"));
   out.set_accept_loss(i.has("--accept-loss"));
+  out.set_dry_run(i.has("--dry-run"));
   out.set_stopped(i.has("--stopped"));
   out.set_no_publish(i.has("--no-publish"));
   for (auto address : i.values("--ip")) {

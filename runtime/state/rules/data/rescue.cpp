@@ -133,6 +133,8 @@ std::set<std::uint64_t> keep_given_up_files(const command_context& w, const pb::
   return out;
 }
 
+}  // namespace
+
 pb::Rescue::Item rescued_disk(const pb::Vm& before, const pb::Vm& after, int index,
                               rescue_for purpose) {
   const auto& old = before.disks(index);
@@ -157,8 +159,6 @@ pb::Rescue::Item rescued_disk(const pb::Vm& before, const pb::Vm& after, int ind
   if (out.source() != pb::Rescue::NEWEST && !is_in_sync(*was)) out.set_as_of_ms(was->since_ms());
   return out;
 }
-
-}  // namespace
 
 bool can_be_rescued(const pb::Vm& vm, std::uint32_t level) {
   return level >= rescue_level && can_be_replicated(vm) && !vm.disks(0).copies().empty();

@@ -65,4 +65,8 @@ struct restore_points {
 void find_restore_points(const inventory& in, const restore_points& all, const pb::Vm& vm,
                          std::int64_t since_ms, pb::Rescue& out);
 
+/// Returns what a rescue has made of the disk with that index.
+[[nodiscard]] pb::Rescue::Item rescued_disk(const pb::Vm& before, const pb::Vm& after, int index,
+                                            rescue_for purpose);
+
 }  // namespace blixard::state

@@ -308,8 +308,14 @@ void replace_disks_from_backup(const command_context& w, const pb::BackupReturn&
   for (auto& file : *image.mutable_files()) file.add_nodes(task.node());
   pb::Vm vm = *before;
   if (!check_replacement(w, request.replace(), vm, image, answer)) return;
+  const bool rescues = request.replace().accept_loss() && can_be_rescued(*before, w.level());
   if (request.only_check()) {
-    if (check_image_quota(w, image, answer)) *answer.mutable_vm() = *before;
+    if (!check_image_quota(w, image, answer)) return;
+    *answer.mutable_vm() = *before;
+    if (!rescues) return;
+    restore_lost_disks(w, *before, image, vm);
+    for (int i = 0; i < vm.disks_size(); ++i)
+      *answer.mutable_rescue()->add_disks() = rescued_disk(*before, vm, i, rescue_for::backup);
     return;
   }
   pb::Command c;
@@ -318,7 +324,6 @@ void replace_disks_from_backup(const command_context& w, const pb::BackupReturn&
   restore.set_vm(name);
   restore.set_image(image.name());
   restore.set_force(true);
-  const bool rescues = request.replace().accept_loss() && can_be_rescued(*before, w.level());
   if (rescues && !vm.disks(0).copies().empty()) {
     restore_lost_disks(w, *before, image, vm);
     c.clear_op();
