@@ -6,7 +6,7 @@ import subprocess
 
 from damaged_vm import CONFLICT, RANGE, DamagedVm
 from modelled_vm import BLOCK, MIB, blocks_of, damage
-from harness import TIMEOUT, eventually, full, main
+from harness import TIMEOUT, eventually, full, main, run
 from receiver import Receiver
 
 
@@ -44,7 +44,8 @@ class Corruption(DamagedVm):
         self.begin()
         self.shell("echo remembered >/tmp/note")
         self.nodes.ok("vm", "suspend", "web")
-        self.assertEqual(self.verify()[0], 0)
+        code, text, _ = run("ctl", "--connect", self.nodes[0].address, "disk", "verify", "web")
+        self.assertEqual((code, "in use" in text), (0, False), text)
         for number, file in enumerate((self.own, self.other), 5):
             modified = file.stat().st_mtime_ns
             self.check_repair(file, number * RANGE)

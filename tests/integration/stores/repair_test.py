@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
 """Tests that a repair follows the evidence and can be undone, and that no copy of a disk spreads its damage."""
+import concurrent.futures
+import threading
+
 from damaged_vm import CONFLICT, RANGE, DamagedVm
 from modelled_vm import BLOCK, blocks_of, damage
 import released
@@ -106,6 +109,30 @@ class Copies(Repairs):
         self.assert_all_have(self.model)
 
     @full
+    def test_old_checksums_undo_no_write_of_a_busy_guest_while_damage_is_repaired(self):
+        self.begin(nodes=3)
+        self.assertEqual(self.verify()[0], 0)
+        done = threading.Event()
+
+        def write_elsewhere():
+            while not done.is_set():
+                self.write(*((self.random.randrange(8 * RANGE // BLOCK, 512), 2) for _ in range(8)))
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(write_elsewhere)
+            try:
+                damage(self.own, 5 * RANGE)
+                self.nodes.ok("vm", "set", "web", "--replicas", "3")
+                self.wait_for_three_replicas()
+                for number, file in enumerate((self.own, self.other), 6):
+                    damage(file, number * RANGE)
+                    self.assertEqual(self.verify("--repair")[0], 0)
+            finally:
+                done.set()
+            writer.result()
+        self.assert_all_have(self.model)
+
+    @full
     def test_a_move_to_another_pool_and_a_rollback_leave_the_damage_behind(self):
         self.begin("xfs")
         self.stop()
@@ -181,6 +208,8 @@ class Upgrade(Repairs):
         self.begin()
         self.update(self.own)
         self.stop()
+        dry_run = self.nodes.ctl("backup", "restore", "--vm", "web", "--replace", "--accept-loss", "--dry-run")
+        self.assertEqual(dry_run[1]["error"]["code"], "unsupported", "the old node would ignore the flag")
         self.repair_each()
         self.boot()
         self.repair_each()
