@@ -12,7 +12,8 @@
 //      node with a slow disk also grants only one of them.
 //   4. After its first granted pre-vote and after each vote, a node adds two of its own sync times
 //      to its timeout: the other node may have to finish one sync before it can start the next.
-//      That ends when the vote is tied and one voter is silent, which is likely the dead leader.
+//      A candidate with a second vote stops waiting if only one voter is silent: the vote is then
+//      tied, and that voter is likely the dead leader.
 //   5. A node does not campaign while it has unsynced entries, because its disk may hang. Once
 //      their sync is overdue, it does not answer pre-votes either.
 #include <algorithm>
@@ -170,8 +171,9 @@ void core::record_vote(node_id from, bool granted) {
                           : tally(tracker_.conf(), [this](node_id id) { return vote_of(id); });
   switch (result) {
     case vote_result::pending:
-      if (role_ == raft::role::candidate && now_ < campaign_after_ && granted &&
-          from != config_.id && votes_.size() + 1 == tracker_.conf().voters.size()) {
+      if (role_ == raft::role::candidate && now_ < campaign_after_ &&
+          std::ranges::count(votes_, true, &vote_record::granted) > 1 &&
+          votes_.size() + 1 == tracker_.conf().voters.size()) {
         campaign_after_ = now_;
         election_elapsed_ = 0;
       }
