@@ -123,8 +123,10 @@ tl::expected<void, error> copy_saved_blocks(const std::string& from_directory,
 
 tl::expected<void, error> put_back_blocks(const std::string& directory, std::int64_t time_ms,
                                           int to) {
+  // A set's time advances when it grows. But one that has expired must not be taken for the next.
+  const bool may_be_gone = unix_time_ms() - time_ms >= saved_blocks_expire_ms;
   for (const auto& one : saved_sets_in(directory))
-    if (one.blocks != 0 && one.time_ms >= time_ms)
+    if (one.blocks != 0 && (may_be_gone ? one.time_ms == time_ms : one.time_ms >= time_ms))
       return write_set_into(directory + "/" + one.name, to);
   return tl::unexpected(system_error("cannot find the saved blocks in " + directory, ENOENT));
 }

@@ -120,6 +120,8 @@ TEST_F(repairable_replica, saved_zeroes_are_put_back_until_they_expire) {
   ASSERT_EQ(repair('a', replication::any_content), true);
   const auto saved_ms = saved_sets_in(file.directory()).at(0).time_ms;
   expire_saved_blocks(file.directory(), saved_ms + saved_blocks_expire_ms - 1);
+  EXPECT_FALSE(put_back_blocks(file.directory(), saved_ms - saved_blocks_expire_ms, file.fd()))
+      << "it does not stand in for an expired set";
   ASSERT_TRUE(put_back_blocks(file.directory(), saved_ms, file.fd()));
   EXPECT_TRUE(second_range_in("data") == range_of(0));
   expire_saved_blocks(file.directory(), saved_ms + saved_blocks_expire_ms);
