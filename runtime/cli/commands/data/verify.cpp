@@ -91,7 +91,7 @@ std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names
         std::ranges::find(found.copies(), c.node(), &pb::Verified::Copy::node) ==
             found.copies().end())
       out.push_back("node " + names.of(c.node()) +
-                    " was not compared: it was out of date or unreachable");
+                    " was not compared: it had no usable replica then");
   add_judgement(found, names, out);
   return out;
 }
