@@ -143,11 +143,12 @@ bool jobs::outlives_client(const job& j) { return j.wanted.lasts() && j.task.sta
 
 /// Ends the job's task. A backup's task stays open until the client has read the files.
 void jobs::end_task(const job& j, const tl::expected<pb::Image, error>& made) {
+  const bool is_dry_run = j.wanted.restore().restore().dry_run();
   if (!made)
     j.task.end(without_url(made.error(), j.wanted.image().url()));
-  else if (!made->name().empty())
+  else if (!made->name().empty() && !is_dry_run)
     j.task.done();
-  else if (j.is_cancelled)
+  else if (j.is_cancelled || is_dry_run)
     j.task.cancel();
 }
 
