@@ -73,7 +73,8 @@ std::string rescue_text(const pb::Rescue::Item& disk, const std::string& node) {
       "continues from its shortened file on " + node + ", whose lost end reads as zeros",
       "continues from the newest replica that can be reached, on " + node,
       "continues from an older replica, on " + node,
-      "is lost, and starts again from its image",
+      disk.node() != 0 ? "gets the content of its snapshot or image, as already planned"
+                       : "is lost, and starts again from its image",
       "is lost, and starts empty",
       "is lost, and is restored from the backup"};
   if (!pb::Rescue::Source_IsValid(disk.source()))

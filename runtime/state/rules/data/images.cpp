@@ -311,6 +311,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
       if (const auto vm = vms_and_nodes.vm(id);
           can_cancel_rollback(*vm) && tables.caller_permissions.changes(vm->spec().tenant()))
         cancel_rollback(*this, *vm);
+  if (is_damaged(*old) && level() >= rescue_level) cancel_detached_rollbacks(*this, *old);
   const bool own_copies = level() >= independent_disks_level;
   const auto exclusive = own_copies ? without_shared_files(*old) : *old;
   const auto users =
@@ -340,7 +341,9 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
     return refuse(answer, errc::invalid_state,
                   image_label(*old) + " is in use: disk " + quote(disk) +
                       worded(" has yet to be created from it", " is still to be made of it"),
-                  "delete the disk first");
+                  level() >= rescue_level
+                      ? "attach it to a stopped VM and start that VM, or delete the disk"
+                      : "delete the disk first");
   emit_deletion_event(*this);
   table().erase(name);
   answer.mutable_done();

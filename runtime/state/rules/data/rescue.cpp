@@ -149,6 +149,10 @@ pb::Rescue::Item rescued_disk(const pb::Vm& before, const pb::Vm& after, int ind
     return out;
   }
   out.set_node(reserved_node_of(after).value());
+  if (disk.format().empty() && !disk.base().empty()) {  // it awaits a rollback, or its first start
+    out.set_source(pb::Rescue::IMAGE);
+    return out;
+  }
   const auto* was = replica_on(old.copies(), node_id{out.node()});
   if (was != nullptr && was->file() == pb::FILE_SHORTENED)
     out.set_source(pb::Rescue::SHORTENED);
@@ -221,6 +225,8 @@ bool rescue_disks(const command_context& w, const rescue_plan& plan, pb::Vm& vm,
   }
   if (plan.is_older || plan.is_shortened) trust_files(vm);
   for (const int i : plan.lost) renew_disk(w, *vm.mutable_disks(i));
+  if (!plan.lost.empty() && std::ranges::none_of(vm.disks(), &pb::Disk::differs))
+    vm.clear_verified();  // any damage that it lists has gone with those disks
   if (!plan.node) vm.clear_disks_opener();
   replace_missing_bases(w, vm);
   return true;

@@ -51,6 +51,24 @@ bool can_return_to_former_disks(const pb::Vm& vm, const pb::Disk& first) {
   });
 }
 
+void return_to_former_disk(pb::Disk& disk) {
+  auto former = disk.former();
+  former.set_name(disk.name());
+  former.set_bytes(disk.bytes());
+  former.set_is_protected(disk.is_protected());
+  if (disk.has_io()) *former.mutable_io() = disk.io();
+  if (disk.has_meta()) *former.mutable_meta() = disk.meta();
+  disk = std::move(former);
+}
+
+void cancel_in_place(pb::Disk& disk) {
+  if (!disk.has_rollback()) return;
+  disk.clear_rollback();
+  disk.clear_base();
+  disk.clear_base_format();
+  disk.set_format(std::string{raw_format});
+}
+
 /// If that is not possible, the former disks are kept for `disk recover`.
 void return_to_former_disks(const command_context& w, pb::Vm& vm) {
   const auto first = std::ranges::find_if(vm.disks(), &pb::Disk::has_former)->former();
@@ -58,18 +76,12 @@ void return_to_former_disks(const command_context& w, pb::Vm& vm) {
   if (vm.node() != 0) leave_files(vm, false);
   vm.set_node(0);
   for (auto& disk : *vm.mutable_disks()) {
-    auto former = disk.former();
     if (!can_return) {
       if (!disk.has_former()) continue;
-      keep_lost_disk(w, vm, former);
+      keep_lost_disk(w, vm, disk.former());
       disk.clear_former();
     } else if (disk.has_former()) {
-      former.set_name(disk.name());
-      former.set_bytes(disk.bytes());
-      former.set_is_protected(disk.is_protected());
-      if (disk.has_io()) *former.mutable_io() = disk.io();
-      if (disk.has_meta()) *former.mutable_meta() = disk.meta();
-      disk = std::move(former);
+      return_to_former_disk(disk);
     } else {
       add_blank_replicas(disk, first);
     }
@@ -119,7 +131,11 @@ bool disk_rollback::may_restore(const pb::Vm& vm, const pb::Image& image,
     if (file == nullptr)
       return reject(
           label + worded(" does not contain disk ", " has nothing of disk ") + quote(disk.name()),
-          "`disk detach " + disk.name() + "` first, and attach it again");
+          "`disk detach " + disk.name() + "` first, and attach it again" +
+              (level() >= rescue_level && image.passing()
+                   ? "; if it is lost, `vm start " + vm.spec().name() +
+                         " --accept-loss` replaces it"
+                   : ""));
     const bool is_available = std::ranges::any_of(
         file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_present(node_id{n}); });
     if (!is_available)
@@ -262,15 +278,29 @@ bool check_can_restore(const command_context& w, const pb::Vm& vm, const pb::Ima
 void cancel_rollback(const command_context& w, pb::Vm vm) {
   if (std::ranges::any_of(vm.disks(), &pb::Disk::has_former)) return_to_former_disks(w, vm);
   if (w.level() >= rescue_level) vm.clear_warm();
-  for (auto& disk : *vm.mutable_disks()) {
-    if (!disk.has_rollback()) continue;
-    disk.clear_rollback();
-    disk.clear_base();
-    disk.clear_base_format();
-    disk.set_format(std::string{raw_format});
-  }
+  for (auto& disk : *vm.mutable_disks()) cancel_in_place(disk);
   vm.set_generation(vm.generation() + 1);
   w.vms_and_nodes.put_vm(std::move(vm));
+}
+
+void cancel_detached_rollbacks(const command_context& w, const pb::Image& image) {
+  std::vector<pb::NamedDisk> waiting;
+  w.vms_and_nodes.detached_disks().items().for_each([&](const auto& i) {
+    const pb::Disk& disk = i.message->disk();
+    if ((disk.has_rollback() || disk.has_former()) &&
+        std::ranges::count(image.files(), disk.base(), &pb::ImageFile::hash) != 0 &&
+        w.tables.caller_permissions.changes(tenant_of_disk(*i.message)))
+      waiting.push_back(*i.message);
+  });
+  for (auto& one : waiting) {
+    auto& disk = *one.mutable_disk();
+    if (disk.has_former()) return_to_former_disk(disk);
+    cancel_in_place(disk);
+    one.set_open(disk.copies_size() > 1);
+    one.set_generation(one.generation() + 1);
+    one.clear_node();
+    w.vms_and_nodes.put_disk(std::move(one));
+  }
 }
 
 bool can_cancel_rollback(const pb::Vm& vm) {

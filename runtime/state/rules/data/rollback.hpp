@@ -36,6 +36,8 @@ void restore_snapshot(const command_context& w, const pb::SnapshotRestore& reque
 /// Lets the VM keep the content of the disks that were to be rolled back, and stores it.
 /// Precondition: no node can be writing the snapshot to them.
 void cancel_rollback(const command_context& w, pb::Vm vm);
+/// The same for the disks that were detached while they awaited a rollback to this image.
+void cancel_detached_rollbacks(const command_context& w, const pb::Image& image);
 
 [[nodiscard]] bool can_cancel_rollback(const pb::Vm& vm);
 /// Deletes the files that a rollback has replaced, once a guest has run on the new ones.

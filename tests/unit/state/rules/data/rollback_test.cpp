@@ -127,6 +127,26 @@ TEST_F(in_place, a_cancelled_rollback_leaves_the_replicas_their_stamps) {
   EXPECT_EQ(f.vm("db").disks(0).SerializeAsString(), before.disks(0).SerializeAsString());
 }
 
+TEST_F(in_place, deleting_a_damaged_image_gives_a_detached_disk_its_data_back) {
+  if (testing::tested_level() < rescue_level) GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(add_snapshot("packed", "qcow2"), "");
+  ASSERT_EQ(roll_back(), "");
+  ASSERT_EQ(roll_back("packed"), "");
+  ASSERT_EQ(detach("db").message(), "");
+  report_snapshot_on(third, "damage { hash: '" + std::string(32, 'h') + "' }");
+  ASSERT_EQ(execute("image_delete: 'packed'").message(), "");
+  EXPECT_EQ(disk("db").id(), before.disks(0).id());
+  EXPECT_EQ(disk("db").format(), "raw");
+  EXPECT_EQ(in_sync_nodes(disk("db")), replicas);
+}
+
+TEST_F(in_place, accept_loss_does_not_promise_the_data_that_a_rollback_will_replace) {
+  if (testing::tested_level() < rescue_level) GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(roll_back(), "");
+  EXPECT_THAT(execute("vm_action { name: 'db' action: VM_START accept_loss: true }").warnings(),
+              ::testing::Contains(HasSubstr("gets the content of its snapshot")));
+}
+
 TEST_F(in_place, a_kept_disk_without_a_file_has_no_replica_to_lose) {
   if (testing::tested_level() < rescue_level) GTEST_SKIP() << "requires a higher feature level";
   ASSERT_EQ(execute("vm_create { spec { name: 'new' image: 'db@good' copies: 2 desired: "
