@@ -37,7 +37,7 @@ std::vector<pb::Advice> repair_advice(const damaged_disk& about, const namer& na
   if (judged.lost() != 0)
     out.push_back(advice_of({inspect_step({"backup", "list"})}, "to find a good version"));
   for (const auto& c : about.disk.copies())
-    if (is_in_sync(c))
+    if (is_in_sync(c) && std::ranges::count(about.unusable, c.node()) == 0)
       out.push_back(lossy_advice_of(repair(c.node(), c.node() != about.found.node() || is_alone),
                                     "to keep the data on node " + name_of(c.node())));
   return out;

@@ -113,6 +113,19 @@ class Rescue(Case):
         self.assertEqual(self.problems("disk.lost") + self.problems("disk.copy_kept"), [])
 
     @full
+    def test_the_advised_rollback_keeps_the_healthy_disk_in_a_snapshot(self):
+        self.start()
+        put(self.file_of("data"), "saved")
+        self.ok("snapshot", "create", "db@old")
+        put(self.file_of("db"), "since then")
+        shutil.rmtree(self.file_of("data").parent)
+        self.follow(self.problem("disk.lost"), 1)
+        self.wait_until_it_runs()
+        self.assertEqual([text_in(self.file_of(name)) for name in ("db", "data")], ["", "saved"])
+        self.assertIn("since then", [text_in(file) for file in (self.nodes[0].data / "images").iterdir()
+                                     if file.is_file()])
+
+    @full
     def test_an_unmounted_pool_is_not_lost_and_a_drive_that_returns_is_recovered(self):
         disk.mount(self, "1m")  # skips the test without the right to mount
         pool, old, new = (self.directory / name for name in ("ssd", "old", "new"))
@@ -157,6 +170,7 @@ class Rescue(Case):
         _, plan, error = run("ctl", "--connect", self.nodes[0].address, *restore, "--dry-run")
         self.assertRegex(plan, "(?s)nothing was changed.*was taken 2.*'db' keeps its current.*'data' is lost", error)
         self.assertEqual(self.ok("disk", "show", "data")["id"], before)
+        self.assertNotIn("restore of db is done", str(self.ok("event", "list")))
         self.ok(*restore)
         self.wait_until_it_runs()
         self.assertEqual([text_in(self.file_of(name)) for name in ("db", "data")], ["since then", "backed up"])

@@ -38,7 +38,12 @@ bool follow_next(world& w, bool hosts_return, bool removes, std::set<std::string
       if (steps.empty() || (!removes && steps[0].name.starts_with(removal_command))) continue;
       if (!tried.insert(key + w.summary()).second) break;
       w.note([&alert = problem] { return "! " + alert.text() + ": " + alert.fix(); });
-      for (const auto& step : steps) play(w, step);
+      // What a person does to a host can reveal more, and the next advice then differs. A
+      // start may lack a node, which is a problem with its own advice.
+      const bool must_work = std::ranges::none_of(steps, [](const event& e) { return !!e.happen; });
+      for (const auto& step : steps)
+        if (!play(w, step) && must_work && !step.name.starts_with("vm start"))
+          throw failure("advice is not refused", step.name);
       return true;
     }
   return false;

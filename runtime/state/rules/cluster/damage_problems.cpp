@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "runtime/describe/repair_advice.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/rules/cluster/problem_search.hpp"
 
 namespace blixard::state {
@@ -20,11 +21,22 @@ void problem_search::check_damage(const char* noun, const subject& about, bool d
   if (differs) {
     const auto found = std::ranges::find_if(vm.disks(), &pb::Disk::differs);
     const auto& disk = found != vm.disks().end() ? *found : vm.disks(0);
+    constexpr const char* differ = " has replicas that differ or cannot be read";
+    std::vector<std::uint64_t> unusable;
+    for (const auto& c : disk.copies())
+      if (!is_readable(usability_of(nodes_, vm, node_id{c.node()}))) unusable.push_back(c.node());
+    if (disk.copies_size() - std::ssize(unusable) < std::min(disk.copies_size(), 2) ||
+        vm.move_to() != 0 || disk.has_rollback()) {
+      auto ways = ways_back(vm, false);
+      ways.push_back(
+          advice_of({inspect_step({"disk", "show", about.text()})}, "until they can be compared"));
+      return report(differ, ways);
+    }
     const bool has_guest =
         vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
-    return report(" has replicas that differ or cannot be read",
-                  describe::repair_advice(
-                      {disk, vm.verified(), about.text(), has_guest ? about.text() : ""}, names_));
+    return report(differ, describe::repair_advice({disk, vm.verified(), about.text(),
+                                                   has_guest ? about.text() : "", unusable},
+                                                  names_));
   }
   const bool has_unsaved = std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
     return std::ranges::any_of(disk.saved(), [&](const pb::SavedBlocks& set) {

@@ -151,11 +151,15 @@ advice_list problem_search::rescue_advice(const pb::Vm& vm, const subject& about
                     {run_step({"backup", "restore", "--vm", name, "--replace", "--accept-loss"})}),
         "to use the backup of " + format_utc(newer.backup_ms())));
   out.push_back(lossy_advice_of(accept, rescue_purpose(plan)));
-  if (!newer.snapshot().empty())  // --accept-loss first, because a rollback keeps nothing
+  // A rollback keeps nothing, so --accept-loss keeps what is lost, and a snapshot the rest.
+  const auto kept = "before-rollback-" + std::to_string(vm.copies_generation());
+  if (!newer.snapshot().empty())
     out.push_back(lossy_advice_of(
-        followed_by(accept, {run_step({"vm", "stop", name, "--force", "--wait"}),
-                             run_step({"snapshot", "restore", newer.snapshot()}),
-                             run_step({"vm", "start", name})}),
+        followed_by(
+            accept,
+            {run_step({"wait", "vm", name}), run_step({"vm", "stop", name, "--force", "--wait"}),
+             run_step({"snapshot", "create", name, kept}),
+             run_step({"snapshot", "restore", newer.snapshot()}), run_step({"vm", "start", name})}),
         "to return all disks to the snapshot of " + format_utc(newer.snapshot_ms())));
   return out;
 }
