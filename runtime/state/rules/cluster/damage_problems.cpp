@@ -33,7 +33,7 @@ void problem_search::check_damage(const char* noun, const subject& about, bool d
       return report(differ, ways);
     }
     const bool has_guest =
-        vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
+        vm.id() != 0 && (vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED);
     return report(differ, describe::repair_advice({disk, vm.verified(), about.text(),
                                                    has_guest ? about.text() : "", unusable},
                                                   names_));
