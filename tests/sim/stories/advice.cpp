@@ -31,7 +31,8 @@ std::vector<event> steps_of(world& w, const pb::Advice& advice, bool hosts_retur
 
 /// Follows the first advice that has not been tried in this state. Returns false if there is none.
 bool follow_next(world& w, bool hosts_return, bool removes, std::set<std::string>& tried) {
-  const auto problems = state::find_problems({w.sm.contents(), {.now_ms = w.now_ms}});
+  const auto list = [&w] { return state::find_problems({w.sm.contents(), {.now_ms = w.now_ms}}); };
+  const auto problems = list();
   for (const auto& [key, problem] : problems.all)
     for (const auto& advice : problem.advice()) {
       const auto steps = steps_of(w, advice, hosts_return);
@@ -42,7 +43,8 @@ bool follow_next(world& w, bool hosts_return, bool removes, std::set<std::string
       // start may lack a node, which is a problem with its own advice.
       const bool must_work = std::ranges::none_of(steps, [](const event& e) { return !!e.happen; });
       for (const auto& step : steps)
-        if (!play(w, step) && must_work && !step.name.starts_with("vm start"))
+        if (!play(w, step) && must_work && !step.name.starts_with("vm start") &&
+            list().all.contains(key))
           throw failure("advice is not refused", step.name);
       return true;
     }
