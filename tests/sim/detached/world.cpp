@@ -257,10 +257,15 @@ void world::follow_plan(host& h) {
   const bool unfit = (task.to || o_.environment_bug != mutant::nobody_looks) &&
                      (!h.now.there ||
                       replication::why_unusable_as_source(h.now.file_stamp, task.stamp) != nullptr);
-  if (!unfit && task.rules.verify != 0)  // the files have no damage
-    (void)h.idle.report(task,
-                        {.result = replication::proposal{.verify = task.rules.verify,
-                                                         .judged = replication::judged_blocks{}}});
+  if (!unfit && task.rules.verify != 0) {  // the files have no damage
+    replication::proposal result{.verify = task.rules.verify,
+                                 .judged = replication::judged_blocks{}};
+    for (const auto& c : task.rules.replicas)
+      if (c.node.value() != h.id && c.state == replication::replica_state::in_sync &&
+          at(c.node.value()).up)
+        result.found.push_back({.node = c.node});
+    (void)h.idle.report(task, {.result = result});
+  }
   if (unfit || !task.to || task.only_reads) return h.idle.finish(task, unfit);
   transfers_.push_back({.from = h.id, .task = task, .mark = h.now.file_stamp});
 }
