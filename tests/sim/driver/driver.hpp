@@ -273,7 +273,7 @@ class driver final : private consensus::member_environment,
     std::uint64_t took_ns;
   };
   std::optional<sync> syncing_;
-  std::uint64_t counted_syncs_ = 0;
+  std::uint64_t counted_syncs_ = where_.disk.syncs();  // the disk outlives the process
   std::uint64_t drive_busy_until_ = 0;
   std::uint64_t synced_ns_ = 0;
   std::vector<state_mail> state_mail_;
