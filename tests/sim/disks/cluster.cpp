@@ -121,6 +121,8 @@ bool cluster::execute(view& v, const pb::CopiesChange& change) {
   if (change.what() == pb::CopiesChange::HAND_OVER) return hand_over(v, change);
   const auto name = pb::CopiesChange::What_Name(change.what());
   const bool was_in_sync = is_in_sync_on(v.vm, node_id{change.node()});
+  const auto* target = replica_on(v.vm, node_id{change.copy()});
+  const auto before = target != nullptr ? *target : pb::Disk::Copy{};
   const auto done = state::change_replicas(v.vm, change, std::int64_t(world_.now() / ms));
   if (change.what() != pb::CopiesChange::PROGRESS)
     world_.note("  cluster: host %d: %s %d at %d: %s", int(change.node()), name.c_str(),
@@ -130,6 +132,8 @@ bool cluster::execute(view& v, const pb::CopiesChange& change) {
   ++world_.counts.decisions;
   if (change.what() == pb::CopiesChange::PROGRESS && change.verified().rewritten() != 0)
     for (auto& disk : *v.vm.mutable_disks()) state::record_repair_from_others(disk, change.node());
+  if (change.what() == pb::CopiesChange::IN_SYNC && world_.o.drives)
+    for (auto& disk : *v.vm.mutable_disks()) state::record_resynchronisation(disk, before, change);
   if (change.what() == pb::CopiesChange::CLOSE) world_.acknowledged.closed();
   if (change.what() == pb::CopiesChange::OUT) ++world_.counts.outs;
   if (change.what() == pb::CopiesChange::IN_SYNC) ++world_.counts.caught_up;
