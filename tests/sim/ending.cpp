@@ -90,6 +90,7 @@ void world::heal() {
     m.where.disk.lose_power_in(0);
     m.where.disk.lose_write(0);
     m.where.disk.misdirect_write(0);
+    m.where.sync_ns = 0;
     m.stalled_until = 0;
   }
   trace("heal", {}, 0, 0);
