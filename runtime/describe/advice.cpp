@@ -37,6 +37,8 @@ std::string advice_step_text(const pb::Advice::Step& step, const namer& names) {
     case pb::Advice::CHECK_DRIVE:
       return step.node() == 0 ? "check the drive that `event list` names"
                               : "check the drive of " + node;
+    case pb::Advice::CHECK_LINK:
+      return "check the cable and the switch port of " + node;
     case pb::Advice_Action_Advice_Action_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::Advice_Action_Advice_Action_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;
