@@ -67,6 +67,7 @@ class idle_scan {
         if (auto done = scan_batch({range, 1}); !done) return done;
       return r.end();
     }
+    found_.note_doubts(sums->anomalies);
     auto agreed = sums->of.front();
     for (std::uint32_t i = 0; i < r.count; ++i) {
       const auto stored = expectation_of(sums->anomalies, r.first + i);

@@ -187,6 +187,7 @@ void relay::found_anomalies(std::uint32_t number, std::span<const anomaly> all) 
     for (const auto& one : all) note_flaw(*find(j->replica), one);
   const auto read = std::ranges::find(verify_reads_, number, &verify_read::number);
   if (read == verify_reads_.end() || !read->counts || !decision_.uses_checksums) return;
+  scan_->found.note_doubts(all);
   auto& reading = scan_->readings.at(read->first);
   for (const auto& one : all) {
     if (one.is_damage()) reading.differ |= std::uint64_t{1} << (one.range - read->first);

@@ -107,6 +107,10 @@ void tally::add_unsettled(const block_versions& seen) {
     if (v.sum != seen.all.front().sum) ++of(v.node).found.unsettled;
 }
 
+void tally::note_doubts(std::span<const anomaly> all) {
+  has_doubts_ = has_doubts_ || std::ranges::any_of(all, &anomaly::is_doubt);
+}
+
 void tally::repaired(const repair_step& done) {
   const auto block =
       std::ranges::find(open_, done.block, [](const open_block& b) { return b.seen.block; });
@@ -188,7 +192,9 @@ void tally::write_result(const decision& d, proposal& to) const {
     if (found.by == lost) ++judged.lost;
     if (found.by == ambiguous || (found.by == none && !has_default)) ++judged.need_choice;
   }
-  if (d.records_damage) to.judged = judged;
+  if (!d.records_damage) return;
+  to.judged = judged;
+  to.has_doubts = has_doubts_ && !may_keep_checksums(d);
 }
 
 }  // namespace blixard::replication

@@ -31,6 +31,8 @@ class tally {
                                              const decision& d);
   /// Counts a block in which a killed guest's last write may have reached only some replicas.
   void add_unsettled(const block_versions& seen);
+  /// Notes whether a local block lacks a checksum that it may still be meant to have.
+  void note_doubts(std::span<const anomaly> all);
   void repaired(const repair_step& done);
 
   /// Returns true if no more blocks can be tracked for the replica.
@@ -75,6 +77,7 @@ class tally {
   judged_blocks judged_;
   bool doubts_local_ = false;
   bool has_wrong_checksums_ = false;
+  bool has_doubts_ = false;
 };
 
 }  // namespace blixard::replication

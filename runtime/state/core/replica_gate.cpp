@@ -7,6 +7,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/removals.hpp"
+#include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
@@ -70,6 +71,16 @@ bool is_read_elsewhere(const pb::Vm& vm, node_id node) {
            return disk.is_read() || disk.format().empty() || own == nullptr ||
                   !has_own_blocks(*own) || has_lost_file(*own);
          });
+}
+
+/// Returns true if the last verification has skipped the replica, and has found blocks that lack an
+/// uncertain checksum. That is usual after a crash, so it keeps an out-of-date replica only if a
+/// single one would remain.
+bool may_settle_doubts(const pb::Vm& vm, node_id node) {
+  const auto* own = replica_on(vm, node);
+  return vm.verified().has_doubts() && !was_compared(vm.verified(), node.value()) &&
+         !vm.has_trashing() && own != nullptr && has_own_blocks(*own) && !has_lost_file(*own) &&
+         (is_in_sync(*own) || vm.disks(0).copies_size() == 2);
 }
 
 bool is_in_same_history(std::uint64_t earlier, std::uint64_t later) {
@@ -168,12 +179,16 @@ hindrance hindrance_to_drop(const inventory& in, const pb::Vm& vm, node_id node)
   const auto* n = in.find(node);
   const bool can_return = n != nullptr && n->info->state() != pb::NODE_LEFT;
   const auto is_other = [&](const auto& c) { return c.node() != node.value() && is_in_sync(c); };
+  const bool must_compare = may_settle_doubts(vm, node);
+  const bool must_wait = must_compare && !is_readable(usability_of(in, vm, node));
   return hindrance_to_destroy(
-      {.may_have_last_good_block = can_return && may_have_last_good_block(vm, node.value()),
+      {.may_have_last_good_block =
+           can_return && (must_wait || may_have_last_good_block(vm, node.value())),
        .has_other_in_sync =
            !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), is_other),
        .has_other_readable = has_readable_replica(in, vm, node),
-       .is_replaced = !can_return || in.level < evidence_level || is_read_elsewhere(vm, node)});
+       .is_replaced = !can_return || in.level < evidence_level ||
+                      (!must_compare && is_read_elsewhere(vm, node))});
 }
 
 hindrance hindrance_to_reuse(const pb::HeldDisk& file, const pb::DiskOrigin& origin) {

@@ -256,6 +256,7 @@ tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange
   const auto before = std::exchange(found, updates);
   found.set_time_ms(now_ms);
   found.set_node(change.node());
+  found.set_has_doubts(change.has_doubts());
   found.clear_disks();
   for (const auto& disk : vm.disks()) found.add_disks(disk.id());
   keep_unresolved_findings(vm, before, found);
