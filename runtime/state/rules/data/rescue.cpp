@@ -180,6 +180,7 @@ rescue_plan plan_rescue(const inventory& in, const pb::Vm& vm, rescue_for purpos
                                  : is_in_sync(c);
     if (is_away || !may_be_used) continue;
     auto one = rescue_from(*in.find(node_id{c.node()})->info, vm, purpose);
+    if (one.unmounted != nullptr && is_surveyed(vm)) return one;  // it may be the newest
     if (std::ssize(one.lost) == vm.disks_size() ||
         (!one.lost.empty() && injected(replication_bug::healthy_disks_reset)))
       continue;
@@ -189,17 +190,21 @@ rescue_plan plan_rescue(const inventory& in, const pb::Vm& vm, rescue_for purpos
   return best;
 }
 
+bool check_is_mounted(const rescue_plan& plan, const pb::Vm& vm, pb::Answer& answer) {
+  const auto* pool = plan.unmounted;
+  if (pool == nullptr) return true;
+  const auto node = to_string(plan.node);
+  refuse(answer, errc::invalid_state,
+         "the disks of " + vm_label(vm) + " are not lost: pool " + quote(pool->name()) +
+             " is only unavailable on node " + node,
+         "mount its file system; if its drive is lost, replace it and run `pool add " +
+             pool->name() + " DIRECTORY --node " + node + " --replace` first");
+  return false;
+}
+
 bool rescue_disks(const command_context& w, const rescue_plan& plan, pb::Vm& vm,
                   pb::Answer& answer) {
-  if (const auto* pool = plan.unmounted) {
-    const auto node = to_string(plan.node);
-    refuse(answer, errc::invalid_state,
-           "the disks of " + vm_label(vm) + " are not lost: pool " + quote(pool->name()) +
-               " is only unavailable on node " + node,
-           "mount its file system; if its drive is lost, replace it and run `pool add " +
-               pool->name() + " DIRECTORY --node " + node + " --replace` first");
-    return false;
-  }
+  if (!check_is_mounted(plan, vm, answer)) return false;
   if (!plan.loses_data()) {
     if (is_newest_replica_unknown(vm)) trust_files(vm);
     replace_missing_bases(w, vm);

@@ -34,6 +34,9 @@ struct rescue_plan {
   }
 };
 
+/// Returns false and sets the error in `answer` if the plan needs a pool that is not mounted.
+[[nodiscard]] bool check_is_mounted(const rescue_plan& plan, const pb::Vm& vm, pb::Answer& answer);
+
 /// A backup also replaces the disks that exist only out of date or shortened.
 enum class rescue_for : bool { start, backup };
 

@@ -382,6 +382,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
 void vm_commands::start_surveyed(pb::Vm vm, bool accept_loss, pb::Answer& answer) {
   const pb::Vm before = vm;
   const bool rescues = accept_loss && can_be_rescued(vm, level());
+  if (rescues && !check_is_mounted(plan_rescue(vms_and_nodes.inventory(), vm), vm, answer)) return;
   if (rescues && has_found_nothing(vms_and_nodes, vm))
     for (auto& disk : *vm.mutable_disks())
       for (auto& c : *disk.mutable_copies())
