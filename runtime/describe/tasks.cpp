@@ -123,6 +123,9 @@ std::string task_sentence(const text_context& v, const reason& why, const std::s
     case reason::IS_ENDING:
       return "is shutting down on " + node();
     case reason::COPY_IS_HERE:
+      if (number_of(why, 1) != 0)
+        return "has a replica on the node, which stays until its disk is repaired: see `problem "
+               "list`";
       return std::string{"has a replica on the node"} +
              (number_of(why, 0) == 0 ? ""
                                      : ", which can be relocated only while the VM is running");

@@ -1,9 +1,11 @@
 // Finds the disks that are damaged, or were (problems.hpp).
 #include <algorithm>
 
+#include "messages/domain/idle_disks.hpp"
 #include "runtime/describe/repair_advice.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/rules/cluster/problem_search.hpp"
+#include "runtime/state/rules/data/verify.hpp"
 
 namespace blixard::state {
 
@@ -25,8 +27,7 @@ void problem_search::check_damage(const char* noun, const subject& about, bool d
     std::vector<std::uint64_t> unusable;
     for (const auto& c : disk.copies())
       if (!is_readable(usability_of(nodes_, vm, node_id{c.node()}))) unusable.push_back(c.node());
-    if (disk.copies_size() - std::ssize(unusable) < std::min(disk.copies_size(), 2) ||
-        vm.move_to() != 0 || disk.has_rollback()) {
+    if (!has_replicas_to_compare(nodes_, vm) || vm.move_to() != 0 || disk.has_rollback()) {
       auto ways = ways_back(vm, false);
       ways.push_back(
           advice_of({inspect_step({"disk", "show", about.text()})}, "until they can be compared"));
@@ -47,6 +48,27 @@ void problem_search::check_damage(const char* noun, const subject& about, bool d
     report(has_unsaved ? " had more blocks overwritten than could be saved"
                        : " had damage in a replica, which was repaired",
            {advice_of({manual_step(pb::Advice::CHECK_DRIVE)})});
+}
+
+/// `disk undo` can read its source only while that exists and no guest uses it.
+void problem_search::check_undo(const pb::Disk& disk, const subject& about) {
+  if (disk.undone_from().empty()) return;
+  bool has_source = false;
+  advice_list ways;
+  in_.disks.items().for_each([&](const disk_table::item& i) {
+    has_source = has_source || i.message->disk().id() == disk.undone_from();
+  });
+  in_.vms.for_each([&](const vm_ptr& vm) {
+    if (std::ranges::count(vm->disks(), disk.undone_from(), &pb::Disk::id) == 0) return;
+    has_source = has_idle_disks(*vm);
+    ways.push_back(
+        advice_of({run_step({"vm", "stop", subject{about.tenant, vm->spec().name()}.text()})}));
+  });
+  if (has_source) return;
+  const char* why = ways.empty() ? "has been deleted" : "is in use";
+  ways.push_back(advice_of({run_step({"disk", "delete", about.text()})}, "to give it up"));
+  add(alert_kinds::disk_damaged, "undo/" + about.tenant + "/" + about.name, about,
+      "disk " + about.text() + " is incomplete: the disk that it is copied from " + why, ways);
 }
 
 }  // namespace blixard::state

@@ -87,6 +87,7 @@ class problem_search {
   void check_kept_copies();
   void report_kept_copy(const kept_copy& one);
   void check_damage(const char* noun, const subject& about, bool differs, const pb::Vm& vm);
+  void check_undo(const pb::Disk& disk, const subject& about);
   void check_images();
   void check_backup(const pb::Cover& row);
   void check_policy(const pb::Policy& policy);

@@ -125,6 +125,7 @@ problem_list problem_search::run() {
     if (!has_no_file_yet(*i.message)) check_replicas("disk ", about, wrapped);
     check_loss(wrapped, about);
     check_damage("disk ", about, disk.differs(), wrapped);
+    check_undo(disk, about);
   });
   check_kept_copies();
   in_.covers.items.for_each([&](const auto& i) { check_backup(*i.message); });

@@ -12,10 +12,12 @@
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/describe/tasks.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
@@ -123,6 +125,9 @@ class drain_progress {
   /// Adds a VM that is on another node but has a replica on this one.
   void add_replica_of(const inventory& in, const pb::Vm& vm) {
     if (keeps_replicas_) return;
+    if (has_known_damage(vm) &&
+        hindrance_to_drop(in, vm, node_id{task_.node()}) == hindrance::last_good_block)
+      return add(urgency::stuck, vm, make_reason(reason::COPY_IS_HERE, {0, 1}));
     const bool can_leave = can_move_replicas(in, vm);
     add(can_leave ? urgency::in_progress : urgency::stuck, vm,
         make_reason(reason::COPY_IS_HERE, {can_leave ? 0U : 1U}));

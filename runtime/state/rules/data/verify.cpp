@@ -74,12 +74,7 @@ bool has_comparable_files(const pb::NamedDisk& disk) {
 /// Nothing would ever end the verification of idle disks that cannot be read.
 bool check_has_two_replicas(const command_context& w, const pb::Vm& vm, const std::string& name,
                             pb::Answer& answer) {
-  const auto is_left = [&](const pb::Disk::Copy& c) {
-    return is_readable(usability_of(w.vms_and_nodes.inventory(), vm, node_id{c.node()}));
-  };
-  const auto& disk = vm.disks(0);
-  const bool is_alone = w.level() >= evidence_level && disk.copies_size() == 1;
-  if (std::ranges::count_if(disk.copies(), is_left) > (is_alone ? 0 : 1)) return true;
+  if (has_replicas_to_compare(w.vms_and_nodes.inventory(), vm)) return true;
   refuse(
       answer, errc::invalid_state,
       "fewer than two replicas of " + quote(name) + " are usable, so there is nothing to compare",
@@ -308,6 +303,15 @@ void record_when_they_differed(const command_context& w, pb::Vm& vm) {
 }
 
 }  // namespace
+
+bool has_replicas_to_compare(const inventory& in, const pb::Vm& vm) {
+  const auto is_left = [&](const pb::Disk::Copy& c) {
+    return is_readable(usability_of(in, vm, node_id{c.node()}));
+  };
+  const auto& disk = vm.disks(0);
+  const bool is_alone = in.level >= evidence_level && disk.copies_size() == 1;
+  return std::ranges::count_if(disk.copies(), is_left) > (is_alone ? 0 : 1);
+}
 
 bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_t now_ms,
                       std::uint32_t level) noexcept {

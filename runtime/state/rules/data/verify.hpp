@@ -18,6 +18,9 @@ namespace blixard::state {
 
 inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
 
+/// Returns true if two replicas can be read now, or the only one.
+[[nodiscard]] bool has_replicas_to_compare(const inventory& in, const pb::Vm& vm);
+
 /// Returns true if a scheduled verification is due: the VM is running or stopped, all of its
 /// replicas are in sync, and the last verification was at least `every_seconds` ago (0 means never
 /// verify). After an aborted verification, the next one waits for a day.
