@@ -53,6 +53,12 @@ enum class replication_bug : std::uint8_t {
   pause_while_held,
   /// The guest is never throttled, so it can write faster than the replica is resynchronised.
   never_slower,
+  /// A write is sent to a replica while a copy of its ranges, which may be older, is in flight.
+  write_overtakes_copy,
+  /// A range is copied although a write that is not marked dirty may not have reached the file.
+  copy_overtakes_write,
+  /// A write that was sent during a resynchronisation counts as durable.
+  forwarded_is_synced,
 
   // --- Change maps
   /// A region is written before its intent is durable.

@@ -138,11 +138,12 @@ class real_idle_files final : public replication::idle_files {
     const auto [at, end] = of({range, 1});
     const bool saves = how == replication::treatment::save;
     auto& link = links_.at(to);
-    if (!saves && next_data(disk_.fd, at) >= end) {
+    const bool is_hole = !saves && next_data(disk_.fd, at) >= end;
+    if (auto ok = pace(to, is_hole ? 0 : end - at); !ok) return ok;
+    if (is_hole) {
       link.send({.what = verb::zeroes, .offset = at, .length = end - at});
       return {};
     }
-    if (auto ok = pace(to, end - at); !ok) return ok;
     const aligned_buffer block{end - at};
     const auto parts = read_readable_parts(disk_.fd, at, block.bytes());
     const bool is_whole = !parts.empty() && parts[0].end - parts[0].begin == end - at;
@@ -231,7 +232,12 @@ class real_idle_files final : public replication::idle_files {
   }
 
   result<> await_replies(node_id node) {
-    return links_.at(node).await_replies().map([](const auto&) {});
+    const auto began_ms = monotonic_ms();
+    auto done = links_.at(node).await_replies().map([](const auto&) {});
+    // On average, a range of the burst has waited for half of that time.
+    if (in_flight_ != 0)
+      window_.arrived(std::exchange(in_flight_, 0), (monotonic_ms() - began_ms) / 2);
+    return done;
   }
 
   void report_progress(file_extent read) {
@@ -242,12 +248,13 @@ class real_idle_files final : public replication::idle_files {
       disk_.progress({meter_.percent(), meter_.seconds_left(), discarded_map_});
   }
 
-  /// Waits until the bandwidth limit allows `bytes` more.
+  /// Waits until the window and the bandwidth limit allow `bytes` more.
   result<> pace(node_id to, std::uint64_t bytes) {
-    if (pacer_.next_ms() > monotonic_ms()) {
+    if (in_flight_ >= window_.ranges() || pacer_.next_ms() > monotonic_ms()) {
       if (auto ok = await_replies(to); !ok) return ok;
       sleep_ms(pacer_.next_ms() - std::min(monotonic_ms(), pacer_.next_ms()));
     }
+    ++in_flight_;
     pacer_.sent(bytes, disk_.bandwidth, monotonic_ms());
     return {};
   }
@@ -265,6 +272,8 @@ class real_idle_files final : public replication::idle_files {
   std::uint64_t read_until_ = 0;
   replication::progress_meter meter_;
   replication::pacer pacer_;
+  replication::copy_window window_;
+  std::uint32_t in_flight_ = 0;  // ranges
   std::vector<std::byte> scratch_ = std::vector<std::byte>(range_bytes);
 };
 

@@ -140,6 +140,7 @@ class relay_shell {
     replication::verify_result seen = {};  // verify jobs only
     place last = {};                       // the last extent of `ranges`
     std::uint64_t next_data = 0;           // both files have only holes from its end to here
+    std::uint64_t sent_ms = 0;             // copy_ranges only
     replication::range_runs changed = {};  // list_changes only: where the replica may differ
     std::string discarded_map = {};        // list_changes only
   };

@@ -352,6 +352,7 @@ void relay_shell::on_helper_failure(job& j, const local_result& r) {
 void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) {
   auto* const w = find_connection(j.replica);
   CHECK(w != nullptr);
+  j.sent_ms = now_ms_;
   for (auto& [where, data] : chunks) {
     ++j.left;
     message m{.what = data.empty() ? verb::zeroes : verb::write,
@@ -390,6 +391,7 @@ void relay_shell::finish_if_done(job& j) {
   relay_->found_anomalies(number, j.anomalies);
   auto seen = j.seen;
   seen.differ = differences_in(j);
+  const auto result = j.sent_ms != 0 ? now_ms_ - j.sent_ms : seen.differ;
   if (verifies) std::tie(seen.local, seen.remote) = std::pair{j.local_sums[0], j.remote_sums[0]};
   const auto end = j.last.offset + j.last.length;
   const bool is_read = !seen.unreadable_locally && !seen.unreadable_remotely;
@@ -402,7 +404,7 @@ void relay_shell::finish_if_done(job& j) {
   if (verifies)
     relay_->verify_finished(number, seen, now_ms_);
   else
-    relay_->finished(number, seen.differ, now_ms_);
+    relay_->finished(number, result, now_ms_);
   may_have_updates_ = true;
 }
 

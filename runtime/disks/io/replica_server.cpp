@@ -131,8 +131,10 @@ tl::expected<void, error> replica_server::turn() {
   if (stream_->has_partial() && now >= received_at_ + timeout_.message_within)
     return tl::unexpected(
         make_error(errc::timeout, "the rest of a message did not arrive in time"));
-  if ((syncing_ || worker_jobs_ > 0) && now >= silent_since() + alive_every &&
-      stream_->queued_bytes() == 0)
+  const bool is_working = (syncing_ || worker_jobs_ > 0) && now >= silent_since() + alive_every;
+  // On a slow link, one message can take longer than the writer waits for a sign of life.
+  const bool is_receiving = stream_->has_partial() && received_at_ >= sent_at_ + alive_every;
+  if ((is_working || is_receiving) && stream_->queued_bytes() == 0)
     stream_->send({.what = verb::alive});
   if (stream_->queued_bytes() > 0) sent_at_ = now;
   return stream_->flush();

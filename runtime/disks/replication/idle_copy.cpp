@@ -41,8 +41,23 @@ class idle_copy {
     files_.expect(*runs);
     if (!*runs) return pass_over(0, files_.ranges());
     for (const auto& run : **runs)
-      if (auto done = pass_over(run.first, run.end()); !done) return done;
+      if (auto done = pass_over(run); !done) return done;
     return {};
+  }
+
+  /// A short run is sent without a comparison, which would cost two round trips, unless the
+  /// target's version may have to be kept.
+  result pass_over(range_run run) {
+    constexpr std::uint32_t short_ranges = 4;
+    if (run.count > short_ranges || task_.only_reads || !task_.rules.differences.empty() ||
+        task_.rules.has_more_differences)
+      return pass_over(run.first, run.end());
+    const auto sums = files_.read(run, {});
+    if (!sums || !sums->anomalies.empty()) return pass_over(run.first, run.end());
+    result done;
+    for (auto range = run.first; done && range < run.end(); ++range)
+      done = files_.copy(task_.to, range, treatment::overwrite);
+    return done;
   }
 
   result pass_over(std::uint64_t first, std::uint64_t end) {

@@ -1,4 +1,5 @@
-// The speed of a resynchronisation: its bandwidth limit, and the reports of its progress. Pure.
+// The speed of a resynchronisation: its bandwidth limit, how much it may have in flight, and the
+// reports of its progress. Pure.
 #pragma once
 
 #include <algorithm>
@@ -20,6 +21,34 @@ class pacer {
 
  private:
   std::uint64_t next_us_ = 0;
+};
+
+/// How many ranges a copy may have in flight. TCP alone would fill the queue of a slow link, and
+/// other guests' writes would wait in it. So, as in LEDBAT (RFC 6817), the window shrinks when a
+/// transfer takes longer than the quickest one by more than `queue_ms`.
+class copy_window {
+ public:
+  static constexpr std::uint32_t ranges_max = 64;
+  static constexpr std::uint64_t queue_ms = 10;
+
+  [[nodiscard]] std::uint32_t ranges() const noexcept { return static_cast<std::uint32_t>(size_); }
+  /// Each round trip multiplies the window by at most 2, and by no less than 0.75.
+  void arrived(std::uint32_t count, std::uint64_t took_ms) noexcept {
+    quickest_ms_ = std::min(quickest_ms_, took_ms);
+    const auto waited = static_cast<double>(took_ms - quickest_ms_) / queue_ms;
+    size_ = std::clamp<double>(size_ + count * std::max(1 - waited, -0.25), 2, ranges_max);
+  }
+  /// The quickest transfer may have waited behind another copy, so the pipeline is emptied
+  /// regularly. Returns true while that is due.
+  [[nodiscard]] bool must_drain(bool is_empty, std::uint64_t now_ms) noexcept {
+    if (is_empty) drained_ms_ = now_ms;
+    return now_ms - drained_ms_ > 500 + 16 * quickest_ms_;
+  }
+
+ private:
+  double size_ = 8;
+  std::uint64_t quickest_ms_ = UINT32_MAX;
+  std::uint64_t drained_ms_ = 0;
 };
 
 /// The progress of one phase of work, as last reported. Each report is a Raft log entry, so the

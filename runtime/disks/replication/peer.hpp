@@ -52,7 +52,8 @@ struct backlog {
   range_set missed;    // dirty; must be copied in a later round
   range_set todo;      // must be copied in the current round
   range_set unsynced;  // sent, but a power failure could lose them
-  range_set syncing;   // sent, and covered by the sync in progress
+  /// Sent, and covered by the sync in progress. During a round: guest writes that no sync covers.
+  range_set syncing;
 
   [[nodiscard]] bool needs_comparison() const noexcept {
     return may_differ_anywhere || !unknown.empty() || !unread.empty();
@@ -63,6 +64,10 @@ struct backlog {
   }
   /// Marks every range that is not known to be durable on the replica as dirty.
   void lost() noexcept;
+  void count_syncing_as_unsynced() noexcept {
+    unsynced.insert(syncing);
+    syncing.clear();
+  }
   /// Records that the whole replica is identical and synced.
   void mark_in_sync() noexcept;
 };
@@ -106,6 +111,7 @@ struct peer {
   std::optional<stamp> known_stamp;  // its stamp, as last reported or written
   stamp requested_stamp;             // the stamp that it was last asked to write
   backlog ranges;
+  copy_window window;
   std::uint64_t differs = 0;           // ranges found to differ in a complete replica
   std::optional<std::uint32_t> flush;  // the guest flush that covers ranges.syncing
 

@@ -18,6 +18,9 @@ struct range_run {
   std::uint64_t first = 0;
   std::uint32_t count = 0;
   [[nodiscard]] std::uint64_t end() const noexcept { return first + count; }
+  [[nodiscard]] bool overlaps(range_run other) const noexcept {
+    return first < other.end() && other.first < end();
+  }
   friend bool operator==(const range_run&, const range_run&) = default;
 };
 

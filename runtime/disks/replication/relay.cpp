@@ -13,6 +13,7 @@ namespace {
 
 /// During a round, the guest may dirty half as many ranges as have been copied, plus this many.
 constexpr std::uint64_t dirty_allowance = 16;
+constexpr std::uint64_t shared_for_ms = 100;
 
 }  // namespace
 
@@ -35,7 +36,6 @@ void backlog::mark_in_sync() noexcept {
 relay::relay(const settings& s) : settings_(s), ops_(s.ops_max), local_stamp_(s.own) {
   CHECK_GT(s.ranges, std::uint64_t{0});
   CHECK_NE(s.opener, std::uint64_t{0});
-  throttled_.reserve(s.ops_max);
 }
 
 relay::~relay() = default;
@@ -51,6 +51,7 @@ void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
   auto& o = ops_[op];
   CHECK_EQ(int{o.waits}, 0);
   o.ranges = ranges;
+  o.unmarked = {};
   o.since_ms = now_ms;
   for (std::size_t slot = 0; slot < peers_max; ++slot) {
     auto* const p = peers_[slot].get();
@@ -69,12 +70,7 @@ void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
         o.waits |= bit(slot);  // marked dirty when it is released
         break;
       case replica_status::mode::out_of_date:
-        if (may_mark_dirty(slot, ranges)) {
-          p->ranges.missed.insert(ranges);
-        } else {
-          o.waits |= bit(slot);
-          throttled_.push_back(op);
-        }
+        write_out_of_date(slot, op, now_ms);
         break;
     }
   }
@@ -227,6 +223,9 @@ void relay::answered(node_id replica, std::uint32_t op, std::uint64_t now_ms) {
   const auto its = bit(slot_of(*p));
   if ((o.waits & its) == 0) return;  // QEMU has exited
   if (injected(replication_bug::unanswered_forgotten)) p->ranges.unsynced.insert(o.ranges);
+  if (p->status == replica_status::mode::out_of_date &&
+      !injected(replication_bug::forwarded_is_synced))
+    p->ranges.syncing.insert(o.ranges);
   o.waits &= static_cast<std::uint8_t>(~its);
   answer_if_done(op);
 }
@@ -248,10 +247,11 @@ void relay::release(std::size_t slot) {
   }
 }
 
-/// Returns false if the write must be throttled. Resynchronisation would never finish if the guest
-/// could dirty ranges faster than they are copied.
-bool relay::may_mark_dirty(std::size_t slot, range_run s) const {
-  const auto& p = *peers_[slot];
+// --- writes during a resynchronisation
+
+/// Resynchronisation would never finish if the guest could dirty ranges faster than they are
+/// copied.
+bool relay::may_mark_dirty(const peer& p, range_run s) const {
   if (p.node != resyncing_ || round_.size == 0 || guest_ != guest::runs || pauses_suppressed_)
     return true;
   if (injected(replication_bug::never_slower)) return true;
@@ -259,19 +259,32 @@ bool relay::may_mark_dirty(std::size_t slot, range_run s) const {
   return more == 0 || p.ranges.missed.count() + more <= round_.copied / 2 + dirty_allowance;
 }
 
-void relay::release_throttled(bool all) {
-  if (throttled_.empty()) return;
-  auto* const p = find(resyncing_);
-  const auto slot = slot_of(*p);
-  auto next = throttled_.begin();
-  for (; next != throttled_.end(); ++next) {
-    auto& o = ops_[*next];
-    if (!all && !may_mark_dirty(slot, o.ranges)) break;
-    p->ranges.missed.insert(o.ranges);
-    o.waits &= static_cast<std::uint8_t>(~bit(slot));
-    answer_if_done(*next);
+/// A write that may not be marked dirty is sent to the replica, unless this round has yet to copy
+/// it anyway. It must overtake neither a copy of its ranges nor an earlier write to them.
+void relay::write_out_of_date(std::size_t slot, std::uint32_t op, clock_ms now_ms) {
+  auto& p = *peers_[slot];
+  auto& o = ops_[op];
+  if (may_mark_dirty(p, o.ranges)) return p.ranges.missed.insert(o.ranges);
+  o.unmarked = o.ranges;
+  if (p.ranges.todo.lacks(o.ranges) == 0) return;
+  o.waits |= bit(slot);
+  const auto overlaps = [&](std::uint32_t earlier) {
+    return ops_[earlier].ranges.overlaps(o.ranges);
+  };
+  if ((is_copying(p.node, o.ranges) && !injected(replication_bug::write_overtakes_copy)) ||
+      std::ranges::any_of(throttled_, overlaps))
+    return throttled_.push_back(op);
+  round_.shared_until_ms = now_ms + shared_for_ms;
+  forward(p, op, now_ms);
+}
+
+void relay::release_throttled(clock_ms now_ms) {
+  for (const auto op : std::exchange(throttled_, {})) {
+    const auto slot = slot_of(*find(resyncing_));
+    ops_[op].waits &= static_cast<std::uint8_t>(~bit(slot));
+    write_out_of_date(slot, op, now_ms);
+    answer_if_done(op);
   }
-  throttled_.erase(throttled_.begin(), next);
 }
 
 // --- the guest
@@ -296,17 +309,17 @@ void relay::suppress_pauses(bool suppressed, std::uint64_t now_ms) {
   if (suppressed == std::exchange(pauses_suppressed_, suppressed)) return;
   // A round cannot end while pauses are suppressed. So stop throttling, and do not compare the next
   // round's size with this one.
-  release_throttled(true);
+  release_throttled(now_ms);
   if (!round_.last) round_ = {};
   settle(now_ms);
 }
 
 /// Requests the pause for quiesce(). Not while a replica is held, because QMP stop would block on
 /// the waiting writes.
-void relay::pause_to_quiesce() {
+void relay::pause_to_quiesce(clock_ms now_ms) {
   if (!quiescing_ || guest_ != guest::runs || is_any_held() || drive_ == drive::holding) return;
   guest_ = guest::pausing;
-  release_throttled(true);
+  release_throttled(now_ms);
   actions_.push_back({.what = action::kind::pause_guest});
 }
 

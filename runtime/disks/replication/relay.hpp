@@ -35,8 +35,9 @@ inline constexpr std::size_t peers_max = 3;
 /// Ranges per job: 4 MiB for a comparison, 1 MiB for a copy.
 inline constexpr std::uint32_t compare_ranges_max = 64;
 inline constexpr std::uint32_t copy_ranges_max = 16;
-/// Concurrent jobs per replica.
-inline constexpr std::uint32_t jobs_max = 4;
+/// What a comparison may have in flight for one replica. Scattered ranges make small jobs.
+inline constexpr std::uint32_t compare_jobs_max = 32;
+inline constexpr std::uint32_t compared_ranges_max = 4 * compare_ranges_max;
 /// A replica with pending requests is lost if it sends nothing for this long. At a start, an
 /// unreachable in-sync replica is given the same time to connect.
 inline constexpr std::uint64_t silence_ms = 2'000;
@@ -254,9 +255,9 @@ class relay {
   /// Reports that the `count` ranges after those of a compare job are holes in both
   /// files, so that they need no jobs of their own. Call it just before the job is completed.
   void skip_holes(std::uint32_t job, std::uint64_t count) noexcept;
-  /// Reports a completed job. For a comparison, bit i of `differ` is set if the i-th range differs.
-  /// Cancelled jobs are ignored.
-  void finished(std::uint32_t job, std::uint64_t differ, std::uint64_t now_ms);
+  /// Reports a completed job. For a comparison, bit i of `result` is set if the i-th range differs.
+  /// For a copy, it is the milliseconds since the data was sent. Cancelled jobs are ignored.
+  void finished(std::uint32_t job, std::uint64_t result, std::uint64_t now_ms);
   /// Reports what a job has found while it read the local file. Call it before any other result.
   void found_anomalies(std::uint32_t job, std::span<const anomaly> all);
   /// Reports a range in which a compare job has found different checksums. `stored` is that of its
@@ -302,6 +303,9 @@ class relay {
     range_run ranges;  // empty for a flush
     clock_ms since_ms = 0;
     std::uint8_t waits = 0;
+    /// Its last write, if a round has not marked that dirty. The local file may lack it until the
+    /// number is used for another write, or the guest is paused.
+    range_run unmarked = {};
   };
   struct job {
     std::uint32_t number = 0;
@@ -328,7 +332,8 @@ class relay {
   struct round {
     std::uint64_t size = 0;  // in ranges; 0: no round is running
     std::uint64_t copied = 0;
-    bool last = false;  // the guest stays paused during this round
+    bool last = false;             // the guest stays paused during this round
+    clock_ms shared_until_ms = 0;  // the guest's writes queue behind the copy
   };
   /// A pending action::kind::verify or look_up.
   struct verify_read {
@@ -365,8 +370,9 @@ class relay {
   void answer_if_done(std::uint32_t op);
   void release(std::size_t slot);
   void stop_serving(bool clean, clock_ms now_ms);
-  [[nodiscard]] bool may_mark_dirty(std::size_t slot, range_run s) const;
-  void release_throttled(bool all);
+  [[nodiscard]] bool may_mark_dirty(const peer& p, range_run s) const;
+  void write_out_of_date(std::size_t slot, std::uint32_t op, clock_ms now_ms);
+  void release_throttled(clock_ms now_ms);
 
   // relay_links.cpp: decisions, connections and timeouts
   [[nodiscard]] peer* find(node_id replica) const noexcept;
@@ -389,11 +395,14 @@ class relay {
   // relay_resync.cpp: resynchronising out-of-date replicas
   [[nodiscard]] peer* next_to_resync() noexcept;
   [[nodiscard]] std::uint32_t jobs_of(node_id replica) const noexcept;
+  [[nodiscard]] std::uint32_t ranges_in_jobs_of(node_id replica) const noexcept;
+  [[nodiscard]] bool is_copying(node_id replica, range_run ranges) const noexcept;
+  [[nodiscard]] std::uint32_t window_for(const peer& p, clock_ms now_ms) const noexcept;
   void start(job j, clock_ms now_ms);
   [[nodiscard]] bool is_any_held() const noexcept;
   void resync(clock_ms now_ms);
   void request_pause(peer& p, clock_ms now_ms);
-  void pause_to_quiesce();
+  void pause_to_quiesce(clock_ms now_ms);
   void compare(peer& p, clock_ms now_ms);
   void send_checksums(const peer& p, clock_ms now_ms);
   void start_copy_jobs(peer& p, clock_ms now_ms);
@@ -469,7 +478,7 @@ class relay {
   std::array<std::unique_ptr<peer>, peers_max> peers_;
 
   std::vector<op_state> ops_;
-  std::vector<std::uint32_t> throttled_;  // writes throttled by a resynchronisation, oldest first
+  std::vector<std::uint32_t> throttled_;  // writes that wait for a copy job, oldest first
   std::vector<job> jobs_;
   std::uint32_t last_job_ = 0;
   node_id resyncing_;  // the replica that is being resynchronised

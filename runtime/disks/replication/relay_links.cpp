@@ -177,6 +177,7 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
   p->outstanding = 0;
   p->is_synced = injected(replication_bug::compared_in_cache);
   p->differs = 0;
+  p->window = {};
   // No other stamp shows that the file is the same, and unchanged.
   const bool proves_something = reported.status == stamp::condition::complete ||
                                 reported.status == stamp::condition::inconsistent;
@@ -328,9 +329,11 @@ std::string relay::timeout_reason(const peer& p, clock_ms now_ms) const {
   if (late_until(p) <= now_ms) return "it lags further behind than allowed";
   if (!p.late.empty() && is_stuck(p.late_progress_ms)) return too_slow;
   if (p.awaits_repair && is_stuck(repairs_.front().since_ms)) return too_slow;
-  if (p.status == replica_status::mode::mirroring && settings_.lag_ms == 0 &&
-      std::ranges::any_of(
-          ops_, [&](const op_state& o) { return (o.waits & its) != 0 && is_stuck(o.since_ms); }))
+  const bool awaits_writes = p.status == replica_status::mode::out_of_date ||
+                             (p.status == replica_status::mode::mirroring && settings_.lag_ms == 0);
+  if (awaits_writes && std::ranges::any_of(ops_, [&](const op_state& o) {
+        return (o.waits & its) != 0 && is_stuck(o.since_ms);
+      }))
     return too_slow;
   return {};
 }

@@ -16,7 +16,7 @@ void relay::settle(clock_ms now_ms) {
   if (pending_decision_ && drive_ != drive::works) return stamp_pending_decision(now_ms);
   handle_failed_drive(now_ms);
   dial(now_ms);
-  pause_to_quiesce();
+  pause_to_quiesce(now_ms);
   resync(now_ms);
   if (pending_decision_) stamp_pending_decision(now_ms);
   auto next = pending_decision_ ? std::nullopt : next_proposal(now_ms);

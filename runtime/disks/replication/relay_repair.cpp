@@ -117,12 +117,8 @@ bool relay::can_read_from(node_id replica, range_run ranges) const noexcept {
   if (std::ranges::any_of(peers_,
                           [this](const auto& one) { return one && gets_all_writes(one->node); }))
     return false;
-  const auto is_copied = [&](const job& j) {
-    return j.replica == replica && j.what == action::kind::copy_ranges &&
-           j.ranges.first < ranges.end() && ranges.first < j.ranges.end();
-  };
   return p->has_old_writes && p->ranges.missed.lacks(ranges) == ranges.count &&
-         p->ranges.todo.lacks(ranges) == ranges.count && std::ranges::none_of(jobs_, is_copied);
+         p->ranges.todo.lacks(ranges) == ranges.count && !is_copying(replica, ranges);
 }
 
 /// Adds a repair of the local replica from any other. It replaces one that has failed, or that
@@ -191,7 +187,7 @@ bool relay::run_repairs(clock_ms now_ms) {
         !is_any_held()) {
       guest_ = guest::pausing;
       is_paused_for_repair_ = true;
-      release_throttled(true);
+      release_throttled(now_ms);
       actions_.push_back({.what = action::kind::pause_guest});
     }
     return true;

@@ -42,6 +42,19 @@ std::uint32_t relay::jobs_of(node_id replica) const noexcept {
   return static_cast<std::uint32_t>(std::ranges::count(jobs_, replica, &job::replica));
 }
 
+std::uint32_t relay::ranges_in_jobs_of(node_id replica) const noexcept {
+  std::uint32_t out = 0;
+  for (const auto& j : jobs_)
+    if (j.replica == replica) out += j.ranges.count;
+  return out;
+}
+
+bool relay::is_copying(node_id replica, range_run ranges) const noexcept {
+  return std::ranges::any_of(jobs_, [&](const job& j) {
+    return j.replica == replica && j.what == action::kind::copy_ranges && j.ranges.overlaps(ranges);
+  });
+}
+
 void relay::start(job j, clock_ms now_ms) {
   j.number = ++last_job_;
   j.since_ms = now_ms;
@@ -70,7 +83,7 @@ void relay::skip_holes(std::uint32_t number, std::uint64_t count) noexcept {
     find(j->replica)->ranges.unknown.erase(j->ranges.end(), j->ranges.end() + count);
 }
 
-void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t now_ms) {
+void relay::finished(std::uint32_t number, std::uint64_t result, std::uint64_t now_ms) {
   const auto it = std::ranges::find(jobs_, number, &job::number);
   if (it == jobs_.end()) return;
   const auto j = *it;
@@ -92,13 +105,14 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
       p.progress = {p.ranges.left(), now_ms};
       break;
     case action::kind::compare:
-      record_comparison(p, j.ranges, differ);
+      record_comparison(p, j.ranges, result);
       break;
     case action::kind::copy_ranges:
       p.ranges.unsynced.insert(j.ranges);
       p.ranges.disputed.erase(j.ranges.first, j.ranges.end());
       round_.copied += j.ranges.count;
-      release_throttled(false);
+      p.window.arrived(j.ranges.count, result);
+      release_throttled(now_ms);
       break;
     case action::kind::sync:
       p.ranges.unsynced.clear();  // nothing was copied during the sync
@@ -109,7 +123,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
       break;
     case action::kind::send_checksums:  // it may have started over meanwhile
       if (p.checksums_part == j.ranges.first)
-        p.checksums_part = differ != 0 ? std::optional{j.ranges.end()} : std::nullopt;
+        p.checksums_part = result != 0 ? std::optional{j.ranges.end()} : std::nullopt;
       break;
     case action::kind::check_ranges:
     case action::kind::verify:
@@ -182,7 +196,10 @@ void relay::resync(clock_ms now_ms) {
   if (!r.todo.empty() && r.unsynced.count() < unsynced_max) return start_copy_jobs(*p, now_ms);
   if (jobs_of(p->node) != 0) return;
   if (r.todo.empty() && round_.last) return start_mirroring(*p, now_ms);
-  if (!r.unsynced.empty()) return start({.what = action::kind::sync, .replica = p->node}, now_ms);
+  if (!r.unsynced.empty()) {
+    r.count_syncing_as_unsynced();
+    return start({.what = action::kind::sync, .replica = p->node}, now_ms);
+  }
   if (guest_ == guest::paused) return next_round(*p, now_ms);
   if (!r.missed.empty() && !is_marked_inconsistent(*p)) return;  // wait for the "rewrite" proposal
   request_pause(*p, now_ms);
@@ -194,13 +211,16 @@ void relay::request_pause(peer& p, clock_ms now_ms) {
   if (guest_ != guest::runs || pauses_suppressed_) return;
   if (injected(replication_bug::no_pause)) return next_round(p, now_ms);
   guest_ = guest::pausing;
-  release_throttled(true);
+  release_throttled(now_ms);
   actions_.push_back({.what = action::kind::pause_guest});
 }
 
 void relay::compare(peer& p, clock_ms now_ms) {
   end_pause();
-  while (!p.ranges.unread.empty() && jobs_of(p.node) < jobs_max)
+  const auto has_room = [&] {
+    return jobs_of(p.node) < compare_jobs_max && ranges_in_jobs_of(p.node) < compared_ranges_max;
+  };
+  while (!p.ranges.unread.empty() && has_room())
     start({.what = action::kind::check_ranges,
            .replica = p.node,
            .ranges = p.ranges.unread.take_first(compare_ranges_max)},
@@ -210,7 +230,7 @@ void relay::compare(peer& p, clock_ms now_ms) {
     if (jobs_of(p.node) == 0) start({.what = first, .replica = p.node}, now_ms);
     return;
   }
-  while (!p.ranges.unknown.empty() && jobs_of(p.node) < jobs_max)
+  while (!p.ranges.unknown.empty() && has_room())
     start({.what = action::kind::compare,
            .replica = p.node,
            .ranges = p.ranges.unknown.take_first(compare_ranges_max),
@@ -226,18 +246,33 @@ void relay::send_checksums(const peer& p, clock_ms now_ms) {
           now_ms);
 }
 
+/// While the guest's writes queue behind the copy, it has about as much in flight as they do.
+std::uint32_t relay::window_for(const peer& p, clock_ms now_ms) const noexcept {
+  if (now_ms >= round_.shared_until_ms) return p.window.ranges();
+  constexpr std::uint32_t beside_small_writes = 4;
+  auto out = std::min(beside_small_writes, p.window.ranges());
+  for (const auto& o : ops_)
+    if ((o.waits & bit(slot_of(p))) != 0 && o.ranges.count > 1) out += o.ranges.count - 1;
+  return std::min(out, copy_window::ranges_max);
+}
+
 /// The bandwidth limit does not apply while the guest waits for the last round.
 void relay::start_copy_jobs(peer& p, clock_ms now_ms) {
   const auto limit = round_.last ? 0 : decision_.resync_bandwidth;
-  while (!p.ranges.todo.empty() && jobs_of(p.node) < jobs_max &&
+  if (p.window.must_drain(jobs_of(p.node) == 0, now_ms)) return;
+  const auto window = window_for(p, now_ms);
+  while (!p.ranges.todo.empty() && ranges_in_jobs_of(p.node) < window &&
          (limit == 0 || now_ms >= pacer_.next_ms())) {
-    auto ranges = p.ranges.todo.take_first(copy_ranges_max);
+    auto ranges = p.ranges.todo.take_first(std::clamp(window / 4, 1U, copy_ranges_max));
     // A range whose old content is saved has a job of its own.
     const bool saves = must_save(p, ranges.first);
     std::uint32_t count = 1;
     while (!saves && count < ranges.count && !must_save(p, ranges.first + count)) ++count;
     p.ranges.todo.insert(range_run{ranges.first + count, ranges.count - count});
     ranges.count = count;
+    for (const auto& o : ops_)
+      if (o.unmarked.overlaps(ranges) && !injected(replication_bug::copy_overtakes_write))
+        p.ranges.missed.insert(o.unmarked);
     pacer_.sent(std::uint64_t{ranges.count} * range_bytes, limit, now_ms);
     start({.what = action::kind::copy_ranges, .replica = p.node, .ranges = ranges, .saves = saves},
           now_ms);
@@ -246,6 +281,7 @@ void relay::start_copy_jobs(peer& p, clock_ms now_ms) {
 
 /// Precondition: the guest is paused, so every write marked dirty has reached the local file.
 void relay::next_round(peer& p, clock_ms now_ms) {
+  for (auto& o : ops_) o.unmarked = {};
   if (p.ranges.missed.empty()) return start_mirroring(p, now_ms);
   if (!is_marked_inconsistent(p)) return end_pause();
   const auto before = round_.size;
@@ -265,6 +301,7 @@ void relay::start_mirroring(peer& p, clock_ms now_ms) {
   p.status = replica_status::mode::mirroring;
   p.mirroring_since_ms = now_ms;
   p.has_old_writes = true;
+  p.ranges.count_syncing_as_unsynced();
   p.ranges.disputed.clear();
   p.is_overruled = false;
   p.why.clear();
