@@ -131,6 +131,8 @@ struct shared_info {
   std::atomic<std::uint64_t> lease_ends_ns{0};
   /// The cluster's feature level (runtime/state/core/level.hpp). Writer: node-state.
   std::atomic<std::uint32_t> level{0};
+  /// The limit for image copies in bytes per second, or 0. Writer: node-state.
+  std::atomic<std::uint64_t> image_bandwidth{0};
   /// Whether the default guest is installed on this host. Writer: VM actor.
   std::atomic<bool> has_guest{true};
   /// When this node's certificate expires, in Unix time; 0 if it has none. Writer: node.cpp.

@@ -1,5 +1,6 @@
 #include "actors/host/idle_disks.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "messages/domain/levels.hpp"
@@ -46,7 +47,13 @@ void idle_disks::update(const consensus::vm_update& u) {
   for (const auto& one : u.list) is_affected = replicas_.put(vm_id{one.id}, one.vm) || is_affected;
   changed_ = changed_ || is_affected || u.nodes;
   // A VM that starts on another node needs the lock that a copy holds, so cancel without delay.
-  if (is_affected && is_copying_) plan();
+  // And the link is idle while a turn is not used.
+  const auto has_turn = [](const auto& one) {
+    return one.vm && !one.vm->disks().empty() &&
+           std::ranges::any_of(one.vm->disks(0).copies(),
+                               [](const auto& c) { return c.turn().is_granted(); });
+  };
+  if (is_affected && (is_copying_ || std::ranges::any_of(u.list, has_turn))) plan();
 }
 
 void idle_disks::on_task_done(const replication::idle_task& what, bool unfit) {

@@ -85,22 +85,32 @@ void image_manager::answer(const local_query& q) {
     send(to_.router, answers{{{q.from, error_answer(q.from.request, why, info_.self)}}});
     return;
   }
-  if (query.has_file_read()) {
-    const auto bytes = std::min<std::size_t>(query.file_read().bytes(), images::chunk_bytes);
-    auto chunk = store_.read(query.file_read(), chunks_.acquire(images::chunk_head_max + bytes));
-    store_.was_read(query.file_read());
-    send(to_.router, answers{{{q.from, frame::make({.kind = frame_kind::answer,
-                                                    .cls = priority::normal,
-                                                    .request = q.from.request},
-                                                   std::move(chunk))}}});
-    return;
-  }
+  if (query.has_file_read()) return read_file(q.from, query.file_read());
   open_tasks();
   store_.set_level(info_.level.load(std::memory_order_relaxed));
   auto a = store_.answer(query);
   a.set_node(info_.self.value());
   send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
   if (query.has_job_start()) report_tasks();  // a short job waits for this report's answer
+}
+
+void image_manager::read_file(const origin& from, const pb::FileRead& wanted) {
+  constexpr std::chrono::seconds delay_max{15};  // a node waits 20 s, and later resumes its copy
+  if (wanted.is_copy() && store_.limit().reserve(0) > delay_max) {
+    const auto why = make_error(errc::overloaded, "other copies use all of --node-bandwidth");
+    return send(to_.router, answers{{{from, error_answer(from.request, why, info_.self)}}});
+  }
+  const auto bytes = std::min<std::size_t>(wanted.bytes(), images::chunk_bytes);
+  auto chunk = store_.read(wanted, chunks_.acquire(images::chunk_head_max + bytes));
+  store_.was_read(wanted);
+  const auto delay =
+      wanted.is_copy() ? store_.limit().reserve(chunk.size()) : std::chrono::milliseconds{};
+  answers out{
+      {{from,
+        frame::make({.kind = frame_kind::answer, .cls = priority::normal, .request = from.request},
+                    std::move(chunk))}}};
+  if (delay.count() == 0) return send(to_.router, std::move(out));
+  delayed_send(to_.router, delay, std::move(out));
 }
 
 request_id image_manager::send_request(frame_kind kind, slice body) {
@@ -141,6 +151,7 @@ void image_manager::tick() {
   const bool due_proposals = now - refreshed_ns_ >= refresh_interval_ns;
   if (!info_.witness && !page_request_ && (due_proposals || store_.needs_refresh())) refresh();
   const bool was_answered = proposed_.empty();
+  store_.limit().set(info_.image_bandwidth.load(std::memory_order_relaxed));
   store_.set_level(info_.level.load(std::memory_order_relaxed));
   open_tasks();
   report_tasks();

@@ -35,6 +35,7 @@ class image_manager final : public images_actor::base {
 
  private:
   void answer(const local_query& q);
+  void read_file(const origin& from, const pb::FileRead& wanted);
   void propose(const image_command& c);
   void on_answer(const local_answer& a);
   void tick();

@@ -230,8 +230,12 @@ void vm_manager::propose_replica_change(const replica_proposal& w) {
 }
 
 void vm_manager::on_idle_task(const disk_replicated& d) {
-  if (!d.progress) return idle_.on_task_done(d.what, d.unfit);
-  if (const auto report = idle_.progress_report(d.what, *d.progress)) propose_throttled(*report);
+  if (d.progress) {
+    if (const auto report = idle_.progress_report(d.what, *d.progress)) propose_throttled(*report);
+    return;
+  }
+  idle_.on_task_done(d.what, d.unfit);
+  if (d.what.turn != replication::turn_state::none) tick();  // the next copy waits for this result
 }
 
 void vm_manager::report() {

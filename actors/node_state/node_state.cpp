@@ -287,6 +287,8 @@ void node_state::tick() {
   controllers_.tick({info_.flags->leader(), leads, info_.witness, witnesses,
                      current_node_view(info_), reader_.watch_problems()},
                     now);
+  info_.image_bandwidth.store(controllers_.image_bandwidth_of(info_.self),
+                              std::memory_order_relaxed);
 }
 
 void node_state::propose(consensus::proposal_purpose why, slice command) {

@@ -19,7 +19,7 @@ namespace blixard {
 /// Returns the revision of the cluster's settings, with their defaults filled in. It is a hash of
 /// their values, and has only 48 bits so that JavaScript can hold it.
 [[nodiscard]] inline std::uint64_t revision_of(const pb::ClusterSettings& s) noexcept {
-  std::uint64_t hash = 0;
+  std::uint64_t hash = s.node_bandwidth() * 0x9e3779b97f4a7c15U;  // keeps earlier revisions
   for (const auto value : std::initializer_list<std::uint64_t>{
            s.voters(), s.failover_after_seconds(), s.keep_deleted_seconds(),
            s.verify_every_seconds(), s.moves_at_once(), s.shutdown_drain_seconds(),

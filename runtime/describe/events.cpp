@@ -290,6 +290,7 @@ std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
   const auto rate = value == 0 ? "none" : format_size(value) + "/s";
   if (field == s::kResyncBandwidthFieldNumber) return "--resync-bandwidth " + rate;
   if (field == s::kMigrationBandwidthFieldNumber) return "--migration-bandwidth " + rate;
+  if (field == s::kNodeBandwidthFieldNumber) return "--node-bandwidth " + rate;
   const auto time = format_duration_ms(value * 1000);
   if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + time;
   if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + time;

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <future>
 #include <map>
+#include <thread>
 
 #include "messages/domain/file_ids.hpp"
 #include "messages/proto.hpp"
@@ -47,7 +48,8 @@ class transfer {
     next_ = done_ = wanted.begin;
     end_ = wanted.end;
     while (done_ < end_) {
-      while (failure_.code == errc::ok && next_ < end_ && client_.outstanding() < fetch_window)
+      const auto window = from_.limit != nullptr && from_.limit->is_set() ? 2 : fetch_window;
+      while (failure_.code == errc::ok && next_ < end_ && client_.outstanding() < window)
         request_next();
       if (failure_.code != errc::ok) return tl::unexpected(failure_);
       client_.poll(poll_interval_ms);
@@ -85,6 +87,7 @@ class transfer {
     auto& read = *q.mutable_file_read();
     read.set_hash(from_.hash);
     read.set_offset(next_);
+    read.set_is_copy(true);
     const auto length = std::min(fetch_chunk_bytes, end_ - next_);
     read.set_bytes(static_cast<std::uint32_t>(length));
     client_.submit({.kind = frame_kind::local,
@@ -100,6 +103,8 @@ class transfer {
     if (!r) return fail(r.error());
     const auto chunk = chunk_in(*r);
     if (!chunk) return fail(parse_error(*r));
+    if (from_.limit != nullptr)
+      std::this_thread::sleep_for(from_.limit->reserve(chunk->data.size()));
     const auto end = at + length;
     const bool is_hole = chunk->data.empty() && chunk->offset >= end;
     const bool fits =

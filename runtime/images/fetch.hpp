@@ -13,6 +13,7 @@
 
 #include "messages/ids.hpp"
 #include "runtime/base/text/endpoint.hpp"
+#include "runtime/images/copy_limit.hpp"
 #include "runtime/images/files.hpp"
 
 namespace blixard::net {
@@ -29,6 +30,7 @@ struct fetch_source {
   std::shared_ptr<net::tls_credentials> tls;  // null if the cluster has no TLS
   digest_kind kind = digest_kind::sha256;     // of the checksum
   std::string checksum = {};  // for a file whose `hash` is an id; empty if it has none
+  copy_limit* limit = nullptr;
 };
 
 /// Downloads the file to `path` and verifies its hash. Errors: those that the nodes return;

@@ -437,8 +437,8 @@ checked image_store::fetch_into_store(const std::string& hash, known_file file,
     std::rotate(file.sources.begin(),
                 file.sources.begin() + static_cast<std::ptrdiff_t>(failures % file.sources.size()),
                 file.sources.end());
-  const fetch_source from{hash,          file.bytes, file.sources, cluster_,
-                          settings_.tls, file.kind,  file.checksum};
+  const fetch_source from{hash,          file.bytes, file.sources,  cluster_,
+                          settings_.tls, file.kind,  file.checksum, &limit_};
   const auto directory = store_.directory_in(file.pool);
   const auto keep_going = [&](std::uint64_t done) {
     return progress(done) && check_free_space(directory, 0).has_value();

@@ -29,6 +29,7 @@
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/log.hpp"
+#include "runtime/images/copy_limit.hpp"
 #include "runtime/images/fetch.hpp"
 #include "runtime/images/files.hpp"
 #include "runtime/images/jobs.hpp"
@@ -82,6 +83,7 @@ class image_store {
   /// Checks each file once per `every`, each at its own moment. Call it regularly, with the time of
   /// day. 0 means never.
   void verify_due_files(std::chrono::seconds every, std::chrono::seconds unix_time);
+  [[nodiscard]] copy_limit& limit() noexcept { return limit_; }
   void set_level(std::uint32_t level) noexcept { jobs_.set_level(level); }
   /// Runs a job for this node itself, in the calling thread. Thread-safe.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
@@ -223,6 +225,7 @@ class image_store {
   verified_files::verdict check_memory(const std::string& hash);
 
   const settings settings_;
+  mutable copy_limit limit_;
   const store store_;
   verified_files verified_{store_};
   jobs jobs_;

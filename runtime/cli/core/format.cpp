@@ -5,6 +5,7 @@
 
 #include "messages/check.hpp"
 #include "messages/domain/pools.hpp"
+#include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/names.hpp"
@@ -116,9 +117,9 @@ disk_row::replica shown_replica(const pb::Disk::Copy& c) {
       : c.file() == pb::FILE_MISSING && is_in_sync(c)   ? "file lost"
       : c.file() == pb::FILE_SHORTENED && is_in_sync(c) ? "file shortened"
       : c.usability() == pb::Disk::DAMAGED              ? "damaged"
-      : c.usability() == pb::Disk::NODE_UNAVAILABLE && is_in_sync(c) && !c.removed()
-          ? "node down"
-          : c.failure().c_str();
+      : c.usability() == pb::Disk::NODE_UNAVAILABLE && is_in_sync(c) && !c.removed() ? "node down"
+      : waits_for_turn(c) ? "waits for its turn"
+                          : c.failure().c_str();
   return {c.node(),         state,
           c.percent(),      c.since_ms(),
           c.seconds_left(), c.has_move() ? std::optional{c.move()} : std::nullopt,

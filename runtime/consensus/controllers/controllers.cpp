@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "messages/domain/rebuild_turns.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/rules/cluster/hung_drives.hpp"
@@ -28,7 +29,9 @@ void controllers::tick(const role& r, const registration::moment& at) {
     auto nodes = r.leads ? state::nodes_to_fail_over(state, r.observer) : std::vector<node_id>{};
     if (std::exchange(withheld_, nodes) != nodes) listener_.withhold_leases(std::move(nodes));
   }
+  auto turns = turns_.due(state, at.unix_ms, at.now_ns);
   if (!r.leads) return;
+  for (auto& command : turns) submit(proposal_purpose::reconcile, std::move(command), at);
   submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
   if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty()) {
     const auto slow_nodes = state::nodes_to_avoid(*state.inventory(), r.observer);
@@ -51,7 +54,13 @@ void controllers::tick(const role& r, const registration::moment& at) {
     submit(proposal_purpose::reconcile, alerts_.due(state, *r.problems, at.unix_ms, at.now_ns), at);
 }
 
+std::uint64_t controllers::image_bandwidth_of(node_id node) const {
+  const auto limit = replica_.state().settings().node_bandwidth();
+  return turns_.is_rebuilding(node) ? image_share_of(limit) : limit;
+}
+
 void controllers::changed(const vm_update& vms) {
+  turns_.changed(vms);
   for (const auto& vm : vms.list) {
     placement_.changed(vm_id{vm.id});
     expiries_.changed(vm_id{vm.id});

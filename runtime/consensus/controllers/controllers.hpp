@@ -22,6 +22,7 @@
 #include "runtime/consensus/controllers/policy_controller.hpp"
 #include "runtime/consensus/controllers/proposal_throttle.hpp"
 #include "runtime/consensus/controllers/replica_controller.hpp"
+#include "runtime/consensus/controllers/turn_controller.hpp"
 #include "runtime/consensus/member/envelopes.hpp"
 #include "runtime/consensus/member/registration.hpp"
 #include "runtime/consensus/member/state_replica.hpp"
@@ -67,8 +68,11 @@ class controllers {
   /// Call when a snapshot has replaced the state.
   void state_replaced() {
     placement_.clear();
+    turns_.clear();
     expiries_.state_replaced();
   }
+  /// Returns the bytes per second that the node may use to copy images; 0 means no limit.
+  [[nodiscard]] std::uint64_t image_bandwidth_of(node_id node) const;
 
  private:
   void submit(proposal_purpose why, slice command, const registration::moment& at);
@@ -78,6 +82,7 @@ class controllers {
   placement_controller placement_;
   replica_controller replicas_;
   disk_controller disks_;
+  turn_controller turns_;
   housekeeping_controller housekeeping_;
   maintenance_controller maintenance_;
   alert_controller alerts_;

@@ -50,7 +50,8 @@ entry_subject subject_of(const pb::Command& c) {
   if (c.has_vm_move()) return about(c.vm_move().tenant(), c.vm_move().name(), c.vm_move().to());
   if (c.has_copies_change()) return about(name_of(c.copies_change()));
   if (c.has_copy_place())
-    return about(c.copy_place().vm(), c.copy_place().disk(), c.copy_place().generation());
+    return about(c.copy_place().vm(), c.copy_place().disk(), c.copy_place().generation(),
+                 c.copy_place().turn_of());
   if (c.has_disk_attach()) return about(c.disk_attach().tenant(), c.disk_attach().name());
   if (c.has_disk_detach()) return about(c.disk_detach().tenant(), c.disk_detach().name());
   if (c.has_policy_due()) return about(c.policy_due().name(), c.policy_due().turn());

@@ -21,6 +21,13 @@
 #include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::disks {
+namespace {
+
+bool task_uses(const replication::idle_task& t, const std::string& disk) {
+  return !disk.empty() && (t.disk == disk || t.undone_from == disk);
+}
+
+}  // namespace
 
 detached_replicator::detached_replicator(settings s)
     : settings_(std::move(s)),
@@ -32,10 +39,33 @@ detached_replicator::~detached_replicator() { stop(); }
 void detached_replicator::stop() {
   {
     const std::scoped_lock lock{mutex_};
-    stopping_ = cancelled_ = true;
+    stopping_ = true;
+    update_workers();
   }
   changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
+  for (auto& w : workers_)
+    if (w.thread.joinable()) w.thread.join();
+}
+
+detached_replicator::worker& detached_replicator::worker_for(const task& t) {
+  const bool is_local_and_long = t.rules.verify != 0 || !t.undone_from.empty();
+  return workers_[t.turn == replication::turn_state::full_copy ? 2 : is_local_and_long ? 1 : 0];
+}
+
+void detached_replicator::update_workers() {
+  for (auto& w : workers_) {
+    const auto wanted = std::ranges::find(tasks_, w.current);
+    if (stopping_ || wanted == tasks_.end())
+      w.cancelled = true;
+    else
+      w.bandwidth = replication::stricter_limit(bandwidth_, wanted->bandwidth.bytes_per_second);
+  }
+}
+
+void detached_replicator::set_bandwidth(std::uint64_t limit) {
+  const std::scoped_lock lock{mutex_};
+  bandwidth_ = limit;
+  update_workers();
 }
 
 bool detached_replicator::is_wanted(const task& t) const {
@@ -51,26 +81,30 @@ void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
     std::erase_if(last_errors_, [this](const auto& n) {
       return std::ranges::find(tasks_, n.first, &task::key) == tasks_.end();
     });
-    if (!is_wanted(current_)) cancelled_ = true;
-    if (!tasks_.empty() && !stopping_ && !thread_.joinable())
-      thread_ = std::thread{[this] { run(); }};
+    update_workers();
+    for (const auto& t : tasks_)
+      if (auto& w = worker_for(t); !stopping_ && !w.thread.joinable())
+        w.thread = std::thread{[this, &w] { run(w); }};
   }
   changed_.notify_all();
 }
 
 void detached_replicator::release(const std::string& disk) {
   std::unique_lock lock{mutex_};
-  std::erase_if(tasks_, [&](const task& t) { return t.disk == disk || t.undone_from == disk; });
-  const auto is_free = [&] { return current_.disk != disk && current_.undone_from != disk; };
-  if (is_free()) return;
-  cancelled_ = true;
-  changed_.wait(lock, is_free);
+  const auto uses_disk = [&](const task& t) { return task_uses(t, disk); };
+  std::erase_if(tasks_, uses_disk);
+  update_workers();
+  changed_.wait(lock, [&] { return std::ranges::none_of(workers_, uses_disk, &worker::current); });
 }
 
-void detached_replicator::run() {
+void detached_replicator::run(worker& w) {
   std::unique_lock lock{mutex_};
-  const auto is_due = [this](const task& t) {
-    return std::ranges::find(finished_, t) == finished_.end();
+  const auto is_due = [&](const task& t) {
+    const auto is_in_the_way = [&t](const worker& other) {
+      return task_uses(other.current, t.disk) || task_uses(other.current, t.undone_from);
+    };
+    return &worker_for(t) == &w && std::ranges::find(finished_, t) == finished_.end() &&
+           std::ranges::none_of(workers_, is_in_the_way);
   };
   while (!stopping_) {
     const auto next = std::ranges::find_if(tasks_, is_due);
@@ -80,13 +114,14 @@ void detached_replicator::run() {
     }
     // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): used after the unlock
     const task now = *next;
-    current_ = now;
-    cancelled_ = false;
+    w.current = now;
+    w.cancelled = false;
+    update_workers();
     lock.unlock();
-    const auto done = replicate(now);
+    const auto done = replicate(now, w);
     if (done) settings_.done(now);
     lock.lock();
-    current_ = {};
+    w.current = {};
     changed_.notify_all();
     if (done) {
       if (is_wanted(now)) finished_.push_back(now);
@@ -118,7 +153,7 @@ tl::unexpected<error> detached_replicator::report_unusable(const task& t, const 
 }
 
 /// Creates a disk from another one and a set of its saved blocks.
-tl::expected<void, error> detached_replicator::undo(const task& t) {
+tl::expected<void, error> detached_replicator::undo(const task& t, const worker& w) {
   const auto from = directory_of(settings_.data_dir, t.undone_from);
   const auto to = directory_of(settings_.data_dir, t.disk);
   const auto path = to + "/filling";
@@ -132,7 +167,7 @@ tl::expected<void, error> detached_replicator::undo(const task& t) {
                            .mend = monitor_->mender_for(t.undone_from)};
   auto done = place_disk(settings_.data_dir, t.disk, t.pool)
                   .and_then([&] { return make_directory(to); })
-                  .and_then([&] { return disk_view::open(source, [this] { return !cancelled_; }); })
+                  .and_then([&] { return disk_view::open(source, [&w] { return !w.cancelled; }); })
                   .and_then([&](disk_view view) { return view.copy_to(path, [](auto, auto) {}); })
                   .and_then([&](bool) {
                     const unique_fd file{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
@@ -146,12 +181,12 @@ tl::expected<void, error> detached_replicator::undo(const task& t) {
   });
 }
 
-tl::expected<void, error> detached_replicator::replicate(const task& t) {
+tl::expected<void, error> detached_replicator::replicate(const task& t, const worker& w) {
   const auto directory = directory_of(settings_.data_dir, t.disk);
   const auto path = directory + "/data";
   // A missing mount may be temporary, so it does not make the replica unfit.
   if (auto ok = check_disk_reachable(settings_.data_dir, t.disk); !ok) return ok;
-  if (!t.undone_from.empty() && ::access(path.c_str(), F_OK) != 0) return undo(t);
+  if (!t.undone_from.empty() && ::access(path.c_str(), F_OK) != 0) return undo(t, w);
   if (t.fresh_bytes != 0 && ::access(path.c_str(), F_OK) != 0) {
     const auto made = place_disk(settings_.data_dir, t.disk, t.pool).and_then([&] {
       return replica_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {});
@@ -186,7 +221,7 @@ tl::expected<void, error> detached_replicator::replicate(const task& t) {
   const auto progress = [&](const replication::idle_progress& now) {
     if (settings_.progress) settings_.progress(t, now);
   };
-  return run_idle_task({who, directory, data.get(), cancelled_, bandwidth_, progress}, t);
+  return run_idle_task({who, directory, data.get(), w.cancelled, w.bandwidth, progress}, t);
 }
 
 }  // namespace blixard::disks

@@ -4,10 +4,12 @@
 // record. It is then reported through settings::unfit and not replicated. This check also runs once
 // for each disk that needs no new replica.
 //
-// Tasks run one at a time on a dedicated thread. While a transfer is incomplete, the target's stamp
+// Full copies, verifications and all other tasks have a thread each, so that a short task never
+// waits for a long one of another disk. While a transfer is incomplete, the target's stamp
 // marks the replica as inconsistent.
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
@@ -57,23 +59,32 @@ class detached_replicator {
   detached_replicator(const detached_replicator&) = delete;
   detached_replicator& operator=(const detached_replicator&) = delete;
 
-  /// Cancels the current task and joins the worker thread.
+  /// Cancels the current tasks and joins the worker threads.
   void stop();
   /// Replaces the list of tasks, and cancels those that are not in the new list. Thread-safe; does
   /// not block.
   void set(cluster_id cluster, std::vector<task> all);
   /// Limits the copying to this many bytes per second; 0 removes the limit. Thread-safe.
-  void set_bandwidth(std::uint64_t limit) noexcept { bandwidth_ = limit; }
+  void set_bandwidth(std::uint64_t limit);
   /// Cancels the tasks for a disk that a local VM is about to open. On return, the disk is not
   /// being read and its lock is free.
   void release(const std::string& disk);
   [[nodiscard]] damage_monitor& monitor() const noexcept { return *monitor_; }
 
  private:
-  void run();
+  struct worker {
+    task current;                        // its `disk` is empty if there is none
+    std::atomic<bool> cancelled{false};  // this and the next: written under mutex_
+    std::atomic<std::uint64_t> bandwidth{0};
+    std::thread thread;
+  };
+
+  void run(worker& w);
+  [[nodiscard]] worker& worker_for(const task& t);
+  void update_workers();                              // requires mutex_
   [[nodiscard]] bool is_wanted(const task& t) const;  // requires mutex_
-  [[nodiscard]] tl::expected<void, error> replicate(const task& t);
-  [[nodiscard]] tl::expected<void, error> undo(const task& t);
+  [[nodiscard]] tl::expected<void, error> replicate(const task& t, const worker& w);
+  [[nodiscard]] tl::expected<void, error> undo(const task& t, const worker& w);
   void log_failure(const task& t, const std::string& why);
   [[nodiscard]] tl::unexpected<error> report_unusable(const task& t, const char* why) const;
 
@@ -85,11 +96,9 @@ class detached_replicator {
   std::vector<task> tasks_;
   std::vector<task> finished_;                      // a subset of tasks_
   std::map<std::string, std::string> last_errors_;  // the last logged error, by disk key
-  task current_;  // the running task; its `disk` is empty if there is none
   bool stopping_ = false;
-  std::atomic<bool> cancelled_{false};  // cancels the current task; written under mutex_
-  std::atomic<std::uint64_t> bandwidth_{0};
-  std::thread thread_;
+  std::uint64_t bandwidth_ = 0;
+  std::array<worker, 3> workers_;
 };
 
 }  // namespace blixard::disks

@@ -70,11 +70,12 @@ class real_idle_files final : public replication::idle_files {
   }
 
   /// Progress is measured in the local file's data, because holes take no time.
-  void expect(const std::optional<range_runs>& runs) override {
+  std::uint64_t expect(const std::optional<range_runs>& runs) override {
     left_ = runs ? 0 : data_bytes_in(disk_.fd, {0, bytes_});
     for (const auto& run : runs.value_or(range_runs{})) left_ += data_bytes_in(disk_.fd, of(run));
     meter_ = {left_, monotonic_ms()};
     if (!task_.to || !discarded_map_.empty()) disk_.progress({.discarded_map = discarded_map_});
+    return left_;
   }
 
   result<checksums> read(range_run ranges, std::span<const node_id> others) override {
@@ -285,6 +286,10 @@ tl::expected<void, error> run_idle_task(const idle_disk& disk, const replication
   const auto found = task.to ? copy_idle_disk(files, task) : verify_idle_disk(files, task);
   if (!found && files.has_failed(task.to) && !disk.cancelled)
     disk.progress({.failure = printable(found.error().message)});
+  if (found && found->turn.bytes != 0) {
+    disk.progress({.turn = found->turn});
+    return tl::unexpected(make_error(errc::overloaded, "it waits for its turn"));
+  }
   return found.map([&disk](const auto& result) { disk.progress({.result = result}); });
 }
 

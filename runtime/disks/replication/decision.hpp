@@ -16,6 +16,19 @@ namespace blixard::replication {
 /// that a resynchronisation is overwriting the replica.
 enum class replica_state : std::uint8_t { in_sync, out, rewritten };
 
+/// pb::Disk.Copy.turn, if this node has asked for it. The last two are granted.
+enum class turn_state : std::uint8_t { none, waiting, catch_up, full_copy };
+
+/// A copy of at most this size needs no turn.
+inline constexpr std::uint64_t turnless_bytes_max = 4 << 20;
+
+/// As in pb::RebuildTurn.
+struct turn_request {
+  std::uint64_t bytes = 0;  // 0: none
+  bool is_catch_up = false;
+  friend bool operator==(const turn_request&, const turn_request&) = default;
+};
+
 struct replica {
   node_id node;
   replica_state state = replica_state::in_sync;
@@ -24,6 +37,8 @@ struct replica {
   std::string address;                // the node's host:port; empty: unknown
   bool is_failing = false;            // pb::Disk.Copy.failing_ms is set
   std::vector<node_id> sources = {};  // pb::Disk.Copy.sources
+  turn_state turn = turn_state::none;
+  std::uint64_t bandwidth = 0;  // of its turn
   friend bool operator==(const replica&, const replica&) = default;
 };
 
@@ -91,6 +106,7 @@ struct decision {
   bool is_scheduled = false;    // this and the next two: as in pb::Verifying
   bool may_be_alone = false;
   node_id chosen = {};
+  bool has_turns = false;  // the cluster has links_level
   friend bool operator==(const decision&, const decision&) = default;
 };
 
@@ -159,6 +175,7 @@ struct proposal {
   std::optional<judged_blocks> judged = {};
   bool has_more_damage = false;  // this and the next: as in pb::CopiesChange
   bool has_doubts = false;
+  turn_request turn = {};  // for progress
 
   /// For verify: returns false while it is still running, at `percent`.
   [[nodiscard]] bool has_result() const noexcept { return !found.empty() || judged; }

@@ -33,6 +33,12 @@ struct idle_task {
   /// For `disk undo`: the local disk from which this one is created, and its set of saved blocks.
   std::string undone_from = {};
   std::int64_t saved_ms = 0;
+  turn_state turn = turn_state::none;  // of the target
+  /// That of its turn. A change does not make it another task.
+  struct limit {
+    std::uint64_t bytes_per_second = 0;
+    friend bool operator==(limit, limit) { return true; }
+  } bandwidth = {};
   friend bool operator==(const idle_task&, const idle_task&) = default;
 };
 
@@ -43,6 +49,7 @@ struct idle_progress {
   std::string discarded_map = {};       // why the task compares everything, if it does
   std::string failure = {};             // why the target has failed, if it has
   std::optional<proposal> result = {};  // what it has found, at its end
+  turn_request turn = {};
 };
 
 /// Returns the reason why the replica must not be used as a source, or null if it may. `at_least`

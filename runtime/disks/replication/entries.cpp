@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -81,6 +82,12 @@ void write_judged(const judged_blocks& from, pb::Judged& to) {
 
 }  // namespace
 
+turn_state turn_of(const pb::Disk::Copy& c, node_id source) {
+  if (!c.has_turn() || c.turn().source() != source.value()) return turn_state::none;
+  if (waits_for_turn(c)) return turn_state::waiting;
+  return is_full_copy(c.turn()) ? turn_state::full_copy : turn_state::catch_up;
+}
+
 decision decision_of(const pb::Disk& disk, std::uint32_t index, const pb::Verifying& wanted) {
   auto d = request_of(wanted);
   add_recorded(disk, index, d);
@@ -105,13 +112,16 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
           .bandwidth = vm.moving().bandwidth()};
   d.resync_bandwidth = vm.resync_bandwidth();
   d.is_ending = vm.move_to() != 0 || vm.desired() == pb::DESIRED_STOPPED;
-  d.records_damage = vm.records_damage();
+  static_assert(evidence_level == links_level);
+  d.records_damage = d.has_turns = vm.records_damage();
   for (std::uint32_t index = 0; const auto& disk : vm.disks()) add_recorded(disk, index++, d);
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
     auto& one = d.replicas.emplace_back(replica_of(vm.disks(0), c));
     one.stamp = stamp_on(vm, c.node());
     one.is_failing = c.failing_ms() != 0;
+    one.turn = turn_of(c, d.vm.node);
+    one.bandwidth = c.turn().bandwidth();
     if (const auto address = where.find(one.node); address != where.end())
       one.address = address->second;
   }
@@ -138,6 +148,10 @@ pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {
   for (const auto node : w.stamped) out.add_stamped(node.value());
   out.set_has_more_damage(w.has_more_damage);
   out.set_has_doubts(w.has_doubts);
+  if (w.turn.bytes != 0) {
+    out.mutable_turn()->set_bytes(w.turn.bytes);
+    out.mutable_turn()->set_is_catch_up(w.turn.is_catch_up);
+  }
   if (w.rewritten != 0) out.mutable_verified()->set_rewritten(w.rewritten);
   for (const auto& one : w.differences)
     write_difference(one, w.what == change::verify ? *out.mutable_verified()->add_differences()

@@ -11,6 +11,7 @@
 namespace blixard::pb {
 class CopiesChange;
 class Disk;
+class Disk_Copy;
 class Verifying;
 class Vm;
 class Why;
@@ -20,6 +21,8 @@ namespace blixard::replication {
 
 /// The host:port of each node.
 using node_addresses = std::map<node_id, std::string>;
+
+[[nodiscard]] turn_state turn_of(const pb::Disk_Copy& c, node_id source);
 
 [[nodiscard]] decision decision_of(const pb::Vm& vm, const node_addresses& where = {});
 /// Returns what a task on an idle disk needs. `index` is the disk's among those of its VM.
@@ -33,7 +36,8 @@ using node_addresses = std::map<node_id, std::string>;
 
 /// Returns true for a progress report. Send those only once, because no decision confirms them.
 [[nodiscard]] inline bool is_progress(const proposal& w) noexcept {
-  return (w.what == change::progress && w.failure.empty() && w.rewritten == 0) ||
+  return (w.what == change::progress && w.failure.empty() && w.rewritten == 0 &&
+          w.turn.bytes == 0) ||
          (w.what == change::verify && !w.has_result());
 }
 

@@ -21,10 +21,15 @@ class idle_copy {
     is_target_new_ = other->status == stamp::condition::none;
     const bool lacks_stamp = own->status != stamp::condition::complete;
     if (lacks_stamp) *own = {.generation = task_.generation, .status = stamp::condition::complete};
+    const auto runs = files_.changes(task_.to);
+    if (!runs) return tl::unexpected(runs.error());
+    if (const auto bytes = files_.expect(*runs);
+        task_.rules.has_turns && task_.turn == turn_state::none && bytes > turnless_bytes_max)
+      return proposal{.turn = {bytes, other->status == stamp::condition::complete}};
     result done;
     if (!task_.only_reads)
       done = files_.write_stamp(task_.to, {task_.generation + 1, stamp::condition::inconsistent});
-    if (done) done = pass();
+    if (done) done = pass(*runs);
     // A drive that takes a write has bad sectors at worst.
     if (done && (lacks_stamp || has_unreadable_)) done = files_.write_stamp(files_.self(), *own);
     if (done && !task_.only_reads)
@@ -35,12 +40,9 @@ class idle_copy {
   }
 
  private:
-  result pass() {
-    const auto runs = files_.changes(task_.to);
-    if (!runs) return tl::unexpected(runs.error());
-    files_.expect(*runs);
-    if (!*runs) return pass_over(0, files_.ranges());
-    for (const auto& run : **runs)
+  result pass(const std::optional<range_runs>& runs) {
+    if (!runs) return pass_over(0, files_.ranges());
+    for (const auto& run : *runs)
       if (auto done = pass_over(run); !done) return done;
     return {};
   }

@@ -127,7 +127,7 @@ class idle_replicas::planner {
     return address_of_(node_id{node}) != nullptr;
   }
   [[nodiscard]] bool is_target(const pb::Disk::Copy& c) const {
-    return !is_in_sync(c) && is_up(c.node());
+    return !is_in_sync(c) && is_up(c.node()) && turn_of(c, self_) != turn_state::waiting;
   }
   /// After the current source, prefers the VM's node: only that node is sure to have the writes
   /// that an asynchronous replica lacks.
@@ -187,7 +187,7 @@ class idle_replicas::planner {
                                    const pb::Verifying& wanted) const {
     auto out = decision_of(*it.disks[index], index, wanted);
     out.open = it.of.vm ? it.of.vm->disks_open() : it.of.detached->open();
-    out.records_damage = records_damage_;
+    out.records_damage = out.has_turns = records_damage_;
     for (auto& c : out.replicas)
       if (const auto* address = address_of_(c.node)) c.address = *address;
     return out;
@@ -209,6 +209,8 @@ class idle_replicas::planner {
         task.address = *address_of_(to);
         task.rules = rules_for(it, index, {});
         task.only_reads = only_reads;
+        task.turn = turn_of(*replica_on(it.replicas, to), self_);
+        task.bandwidth = {replica_on(it.replicas, to)->turn().bandwidth()};
       }
       out.push_back(std::move(task));
     }
@@ -317,6 +319,7 @@ std::optional<pb::CopiesChange> idle_replicas::report(const idle_task& task,
   const auto* target = replica_on(disks.front()->copies(), task.to);
   if (!progress.failure.empty() && (target == nullptr || target->failing_ms() != 0)) return {};
   auto out = found->second.change(pb::CopiesChange::PROGRESS, self_, task.to);
+  out.MergeFrom(change_of({.what = change::progress, .turn = progress.turn}, {}, self_));
   out.set_failure(progress.failure);
   out.set_percent(progress.percent);
   out.set_seconds_left(progress.seconds_left);

@@ -38,8 +38,9 @@ class idle_files {
   [[nodiscard]] virtual result<stamp> open(node_id node) = 0;
   /// Returns where the replica may differ from the local one, if the change maps know.
   [[nodiscard]] virtual result<std::optional<range_runs>> changes(node_id node) = 0;
-  /// Announces what will be read, for the progress reports. Nothing means the whole disk.
-  virtual void expect(const std::optional<range_runs>& runs) = 0;
+  /// Announces what will be read, for the progress reports. Nothing means the whole disk. Returns
+  /// how many bytes of data that is.
+  virtual std::uint64_t expect(const std::optional<range_runs>& runs) = 0;
   [[nodiscard]] virtual result<checksums> read(range_run ranges,
                                                std::span<const node_id> others) = 0;
   /// As relay::looked_up().
@@ -63,7 +64,8 @@ class idle_files {
   ~idle_files() = default;
 };
 
-/// Carries out a task that has a target. Returns what change::in_sync is to report.
+/// Carries out a task that has a target. Returns what change::in_sync is to report, or else
+/// the turn that it needs first.
 [[nodiscard]] tl::expected<proposal, error> copy_idle_disk(idle_files& files,
                                                            const idle_task& task);
 

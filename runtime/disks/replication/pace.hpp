@@ -7,6 +7,11 @@
 
 namespace blixard::replication {
 
+/// Returns the stricter of two bandwidth limits, where 0 is none.
+[[nodiscard]] constexpr std::uint64_t stricter_limit(std::uint64_t a, std::uint64_t b) noexcept {
+  return a == 0 || b == 0 ? a + b : std::min(a, b);
+}
+
 /// Spaces transfers so that they average at most a given rate.
 class pacer {
  public:

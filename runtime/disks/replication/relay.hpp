@@ -393,7 +393,8 @@ class relay {
   [[nodiscard]] std::string timeout_reason(const peer& p, clock_ms now_ms) const;
 
   // relay_resync.cpp: resynchronising out-of-date replicas
-  [[nodiscard]] peer* next_to_resync() noexcept;
+  [[nodiscard]] peer* next_to_resync(clock_ms now_ms);
+  [[nodiscard]] bool must_ask_for_turn(const peer& p) const noexcept;
   [[nodiscard]] std::uint32_t jobs_of(node_id replica) const noexcept;
   [[nodiscard]] std::uint32_t ranges_in_jobs_of(node_id replica) const noexcept;
   [[nodiscard]] bool is_copying(node_id replica, range_run ranges) const noexcept;

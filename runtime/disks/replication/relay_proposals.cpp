@@ -1,6 +1,7 @@
 // Computes the relay's next proposal, and writes the stamps that must precede it. The proposal is
 // derived from the current state each time, so an obsolete one disappears without being cancelled.
 #include <algorithm>
+#include <bit>
 #include <tuple>
 #include <utility>
 
@@ -81,6 +82,13 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
   }
   const bool compared =
       p->connected && !p->ranges.needs_comparison() && jobs_of(p->node) == 0 && !has_due_repair();
+  if (compared && must_ask_for_turn(*p)) {
+    p->failure.clear();
+    // Rounded, so that the proposal does not change with every write.
+    w.turn = {std::bit_ceil(p->ranges.missed.count()) * range_bytes,
+              p->has_old_writes || p->known_stamp->status == stamp::condition::complete};
+    return about(*p, change::progress);
+  }
   if (compared && !p->ranges.missed.empty() && !is_marked_inconsistent(*p))
     return about(*p, change::rewrite);
   return progress_of(*p, now_ms);

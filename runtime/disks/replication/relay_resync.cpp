@@ -165,21 +165,39 @@ bool relay::is_any_held() const noexcept {
       peers_, [](const auto& p) { return p && p->status == replica_status::mode::held; });
 }
 
-peer* relay::next_to_resync() noexcept {
+/// A full copy gives way to any other replica.
+peer* relay::next_to_resync(clock_ms now_ms) {
   if (guest_ == guest::waits || guest_ == guest::gone) return nullptr;
-  const auto is_ready = [](const peer* p) {
-    return p != nullptr && p->connected && p->status == replica_status::mode::out_of_date;
+  const auto urgency_of = [this](const peer* p) {
+    if (p == nullptr || !p->connected || p->status != replica_status::mode::out_of_date) return 0;
+    const auto turn = recorded_replica(p->node)->turn;
+    return turn == turn_state::waiting ? 0 : turn == turn_state::full_copy ? 1 : 2;
   };
-  if (auto* const same = find(resyncing_); is_ready(same)) return same;
-  const auto next = std::ranges::find_if(peers_, [&](const auto& p) { return is_ready(p.get()); });
+  auto* const same = find(resyncing_);
+  auto* next = urgency_of(same) != 0 ? same : nullptr;
+  for (const auto& p : peers_)
+    if (urgency_of(p.get()) > urgency_of(next)) next = p.get();
+  if (next != nullptr && next == same) return same;
+  if (same != nullptr && same->connected &&
+      (round_.size != 0 || same->outstanding != 0 || !same->ranges.todo.empty())) {
+    same->retry_ms = now_ms;
+    hang_up(*same, "it waits for its turn", now_ms);  // this returns its round to the dirty ranges
+    dial(now_ms);
+  }
   round_ = {};
   throttled_.clear();
-  resyncing_ = next == peers_.end() ? node_id{} : (*next)->node;
-  return next == peers_.end() ? nullptr : next->get();
+  resyncing_ = next == nullptr ? node_id{} : next->node;
+  return next;
+}
+
+/// A complete replica waits for its turn before it becomes inconsistent.
+bool relay::must_ask_for_turn(const peer& p) const noexcept {
+  return decision_.has_turns && recorded_replica(p.node)->turn == turn_state::none &&
+         round_.size == 0 && p.ranges.missed.count() * range_bytes > turnless_bytes_max;
 }
 
 void relay::resync(clock_ms now_ms) {
-  auto* const p = next_to_resync();
+  auto* const p = next_to_resync(now_ms);
   if (drive_ != drive::works) return;
   if (p != nullptr) repair_known_damage();
   if (run_repairs(now_ms)) return;
@@ -200,6 +218,7 @@ void relay::resync(clock_ms now_ms) {
     r.count_syncing_as_unsynced();
     return start({.what = action::kind::sync, .replica = p->node}, now_ms);
   }
+  if (must_ask_for_turn(*p)) return end_pause();
   if (guest_ == guest::paused) return next_round(*p, now_ms);
   if (!r.missed.empty() && !is_marked_inconsistent(*p)) return;  // wait for the "rewrite" proposal
   request_pause(*p, now_ms);
@@ -258,7 +277,9 @@ std::uint32_t relay::window_for(const peer& p, clock_ms now_ms) const noexcept {
 
 /// The bandwidth limit does not apply while the guest waits for the last round.
 void relay::start_copy_jobs(peer& p, clock_ms now_ms) {
-  const auto limit = round_.last ? 0 : decision_.resync_bandwidth;
+  const auto limit =
+      round_.last ? 0
+                  : stricter_limit(decision_.resync_bandwidth, recorded_replica(p.node)->bandwidth);
   if (p.window.must_drain(jobs_of(p.node) == 0, now_ms)) return;
   const auto window = window_for(p, now_ms);
   while (!p.ranges.todo.empty() && ranges_in_jobs_of(p.node) < window &&

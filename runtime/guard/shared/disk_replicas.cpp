@@ -13,6 +13,7 @@ using replication::replica_state;
 
 constexpr std::array change_names{"progress", "open",  "close",  "out",      "rewrite",
                                   "in_sync",  "refit", "verify", "hand_over"};
+constexpr std::array turn_names{"none", "waiting", "catch_up", "full_copy"};
 constexpr std::array state_names{"in_sync", "out", "rewritten"};
 
 template <class Enum, std::size_t N>
@@ -74,6 +75,8 @@ std::string encode(const replication::decision& d) {
                         {"placed", c.placed},
                         {"address", c.address},
                         {"is_failing", c.is_failing},
+                        {"turn", turn_names.at(static_cast<std::size_t>(c.turn))},
+                        {"bandwidth", c.bandwidth},
                         {"sources", encode_nodes(c.sources)}});
   return json{{"generation", d.generation},
               {"open", d.open},
@@ -92,6 +95,7 @@ std::string encode(const replication::decision& d) {
               {"is_scheduled", d.is_scheduled},
               {"may_be_alone", d.may_be_alone},
               {"chosen", d.chosen.value()},
+              {"has_turns", d.has_turns},
               {"vm", json{{"generation", d.vm.generation},
                           {"node", d.vm.node.value()},
                           {"placed", d.vm.placed},
@@ -131,6 +135,8 @@ std::string encode(const replication::proposal& w) {
               {"judged", encode_judged(w.judged)},
               {"has_more_damage", w.has_more_damage},
               {"has_doubts", w.has_doubts},
+              {"turn_bytes", w.turn.bytes},
+              {"is_catch_up", w.turn.is_catch_up},
               {"disks", w.disks},
               {"differed", w.differed},
               {"verify", w.verify},
@@ -159,6 +165,7 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
     d.has_more_differences = j.value("has_more_differences", false);
     d.records_damage = j.value("records_damage", false);
     d.is_scheduled = j.value("is_scheduled", !d.repair_from);
+    d.has_turns = j.value("has_turns", false);
     d.may_be_alone = j.value("may_be_alone", false);
     d.chosen = node_id{j.value("chosen", std::uint64_t{0})};
     if (const auto vm = j.find("vm"); vm != j.end())
@@ -173,13 +180,16 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
               .is_urgent = vm->value("is_urgent", false),
               .bandwidth = vm->value("bandwidth", std::uint64_t{0})};
     for (const auto& c : j.at("copies"))
-      d.replicas.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
-                            .state = enum_from_json<replica_state>(state_names, c.at("state")),
-                            .stamp = c.at("stamp").get<std::uint64_t>(),
-                            .placed = c.at("placed").get<std::uint64_t>(),
-                            .address = c.at("address").get<std::string>(),
-                            .is_failing = c.value("is_failing", false),
-                            .sources = nodes_in(c.value("sources", json::array()))});
+      d.replicas.push_back(
+          {.node = node_id{c.at("node").get<std::uint64_t>()},
+           .state = enum_from_json<replica_state>(state_names, c.at("state")),
+           .stamp = c.at("stamp").get<std::uint64_t>(),
+           .placed = c.at("placed").get<std::uint64_t>(),
+           .address = c.at("address").get<std::string>(),
+           .is_failing = c.value("is_failing", false),
+           .sources = nodes_in(c.value("sources", json::array())),
+           .turn = enum_from_json<replication::turn_state>(turn_names, c.value("turn", "none")),
+           .bandwidth = c.value("bandwidth", std::uint64_t{0})});
     return d;
   });
 }
@@ -205,6 +215,7 @@ tl::expected<replication::proposal, error> decode_proposal(std::string_view text
     if (const auto n = j.value("judged", json{}); !n.is_null())
       w.judged = replication::judged_blocks{n.at(0), n.at(1), n.at(2), n.at(3), n.at(4)};
     w.has_more_damage = j.value("has_more_damage", false);
+    w.turn = {j.value("turn_bytes", std::uint64_t{0}), j.value("is_catch_up", false)};
     w.has_doubts = j.value("has_doubts", false);
     w.verify = j.value("verify", std::uint64_t{0});
     w.unreadable = j.value("unreadable", std::uint64_t{0});

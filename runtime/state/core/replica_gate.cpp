@@ -117,6 +117,7 @@ void set_replica_state(pb::Disk::Copy& c, replica_step step) {
   CHECK(may_take_step(c.state(), step));
   c.set_state(replica_transitions[static_cast<std::size_t>(step)].to);
   if (step == replica_step::catch_up) c.clear_file();
+  if (is_in_sync(c)) c.clear_turn();
 }
 
 void set_replica_state(pb::Disk::Copy& c, replica_step step, std::int64_t now_ms) {

@@ -6,6 +6,7 @@
 
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
@@ -312,8 +313,8 @@ tl::expected<void, error> change_idle_replicas(pb::Vm& vm, const pb::CopiesChang
     update_replicas_on(vm, change.node(), [&](copy& c) { c.set_checked(change.generation()); });
     return {};
   }
-  if (change.what() == pb::CopiesChange::PROGRESS && vm.resync_node() == change.node() &&
-      !is_in_sync(*target))
+  if (change.what() == pb::CopiesChange::PROGRESS && !is_in_sync(*target) &&
+      (vm.resync_node() == change.node() || change.has_turn() || target->has_turn()))
     return {};  // see record_resync_details()
   if (change.what() == pb::CopiesChange::OUT && change.copy() == change.node()) {
     if (auto done = mark_replica_out(vm, change.node(), now_ms); !done) return done;
@@ -337,10 +338,27 @@ bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::
       record_progress(c, change, now_ms);
       c.set_seconds_left(change.seconds_left());
     }
+    if (change.has_turn() && c.turn().source() != change.node()) {
+      (*c.mutable_turn() = change.turn()).set_source(change.node());
+      c.clear_failing_ms();
+      c.clear_failure();
+    }
     is_new = c.discarded_map().empty() && !change.discarded_map().empty();
     if (is_new) c.set_discarded_map(bounded(change.discarded_map(), resync_text_max_bytes));
   }
   return is_new;
+}
+
+/// The time that a replica has waited does not count as that of a failure.
+void record_turn(pb::Disk& disk, const pb::CopyPlace& request, std::int64_t now_ms) {
+  for (auto& c : *disk.mutable_copies()) {
+    if (c.node() != request.turn_of() || !c.has_turn() ||
+        c.turn().source() != request.turn().source())
+      continue;
+    if (waits_for_turn(c) && c.failing_ms() != 0) c.set_failing_ms(now_ms);
+    *c.mutable_turn() = request.turn();
+    if (waits_for_turn(c)) c.clear_seconds_left();
+  }
 }
 
 bool mark_replica_lost(pb::Vm& vm, node_id node, std::int64_t now_ms) {

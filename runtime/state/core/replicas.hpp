@@ -67,4 +67,7 @@ void forget_settled_differences(const pb::Verified& found, pb::Disk& disk, std::
                                                             const pb::CopiesChange& change,
                                                             std::int64_t now_ms);
 
+/// Applies pb::CopyPlace.turn, unless that turn has ended.
+void record_turn(pb::Disk& disk, const pb::CopyPlace& request, std::int64_t now_ms);
+
 }  // namespace blixard::state

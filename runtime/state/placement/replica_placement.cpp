@@ -14,6 +14,7 @@
 #include "messages/domain/labels.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
+#include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
@@ -105,7 +106,8 @@ bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
   const bool is_left_out =
       has_guard(vm, in.level) && c.state() == pb::Disk::COPY_OUT && is_overdue(c.since_ms());
   if (in.level < damage_level) return is_left_out;
-  return (is_left_out && c.percent() == 0 && c.seconds_left() == 0) || is_overdue(c.failing_ms()) ||
+  return (is_left_out && c.percent() == 0 && c.seconds_left() == 0 && !c.has_turn()) ||
+         (is_overdue(c.failing_ms()) && !waits_for_turn(c)) ||
          std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
            const auto* own = replica_on(disk.copies(), n->id);
            const auto* pool = own == nullptr ? nullptr : failed_pool_of(*n->info, disk, *own);

@@ -25,7 +25,9 @@ class modelled_files final : public replication::idle_files {
   result<std::optional<replication::range_runs>> changes(node_id /*node*/) override {
     return replication::range_runs{{0, disk_blocks}};
   }
-  void expect(const std::optional<replication::range_runs>& /*runs*/) override {}
+  std::uint64_t expect(const std::optional<replication::range_runs>& /*runs*/) override {
+    return 0;
+  }
 
   result<checksums> read(replication::range_run run, std::span<const node_id> others) override {
     checksums out{.of = {sums_of(own_, run)}, .next = run.end()};

@@ -75,6 +75,11 @@ constexpr std::array cluster_set_flags{
               .help = "limit for copying the disks of one VM to a replica, such as 100M/s",
               .by_default = "none",
               .level = transfers_level},
+    flag_spec{.name = "--node-bandwidth",
+              .value = "RATE",
+              .help = "limit for all rebuilds and image copies of one node together",
+              .by_default = "none",
+              .level = links_level},
     flag_spec{.name = "--migration-bandwidth",
               .value = "RATE",
               .help = "limit for sending the memory of one VM",
@@ -135,6 +140,7 @@ checked set_bandwidths(const invocation& i, pb::ClusterSettings& to) {
   using settings = pb::ClusterSettings;
   for (const auto& [flag, put] :
        {std::pair{"--resync-bandwidth", &settings::set_resync_bandwidth},
+        std::pair{"--node-bandwidth", &settings::set_node_bandwidth},
         std::pair{"--migration-bandwidth", &settings::set_migration_bandwidth}}) {
     const auto text = i.value(flag);
     if (!text) continue;
@@ -247,6 +253,7 @@ void add_settings(const pb::ClusterSettings& s, text_fields& f) {
   if (s.resync_bandwidth() != 0 || s.migration_bandwidth() != 0)
     f.add("", "--resync-bandwidth " + rate_of(s.resync_bandwidth()) + " --migration-bandwidth " +
                   rate_of(s.migration_bandwidth()));
+  if (s.node_bandwidth() != 0) f.add("", "--node-bandwidth " + rate_of(s.node_bandwidth()));
   if (s.has_notify_after_seconds() && s.notify_after_seconds() != default_notify_after_seconds)
     f.add("", "--notify-after " + text_of(s.notify_after_seconds()));
 }
@@ -393,6 +400,7 @@ json settings_json(const pb::ClusterSettings& s) {
           {"keep_deleted_seconds", s.keep_deleted_seconds()},
           {"verify_every_seconds", s.verify_every_seconds()},
           {"resync_bandwidth", s.resync_bandwidth()},
+          {"node_bandwidth", s.node_bandwidth()},
           {"migration_bandwidth", s.migration_bandwidth()},
           {"notify_after_seconds", s.notify_after_seconds()}};
 }

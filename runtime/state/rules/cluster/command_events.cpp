@@ -82,6 +82,8 @@ command_summary settings_summary(const pb::ClusterSettings& set, std::uint32_t l
   if (level < transfers_level) return out;
   if (set.has_resync_bandwidth())
     add_setting(out, s::kResyncBandwidthFieldNumber, set.resync_bandwidth());
+  if (set.has_node_bandwidth())
+    add_setting(out, s::kNodeBandwidthFieldNumber, set.node_bandwidth());
   if (set.has_migration_bandwidth())
     add_setting(out, s::kMigrationBandwidthFieldNumber, set.migration_bandwidth());
   if (set.has_notify_after_seconds())

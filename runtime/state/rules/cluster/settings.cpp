@@ -80,7 +80,8 @@ void set_settings(const command_context& w, const pb::ClusterSettings& wanted, p
   const auto failover = wanted.failover_after_seconds();
   if (wanted.has_failover_after_seconds() && !validate_failover(w, failover, answer)) return;
   if (w.level() >= drains_level && !validate_drain_settings(wanted, answer)) return;
-  for (const auto rate : {wanted.resync_bandwidth(), wanted.migration_bandwidth()})
+  for (const auto rate : {wanted.resync_bandwidth(), wanted.migration_bandwidth(),
+                          w.level() >= links_level ? wanted.node_bandwidth() : 0})
     if (w.level() >= transfers_level && rate != 0 && rate < limits::MiB)
       return refuse(answer, errc::invalid_argument, "a bandwidth limit must be at least 1M/s",
                     "'none' removes the limit");

@@ -12,6 +12,7 @@
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/describe/tasks.hpp"
@@ -51,6 +52,7 @@ std::uint32_t percent_of(std::uint64_t done, std::uint64_t total) {
 void add_progress_of(const pb::Disk::Copy& copy, pb::Task& task) {
   task.set_percent(percent_of(copy.percent(), 100));
   task.set_seconds_left(copy.seconds_left());
+  if (waits_for_turn(copy)) *task.add_waits() = make_reason(reason::HAS_ITS_TURN);
 }
 
 pb::Task replica_task_of(const std::string& tenant, const std::string& name,

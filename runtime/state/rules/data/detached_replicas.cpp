@@ -223,10 +223,15 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
   if (old == nullptr)
     return reject(errc::not_found,
                   w.worded("there is no detached disk ", "no VM's disk ") + quote(request.disk()));
+  pb::NamedDisk next = *old;
+  if (request.has_turn() && w.level() >= links_level) {
+    record_turn(*next.mutable_disk(), request, w.time_ms);
+    answer.mutable_done();
+    return fleet.put_disk(std::move(next));
+  }
   if (old->generation() != request.generation())
     return reject(errc::conflict, w.worded("the disk's replicas have changed in the meantime",
                                            "its copies have changed meanwhile"));
-  pb::NamedDisk next = *old;
   const auto& all = next.mutable_disk()->copies();
   const auto others = [&](const disk_replica& c) {
     return c.node() != request.drop() && is_in_sync(c);

@@ -216,6 +216,10 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
   if (level() >= rescue_level && !old->disks().empty() && old->disks(0).copies().empty())
     return refuse(answer, errc::conflict, "it has no replica to copy");
   pb::Vm next = *old;
+  if (request.has_turn() && level() >= links_level) {
+    for (auto& disk : *next.mutable_disks()) record_turn(disk, request, time_ms);
+    return store(std::move(next), request.deleted(), answer);
+  }
   if (request.verify() && level() >= evidence_level) {
     if (request.generation() != next.copies_generation() || !can_be_verified(next, level()))
       return refuse(answer, errc::conflict, "its replicas have changed in the meantime");
