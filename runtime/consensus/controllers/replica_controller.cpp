@@ -40,8 +40,18 @@ std::optional<pb::CopyPlace> replica_controller::relocation_for(const state::inv
                                                                 std::uint64_t now_ns) {
   // During a planned reboot, the other nodes are full only for a while.
   if (relocating_.size() >= relocations_max || outages_.is_any_planned()) return std::nullopt;
+  const vm_id id{vm.id()};
   auto request = state::replica_relocation(in, vm);
-  if (request) relocating_[vm_id{vm.id()}] = now_ns;
+  if (!request) {
+    misplaced_.erase(id);
+    return std::nullopt;
+  }
+  const auto since_ns = misplaced_.try_emplace(id, now_ns).first->second;
+  const bool may_pass = vm.node() != 0 && !state::node_without_failover(in, vm);
+  if (may_pass &&
+      std::cmp_less((now_ns - since_ns) / 1'000'000, std::min(timeout_ms_, misplaced_ms)))
+    return std::nullopt;
+  relocating_[id] = now_ns;
   return request;
 }
 
@@ -49,6 +59,7 @@ std::optional<pb::CopyPlace> replica_controller::relocation_for(const state::inv
 void replica_controller::forget_finished(const state::machine& m, std::uint64_t now_ns) {
   std::erase_if(proposed_,
                 [now_ns](const auto& asked) { return now_ns - asked.second >= replica_retry_ns; });
+  std::erase_if(misplaced_, [&](const auto& one) { return !m.vm(one.first); });
   std::erase_if(relocating_, [&](const auto& began) {
     const auto vm = m.vm(began.first);
     return !proposed_.contains(began.first) &&

@@ -31,6 +31,8 @@ class replica_controller {
   /// The number of misplaced replicas that are moved in parallel. One new VM can fill a node, and
   /// so misplace all replicas there.
   static constexpr std::size_t relocations_max = 4;
+  /// How long other VMs must have been in the way first, unless the VM is waiting for a node.
+  static constexpr std::int64_t misplaced_ms = 120'000;
 
   /// `timeout_ms` is how long a replica may be unavailable before it is replaced on another node.
   explicit replica_controller(std::int64_t timeout_ms)
@@ -54,6 +56,7 @@ class replica_controller {
   std::unordered_map<vm_id, std::uint64_t> relocating_;  // monotonic time at which each began
   vm_id scan_position_;                                  // the next tick continues after this VM
   std::unordered_map<vm_id, std::uint64_t> proposed_;    // monotonic time of the last proposal
+  std::unordered_map<vm_id, std::uint64_t> misplaced_;   // since when
   drain_controller drains_;
 };
 

@@ -455,7 +455,8 @@ std::optional<pb::CopyPlace> replica_relocation(const inventory& in, const pb::V
     return std::nullopt;
   const failover_check check{in, vm};
   if (std::ranges::none_of(vm.disks(0).copies(),
-                           [&](const auto& c) { return check.is_misplaced(c); }))
+                           [&](const auto& c) { return check.is_misplaced(c); }) ||
+      (vm.desired() == pb::DESIRED_STOPPED && !node_without_failover(in, vm)))
     return std::nullopt;
   const node_id next = node_for_replica(in, vm);
   if (!next || check.of(*in.find(next)) != fitness::fits) return std::nullopt;

@@ -58,7 +58,8 @@ struct patience {
                                                             std::optional<pb::CopyPlace> wanted);
 
 /// Returns a request for an extra replica on a node where the VM could start, if one of its
-/// replicas is misplaced: on a node where the VM could not.
+/// replicas is misplaced: on a node where the VM could not. For a stopped VM, other VMs do not
+/// count.
 [[nodiscard]] std::optional<pb::CopyPlace> replica_relocation(const inventory& in,
                                                               const pb::Vm& vm);
 /// Returns true if the node has room for a new replica, and the VM could fail over to it.
