@@ -152,7 +152,8 @@ constexpr std::array<outcome_wording, pb::Fate::What_ARRAYSIZE> outcomes{
      {"waits_for_disk", "waits for its disk", "wait for their disks"},
      {"pinned", "is pinned", "are pinned"},
      {"stays", "cannot leave its node", "cannot leave their nodes"},
-     {"copy_stays", "leaves a disk replica behind", "leave disk replicas behind"}}};
+     {"copy_stays", "leaves a disk replica behind", "leave disk replicas behind"},
+     {"no_majority", "waits for a majority", "wait for a majority"}}};
 constexpr int first_unplaced_outcome = pb::Fate::NO_ROOM;
 
 /// An unknown outcome from a newer release counts as a VM that gets no node.
@@ -240,13 +241,11 @@ std::string forecast_text(const command_result& r, const invocation& inv, std::s
   const auto counts = forecast_counts_text(f, 0);
   text_fields head;
   head.add("majority", majority_text(f));
-  head.add("vms", (has_majority(f) ? "" : "after that, ") +
-                      (counts.empty() ? "no VM is affected" : counts));
+  head.add("vms", !counts.empty() ? counts : has_majority(f) ? "no VM is affected" : "");
   head.add("disks", lost_disks_text(f, inv.names()));
   head.add("replicas", degraded_vms_text(f));
   if (f.vms().empty()) return head.str();
-  text_table table({"VM", ">PRIORITY", ">NODE",
-                    has_majority(f) ? "WHAT WOULD HAPPEN" : "ONCE A MAJORITY IS BACK"});
+  text_table table({"VM", ">PRIORITY", ">NODE", "WHAT WOULD HAPPEN"});
   for (const auto& outcome : f.vms())
     table.add({printable(shown_name(outcome.tenant(), outcome.name())),
                std::to_string(outcome.priority()),

@@ -146,9 +146,18 @@ class forecast_listing final : public listing {
   }
 
   void write(pb::Forecast& out) {
+    *out.mutable_off() = query_.drain();
+    out.mutable_off()->MergeFrom(query_.fail());
+    sort_unique_ids(*out.mutable_off());
+    voters{nodes_, options_.observer}.count(out);
+    const bool lacks_majority = out.voters() != 0 && out.voters_left() <= out.voters() / 2;
     out.mutable_counts()->Resize(pb::Fate::What_ARRAYSIZE, 0);
     std::size_t size = 0;
     for (auto& one : forecast_->take()) {
+      if (lacks_majority && one.outcome.what() == pb::Fate::STARTS) {
+        one.outcome.set_what(pb::Fate::NO_MAJORITY);
+        one.outcome.clear_to();
+      }
       ++(*out.mutable_counts())[one.outcome.what()];
       if (!options_.caller_permissions.sees(one.outcome.tenant())) continue;
       size += one.outcome.ByteSizeLong();
@@ -163,10 +172,6 @@ class forecast_listing final : public listing {
           out.degraded_size() < degraded_named_max)
         *out.add_degraded() = one;
     out.mutable_added()->Add(forecast_->added().begin(), forecast_->added().end());
-    *out.mutable_off() = query_.drain();
-    out.mutable_off()->MergeFrom(query_.fail());
-    sort_unique_ids(*out.mutable_off());
-    voters{nodes_, options_.observer}.count(out);
   }
 
   const vm_tree vms_;
