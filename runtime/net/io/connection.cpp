@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <utility>
 
 #include "messages/check.hpp"
@@ -144,7 +145,7 @@ void connection::flush() {
     want_read_ = result.status == io_status::needs_read;
     if (!all && result.status != io_status::ok && result.status != io_status::would_block &&
         !want_read_) {
-      close(reason_of(result.status));
+      close(note_failure(result));
       return;
     }
     // Spread a long answer to a client over several turns, even if the socket would accept all of
@@ -348,9 +349,14 @@ std::optional<close_reason> connection::read_some(bool& more) {
     case io_status::cut:
     case io_status::failed:
     case io_status::refused:
-      return reason_of(result.status);
+      return note_failure(result);
   }
   return close_reason::io_error;
+}
+
+close_reason connection::note_failure(const io_result& r) noexcept {
+  has_timed_out_ = r.error == ETIMEDOUT || r.error == EHOSTUNREACH || r.error == ENETUNREACH;
+  return reason_of(r.status);
 }
 
 void connection::on_end_of_stream() {

@@ -126,6 +126,9 @@ class connection final : public io_handler {
   }
 
   [[nodiscard]] state now() const noexcept { return state_; }
+  [[nodiscard]] int fd() const noexcept { return stream_ ? stream_->fd() : -1; }
+  /// Returns true if it was closed because the remote host has stopped acknowledging.
+  [[nodiscard]] bool has_timed_out() const noexcept { return has_timed_out_; }
   [[nodiscard]] bool half_closed() const noexcept { return half_closed_; }
   /// Returns the bytes that are queued and not yet passed to the kernel.
   [[nodiscard]] std::size_t queued_bytes() const noexcept {
@@ -145,6 +148,7 @@ class connection final : public io_handler {
   void read();
   [[nodiscard]] std::optional<close_reason> read_some(bool& more);
   void discard_input();
+  [[nodiscard]] close_reason note_failure(const io_result& r) noexcept;
   void on_end_of_stream();
   [[nodiscard]] bool fill_batch();
   void account_sent(std::size_t bytes);
@@ -174,6 +178,7 @@ class connection final : public io_handler {
   bool want_read_ = false;  // writing must wait for a read (TLS handshake)
   bool dirty_ = false;
   bool trusted_ = false;
+  bool has_timed_out_ = false;
   bool half_closed_ = false;
   bool end_sent_ = false;
 };

@@ -1,10 +1,11 @@
 #include "runtime/net/io/socket.hpp"
 
+#include <linux/tcp.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 
@@ -15,6 +16,7 @@ namespace {
 
 constexpr int backlog = 1024;
 constexpr int unsent_low_water_bytes = 256 * 1024;
+constexpr int small_segment_bytes = 900;
 constexpr int keepalive_idle_s = 15;
 constexpr int keepalive_interval_s = 5;
 constexpr int keepalive_probes = 3;
@@ -88,19 +90,21 @@ tl::unexpected<error> cannot_listen(const address& where, int code) {
 
 }  // namespace
 
-tl::expected<unique_fd, error> listen_on(const address& where) {
+tl::expected<unique_fd, error> listen_on(const address& where, bool may_be_absent) {
   auto fd = stream_socket(where);
   if (!fd) return cannot_listen(where, errno);
   set_option(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1);
+  if (may_be_absent) set_option(fd.get(), IPPROTO_IP, IP_FREEBIND, 1);
   const auto raw = to_raw(where);
   if (::bind(fd.get(), raw.get(), raw.size) != 0) return cannot_listen(where, errno);
   if (::listen(fd.get(), backlog) != 0) return cannot_listen(where, errno);
   return fd;
 }
 
-tl::expected<unique_fd, int> start_connect(const address& to) {
+tl::expected<unique_fd, int> start_connect(const address& to, bool has_small_packets) {
   auto fd = stream_socket(to);
   if (!fd) return tl::unexpected(errno);
+  if (has_small_packets) set_option(fd.get(), IPPROTO_TCP, TCP_MAXSEG, small_segment_bytes);
   const auto raw = to_raw(to);
   if (::connect(fd.get(), raw.get(), raw.size) != 0 && errno != EINPROGRESS)
     return tl::unexpected(errno);
@@ -129,6 +133,16 @@ address local_endpoint(int fd) noexcept {
   return from_raw(raw);
 }
 
+tcp_counts counts_of(int fd) noexcept {
+  tcp_info i{};
+  socklen_t size = sizeof i;
+  (void)::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &i, &size);
+  return {.sent = i.tcpi_data_segs_out,
+          .lost = i.tcpi_total_retrans - std::min(i.tcpi_total_retrans, i.tcpi_dsack_dups),
+          .unacknowledged = i.tcpi_unacked,
+          .packet_bytes = std::min(i.tcpi_pmtu, i.tcpi_pmtu - i.tcpi_advmss + i.tcpi_snd_mss)};
+}
+
 void tune_stream_socket(int fd, std::uint32_t unacked_timeout_ms) noexcept {
   set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
   set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, unsent_low_water_bytes);
@@ -137,7 +151,11 @@ void tune_stream_socket(int fd, std::uint32_t unacked_timeout_ms) noexcept {
   set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, keepalive_idle_s);
   set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, keepalive_interval_s);
   set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, keepalive_probes);
-  set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(unacked_timeout_ms));
+  set_unacked_timeout(fd, unacked_timeout_ms);
+}
+
+void set_unacked_timeout(int fd, std::uint32_t ms) noexcept {
+  set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(ms));
 }
 
 }  // namespace blixard::net

@@ -64,7 +64,8 @@ bool connection_limiter::reserve_peer_slot(const session& s) {
     if (oldest == nullptr || o.id < oldest->info().id) oldest = other;
   }
   if (!member) return same < unknown_peers_max;
-  if (same >= connections_per_peer_and_channel) oldest->close(close_reason::replaced);
+  if (same >= connections_per_peer_and_channel * (incoming.second.valid() ? 2 : 1))
+    oldest->close(close_reason::replaced);
   return true;
 }
 

@@ -52,6 +52,7 @@ frame_ptr encode_hello(const hello& h) {
   m.set_node_id(h.node.value());
   m.set_expected_node(h.expected_node.value());
   m.set_advertise(h.advertise);
+  m.set_second_address(h.second_address);
   m.set_version(h.version);
   m.set_packs(h.packs);
   m.set_level(h.level);
@@ -84,6 +85,7 @@ std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
   h.node = node_id{m.node_id()};
   h.expected_node = node_id{m.expected_node()};
   h.advertise = m.advertise();
+  h.second_address = m.second_address();
   h.version = m.version();
   h.packs = m.packs();
   h.level = m.level();

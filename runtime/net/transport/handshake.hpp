@@ -35,6 +35,7 @@ struct hello {
   errc refusal = errc::ok;  // in a reply: why the connection is being closed
   std::string refusal_message;
   std::string token;  // from a client: its token's secret (token.hpp)
+  std::string second_address = {};
 
   friend bool operator==(const hello&, const hello&) = default;
 };

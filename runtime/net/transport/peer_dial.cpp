@@ -1,7 +1,7 @@
 #include "runtime/net/transport/peer_dial.hpp"
 
+#include <linux/tcp.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <utility>

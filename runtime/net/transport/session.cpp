@@ -12,6 +12,7 @@ namespace blixard::net {
 namespace {
 
 constexpr std::uint64_t ping_key = 1;  // supersede key: a newer ping or reply replaces a queued one
+constexpr std::size_t jumbo_packet_bytes = 9'216;
 constexpr std::uint64_t half_closed_max_ns = 30'000 * ns_per_ms;
 
 // The fault points net.send.KIND and net.recv.KIND drop the frame when an error is armed.
@@ -65,6 +66,7 @@ hello own_hello(const transport_config& c) {
   h.cluster = c.cluster;
   h.node = c.self;
   h.advertise = c.advertise;
+  if (c.second.valid()) h.second_address = c.second.to_string();
   h.version = c.version;
   h.packs = true;
   h.level = limits::level;
@@ -139,7 +141,9 @@ void session::finish(close_reason reason) {
 
 void session::on_open(connection&) {
   hello_ns_ = shared_.io.now_ns();
-  arm_deadline(config_.handshake_timeout_ms, close_reason::handshake_timeout);
+  arm_deadline(
+      info_.chan == channel::probe ? config_.probe_timeout_ms : config_.handshake_timeout_ms,
+      close_reason::handshake_timeout);
 }
 
 void session::on_frames(connection&, std::vector<frame_ptr>& frames) {
@@ -154,7 +158,7 @@ void session::on_frames(connection&, std::vector<frame_ptr>& frames) {
   handle_pings(frames);
   if constexpr (fault::compiled_in)
     std::erase_if(frames, [](const frame_ptr& f) { return lost_in_receiving(*f); });
-  if (frames.empty() || !open()) return;
+  if (frames.empty() || !open() || info_.chan == channel::probe) return;
   if (!unpack(frames)) return conn_.close(close_reason::bad_frame);
   if (info_.role == peer_role::client)
     outstanding_ += static_cast<std::uint32_t>(
@@ -209,6 +213,8 @@ void session::handle_hello(const frame& first) {
     return conn_.close(close_reason::bad_handshake);
   const auto remote_hello = decode_hello(first.body().bytes());
   if (!remote_hello) return conn_.close(close_reason::bad_handshake);
+  if (!remote_hello->second_address.empty())
+    info_.second = address::parse(remote_hello->second_address).value_or(address{});
   if (info_.outgoing)
     handle_listener_hello(*remote_hello);
   else
@@ -241,6 +247,8 @@ void session::handle_dialler_hello(const hello& remote_hello) {
   }
   if (const auto why = owner_.client_refusal(); why && remote_hello.role == peer_role::client)
     return refuse(*why);
+  if (remote_hello.role == peer_role::client && remote_hello.chan == channel::probe)
+    return conn_.close(close_reason::bad_handshake);
   info_.role = remote_hello.role;
   if (tls_) info_.credentials = proof_of(*tls_, remote_hello);
   info_.chan = remote_hello.chan;
@@ -315,21 +323,41 @@ void session::handle_pings(std::vector<frame_ptr>& frames) {
     const auto& h = f->header();
     if (h.kind != frame_kind::hello) return false;
     if (h.length != 0) {
-      conn_.close(close_reason::bad_frame);  // a second handshake
+      if (info_.chan != channel::probe) conn_.close(close_reason::bad_frame);  // a second handshake
     } else if (h.deadline_ms != 0) {
       // This fails only if the queue is full, and then a lost ping reply is harmless.
       (void)conn_.send(ping_frame(h.request, false), ping_key);
     } else if (h.request.value() == ping_ns_ && ping_ns_ != 0) {
-      round_trip_.note(received_ns_ - ping_ns_);
-      ping_ns_ = 0;
+      on_ping_reply();
     }
     return true;
   };
   std::erase_if(frames, is_ping);
 }
 
-void session::ping(std::uint64_t now_ns) {
+void session::ping(std::size_t padding_bytes) {
+  if (ping_ns_ != 0 || !open()) return;
+  padding_bytes_ = padding_bytes;
+  if (info_.chan == channel::probe) {
+    const auto bytes =
+        std::min<std::size_t>({padding_bytes + counts_of(conn_.fd()).packet_bytes + 1,
+                               jumbo_packet_bytes, config_.frame_max_bytes});
+    const auto padding = frame::make({.kind = frame_kind::hello, .cls = priority::critical},
+                                     slice::copy_of(std::string(bytes, '\0')));
+    for (std::size_t sent = 0; sent <= padding_bytes; sent += bytes) (void)conn_.send(padding);
+  }
+  const auto now_ns = shared_.io.now_ns();
   if (conn_.send(ping_frame(request_id{now_ns}, true), ping_key)) ping_ns_ = now_ns;
+}
+
+void session::on_ping_reply() {
+  ping_result out{received_ns_ - std::exchange(ping_ns_, 0), padding_bytes_, counts_of(conn_.fd())};
+  round_trip_.note(out.took_ns);
+  const auto before = std::exchange(counted_, out.packets);
+  out.packets.sent -= before.sent;
+  out.packets.lost -= std::min(before.lost, out.packets.lost);
+  out.packets.packet_bytes = std::min<std::uint32_t>(out.packets.packet_bytes, jumbo_packet_bytes);
+  owner_.on_ping_answered(*this, out);
 }
 
 // Returns true if an incoming or outgoing frame has been unfinished for too long, which ties up
@@ -357,13 +385,17 @@ void session::tick(std::uint64_t now_ns, bool pings_idle) {
     if (ping_ns_ != 0)
       used_ns_ = now_ns;  // the next ping follows as soon as this one is answered
     else if (pings_idle || !is_idle)
-      ping(now_ns);
+      ping();
     if (silent_for_ns(now_ns) > silence_max_ns) conn_.close(close_reason::unresponsive);
+  } else if (info_.outgoing && info_.chan == channel::probe) {
+    ping();
+    if (silent_for_ns(now_ns) > config_.probe_timeout_ms * ns_per_ms)
+      conn_.close(close_reason::unresponsive);
   } else if (info_.outgoing) {
     const bool idle =
         conn_.queued_bytes() == 0 && now_ns - used_ns_ > config_.bulk_idle_ms * ns_per_ms;
     if (idle) conn_.close(close_reason::idle);
-  } else if (info_.role == peer_role::peer && info_.chan == channel::main) {
+  } else if (info_.role == peer_role::peer && info_.chan != channel::bulk) {
     // The peer pings us. Allow twice the timeout, because its interval may differ from ours.
     if (now_ns - received_ns_ > 2 * silence_max_ns) conn_.close(close_reason::unresponsive);
   } else if (half_closed_ns_ != 0 && now_ns - half_closed_ns_ > half_closed_max_ns) {

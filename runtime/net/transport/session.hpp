@@ -11,6 +11,7 @@
 
 #include "runtime/net/io/connection.hpp"
 #include "runtime/net/io/round_trip.hpp"
+#include "runtime/net/io/socket.hpp"
 #include "runtime/net/routing/peer_keys.hpp"
 #include "runtime/net/tls/tls_stream.hpp"
 #include "runtime/net/transport/handshake.hpp"
@@ -28,6 +29,12 @@ enum class session_kind : std::uint8_t {
 };
 
 class session;
+
+struct ping_result {
+  std::uint64_t took_ns = 0;
+  std::size_t padding_bytes = 0;
+  tcp_counts packets;  // `sent` and `lost` count from the previous ping
+};
 
 /// The callbacks of a session. The owner must not delete the session from inside them.
 class session_owner {
@@ -50,6 +57,7 @@ class session_owner {
   virtual void on_stream(session&, std::unique_ptr<byte_stream>) = 0;
   /// See transport_handler::on_frames.
   virtual void on_frames(session&, std::span<const frame_ptr> frames) = 0;
+  virtual void on_ping_answered(session&, const ping_result&) = 0;
   /// Asks the owner to call flush() at the end of this turn. Not called again before that flush.
   virtual void on_dirty(session&) = 0;
   /// Called once when the session closes; see closed_reason().
@@ -79,6 +87,9 @@ class session final : public connection_owner {
   /// Sends pings and checks timeouts. Call once per ping interval. A connection that has sent
   /// nothing since the last call is pinged only if `pings_idle` is true.
   void tick(std::uint64_t now_ns, bool pings_idle);
+  /// Does nothing while a ping is unanswered. Only a probe may have padding, and has at least one
+  /// full packet of it.
+  void ping(std::size_t padding_bytes = 0);
 
   [[nodiscard]] const connection_info& info() const noexcept { return info_; }
   [[nodiscard]] const connection& conn() const noexcept { return conn_; }
@@ -112,7 +123,7 @@ class session final : public connection_owner {
   void announce();
   void handle_pings(std::vector<frame_ptr>& frames);
   [[nodiscard]] bool unpack(std::vector<frame_ptr>& frames);
-  void ping(std::uint64_t now_ns);
+  void on_ping_reply();
   [[nodiscard]] bool is_too_slow(std::uint64_t now_ns);
   void arm_deadline(std::uint32_t ms, close_reason reason);
 
@@ -128,6 +139,8 @@ class session final : public connection_owner {
   std::uint64_t used_ns_ = 0;      // when a frame was last queued (dialler only)
   std::uint64_t ticked_ns_ = 0;    // when tick() was last called
   std::uint64_t ping_ns_ = 0;      // when the unanswered ping was sent; 0 if none
+  std::size_t padding_bytes_ = 0;  // of that ping
+  tcp_counts counted_;
   round_trip round_trip_;
   std::uint64_t half_closed_ns_ = 0;  // when the remote side ended its stream; 0 if it has not
   struct slow_frame {                 // the unfinished frame at the last tick

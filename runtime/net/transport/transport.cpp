@@ -69,30 +69,55 @@ transport::~transport() {
   loop_.cancel(resume_accepting_);
   loop_.cancel(linger_);
   for_each_session([](session& s) { s.close(close_reason::local); });
-  if (listening_) loop_.unwatch(listener_.get());
+  unwatch_listeners();
   loop_.remove_hook(*this);
 }
 
 // ---------------------------------------------------------------- the listener
 
 tl::expected<address, error> transport::listen() {
-  CHECK(!listener_);
+  CHECK(listeners_.empty());
+  const auto& second = config_.second;
   auto fd = listen_on(config_.bind);
+  const bool lacks_first = !fd && fd.error().code == errc::not_found;
+  if (lacks_first && second.valid() && listen_on(second)) fd = listen_on(config_.bind, true);
   if (!fd) return tl::unexpected(std::move(fd.error()));
-  if (const int code = loop_.watch(fd->get(), EPOLLIN, *this); code != 0)
+  const auto where = local_endpoint(listeners_.emplace_back(std::move(*fd)).get());
+  const bool covers_second =
+      !can_be_dialled(where) && where.port() == second.port() && where.kind() >= second.kind();
+  if (second.valid() && !covers_second) {
+    auto other = listen_on(second, true);
+    if (!other) return tl::unexpected(std::move(other.error()));
+    listeners_.push_back(std::move(*other));
+  }
+  if (const int code = watch_listeners(); code != 0)
     return tl::unexpected(make_error(
         errc::unavailable, "cannot watch " + config_.bind.to_string() + ": " + system_text(code)));
-  listener_ = std::move(*fd);
-  listening_ = true;
-  const auto where = local_endpoint(listener_.get());
   if (config_.advertise.empty() && can_be_dialled(where)) config_.advertise = where.to_string();
   return where;
 }
 
+int transport::watch_listeners() {
+  for (const auto& fd : listeners_)
+    if (const int code = loop_.watch(fd.get(), EPOLLIN, *this); code != 0) return code;
+  listening_ = true;
+  return 0;
+}
+
+void transport::unwatch_listeners() {
+  if (!std::exchange(listening_, false)) return;
+  for (const auto& fd : listeners_) loop_.unwatch(fd.get());
+}
+
 void transport::on_io(std::uint32_t) noexcept {
+  for (const auto& fd : listeners_)
+    if (listening_) accept_from(fd.get());
+}
+
+void transport::accept_from(int listener) {
   const int most = config_.tls ? tls_accepts_per_turn : accepts_per_turn;
   for (int i = 0; i < most; ++i) {
-    auto next = accept_one(listener_.get());
+    auto next = accept_one(listener);
     if (!next) {
       const bool exhausted = next.error() == EMFILE || next.error() == ENFILE ||
                              next.error() == ENOBUFS || next.error() == ENOMEM;
@@ -111,12 +136,8 @@ void transport::on_io(std::uint32_t) noexcept {
 // loop would spin.
 void transport::pause_accepting() {
   shared_.counters.accept_pauses.add();
-  loop_.unwatch(listener_.get());
-  listening_ = false;
-  resume_accepting_ = loop_.after(accept_pause_ns, [this] {
-    if (listener_) listening_ = loop_.watch(listener_.get(), EPOLLIN, *this) == 0;
-    if (listener_ && !listening_) CHECK(false);
-  });
+  unwatch_listeners();
+  resume_accepting_ = loop_.after(accept_pause_ns, [this] { CHECK_EQ(watch_listeners(), 0); });
 }
 
 // ---------------------------------------------------------------- sessions
@@ -204,9 +225,10 @@ void transport::on_refused(session& s, const error& why) {
 void transport::on_ready(session& s) {
   const auto& who = s.info();
   if (who.outgoing) dialler_.on_established(s);
-  handler_.on_connected(who);
+  if (who.chan != channel::probe) handler_.on_connected(who);
   if (who.outgoing || who.role != peer_role::peer || who.chan != channel::main) return;
   dialler_.add_address_hint(who.node, who.listens);
+  dialler_.set_second_address(who.node, who.second);
   dialler_.on_peer_dialled_in(who.node);
 }
 
@@ -334,6 +356,7 @@ void transport::tick() {
   const bool pings_idle =
       ++ticks_since_idle_pings_ >= std::min(dialler_.peer_count() / idle_pings_per_tick, ticks_max);
   if (pings_idle) ticks_since_idle_pings_ = 0;
+  dialler_.tick();
   for_each_session([&](session& s) { s.tick(now, pings_idle); });
 }
 
@@ -355,7 +378,8 @@ void transport::end_of_turn() noexcept {
 void transport::release_closed() {
   const auto gone = std::exchange(closed_, {});
   for (session* s : gone) {
-    if (s->announced()) handler_.on_disconnected(s->info(), s->closed_reason());
+    if (s->announced() && s->info().chan != channel::probe)
+      handler_.on_disconnected(s->info(), s->closed_reason());
     const auto at = s->info().id.value() & slot_mask;
     table_[at].reset();
     free_slots_.push_back(at);
@@ -365,10 +389,9 @@ void transport::release_closed() {
 void transport::shutdown(std::uint32_t linger_ms, std::function<void()> done) {
   CHECK(!stopped_);
   stopped_ = std::move(done);
-  if (listening_) loop_.unwatch(listener_.get());
-  listening_ = false;
+  unwatch_listeners();
   loop_.cancel(resume_accepting_);
-  listener_.reset();
+  listeners_.clear();
   dialler_.stop();
   for_each_session([](session& s) { s.finish(close_reason::local); });
   linger_ = loop_.after(linger_ms * ns_per_ms, [this] {

@@ -58,7 +58,8 @@ class transport final : io_handler, turn_hook, session_owner {
   transport& operator=(const transport&) = delete;
 
   /// Binds and listens, and returns the address with the actual port. Fails with `unavailable`,
-  /// naming the address and the reason (in use, not local, not permitted).
+  /// naming the address and the reason (in use, not local, not permitted). Of two addresses, the
+  /// host needs only one: some systems remove an address while its link is down.
   [[nodiscard]] tl::expected<address, error> listen();
 
   /// Sets the cluster ID once a handshake or bootstrap has provided it. Existing connections stay
@@ -85,6 +86,10 @@ class transport final : io_handler, turn_hook, session_owner {
   /// Adds an alternative address that a member reported or answered at (peer_address.hpp). Ignored
   /// for non-members.
   void add_address_hint(node_id id, const address& where) { dialler_.add_address_hint(id, where); }
+  /// Sets a member's address on the second network, until its hello names another one.
+  void set_second_address(node_id id, const address& where) {
+    dialler_.set_second_address(id, where);
+  }
   /// Closes the outgoing connections to the peer. Its dial override is kept.
   void remove_peer(node_id id) { dialler_.remove_peer(id); }
   /// Returns true between set_peer and remove_peer.
@@ -136,6 +141,9 @@ class transport final : io_handler, turn_hook, session_owner {
   [[nodiscard]] std::optional<connection_info> info(connection_id id) const;
   [[nodiscard]] std::optional<peer_status> status(node_id id) const { return dialler_.status(id); }
   [[nodiscard]] std::vector<peer_status> peers() const { return dialler_.peers(); }
+  [[nodiscard]] path_report report_paths() const { return dialler_.report(); }
+  /// Measures the paths that are being probed, unless that was done within 10 s.
+  void measure_speed() { dialler_.measure_speed(); }
 
   /// Returns the foreign cluster whose members expect this node to be one of them, or 0. Set only
   /// while this node is the sole member of its own cluster; it then refuses all clients.
@@ -167,11 +175,17 @@ class transport final : io_handler, turn_hook, session_owner {
     handler_.on_stream(s.info(), std::move(stream));
   }
   void on_frames(session& s, std::span<const frame_ptr> frames) override;
+  void on_ping_answered(session& s, const ping_result& r) override {
+    dialler_.on_ping_answered(s, r);
+  }
   void on_dirty(session& s) override { dirty_.push_back(&s); }
   void on_closed(session& s) override;
 
   // Listener and loop events.
   void on_io(std::uint32_t events) noexcept override;
+  void accept_from(int listener);
+  [[nodiscard]] int watch_listeners();
+  void unwatch_listeners();
   void pause_accepting();
   void tick();
   void end_of_turn() noexcept override;
@@ -194,8 +208,8 @@ class transport final : io_handler, turn_hook, session_owner {
   std::string tls_plain_answer_;  // the reply to a client without TLS
   cluster_id expected_by_;        // the most recent one; see expected_by_cluster()
   std::uint64_t expected_ns_ = 0;
-  unique_fd listener_;
-  bool listening_ = false;  // the loop is watching listener_
+  std::vector<unique_fd> listeners_;
+  bool listening_ = false;  // the loop is watching them
   timer_id tick_;
   std::size_t ticks_since_idle_pings_ = 0;
   timer_id resume_accepting_;

@@ -2,6 +2,7 @@
 // configuration.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <span>
@@ -12,6 +13,7 @@
 #include "messages/frame.hpp"
 #include "messages/ids.hpp"
 #include "messages/limits.hpp"
+#include "messages/paths.hpp"
 #include "runtime/net/io/address.hpp"
 #include "runtime/net/io/byte_stream.hpp"
 #include "runtime/net/io/traffic.hpp"
@@ -23,7 +25,7 @@ namespace blixard::net {
 class tls_credentials;
 
 enum class peer_role : std::uint8_t { client = 0, peer = 1 };
-enum class channel : std::uint8_t { main = 0, bulk = 1, disk = 2, memory = 3 };
+enum class channel : std::uint8_t { main = 0, bulk = 1, disk = 2, memory = 3, probe = 4 };
 /// Returns true for channels that carry raw bytes instead of frames. Their connections are handed
 /// to other threads (`on_stream`).
 [[nodiscard]] constexpr bool is_stream(channel c) noexcept {
@@ -42,6 +44,8 @@ struct connection_info {
   address listens;                           // the address that a dialling peer advertised
   std::uint32_t level = 0;                   // highest feature level that the peer supports
   std::shared_ptr<const proof> credentials;  // the remote side's credentials; null without TLS
+  address second = {};     // the second address that the peer advertised, if it has one
+  bool is_second = false;  // it was dialled at that address
 };
 
 /// Receives the transport's events, always on the loop thread. A handler may call
@@ -131,6 +135,19 @@ struct transport_config {
 
   // Credentials for mutual TLS on all connections; null disables TLS.
   std::shared_ptr<tls_credentials> tls;
+
+  address second = {};  // this node's address on the second network, if it has one
+  bool probes = false;  // whether paths are tested with full-size pings
+  std::uint32_t probe_timeout_ms = 2'500;
+};
+
+struct path_status {
+  path_verdict verdict = path_verdict::unreachable;
+  std::uint32_t rtt_us = 0;
+  std::uint32_t loss_permille = 0;
+  std::uint32_t packet_bytes = 0;      // of the last probe, if it has passed
+  std::uint64_t bytes_per_second = 0;  // 0 until it is measured
+  bool is_measuring = false;
 };
 
 struct peer_status {
@@ -142,6 +159,10 @@ struct peer_status {
   std::uint64_t queued_bytes = 0;     // both channels
   std::uint32_t level = 0;            // highest supported feature level; set while connected
   std::int64_t certificate_ends = 0;  // certificate expiry (Unix seconds); set while connected
+  address second = {};
+  bool has_second_path = false;  // both nodes have a second address
+  bool uses_second = false;      // for disks and migrations
+  std::array<path_status, 2> paths = {};
 };
 
 }  // namespace blixard::net
