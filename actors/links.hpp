@@ -10,6 +10,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 
 #include "actors/interfaces.hpp"
@@ -21,6 +22,7 @@
 #include "runtime/consensus/raft/types.hpp"
 #include "runtime/consensus/storage/free_space.hpp"
 #include "runtime/net/io/address.hpp"
+#include "runtime/net/transport/transport_types.hpp"
 
 namespace blixard::backups {
 class service;
@@ -84,19 +86,20 @@ struct raft_view {
 
 /// The transport's view of the connections to peers. The router replaces the whole value.
 struct link_view {
-  struct one {
-    node_id node;
-    bool connected = false;
-    bool silent = false;  // connected, but a response is overdue
-    std::uint32_t rtt_us = 0;
-    net::address where;
-    std::uint32_t level = 0;            // feature level that it supports; valid while connected
-    std::int64_t certificate_ends = 0;  // expiry in Unix seconds; valid while connected
-  };
+  using one = net::peer_status;
   std::vector<one> links;
   /// A foreign cluster that expects this node to be its member; 0 if there is none.
   cluster_id expected_by_cluster;
+  path_report paths = {};
 };
+
+/// The second addresses of the peers that disks, migrations and images currently reach there.
+using detours = std::map<node_id, std::string>;
+/// `all` may be null.
+[[nodiscard]] inline const std::string& data_address(const detours* all, node_id node,
+                                                     const std::string& first) {
+  return all != nullptr && all->contains(node) ? all->at(node) : first;
+}
 
 /// The state of a node's request for a longer lease, which keeps its VMs running while the node
 /// restarts.
@@ -113,6 +116,10 @@ struct shared_info {
   metrics::registry* registry = nullptr;  // each actor resolves its handles at startup
   atomic_value<raft_view> raft;           // writer: Raft actor
   atomic_value<link_view> links;          // writer: router
+  atomic_value<actors::detours> detours;  // writer: router, only when they change
+  std::string address;                    // this node's
+  net::address second_address;
+  std::function<void()> measure_speed = [] {};  // as net::transport's; only on the I/O loop
   atomic_value<std::vector<std::string>> service_addresses;  // writer: node-state, on the leader
   std::shared_ptr<net::tls_credentials> tls;                 // null without TLS
   /// Users, tokens and roles, as of the published applied index or later. Null until something has

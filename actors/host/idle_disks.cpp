@@ -94,17 +94,22 @@ void idle_disks::plan() {
   supervisor_.set_replicas(vm_id{}, replicas_.detached_ids());
   const auto address_of = [this](node_id id) -> const std::string* {
     const auto* n = nodes_->find(id);
-    return n != nullptr && state::is_healthy(*n->info) ? &n->info->address() : nullptr;
+    return n != nullptr && state::is_healthy(*n->info)
+               ? &data_address(detours_.get(), id, n->info->address())
+               : nullptr;
   };
   const auto usability_of = [this](const pb::Disk& disk, const pb::Disk::Copy& replica) {
     return state::usability_of(*nodes_, disk, replica);
   };
   if (nodes_) replicas_.set_level(nodes_->level);
   if (nodes_ && nodes_->level >= evidence_level && info_.detached != nullptr)
-    info_.detached->monitor().set_cluster(info_.cluster, [nodes = nodes_](node_id id) {
-      const auto* n = nodes->find(id);
-      return n != nullptr && state::is_healthy(*n->info) ? n->info->address() : "";
-    });
+    info_.detached->monitor().set_cluster(
+        info_.cluster, [nodes = nodes_, via = detours_](node_id id) {
+          const auto* n = nodes->find(id);
+          return n != nullptr && state::is_healthy(*n->info)
+                     ? data_address(via.get(), id, n->info->address())
+                     : "";
+        });
   auto next = incarnation_ == 0 ? replication::idle_replicas::plan{}
                                 : replicas_.next(address_of, usability_of);
   changes_ = std::move(next.changes);
@@ -121,7 +126,8 @@ void idle_disks::plan() {
 std::vector<pb::Command> idle_disks::tick(bool has_lease) {
   if (!has_all_disks_) return {};
   update_incarnation(has_lease);
-  if (changed_) plan();
+  if (const auto now = info_.detours.load(); std::exchange(detours_, now) != now || changed_)
+    plan();
   std::vector<pb::Command> out;
   out.reserve(changes_.size());
   for (const auto& change : changes_) out.push_back(command_for(change));

@@ -38,6 +38,7 @@ class idle_disks {
   const shared_info& info_;
   vm::supervisor& supervisor_;
   std::shared_ptr<const state::inventory> nodes_;
+  std::shared_ptr<const detours> detours_;
   replication::idle_replicas replicas_;
   std::vector<pb::CopiesChange> changes_;
   std::uint64_t incarnation_ = 0;  // of this process; 0 while no task may run

@@ -149,6 +149,8 @@ void image_manager::on_answer(const local_answer& a) {
 void image_manager::tick() {
   const auto now = net::monotonic_ns();
   const bool due_proposals = now - refreshed_ns_ >= refresh_interval_ns;
+  if (const auto via = info_.detours.load(); std::exchange(detours_, via) != via)
+    refreshed_index_ = {};
   if (!info_.witness && !page_request_ && (due_proposals || store_.needs_refresh())) refresh();
   const bool was_answered = proposed_.empty();
   store_.limit().set(info_.image_bandwidth.load(std::memory_order_relaxed));
@@ -243,7 +245,9 @@ void image_manager::on_page(const pb::Answer& page) {
     else
       q.mutable_image_list()->set_after(page.images().next());
   } else {
-    nodes_.insert(nodes_.end(), page.nodes().nodes().begin(), page.nodes().nodes().end());
+    for (const auto& node : page.nodes().nodes())
+      nodes_.emplace_back(node).set_address(
+          data_address(detours_.get(), node_id{node.id()}, node.address()));
     for (const auto& node : page.nodes().nodes())
       if (node.id() == info_.self.value()) incarnation_ = was_registered_ ? node.incarnation() : 0;
     if (page.nodes().next() == 0) return store_.refresh(images_, nodes_, was_registered_);

@@ -67,6 +67,7 @@ class image_manager final : public images_actor::base {
   bool is_refreshing_tasks_ = false;
   std::vector<pb::Image> images_;
   std::vector<pb::Node> nodes_;
+  std::shared_ptr<const detours> detours_;
 };
 
 }  // namespace blixard::actors

@@ -107,7 +107,7 @@ void vm_manager::pass_to_supervisor(const std::shared_ptr<const pb::Vm>& vm) {
   replication::node_addresses where;
   for (const auto node : others)
     if (const auto* n = nodes_ ? nodes_->find(node_id{node}) : nullptr)
-      where[n->id] = n->info->address();
+      where[n->id] = data_address(detours_.get(), n->id, n->info->address());
   needs_addresses_.erase(id);
   if (!others.empty()) needs_addresses_[id] = vm;
   auto passed = vm;
@@ -417,6 +417,8 @@ void vm_manager::send_lease_terms() {
 }
 
 void vm_manager::tick() {
+  if (const auto now = info_.detours.load(); std::exchange(detours_, now) != now)
+    update_nodes(nodes_, resync_bandwidth_);
   send_lease_terms();
   // Resend all reports when the feature level rises: a higher level records more of each report,
   // and the supervisor reports only changes.

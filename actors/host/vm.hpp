@@ -86,6 +86,7 @@ class vm_manager final : public vm_actor::base {
   consoles consoles_;
   bool is_poll_scheduled_ = false;
 
+  std::shared_ptr<const detours> detours_;
   std::uint64_t resync_bandwidth_ = 0;
   idle_disks idle_;
   pools pools_;

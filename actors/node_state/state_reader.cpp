@@ -254,13 +254,8 @@ void state_reader::whoami(const origin& from, const pb::Query& q, const frame_pt
   auto& caller = *a.mutable_caller();
   if (!info_.tls || caller.grants().empty()) return answer(from, a);
   caller.set_authority(info_.tls->authority());
-  const auto raft = info_.raft.load();
-  if (const auto self = machine_.node(info_.self)) caller.add_addresses(self->address());
-  machine_.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
-    if (n.id != info_.self && state::is_healthy(*n.info) && !(raft && raft->conf.is_witness(n.id)))
-      caller.add_addresses(n.info->address());
-    return static_cast<std::size_t>(caller.addresses_size()) < net::token::addresses_max;
-  });
+  for (auto& one : addresses_for_clients(info_, *machine_.inventory()))
+    caller.add_addresses(std::move(one));
   answer(from, a);
 }
 

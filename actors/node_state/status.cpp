@@ -8,6 +8,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/net/io/loop.hpp"
+#include "runtime/net/tls/token.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -122,6 +123,24 @@ void complete_status(const raft_view& view, const shared_info& info, const state
     m.set_is_drained(current == state::condition::draining && !node->info->has_drain());
   }
   set_node_totals(count_nodes(nodes, node_view), *status.mutable_summary());
+}
+
+std::vector<std::string> addresses_for_clients(const shared_info& info,
+                                               const state::inventory& nodes) {
+  const auto raft = info.raft.load();
+  const auto view = info.links.load();
+  std::vector<std::string> out;
+  if (const auto* self = nodes.find(info.self)) out.push_back(self->info->address());
+  if (info.second_address.valid()) out.push_back(info.second_address.to_string());
+  nodes.nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
+    if (n.id == info.self || !state::is_healthy(*n.info) || (raft && raft->conf.is_witness(n.id)))
+      return true;
+    const auto* link = view ? find_in(view->links, n.id, &link_view::one::node) : nullptr;
+    const bool takes_second = link != nullptr && link->has_second_path && out.size() % 2 == 1;
+    out.push_back(takes_second ? link->second.to_string() : n.info->address());
+    return out.size() < net::token::addresses_max;
+  });
+  return out;
 }
 
 bool is_lowest_reachable_node(const shared_info& info) {

@@ -26,6 +26,11 @@ void complete_status(const raft_view& view, const shared_info& info, const state
 /// level from their handshake is used instead.
 [[nodiscard]] std::vector<std::uint64_t> up_to_date_witnesses(const shared_info& info);
 
+/// Returns as many addresses as a token holds, this node's first. With two networks, they
+/// alternate.
+[[nodiscard]] std::vector<std::string> addresses_for_clients(const shared_info& info,
+                                                             const state::inventory& nodes);
+
 /// Returns true if this node is not connected to a node that has data and a lower id.
 [[nodiscard]] bool is_lowest_reachable_node(const shared_info& info);
 

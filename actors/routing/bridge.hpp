@@ -48,7 +48,7 @@ class bridge final : public net::transport_handler {
     if (c.credentials && !c.credentials->holder)
       post(to_.router, inbound{c.id, c.node, {}, c.credentials});
     if (c.node && c.outgoing)
-      spdlog::log(level_of(c), "connected to node {}{}", c.node.value(), name_of(c.chan));
+      spdlog::log(level_of(c), "connected to node {}{}", c.node.value(), name_of(c));
   }
   void on_disconnected(const net::connection_info& c, net::close_reason why) override {
     // A connection that this node closed is not logged as lost.
@@ -57,7 +57,7 @@ class bridge final : public net::transport_handler {
     if (c.node && c.outgoing)
       spdlog::log(closed_locally ? spdlog::level::debug : level_of(c),
                   "{} the connection to node {}{}: {}", closed_locally ? "closed" : "lost",
-                  c.node.value(), name_of(c.chan), net::to_string(why));
+                  c.node.value(), name_of(c), net::to_string(why));
     if (!c.node || c.chan == net::channel::main) post(to_.router, connection_closed{c.id, c.node});
   }
   void on_refused(node_id peer, const error& e) override {
@@ -85,7 +85,9 @@ class bridge final : public net::transport_handler {
   static spdlog::level::level_enum level_of(const net::connection_info& c) {
     return c.chan == net::channel::main ? spdlog::level::info : spdlog::level::debug;
   }
-  static const char* name_of(net::channel c) { return c == net::channel::main ? "" : " (bulk)"; }
+  static const char* name_of(const net::connection_info& c) {
+    return c.chan != net::channel::main ? " (bulk)" : c.is_second ? " (second network)" : "";
+  }
 
   const links& to_;
   const stream_fn on_disk_stream_;

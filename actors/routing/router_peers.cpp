@@ -1,5 +1,7 @@
 // The router's methods for peers: they track the members, send frames to them, and publish the
 // state of the connections.
+#include <spdlog/spdlog.h>
+
 #include <utility>
 
 #include "actors/routing/router.hpp"
@@ -56,9 +58,16 @@ void router::set_members(const members_changed& change) {
 void router::publish_links() {
   if (io_ == nullptr) return;
   auto view = std::make_shared<link_view>();
-  for (const auto& p : io_->peers())
-    view->links.push_back(
-        {p.node, p.connected, p.silent, p.rtt_us, p.where, p.level, p.certificate_ends});
+  view->links = io_->peers();
+  view->paths = io_->report_paths();
+  detours now;
+  for (const auto& p : view->links)
+    if (p.uses_second) now[p.node] = p.second.to_string();
+  if (const auto known = info_.detours.load(); known ? *known != now : !now.empty()) {
+    spdlog::info("disks and migrations use the second network for {} of {} peers", now.size(),
+                 view->links.size());
+    info_.detours.store(std::make_shared<const detours>(std::move(now)));
+  }
   view->expected_by_cluster = io_->expected_by_cluster();
   info_.links.store(std::move(view));
 }

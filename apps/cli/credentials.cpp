@@ -86,6 +86,7 @@ tl::expected<client::options, error> options_from_local_node() {
   out.addresses = {config.bind};
   if (config.bind.host == "0.0.0.0") out.addresses[0].host = "127.0.0.1";
   if (config.bind.host == "::") out.addresses[0].host = "::1";
+  if (const auto second = config.second_endpoint()) out.addresses.push_back(*second);
   out.hint_if_unreached = "is the local node running? Use --connect HOST:PORT for other nodes";
   return out;
 }

@@ -43,6 +43,7 @@
 #include "apps/node/drive_protection.hpp"
 #include "apps/node/duplicate_check.hpp"
 #include "apps/node/member_search.hpp"
+#include "apps/node/node_addresses.hpp"
 #include "apps/node/node_backups.hpp"
 #include "apps/node/node_disk.hpp"
 #include "apps/node/node_http.hpp"
@@ -104,13 +105,6 @@ void print_event(const nlohmann::ordered_json& event) {
   if (is_removed || code == static_cast<int>(exit_code::foreign_data)) abandon_vms();
   flush_log();
   _exit(code);
-}
-
-start_result<net::address> to_address(const endpoint& e) {
-  auto parsed = net::address::parse(to_string(e));
-  if (parsed) return *parsed;
-  return tl::unexpected(
-      start_error{static_cast<int>(exit_code::configuration), parsed.error().message});
 }
 
 class node {
@@ -249,7 +243,9 @@ start_result<void> node::open() {
                             .answers_max_bytes = config_.memory_cap_bytes / 8,
                             .clients_max = clients_allowed(),
                             .inbound = inbound_.get(),
-                            .tls = tls_});
+                            .tls = tls_,
+                            .second = second_address_of(config_),
+                            .probes = true});
   if (auto ok = check_advertised_address(config_, disk_, tls_); !ok) return ok;
   auto bound = io_->listen();
   if (!bound) return listen_error("bind", bound.error());
@@ -259,12 +255,7 @@ start_result<void> node::open() {
   if (const auto own = net::address::parse(advertise_); !own || !net::can_be_dialled(*own))
     return tl::unexpected(start_error{static_cast<int>(exit_code::configuration),
                                       unusable_address_message(advertise_)});
-  for (const auto& [id, where] : config_.dial) {
-    const auto dialled = to_address(where);
-    if (!dialled) return tl::unexpected(dialled.error());
-    io_->set_dial_override(id, *dialled);
-  }
-  return {};
+  return set_dial_overrides(config_, *io_);
 }
 
 start_result<void> node::open_lease() {
@@ -415,9 +406,12 @@ start_result<void> node::listen_for_http() {
 void node::spawn() {
   info_.cluster = disk_.cluster;
   info_.version = version;
+  info_.address = advertise_;
+  info_.second_address = second_address_of(config_);
   info_.level = disk_.machine.inventory()->level;
   info_.fatal = fatal;
   info_.write_later = [this](std::function<void()> write) { wal_loop_->post(std::move(write)); };
+  info_.measure_speed = [this] { io_->measure_speed(); };
   info_.network = network_.host.get();
   info_.floating = network_.floating.get();
   system_ = std::make_unique<caf::actor_system>(caf_config_);
@@ -486,6 +480,7 @@ void node::await_former_members() const {
 }
 
 void node::start_timers() {
+  remember_second_addresses(info_, *loop_, *io_);
   loop_->every(config_.tick_ms * ms_ns, [this] {
     sort_freed_chunks();  // on the thread that applies entries, even when it is idle
     actors::post<caf::message_priority::high>(links_.raft, actors::tick_atom::value);

@@ -11,6 +11,7 @@
 #include <set>
 #include <sstream>
 
+#include "apps/node/node_addresses.hpp"
 #include "apps/node/node_http.hpp"
 #include "apps/node/node_tls.hpp"
 #include "runtime/base/os/status_page.hpp"
@@ -124,6 +125,8 @@ start_result<void> check_ports(const node_config& config) {
   const auto bind = net::address::parse(to_string(config.bind));
   if (!bind) return check_error(exit_code::configuration, bind.error().message);
   if (auto ok = check_port("bind", *bind, node); !ok) return ok;
+  if (const auto second = second_address_of(config); second.valid())
+    if (auto ok = check_port("second-address", second, node); !ok) return ok;
   const auto metrics = net::address::parse(to_string(resolved(config.metrics)));
   if (!metrics)
     return check_error(exit_code::bind, "metrics: cannot resolve " + config.metrics.host);

@@ -28,7 +28,7 @@ std::vector<std::string> names_of_host(const node_config& config) {
   std::array<char, 256> own{};
   (void)::gethostname(own.data(), own.size() - 1);
   std::set<std::string> all{"localhost", "127.0.0.1", "::1", own.data(), config.bind.host};
-  for (const auto& where : {config.advertise, config.http.address})
+  for (const auto& where : {config.advertise, config.second_address, config.http.address})
     if (where) all.insert(where->host);
   all.insert(config.http.names.begin(), config.http.names.end());
   std::erase_if(all, [](const auto& n) { return !is_host_name(n) || n == "0.0.0.0" || n == "::"; });

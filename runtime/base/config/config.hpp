@@ -67,6 +67,12 @@ struct node_config {
   std::string name;      // default "node-<id>"; a DNS label
   endpoint bind{"127.0.0.1", 7001};
   std::optional<endpoint> advertise;  // default: `bind`, with the actual port
+  std::optional<endpoint> second_address;
+  /// Returns it with the port of `bind`, unless it has its own.
+  [[nodiscard]] std::optional<endpoint> second_endpoint() const {
+    if (!second_address || second_address->port != 0) return second_address;
+    return endpoint{second_address->host, bind.port};
+  }
   endpoint metrics{"127.0.0.1", 9464};
   http_config http;
   std::string vm_metrics = "auto";  // whether /metrics/vms is served: auto | on | off

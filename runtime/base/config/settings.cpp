@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "runtime/base/text/device_address.hpp"
+#include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/units.hpp"
@@ -87,6 +88,14 @@ applied append_endpoints(std::vector<endpoint>& to, const std::string& v) {
     if (e.port == 0) return invalid_setting("\"" + v + "\": cannot connect to port 0");
     to.push_back(std::move(e));
   }
+  return {};
+}
+
+applied set_second_address(node_config& c, const std::string& v) {
+  auto e = parse_ip(v) ? endpoint{v, 0} : parse_endpoint(v);
+  if (!e || !parse_ip(e->host) || e->host == "0.0.0.0" || e->host == "::")
+    return invalid_setting("\"" + v + "\" is not an IP address of this host, such as 10.1.0.1");
+  c.second_address = std::move(*e);
   return {};
 }
 
@@ -209,6 +218,8 @@ constexpr std::array settings{
             [](cfg& c, str v) { return store(c.bind, parse_endpoint(v)); }},
     setting{"advertise", "HOST:PORT", single,
             "address that other nodes connect to [same as --bind]", set_advertise},
+    setting{"second-address", "IP[:PORT]", single,
+            "address on a second network, used if the first one fails", set_second_address},
     setting{"bootstrap", "", toggle, "create a new cluster with this node as its first member",
             [](cfg& c, str v) { return store_bool(c.bootstrap, v); }},
     setting{"join", "HOST:PORT", list,
@@ -371,6 +382,20 @@ tl::expected<void, config_error> check_network(const node_config& c) {
         "bind: " + to_string(c.bind) + " is not a loopback address, and TLS is not configured",
         "other addresses require mutual TLS, which `blixard init` and `blixard join` set up. "
         "Alternatively, set tls-ca, tls-cert and tls-key, or bind to 127.0.0.1 or [::1]");
+  if (const auto& second = c.second_address) {
+    if (!c.tls.configured() && !is_loopback(*second))
+      return setting_error(exit_code::configuration,
+                           "second-address: " + second->host +
+                               " is not a loopback address, and TLS is not configured",
+                           "`blixard init` and `blixard join` set it up");
+    if (second->port == 0 && c.bind.port == 0)
+      return setting_error(exit_code::configuration,
+                           "second-address needs a port, because bind has none");
+    if (second->host == c.advertise.value_or(c.bind).host)
+      return setting_error(exit_code::configuration,
+                           "second-address: " + second->host + " is the first address",
+                           "use this host's address on another network");
+  }
   if ((c.bind.host == "0.0.0.0" || c.bind.host == "::") && !c.advertise)
     return setting_error(
         exit_code::configuration,

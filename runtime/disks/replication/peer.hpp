@@ -100,6 +100,8 @@ struct peer {
   // The connection
   bool connected = false;
   bool dialling = false;
+  std::string address;                 // at which it was dialled
+  clock_ms moves_ms = 0;               // when to reconnect at another address; 0: it has none
   std::uint32_t outstanding = 0;       // replies and jobs that are pending
   bool awaits_repair = false;          // one of those is a repair
   std::uint64_t last_activity_ms = 0;  // last data received, or first pending request if later

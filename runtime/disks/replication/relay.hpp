@@ -389,6 +389,7 @@ class relay {
   void postpone(peer& p, std::string why, clock_ms now_ms);
   void lose(std::size_t slot, std::string why, clock_ms now_ms);
   void drop_jobs(peer& p);
+  void follow_address(peer& p, clock_ms now_ms);
   void dial(clock_ms now_ms);
   [[nodiscard]] std::string timeout_reason(const peer& p, clock_ms now_ms) const;
 

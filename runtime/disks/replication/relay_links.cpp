@@ -160,11 +160,30 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
 
 // --- links
 
+/// The node names another address when it changes the network. A working connection follows only
+/// after a while, because a node that has just started needs time to choose, and not during a
+/// migration, which would fail.
+void relay::follow_address(peer& p, clock_ms now_ms) {
+  constexpr clock_ms settle_ms = 5'000;
+  const auto& wanted = recorded_replica(p.node)->address;
+  const bool has_moved = wanted != p.address && !wanted.empty();
+  if (has_moved && !p.connected) p.retry_ms = 0;
+  if (!has_moved || !p.connected || decision_.is_ending || guest_ == guest::gone) {
+    p.moves_ms = 0;
+    return;
+  }
+  if (p.moves_ms == 0) p.moves_ms = now_ms + settle_ms;
+  if (now_ms < p.moves_ms) return;
+  p.retry_ms = now_ms;
+  hang_up(p, "it changes to another network", now_ms);
+}
+
 void relay::dial(clock_ms now_ms) {
   if (is_finished() || drive_ != drive::works) return;
   for (const auto& p : peers_) {
     if (!p || p->connected || p->dialling || p->retry_ms > now_ms) continue;
     p->dialling = true;
+    p->address = recorded_replica(p->node)->address;
     actions_.push_back({.what = action::kind::dial, .replica = p->node});
   }
 }
@@ -367,6 +386,7 @@ std::uint64_t relay::wake_ms() const noexcept {
     if (p->connected && p->outstanding != 0)
       wake = std::min({wake, p->last_activity_ms + silence_ms, late_until(*p)});
     if (!p->connected && !p->dialling) at(p->retry_ms);
+    at(p->moves_ms);
     if (p->status == replica_status::mode::held) at(p->out_ms);
   }
   return wake;

@@ -16,6 +16,8 @@ void relay::settle(clock_ms now_ms) {
   if (!has_decision_) return;
   if (pending_decision_ && drive_ != drive::works) return stamp_pending_decision(now_ms);
   handle_failed_drive(now_ms);
+  for (const auto& p : peers_)
+    if (p && drive_ == drive::works) follow_address(*p, now_ms);
   dial(now_ms);
   pause_to_quiesce(now_ms);
   resync(now_ms);

@@ -152,10 +152,10 @@ struct path_status {
 
 struct peer_status {
   node_id node;
-  address where;  // the address being dialled (the override, if any)
   bool connected = false;
   bool silent = false;                // a ping reply is overdue
   std::uint32_t rtt_us = 0;           // smoothed; 0 until measured
+  address where;                      // the first address being dialled (the override, if any)
   std::uint64_t queued_bytes = 0;     // both channels
   std::uint32_t level = 0;            // highest supported feature level; set while connected
   std::int64_t certificate_ends = 0;  // certificate expiry (Unix seconds); set while connected
