@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <vector>
 
+#include "messages/paths.hpp"
+
 namespace blixard {
 
 /// The speed of the drive under a node's data directory (runtime/consensus/member/drive_meter.hpp).
@@ -34,8 +36,9 @@ struct host_report {
   drive_status drive = {};
   /// The ids of VMs whose guards are from release 0.9.0 or earlier; at most old_guards_max.
   std::vector<std::uint64_t> old_guards = {};
-
-  [[nodiscard]] bool is_sound() const noexcept { return !drive.is_slow() && old_guards.empty(); }
+  path_report paths = {};
+  /// Set by the leader: it has delayed the drop of a replica for nearly as long as it may.
+  bool is_drop_overdue = false;
 };
 
 }  // namespace blixard

@@ -6,6 +6,7 @@
 #include "actors/watchdog.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/consensus/member/lease_codec.hpp"
 
 namespace blixard::actors {
 
@@ -17,6 +18,7 @@ lease_keeper::lease_keeper(caf::actor_config& config, host* where, const links& 
       page_(std::move(page)),
       lease_({.usual_ns = to_ns(limits::lease_duration),
               .renew_ns = to_ns(limits::lease_renew_every)}),
+      contact_(to_ns(limits::lease_renew_every), vm::boottime_ns()),
       remaining_(info.registry->gauge<metrics::metric::vm_lease_remaining>()) {
   set_exception_handler(must_not_throw("lease"));
   publish();
@@ -45,34 +47,42 @@ void lease_keeper::set_terms(const lease_terms& terms) {
 void lease_keeper::tick() {
   const auto leader = info_.flags->leader();
   const auto now = vm::boottime_ns();
-  const auto raft = info_.raft.load();
-  const host_report report{raft ? raft->drive : drive_status{}, terms_.old_guards};
   if (lease_.should_request(leader, now))
-    request(leader, {info_.self, lease_.incarnation(), now, report});
-  else if (report.drive.is_slow() && lease_.should_report(leader, now))
-    request(leader, {info_.self, 0, now, report});
+    request(leader, {info_.self, lease_.incarnation(), now, report(now)});
+  else if (lease_.should_report(leader, now))
+    request(leader, {info_.self, 0, now, report(now)});
+  if (!info_.witness && contact_.should_tell_voters(now))
+    if (const auto raft = info_.raft.load())
+      for (const auto voter : raft->conf.voters)
+        if (voter != leader && voter != info_.self)
+          request(voter, {info_.self, 0, now, report(now)});
   publish();
 }
 
-void lease_keeper::request(node_id leader, const consensus::lease_request& what) {
-  pb::LeaseRenewal r;
-  r.set_node(what.node.value());
-  r.set_incarnation(what.incarnation);
-  r.set_sent_ns(what.sent_ns);
-  r.set_drive_sync_ms(what.host.drive.sync_ms);
-  r.set_drive_silent_ms(what.host.drive.silent_ms);
-  r.mutable_old_guards()->Assign(what.host.old_guards.begin(), what.host.old_guards.end());
-  auto frame = frame::make({.kind = frame_kind::lease, .cls = priority::high, .target = leader},
-                           to_slice(r));
-  if (leader == info_.self)
+host_report lease_keeper::report(std::uint64_t now_ns) const {
+  host_report out{.old_guards = terms_.old_guards};
+  if (const auto view = info_.links.load()) out.paths = view->paths;
+  out.paths.is_unsteady = out.paths.is_unsteady || contact_.is_unsteady(now_ns);
+  if (const auto raft = info_.raft.load()) {
+    out.drive = raft->drive;
+    out.paths.stranded = raft->hosts.stranded();
+  }
+  return out;
+}
+
+void lease_keeper::request(node_id to, const consensus::lease_request& what) {
+  auto frame = frame::make({.kind = frame_kind::lease, .cls = priority::high, .target = to},
+                           consensus::encode_lease_request(what));
+  if (to == info_.self)
     send(to_.raft, lease_frame{info_.self, std::move(frame)});
   else
-    send(to_.router, to_peers{{{leader, false, std::move(frame)}}});
+    send(to_.router, to_peers{{{to, false, std::move(frame)}}});
 }
 
 void lease_keeper::granted(const lease_granted& g) {
   pb::LeaseGrant grant;
   if (!parse(grant, g.frame->body())) return;
+  contact_.answered(vm::boottime_ns());
   if (!grant.registered()) return;
   const auto lease_ns = grant.duration_ms() * 1'000'000;
   const auto until =

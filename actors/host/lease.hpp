@@ -9,6 +9,7 @@
 #include "actors/hosted.hpp"
 #include "actors/links.hpp"
 #include "metrics/registry.hpp"
+#include "runtime/consensus/member/leader_contact.hpp"
 #include "runtime/consensus/member/local_lease.hpp"
 #include "runtime/guard/shared/lease.hpp"
 
@@ -26,7 +27,8 @@ class lease_keeper final : public hosted<lease_actor::base> {
  private:
   void set_terms(const lease_terms& terms);
   void tick();
-  void request(node_id leader, const consensus::lease_request& what);
+  [[nodiscard]] host_report report(std::uint64_t now_ns) const;
+  void request(node_id to, const consensus::lease_request& what);
   void granted(const lease_granted& g);
   void publish();
 
@@ -34,6 +36,7 @@ class lease_keeper final : public hosted<lease_actor::base> {
   shared_info& info_;
   vm::lease_page page_;
   consensus::local_lease lease_;
+  consensus::leader_contact contact_;
   lease_terms terms_;
   bool had_lease_ = false;
   metrics::gauge remaining_;

@@ -296,9 +296,13 @@ void node_state::propose(consensus::proposal_purpose why, slice command) {
 }
 
 void node_state::withhold_leases(std::vector<node_id> nodes) {
+  const auto is_hung = [this](node_id node) {
+    return current_node_view(info_)(node).host.drive.is_hung();
+  };
   for (const auto node : nodes)
-    spdlog::warn("the drive of node {} hangs: its lease is not renewed, so that its VMs fail over",
-                 node.value());
+    spdlog::warn("{} of node {} {}: its lease is not renewed, so that its VMs fail over",
+                 is_hung(node) ? "the drive" : "the link", node.value(),
+                 is_hung(node) ? "hangs" : "is failing");
   send(to_.raft, withheld_leases{std::move(nodes)});
 }
 

@@ -11,6 +11,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/text/endpoint.hpp"
+#include "runtime/consensus/member/lease_codec.hpp"
 #include "runtime/consensus/storage/snapshots.hpp"
 #include "runtime/net/io/address.hpp"
 #include "runtime/net/io/loop.hpp"
@@ -154,13 +155,10 @@ std::string raft_driver::describe(const snapshot& s) const {
 
 // A node may renew only its own lease; a request on behalf of another node is dropped.
 void raft_driver::renew_lease(const lease_frame& f) {
-  pb::LeaseRenewal r;
-  if (!parse(r, f.frame->body())) return;
-  if (node_id{r.node()} != f.from) return metrics_.invalid.add();
-  host_report report{{r.drive_sync_ms(), r.drive_silent_ms()},
-                     {r.old_guards().begin(), r.old_guards().end()}};
-  report.old_guards.resize(std::min(report.old_guards.size(), host_report::old_guards_max));
-  member_.submit(consensus::lease_request{f.from, r.incarnation(), r.sent_ns(), std::move(report)});
+  const auto request = consensus::decode_lease_request(f.frame->body());
+  if (!request) return;
+  if (request->node != f.from) return metrics_.invalid.add();
+  member_.submit(*request);
 }
 
 void raft_driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns) {
@@ -291,6 +289,7 @@ void raft_driver::count(member_event what, std::uint64_t a) {
     case member_event::snapshot_finished:
     case member_event::votes:
     case member_event::demoted:
+    case member_event::hands_over:
       return;
   }
 }
@@ -321,6 +320,9 @@ void raft_driver::log(member_event what, node_id who, std::uint64_t a, std::uint
     spdlog::info("node {} has caught up: it becomes a voter", who.value());
   if (what == member_event::demoted)
     spdlog::info("node {} becomes a learner: other nodes vote instead", who.value());
+  if (what == member_event::hands_over)
+    spdlog::warn("handing leadership to node {}, because this node cannot reach node {}",
+                 who.value(), a);
   if (what == member_event::node_down)
     spdlog::warn("node {} is {}: its lease has expired", who.value(), b != 0 ? "down" : "gone");
 }

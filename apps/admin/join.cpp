@@ -251,6 +251,11 @@ or_error<void> new_host::install() {
 }
 
 or_error<void> new_host::start() {
+  if (admission_.members_size() == 1 && !config_.witness && !keeps_log_)
+    std::fputs(
+        "warning: with two nodes, all VMs freeze if either fails. Add a third host, or any small "
+        "machine with `blixard join TOKEN --witness`\n",
+        stderr);
   if (host_.has_service())
     return host_setup::start_service().and_then([&] { return wait_and_report(); });
   std::printf("node %s of cluster %s is set up on %s; %s", to_string(config_.id).c_str(),

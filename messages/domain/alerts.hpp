@@ -71,6 +71,9 @@ inline constexpr alert_kind drive_slow{"node.drive_slow", pb::SEVERITY_WARNING};
 inline constexpr alert_kind old_guard{"vm.old_guard", pb::SEVERITY_WARNING};
 inline constexpr alert_kind disk_lost{"disk.lost", pb::SEVERITY_CRITICAL};
 inline constexpr alert_kind copy_kept{"disk.copy_kept", pb::SEVERITY_WARNING};
+inline constexpr alert_kind link_bad{"node.link_bad", pb::SEVERITY_WARNING};
+inline constexpr alert_kind path_bad{"cluster.path_bad", pb::SEVERITY_WARNING};
+inline constexpr alert_kind two_voters{"cluster.two_voters", pb::SEVERITY_INFO};
 /// In the order of the label of the metric blixard_problems.
 inline constexpr std::array all{
     no_majority,     maintenance_failed, node_down,     node_disk_full,   certificate_expiring,
@@ -81,7 +84,7 @@ inline constexpr std::array all{
     vm_degraded,     vm_interrupted,     image_damaged, snapshot_suspect, policy_broken,
     service_down,    network_full,       rule_idle,     notify_failing,   quota_reached,
     token_expiring,  access_open,        drive_slow,    old_guard,        disk_lost,
-    copy_kept};
+    copy_kept,       link_bad,           path_bad,      two_voters};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

@@ -25,9 +25,10 @@ endfunction()
 blixard_sim_test(sim_smoke 40 200 blixard-sim --ops 500)
 blixard_sim_test(sim_lasting 10 100 blixard-sim --lasting)
 # Each check of these runs must find a bug in the driver. NAME:SEED:CHECK gives the first seed to try.
-foreach(bug "election_ignores_syncs:10:leadership settles" "lease_waits_for_drive:1:VMs keep running"
+foreach(bug "election_ignores_syncs:40:leadership settles" "lease_waits_for_drive:1:VMs keep running"
     "hung_node_keeps_lease:1:VMs fail over" "slow_drive_unreported:1:faults are named"
-    "idle_drive_unprobed:1:no sound part is blamed")
+    "idle_drive_unprobed:1:no sound part is blamed" "drop_not_delayed:1:no sound replica is dropped"
+    "stranded_node_is_silent:1:VMs keep running" "paths_unreported:1:faults are named")
   string(REPLACE ":" ";" bug "${bug}")
   list(POP_FRONT bug name seed check)
   blixard_add_test(sim_lasting.${name} FULL

@@ -2,7 +2,8 @@
 //
 // These runs use the product's timings. A majority of the nodes stays sound, which includes syncs
 // of up to 0.7 s. Each of the others gets a slow or a hung drive, or dies, or both. In one run of
-// ten all drives take up to 5 s instead, and only a stable leader is expected.
+// ten all drives take up to 5 s instead, and only a stable leader is expected. Odd seeds get faults
+// of the network instead (lasting_links.cpp).
 #include <algorithm>
 #include <map>
 #include <string>
@@ -17,7 +18,6 @@ namespace blixard::sim {
 struct world::lasting {
   static constexpr std::uint64_t second = 1000 * ms;
   static constexpr std::uint64_t never = UINT64_MAX / 4;
-  static constexpr std::uint64_t pause_ahead_ns = 500 * ms;  // guards pause a guest this early
   static constexpr std::uint64_t failover_ns = 16 * second;  // twice the default --failover-after
   static constexpr std::uint64_t hung_ns = drive_status::hung_ms * ms;
   /// A drive's silence counts from its last sync, which can be this long before it hangs.
@@ -36,9 +36,10 @@ struct world::lasting {
   };
 
   world& w;
-  const bool are_all_slow = w.options_.seed % 10 == 0;
+  const bool are_all_slow = w.options_.seed % 20 == 0;
   std::map<node_id, plan> plans = {};
-  std::map<std::uint64_t, node_id> homes = {};  // by VM: the host that it last ran on
+  std::map<std::uint64_t, node_id> homes =
+      w.start_vm_on_each_node();  // by VM: the host that it last ran on
   std::map<std::uint64_t, std::pair<node_id, std::uint64_t>> targets =
       {};  // by VM: where, and when
   std::uint64_t elected_at = 0;
@@ -55,26 +56,6 @@ struct world::lasting {
 
   void run_for(std::uint64_t duration) const {
     for (const auto until = w.now_ + duration; w.now_ < until;) w.step();
-  }
-
-  void start_vms() {
-    run_for(3 * second);
-    for (const auto& [id, m] : w.members_) {
-      if (m.where.witness || w.leader() == nullptr) continue;
-      pb::Command c;
-      auto& spec = *c.mutable_vm_create()->mutable_spec();
-      spec.set_name("on" + to_string(id));
-      spec.set_backend(pb::BACKEND_PROCESS);
-      spec.mutable_process()->add_argv("/bin/true");
-      c.mutable_vm_create()->mutable_decision()->set_node(id.value());
-      w.leader()->request({.client = 0, .attempt = UINT64_MAX, .read = false, .body = to_slice(c)});
-    }
-    run_for(second);
-    for (const auto& [id, m] : w.members_) {
-      if (m.where.running.empty() && !m.where.witness)
-        fail("VMs start", "node " + to_string(id) + " runs no VM");
-      for (const auto vm : m.where.running) homes[vm] = id;
-    }
   }
 
   [[nodiscard]] plan drawn_fault() const {
@@ -134,15 +115,12 @@ struct world::lasting {
 
   void check_vms() {
     for (auto& [vm, home] : homes) {
-      const auto& where = w.members_.at(home).where;
       const auto lost_at = plans[home].loses_vms_at();
       const auto name = [vm = vm, home = home] {
         return "VM " + std::to_string(vm) + " of node " + to_string(home);
       };
       if (w.now_ + probe_gap_ns < lost_at) {
-        if (!where.running.contains(vm) ||
-            where.clock.at(w.now_) + pause_ahead_ns >= where.lease_end)
-          fail("VMs keep running", name() + " is paused or stopped");
+        if (!w.runs_unpaused(vm, home)) fail("VMs keep running", name() + " is paused or stopped");
         continue;
       }
       if (w.now_ > failover_deadline(vm, lost_at)) fail("VMs fail over", name() + " has not moved");
@@ -176,7 +154,6 @@ struct world::lasting {
   }
 
   void run() {
-    start_vms();
     plan_faults();
     for (std::uint64_t round = 0; w.now_ < ends_at; ++round) {
       const auto elections = w.counts_.elections;
@@ -198,6 +175,34 @@ struct world::lasting {
   }
 };
 
+std::map<std::uint64_t, node_id> world::start_vm_on_each_node() {
+  for (const auto until = now_ + 3'000 * ms; now_ < until;) step();
+  for (const auto& [id, m] : members_) {
+    if (m.where.witness || leader() == nullptr) continue;
+    pb::Command c;
+    auto& spec = *c.mutable_vm_create()->mutable_spec();
+    spec.set_name("on" + to_string(id));
+    spec.set_backend(pb::BACKEND_PROCESS);
+    spec.mutable_process()->add_argv("/bin/true");
+    c.mutable_vm_create()->mutable_decision()->set_node(id.value());
+    leader()->request({.client = 0, .attempt = UINT64_MAX, .read = false, .body = to_slice(c)});
+  }
+  for (const auto until = now_ + 1'000 * ms; now_ < until;) step();
+  std::map<std::uint64_t, node_id> homes;
+  for (const auto& [id, m] : members_) {
+    if (m.where.running.empty() && !m.where.witness)
+      throw failure("VMs start", "node " + to_string(id) + " runs no VM" + describe_nodes());
+    for (const auto vm : m.where.running) homes[vm] = id;
+  }
+  return homes;
+}
+
+bool world::runs_unpaused(std::uint64_t vm, node_id node) const {
+  constexpr std::uint64_t pause_ahead_ns = 500 * ms;  // guards pause a guest this early
+  const auto& where = members_.at(node).where;
+  return where.running.contains(vm) && where.clock.at(now_) + pause_ahead_ns < where.lease_end;
+}
+
 void world::use_real_timings() {
   const auto ticks = [](std::uint32_t duration_ms) { return duration_ms / limits::tick_ms; };
   const auto in_ns = [](std::chrono::nanoseconds d) {
@@ -215,7 +220,8 @@ void world::use_real_timings() {
                          .lease_margin_ns = in_ns(limits::lease_margin),
                          .renew_ns = in_ns(limits::lease_renew_every),
                          .scale = 10,
-                         .controller_ticks = 25}};
+                         .controller_ticks = 25},
+               .measures_paths = true};
   auto& c = settings_.core;
   c.election_min_ticks = ticks(limits::election_min_ms);
   c.election_max_ticks = ticks(limits::election_max_ms);
@@ -228,6 +234,7 @@ void world::use_real_timings() {
 
 void world::run_with_lasting_faults() {
   if (dice_.one_in(3)) clients_->stop();  // an idle cluster must notice its drives too
+  if (options_.seed % 2 == 1 && initial_nodes_ >= 3) return run_with_bad_links();
   lasting{*this}.run();
 }
 

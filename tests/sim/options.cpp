@@ -84,6 +84,9 @@ constexpr std::array<std::string_view, mutant_count> mutants{
     "hung_node_keeps_lease",
     "slow_drive_unreported",
     "idle_drive_unprobed",
+    "drop_not_delayed",
+    "stranded_node_is_silent",
+    "paths_unreported",
 };
 
 constexpr std::array<std::string_view, bug_count> bugs{

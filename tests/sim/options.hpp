@@ -94,13 +94,16 @@ enum class mutant : std::uint8_t {
   memory_used_twice,      // the saved memory file is kept after the guest resumes
   gone_too_early,         // a node reports a VM as gone while its QEMU still holds devices
   // These show only with --lasting.
-  election_ignores_syncs,  // elections time out while votes are being synced
-  lease_waits_for_drive,   // a node does not renew its lease while its drive is busy
-  hung_node_keeps_lease,   // the leader keeps renewing the lease of a node with a hung drive
-  slow_drive_unreported,   // a node reports only a drive that has stalled
-  idle_drive_unprobed,     // an idle node does not sync, so its drive seems to hang
+  election_ignores_syncs,   // elections time out while votes are being synced
+  lease_waits_for_drive,    // a node does not renew its lease while its drive is busy
+  hung_node_keeps_lease,    // the leader keeps renewing the lease of a node with a hung drive
+  slow_drive_unreported,    // a node reports only a drive that has stalled
+  idle_drive_unprobed,      // an idle node does not sync, so its drive seems to hang
+  drop_not_delayed,         // the leader drops a replica for a node whose contact is not steady
+  stranded_node_is_silent,  // a node that the leader does not answer tells nobody
+  paths_unreported,         // a node does not report its faulty paths
 };
-inline constexpr std::size_t mutant_count = 16;
+inline constexpr std::size_t mutant_count = 19;
 /// Returns the names of all bugs that this program can inject.
 [[nodiscard]] std::vector<std::string_view> injectable_bugs();
 

@@ -49,6 +49,8 @@ void world::official_answered(const client_reply& r) const {
 
 void world::applied(const site& where, const entry& e, const pb::Answer& answer,
                     const state::machine& after) {
+  if (pb::Command c; options_.lasting && parse(c, e.data) && c.has_copies_change())
+    has_dropped_replica_ = true;
   if (tasks_ && where.generation == 0) tasks_->applied(e, answer, after);
   if (settings_.policy_checks && where.generation == 0)
     settings_.policy_checks->applied(e, answer, after);

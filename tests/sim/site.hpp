@@ -239,6 +239,7 @@ struct settings {
   /// null if this seed has no special hardware
   std::shared_ptr<class hardware_model> hardware_checks;
   timings times;
+  bool measures_paths = false;  // driver_paths.cpp
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };
@@ -256,6 +257,8 @@ class host {
   virtual void transmit(node_id from, node_id to, bool bulk) = 0;
   virtual void reply(client_reply r) = 0;
   [[nodiscard]] virtual bool is_up(node_id id) const = 0;
+  /// Returns true if the peer is up, and packets pass in both directions.
+  [[nodiscard]] virtual bool can_connect(node_id from, node_id to) const = 0;
   /// Returns true once the faults have stopped and the final checks have begun.
   [[nodiscard]] virtual bool is_healing() const noexcept = 0;
   /// Called when a node other than a witness has applied an entry.

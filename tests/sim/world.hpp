@@ -67,6 +67,9 @@ class world final : public host {
   void transmit(node_id from, node_id to, bool bulk) override;
   void reply(client_reply r) override;
   [[nodiscard]] bool is_up(node_id id) const override;
+  [[nodiscard]] bool can_connect(node_id from, node_id to) const override {
+    return is_up(to) && !is_cut(from, to) && !is_cut(to, from);
+  }
   void applied(const site& where, const entry& e, const pb::Answer& answer,
                const state::machine& after) override;
   void on_peers_changed(const site& where, const state::machine& machine) override;
@@ -318,6 +321,14 @@ class world final : public host {
   struct lasting;
   void use_real_timings();
   void run_with_lasting_faults();
+  /// Returns the node of each VM.
+  std::map<std::uint64_t, node_id> start_vm_on_each_node();
+  [[nodiscard]] bool runs_unpaused(std::uint64_t vm, node_id node) const;
+
+  // lasting_links.cpp
+  struct lasting_links;
+  void run_with_bad_links();
+  bool has_dropped_replica_ = false;
 
   // ending.cpp
   void end();

@@ -33,6 +33,8 @@ void controllers::tick(const role& r, const registration::moment& at) {
   if (!r.leads) return;
   for (auto& command : turns) submit(proposal_purpose::reconcile, std::move(command), at);
   submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
+  submit(proposal_purpose::reconcile,
+         links_.due(*state.inventory(), r.observer, at.unix_ms, at.now_ns), at);
   if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty()) {
     const auto slow_nodes = state::nodes_to_avoid(*state.inventory(), r.observer);
     for (auto& vm : vms) vm.slow_nodes = slow_nodes;

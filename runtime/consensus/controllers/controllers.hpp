@@ -17,6 +17,7 @@
 #include "runtime/consensus/controllers/disk_controller.hpp"
 #include "runtime/consensus/controllers/expiry_controller.hpp"
 #include "runtime/consensus/controllers/housekeeping_controller.hpp"
+#include "runtime/consensus/controllers/link_controller.hpp"
 #include "runtime/consensus/controllers/maintenance_controller.hpp"
 #include "runtime/consensus/controllers/placement_controller.hpp"
 #include "runtime/consensus/controllers/policy_controller.hpp"
@@ -83,6 +84,7 @@ class controllers {
   replica_controller replicas_;
   disk_controller disks_;
   turn_controller turns_;
+  link_controller links_;
   housekeeping_controller housekeeping_;
   maintenance_controller maintenance_;
   alert_controller alerts_;

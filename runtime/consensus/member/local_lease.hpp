@@ -53,8 +53,8 @@ class local_lease {
   /// new leader is asked at once. While the lease lasts, an unanswered request is repeated five
   /// times per renewal interval.
   [[nodiscard]] bool should_request(node_id leader, std::uint64_t now_ns);
-  /// Returns true if a node that cannot ask for a lease, such as a witness, should report its slow
-  /// drive now.
+  /// Returns true if a node that cannot ask for a lease, such as a witness, should send its report
+  /// now.
   [[nodiscard]] bool should_report(node_id leader, std::uint64_t now_ns) noexcept;
   /// Returns the time until which VMs may run. Returns nothing if the grant is for another
   /// incarnation or matches no request.

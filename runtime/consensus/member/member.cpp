@@ -116,6 +116,11 @@ void member::propose(proposal& p, std::size_t arrived_bytes) {
                            "the leader cannot write to its disk; the command was not applied",
                            "free up space in the leader's data directory, or check its log for "
                            "another cause; reads still work"));
+  if (p.from.where != origin::kind::connection && ctx_.core.is_leader() &&
+      ctx_.hosts.delays(p.from.peer ? p.from.peer : ctx_.core.id(), p.frame->body(),
+                        ctx_.env.now_ns()))
+    return ctx_.env.refuse(p.from, try_later("this node's contact with the cluster is not steady",
+                                             "see `cluster network`", 500));
   const auto index = ctx_.core.propose(copy_if_sparse(p.frame->body(), arrived_bytes));
   if (!index) return refuse_proposal(p, index.error());
   if (injected(bug::ack_before_commit)) return ctx_.env.done(p.from, {});
@@ -149,8 +154,12 @@ void member::submit(reads& list) {
 }
 
 void member::submit(const lease_request& l) {
-  if (!ctx_.core.is_leader()) return;
-  if (ctx_.core.configuration().contains(l.node)) ctx_.hosts.add(l.node, l.host, ctx_.env.now_ns());
+  const bool is_member = ctx_.core.configuration().contains(l.node);
+  if (!ctx_.core.is_leader()) {
+    if (is_member && l.incarnation == 0) ctx_.hosts.add_stranded(l.node, ctx_.env.now_ns());
+    return;
+  }
+  if (is_member) ctx_.hosts.add(l, ctx_.env.now_ns());
   if (l.incarnation == 0) return;
   reads_.submit(l);
   ctx_.env.flush_soon();
@@ -274,6 +283,7 @@ void member::tick() {
     membership_.adjust_voters();
     adapt_to_drive();
     ctx_.hosts.expire(ctx_.env.now_ns());
+    handover_.tick();
     declare_down();
     ctx_.env.view_changed();
     reads_.expire();
@@ -412,6 +422,7 @@ void member::role_changed() {
               ctx_.core.recovering() ? ctx_.core.log().last().prev().value() : 0);
     ctx_.leases.lead(ctx_.env.now_ns(), ctx_.core.log().last());
     ctx_.leading_since_ns = ctx_.env.now_ns();
+    ctx_.hosts.lead(ctx_.leading_since_ns);
   }
   if (role != raft::role::leader && role_ == raft::role::leader) {
     ctx_.note(member_event::steps_down, {}, term.value());
@@ -430,12 +441,6 @@ void member::role_changed() {
   ctx_.env.leader_changed(leader_, term_);
   membership_.on_leader_changed(leader_);
   ctx_.env.view_changed();
-}
-
-std::vector<raft::peer_status> member::peers(std::uint64_t silent_ns) {
-  auto s = ctx_.core.status();
-  ctx_.contacts.complete(s, ctx_.env.now_ns(), silent_ns, ctx_.leading_since_ns);
-  return std::move(s.peers);
 }
 
 void member::adapt_to_drive() {
@@ -458,9 +463,8 @@ void member::hand_over_to_sound_drive() {
   const auto active_within = [this](std::uint64_t ns) {
     return std::ranges::count(peers(ns), true, &raft::peer_status::recent_active);
   };
-  const auto renewal_ns = ctx_.opts.lease_ns / 6;
   const auto failover_max_ns = 3 * ctx_.opts.lease_ns;
-  if (active_within(renewal_ns) < active_within(failover_max_ns)) return;
+  if (active_within(ctx_.opts.renew_ns()) < active_within(failover_max_ns)) return;
   auto sound = ctx_.status().peers;
   // They must also be ahead of this node, since their drives may have stalled without a report yet.
   std::erase_if(sound, [&, own = ctx_.core.status().stable](const raft::peer_status& p) {
@@ -468,7 +472,9 @@ void member::hand_over_to_sound_drive() {
            ctx_.hosts.of(p.id).drive.is_slow();
   });
   if (sound.size() <= ctx_.core.configuration().voters.size() / 2) return;
-  const auto rank = [](const raft::peer_status& p) { return std::pair{!p.witness, p.match}; };
+  const auto rank = [this](const raft::peer_status& p) {
+    return std::tuple{!p.witness, ctx_.core.is_fit_to_lead(p.id), p.match};
+  };
   (void)ctx_.core.transfer(std::ranges::max(sound, {}, rank).id);
 }
 

@@ -18,6 +18,7 @@
 #include "runtime/consensus/member/drive_meter.hpp"
 #include "runtime/consensus/member/member_context.hpp"
 #include "runtime/consensus/member/membership.hpp"
+#include "runtime/consensus/member/path_handover.hpp"
 #include "runtime/consensus/member/reads.hpp"
 #include "runtime/consensus/member/snapshots.hpp"
 
@@ -77,7 +78,9 @@ class member {
   [[nodiscard]] log_index leader_commit() const noexcept { return leader_commit_; }
   /// On a leader, returns the members' status. `recent_active` is set for those that responded
   /// within `silent_ns`.
-  [[nodiscard]] std::vector<raft::peer_status> peers(std::uint64_t silent_ns);
+  [[nodiscard]] std::vector<raft::peer_status> peers(std::uint64_t silent_ns) {
+    return ctx_.peers(silent_ns);
+  }
 
  private:
   [[nodiscard]] slice copy_if_sparse(slice data, std::size_t arrived_bytes);
@@ -106,6 +109,7 @@ class member {
   read_rounds reads_;
   snapshots snapshots_;
   membership membership_;
+  path_handover handover_{ctx_};
   drive_meter drive_;
 
   raft::output out_;  // reused buffer, like incoming_

@@ -40,6 +40,7 @@ struct options {
   /// it treats a lease as expired.
   std::uint64_t lease_ns = 0;
   std::uint64_t lease_margin_ns = 0;
+  [[nodiscard]] std::uint64_t renew_ns() const noexcept { return lease_ns / 6; }
 
   /// Take a snapshot after this many applied entries; 0 disables this trigger.
   std::uint64_t snapshot_entries = 0;
@@ -96,6 +97,7 @@ struct member_context {
         core(config, disk, applied_before, disk.snapshot),
         out(opts.buffers),
         leases(opts.lease_ns, opts.lease_margin_ns),
+        hosts(opts.renew_ns()),
         dispatched(applied_before),
         applied(applied_before) {}
 
@@ -123,6 +125,12 @@ struct member_context {
     auto s = core.status();
     contacts.complete(s, env.now_ns(), opts.silent_ns);
     return s;
+  }
+  /// As member::peers().
+  [[nodiscard]] std::vector<raft::peer_status> peers(std::uint64_t silent_ns) {
+    auto s = core.status();
+    contacts.complete(s, env.now_ns(), silent_ns, leading_since_ns);
+    return std::move(s.peers);
   }
 };
 

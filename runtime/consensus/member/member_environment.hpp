@@ -45,9 +45,10 @@ enum class member_event : std::uint8_t {
   chunk_sent,         // to `who`; a: size in bytes
   snapshot_finished,  // to `who`; a: 1 on success
   // Other members
-  votes,      // `who` has caught up and becomes a voter
-  demoted,    // `who` is demoted to a learner
-  node_down,  // the lease of `who` expired; a: its incarnation, b: 1 if it is a member
+  votes,       // `who` has caught up and becomes a voter
+  demoted,     // `who` is demoted to a learner
+  node_down,   // the lease of `who` expired; a: its incarnation, b: 1 if it is a member
+  hands_over,  // to `who`, because this leader cannot reach node a
 };
 
 class member_environment {

@@ -212,11 +212,12 @@ void membership::transfer(const origin& from, node_id target) {
 bool membership::hand_over() {
   if (!ctx_.core.is_leader() || transfer_.target) return false;
   node_id best;
-  std::pair<bool, log_index> best_merit;
+  std::tuple<bool, bool, log_index> best_merit;
   for (const auto& p : ctx_.core.status().peers) {
     if (p.id == ctx_.core.id() || p.learner || p.witness || p.recovering || !p.recent_active)
       continue;
-    const std::pair merit{!ctx_.hosts.of(p.id).drive.is_slow(), p.match};
+    const std::tuple merit{!ctx_.hosts.of(p.id).drive.is_slow(), ctx_.core.is_fit_to_lead(p.id),
+                           p.match};
     if (best && merit <= best_merit) continue;
     best = p.id;
     best_merit = merit;

@@ -70,6 +70,9 @@ class core {
     std::uint32_t delay_ticks = 0;
   };
   void set_disk_speed(disk_speed measured) noexcept { disk_speed_ = measured; }
+  /// Sets the voters that do not reach all nodes. A leader does not yield to them by itself.
+  void set_unfit_to_lead(std::vector<node_id> voters) noexcept { unfit_ = std::move(voters); }
+  [[nodiscard]] bool is_fit_to_lead(node_id id) const noexcept;
 
   /// Starts an election immediately, with a pre-vote if enabled. A leader ignores the call. Errors:
   /// not_promotable.
@@ -361,6 +364,7 @@ class core {
   std::uint32_t heartbeat_elapsed_ = 0;
   std::uint32_t election_timeout_ = 0;
   disk_speed disk_speed_;
+  std::vector<node_id> unfit_;
   std::uint64_t unsynced_ticks_ = 0;  // how long entries have waited without any sync ending
   std::uint64_t prevote_until_ = 0;   // the tick until which its last pre-vote excludes others
   std::uint64_t campaign_after_ = 0;  // a tick; 0 if no election has begun since the last leader

@@ -380,6 +380,8 @@ void core::finish_transfer_if_caught_up(const progress& p) {
   send(message_type::timeout_now, p.id);
 }
 
+bool core::is_fit_to_lead(node_id id) const noexcept { return std::ranges::count(unfit_, id) == 0; }
+
 // Implements election priority: transfers leadership to the voter with the best (lowest) rank once
 // that voter has proved stable.
 void core::yield_to_better_rank() {
@@ -387,7 +389,8 @@ void core::yield_to_better_rank() {
   const progress* best = nullptr;
   for (const progress& p : tracker_.all()) {
     const bool eligible = p.state == progress_state::replicate && !p.learner && !p.witness &&
-                          p.repair == 0 && p.active_intervals >= stable_intervals;
+                          p.repair == 0 && p.active_intervals >= stable_intervals &&
+                          is_fit_to_lead(p.id);
     const std::uint32_t bar = best == nullptr ? config_.election_rank : best->rank;
     if (eligible && p.id != config_.id && p.rank < bar) best = &p;
   }
@@ -403,7 +406,8 @@ void core::yield_to_faster_disk() {
   const progress* best = nullptr;
   for (const progress& p : tracker_.all()) {
     const bool eligible = p.id != config_.id && p.state == progress_state::replicate &&
-                          !p.learner && !p.witness && p.repair == 0 && p.recent_active;
+                          !p.learner && !p.witness && p.repair == 0 && p.recent_active &&
+                          is_fit_to_lead(p.id);
     if (eligible && p.match > (best == nullptr ? gate_.durable() : best->match)) best = &p;
   }
   if (best != nullptr) (void)start_transfer(best->id);

@@ -13,6 +13,7 @@
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/link_faults.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -91,6 +92,16 @@ bool has_guard(const pb::Vm& vm, std::uint32_t level) noexcept {
          (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
 }
 
+/// Returns true if the VM's node, or else its first in-sync replica, cannot send data to the node.
+bool is_beyond_reach(const inventory& in, const pb::Vm& vm, const pb::Node& node) {
+  const auto* source = in.find(node_id{vm.node()});
+  for (const auto& disk : vm.disks())
+    for (const auto& c : disk.copies())
+      if (source == nullptr && is_in_sync(c) && is_on_healthy_node(in, c))
+        source = in.find(node_id{c.node()});
+  return source != nullptr && are_apart(*source->info, node);
+}
+
 /// Returns true if the replica's pool has been unavailable for too long, or if its
 /// resynchronisation has failed for that long.
 bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
@@ -106,6 +117,10 @@ bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
   const bool is_left_out =
       has_guard(vm, in.level) && c.state() == pb::Disk::COPY_OUT && is_overdue(c.since_ms());
   if (in.level < damage_level) return is_left_out;
+  constexpr std::int64_t apart_ms = 30'000;  // no reboot explains that, so it needs less patience
+  if (!is_in_sync(c) && is_healthy(*n->info) && limits.now_ms - c.since_ms() >= apart_ms &&
+      is_beyond_reach(in, vm, *n->info))
+    return true;
   return (is_left_out && c.percent() == 0 && c.seconds_left() == 0 && !c.has_turn()) ||
          (is_overdue(c.failing_ms()) && !waits_for_turn(c)) ||
          std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
@@ -294,7 +309,9 @@ pb::Vm with_running_spec(const pb::Vm& vm) {
 }
 
 bool may_receive_disks(const inventory& in, const pb::Vm& vm, std::uint64_t node) {
-  return check_gate(in, vm, replica_request(vm, node_id{node}, {})).has_value();
+  const auto* n = in.find(node_id{node});
+  return (n == nullptr || !is_beyond_reach(in, vm, *n->info)) &&
+         check_gate(in, vm, replica_request(vm, node_id{node}, {})).has_value();
 }
 
 /// Chooses the best node on which the VM's disks would overwrite nothing. If there is none, the
@@ -354,7 +371,7 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
   for_each_in_turn(in, pinned ? pinned : begin, [&](const node_usage& n) {
     if (replica_on(vm, n.id) != nullptr || hindrance_to_add(in, vm, n.id) != hindrance::none ||
         (is_in_trash && n.info->trash_size() >= node_trash_max) ||
-        !find_objections(wanted, n, nullptr))
+        is_beyond_reach(in, vm, *n.info) || !find_objections(wanted, n, nullptr))
       return true;
     const auto size = n.capacity.in_pool(pool);
     const auto free = size - std::min(size, n.allocated.in_pool(pool));

@@ -5,6 +5,7 @@
 #include <array>
 
 #include "messages/domain/levels.hpp"
+#include "messages/domain/link_faults.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/level.hpp"
@@ -104,10 +105,12 @@ std::optional<scored> score(const request& r, const node_usage& n) {
 
 std::int64_t handicap_of(const inventory& in, const pb::VmSpec& spec,
                          const pb::Node& node) noexcept {
-  if (in.level < problems_level || runs_a_command(spec)) return 0;
+  const auto for_bad_link = has_bad_link(node) ? emulation_penalty / 2 : 0;
+  if (in.level < problems_level || runs_a_command(spec)) return for_bad_link;
   const bool lacks_link = std::ranges::any_of(
       spec.nics(), [&](const pb::NicSpec& nic) { return lacks_network(node, nic.network()); });
-  return (has_kvm(node) ? 0 : emulation_penalty) + (lacks_link ? 2 * emulation_penalty : 0);
+  return for_bad_link + (has_kvm(node) ? 0 : emulation_penalty) +
+         (lacks_link ? 2 * emulation_penalty : 0);
 }
 
 scored score_fitting(const request& r, const node_usage& n) noexcept {

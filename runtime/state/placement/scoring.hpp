@@ -34,8 +34,8 @@ struct scored {
 /// Returns part / whole in millionths. Precondition: whole > 0.
 [[nodiscard]] std::int64_t share(std::uint64_t part, std::uint64_t whole) noexcept;
 
-/// Returns a penalty if the VM would be emulated on the node, a larger one if it would have no link
-/// there, or 0. Such a node comes last, but stays eligible.
+/// Returns a penalty if the node's own link is bad, a larger one if the VM would be emulated there,
+/// the largest if the VM would have no link, or 0. Such a node comes last, but stays eligible.
 [[nodiscard]] std::int64_t handicap_of(const inventory& in, const pb::VmSpec& spec,
                                        const pb::Node& node) noexcept;
 

@@ -72,6 +72,7 @@ void driver::tick() {
   create_vms();
   if (!common_.checks_forecast) manage_vms();
   if (ticks_ % common_.times.controller_ticks == 0) run_controllers();
+  measure_paths();
   renew_lease();
   run_vms();
   supervise_vms();
@@ -94,16 +95,11 @@ void driver::receive(const wire& w) {
       granted(w.from, body);
       break;
     case frame_kind::command:
-      propose_unchanged(body);
+      propose_unchanged(body, w.from);
       break;
-    case frame_kind::lease: {
-      std::uint64_t words[4];
-      std::memcpy(words, body.data(), sizeof words);
-      const drive_status drive{static_cast<std::uint32_t>(words[2]),
-                               static_cast<std::uint32_t>(words[3])};
-      member_->submit(consensus::lease_request{w.from, words[0], words[1], {drive}});
+    case frame_kind::lease:
+      member_->submit(consensus::decode_lease_request(body).value());
       break;
-    }
     case frame_kind::removed:
       member_->on_removal_notice(w.from);
       break;
@@ -195,10 +191,11 @@ void driver::probe_read() {
   flush();
 }
 
-void driver::propose_unchanged(const slice& command) {
+void driver::propose_unchanged(const slice& command, node_id from) {
   if (!is_leader()) return;
   consensus::proposals all;
-  all.list.push_back({{}, frame::make({.kind = frame_kind::command}, command)});
+  all.list.push_back({{.peer = has(mutant::drop_not_delayed) ? node_id{} : from},
+                      frame::make({.kind = frame_kind::command}, command)});
   member_->propose(all);
 }
 

@@ -19,10 +19,12 @@
 
 #include "runtime/consensus/controllers/controllers.hpp"
 #include "runtime/consensus/member/disk_writer.hpp"
+#include "runtime/consensus/member/lease_codec.hpp"
 #include "runtime/consensus/member/local_lease.hpp"
 #include "runtime/consensus/member/member.hpp"
 #include "runtime/consensus/member/state_replica.hpp"
 #include "runtime/net/routing/lanes.hpp"
+#include "runtime/net/routing/path_meter.hpp"
 #include "runtime/net/routing/peer_keys.hpp"
 #include "tests/sim/site.hpp"
 
@@ -55,6 +57,8 @@ class driver final : private consensus::member_environment,
   void set_failover(std::uint32_t seconds);
   /// Reports a node as down, as that node would when its host shuts down.
   void report_down(const pb::Node& node);
+  /// Asks to drop the last other replica of a VM, as its relay would. The VM need not exist.
+  void ask_to_drop(node_id replica);
   /// Starts a read that no client waits for, only to check the index at which it is confirmed.
   void probe_read();
   /// Flushes the hints that mark entries as durable, as half a second without writes would.
@@ -117,7 +121,7 @@ class driver final : private consensus::member_environment,
   void answer(const consensus::origin& to, reply_kind kind,
               std::shared_ptr<const pb::Answer> answer = nullptr, bool is_known = false);
   void propose_own(const slice& command) { propose_unchanged(signed_by_this_node(command)); }
-  void propose_unchanged(const slice& command);
+  void propose_unchanged(const slice& command, node_id from = {});
 
   // permissions.cpp
   [[nodiscard]] slice signed_by_this_node(const slice& command) const;
@@ -139,6 +143,10 @@ class driver final : private consensus::member_environment,
   void on_disk(const consensus::incoming_chunk& c);
   void on_disk(log_index through) { disk_->compact(through); }
   void on_disk(repaired);
+
+  // driver_paths.cpp
+  void measure_paths();
+  [[nodiscard]] path_report report_paths() const;
 
   // driver_drive.cpp
   [[nodiscard]] bool is_drive_busy() const { return syncing_ || now_ns() < drive_busy_until_; }
@@ -193,6 +201,7 @@ class driver final : private consensus::member_environment,
   [[nodiscard]] consensus::registration::moment moment() const;
   void send_own(const slice& command);
   void renew_lease();
+  void send_report(node_id to, std::uint64_t incarnation);
   void granted(node_id from, const slice& body);
   void run_controllers();
   [[nodiscard]] std::uint64_t any_ready_node();
@@ -289,6 +298,13 @@ class driver final : private consensus::member_environment,
 
   consensus::local_lease lease_{
       {.usual_ns = common_.times.lease_ns, .renew_ns = common_.times.renew_ns}};
+  consensus::leader_contact contact_{common_.times.renew_ns, now_ns()};
+  struct path {
+    routing::path_meter meter;
+    std::uint64_t ping_ns = 0;  // when the unanswered one was sent
+    bool is_connected = false;
+  };
+  std::map<node_id, path> paths_;
   std::set<std::uint64_t> assigned_;   // VMs that are assigned to this node
   std::set<std::uint64_t> stale_vms_;  // VMs frozen here that may have been started elsewhere
   std::uint64_t stale_vms_stop_ns_ = 0;

@@ -39,7 +39,8 @@ state::node_observer driver::observer() {
     out.answers = id == where_.id || (peer != peers.end() ? peer->recent_active : out.linked);
     out.witness = core().configuration().is_witness(id);
     out.votes = core().configuration().is_voter(id);
-    out.host = id == where_.id ? host_report{member_->drive()} : member_->hosts().of(id);
+    out.host = member_->hosts().of(id);
+    if (id == where_.id) out.host.drive = member_->drive();
     return out;
   };
 }

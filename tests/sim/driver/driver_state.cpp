@@ -314,21 +314,30 @@ void driver::set_failover(std::uint32_t seconds) {
 void driver::renew_lease() {
   const auto now = now_ns();
   if (has(mutant::lease_waits_for_drive) && is_drive_busy()) return;
-  auto drive = member_->drive();
-  if (has(mutant::slow_drive_unreported) && !drive.is_stalled()) drive = {};
-  const bool renews = lease_.should_request(core().lead(), now);
-  if (!renews && !(drive.is_slow() && lease_.should_report(core().lead(), now))) return;
-  const auto incarnation = renews ? lease_.incarnation() : 0;
-  if (is_leader())
-    return member_->submit(consensus::lease_request{where_.id, incarnation, now, {drive}});
-  const std::uint64_t words[4] = {incarnation, now, drive.sync_ms, drive.silent_ms};
-  post(core().lead(), false,
+  const auto leader = core().lead();
+  if (lease_.should_request(leader, now))
+    send_report(leader, lease_.incarnation());
+  else if (common_.measures_paths && lease_.should_report(leader, now))
+    send_report(leader, 0);
+  if (!common_.measures_paths || where_.witness || has(mutant::stranded_node_is_silent) ||
+      !contact_.should_tell_voters(now))
+    return;
+  for (const auto voter : core().configuration().voters)
+    if (voter != leader && voter != where_.id) send_report(voter, 0);
+}
+
+void driver::send_report(node_id to, std::uint64_t incarnation) {
+  consensus::lease_request r{
+      where_.id, incarnation, now_ns(), {member_->drive(), {}, report_paths()}};
+  if (has(mutant::slow_drive_unreported) && !r.host.drive.is_stalled()) r.host.drive = {};
+  if (to == where_.id) return member_->submit(r);
+  post(to, false,
        frame::make({.kind = frame_kind::lease, .cls = priority::high},
-                   slice::copy_of(std::as_bytes(std::span{words}))));
+                   consensus::encode_lease_request(r)));
 }
 
 void driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns) {
-  if (lease_ns == 0) return;
+  if (lease_ns == 0 && !common_.measures_paths) return;
   const std::uint64_t words[3] = {asked.incarnation, asked.sent_ns, lease_ns};
   const auto body = slice::copy_of(std::as_bytes(std::span{words}));
   if (asked.node == where_.id) return granted(where_.id, body);
@@ -341,6 +350,8 @@ void driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns
 void driver::granted(node_id from, const slice& body) {
   std::uint64_t words[3];
   std::memcpy(words, body.data(), sizeof words);
+  contact_.answered(now_ns());
+  if (words[2] == 0) return;
   const auto until = lease_.granted({from, words[0], words[1], words[2]}, now_ns());
   where_.expire(world_.now());
   if (!until || words[0] < where_.lease_incarnation || *until <= where_.lease_end) return;

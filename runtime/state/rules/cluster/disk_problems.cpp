@@ -82,7 +82,9 @@ advice_list problem_search::ways_back(const pb::Vm& vm, bool only_in_sync) const
         (n->info->removed() && !is_surveyed(vm)))
       continue;
     advice_steps steps;
-    if (!is_healthy(*n->info)) steps.push_back(manual_step(pb::Advice::START_NODE, c.node()));
+    if (!is_healthy(*n->info))
+      steps.push_back(manual_step(
+          has_link_fault(*n->info) ? pb::Advice::CHECK_LINK : pb::Advice::START_NODE, c.node()));
     for (const auto* pool : unavailable_pools(nodes_, vm, n->id))
       if (!pool->has_failed())
         steps.push_back(manual_step(pb::Advice::MOUNT_POOL, c.node(), pool->name()));

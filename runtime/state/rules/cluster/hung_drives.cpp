@@ -2,12 +2,13 @@
 
 #include <algorithm>
 
+#include "messages/domain/link_faults.hpp"
 #include "runtime/state/rules/cluster/forecast.hpp"
 
 namespace blixard::state {
 namespace {
 
-bool would_start_a_vm_of(const machine& m, node_id node) {
+bool would_start_a_vm_of(const machine& m, node_id node, bool needs_good_link) {
   pb::WhatIf question;
   question.add_fail(node.value());
   auto vms = m.vms_on(node);
@@ -18,7 +19,10 @@ bool would_start_a_vm_of(const machine& m, node_id node) {
   forecast failure{*nodes, std::move(question), std::move(vms)};
   while (failure.proceed()) {
   }
-  return std::ranges::any_of(failure.take(), gets_a_node, &forecast::prediction::outcome);
+  return std::ranges::any_of(failure.take(), [&](const forecast::prediction& p) {
+    return gets_a_node(p.outcome) &&
+           !(needs_good_link && has_bad_link(*nodes->find(node_id{p.outcome.to()})->info));
+  });
 }
 
 }  // namespace
@@ -27,7 +31,10 @@ std::vector<node_id> nodes_to_fail_over(const machine& m, const node_observer& o
   std::vector<node_id> out;
   if (!observer) return out;
   m.inventory()->nodes.for_each([&](const node_usage& n) {
-    if (observer(n.id).host.drive.is_hung() && would_start_a_vm_of(m, n.id)) out.push_back(n.id);
+    const auto host = observer(n.id).host;
+    const bool is_cut_off = host.is_drop_overdue && has_bad_link(*n.info);
+    if ((host.drive.is_hung() || is_cut_off) && would_start_a_vm_of(m, n.id, !host.drive.is_hung()))
+      out.push_back(n.id);
   });
   if (out.empty()) return out;
   pb::Forecast rest;

@@ -52,6 +52,7 @@ void problem_search::check_cluster() {
   best_host best;
   std::set<std::uint64_t> old_guards;
   std::size_t members = 0;
+  std::size_t voters = 0;
   bool are_all_ready = true;
   nodes_.nodes.for_each([&](const node_usage& n) {
     if (n.info->removed() || n.info->state() == pb::NODE_LEFT) return;
@@ -60,10 +61,17 @@ void problem_search::check_cluster() {
     best.has_kvm = best.has_kvm || (n.info->has_qemu() && has_kvm(*n.info));
     best.reach = std::max(best.reach, reach_of(*n.info).who);
     const auto observed = seen(n.id);
+    voters += observed.votes ? 1 : 0;
     check_node(*n.info, observed);
     old_guards.insert(observed.host.old_guards.begin(), observed.host.old_guards.end());
   });
   check_old_guards(old_guards);
+  check_links(members);
+  if (members == 2 && voters == 2)
+    add(alert_kinds::two_voters, "two-voters", {},
+        {"the cluster has two voters, so all VMs freeze if either node or the link between them "
+         "fails",
+         "add a third host, or any small machine with `blixard join TOKEN --witness`"});
   nodes_.nodes.for_each([&](const node_usage& n) {
     if (!n.info->removed() && n.info->has_qemu() && is_healthy(*n.info)) check_host(*n.info, best);
   });
@@ -73,7 +81,8 @@ void problem_search::check_cluster() {
         {"node " + names_(known.self.value()) +
              " cannot reach a majority of the cluster, so its VMs " +
              (seen(known.self).cut_off ? "are frozen" : "freeze when its lease expires"),
-         "bring the other nodes back; if they are lost for good, see \"Recovering a node or a "
+         "bring the other nodes back, or see `cluster network`; if they are lost for good, see "
+         "\"Recovering a node or a "
          "cluster\" in the manual"});
   if (in_.maintenance.status() == pb::Maintenance::FAILED)
     add(alert_kinds::maintenance_failed, "maintenance", {.node = current_node_of(in_.maintenance)},
@@ -105,8 +114,13 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const auto rebuild = seen.witness ? "" : rebuild_text(node);
   // After the drain, only the node's replicas are still excused, while they catch up.
   if ((state == condition::down || is_silent) && !(node.draining() && is_excused(node))) {
-    advice_list ways{advice_of({manual_step(
-        drive.is_slow() ? pb::Advice::CHECK_DRIVE : pb::Advice::START_NODE, node.id())})};
+    const auto first = drive.is_slow()        ? pb::Advice::CHECK_DRIVE
+                       : has_link_fault(node) ? pb::Advice::CHECK_LINK
+                                              : pb::Advice::START_NODE;
+    advice_list ways{advice_of({manual_step(first, node.id())})};
+    if (first == pb::Advice::START_NODE)
+      ways.push_back(
+          advice_of({manual_step(pb::Advice::CHECK_LINK, node.id())}, "if they are running"));
     if (in_.known.has_leader)
       ways.push_back(
           lossy_advice_of({run_step({"cluster", "remove", id})}, "if it is lost for good"));

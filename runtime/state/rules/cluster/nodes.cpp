@@ -227,6 +227,7 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   if (level() >= drains_level) carry_over_drain(old.get(), now);
   now.set_removed(old && old->removed());
   now.set_state(state_while_up(now));
+  if (old) *now.mutable_link_faults() = old->link_faults();
   if (now.address().empty() && old) now.set_address(old->address());
   // A node cannot set its own key.
   if (level() >= permissions_level) now.set_key(old ? old->key() : "");

@@ -1,5 +1,6 @@
 // The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts,
-// disk_problems.cpp and damage_problems.cpp the disks, and problems.cpp everything else.
+// link_problems.cpp their links, disk_problems.cpp and damage_problems.cpp the disks, and
+// problems.cpp everything else.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include "messages/domain/alerts.hpp"
 #include "runtime/describe/advice.hpp"
 #include "runtime/describe/reasons.hpp"
+#include "runtime/state/rules/cluster/links.hpp"
 #include "runtime/state/rules/cluster/problems.hpp"
 
 namespace blixard::state {
@@ -73,6 +75,8 @@ class problem_search {
   [[nodiscard]] advice_list vm_advice(const pb::Vm& vm, const subject& about, const char* verb);
 
   void check_cluster();
+  void check_links(std::size_t members);
+  [[nodiscard]] bool has_link_fault(const pb::Node& node) const;
   void check_node(const pb::Node& node, const node_observation& seen);
   void check_drive(const pb::Node& node, const drive_status& drive);
   void check_old_guards(const std::set<std::uint64_t>& vms);
@@ -98,6 +102,7 @@ class problem_search {
   const inventory& nodes_;
   const describe::namer names_;
   const std::int64_t now_ms_;
+  const link_diagnosis link_faults_ = recorded_link_faults(nodes_);
   std::uint32_t qemu_nodes_ = 0;                               // members that could hold a replica
   std::map<std::string, std::set<std::string_view>> covered_;  // the names of VMs, by policy
   std::map<std::string, std::string> bridges_;  // by the networks that VMs use; empty unless a LAN
