@@ -119,7 +119,10 @@ struct shared_info {
   atomic_value<actors::detours> detours;  // writer: router, only when they change
   std::string address;                    // this node's
   net::address second_address;
-  std::function<void()> measure_speed = [] {};  // as net::transport's; only on the I/O loop
+  /// Returns the transport's peers, and can start a speed test. Call it only on the I/O loop.
+  std::function<std::vector<net::peer_status>(bool with_speed)> measure_paths = [](bool) {
+    return std::vector<net::peer_status>{};
+  };
   atomic_value<std::vector<std::string>> service_addresses;  // writer: node-state, on the leader
   std::shared_ptr<net::tls_credentials> tls;                 // null without TLS
   /// Users, tokens and roles, as of the published applied index or later. Null until something has

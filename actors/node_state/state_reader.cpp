@@ -188,6 +188,7 @@ const state_reader::rule* state_reader::find_rule(pb::Query::QCase what) {
       rule{q::kScreen, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
       rule{q::kNodeReport, uses::nothing, needs::admin_of_all, &state_reader::node_report},
+      rule{q::kPathList, uses::nothing, needs::any_role, &state_reader::list_paths},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
       rule{q::kTop, uses::data, needs::any_role, &state_reader::answer_stats},
       rule{q::kVmFigures, uses::data, needs::vm_viewer, &state_reader::answer_stats},
@@ -211,6 +212,7 @@ const state_reader::rule* state_reader::find_rule(pb::Query::QCase what) {
 
 std::optional<error> state_reader::refusal_of(const pb::Query& q, const rule* special) const {
   if (q.has_kv_get()) return std::nullopt;  // hot path; the authenticator checks it
+  if (q.path_list().measures_speed()) return machine_.refusal_of(q, state::needs::any_operator);
   if (q.has_backup()) return machine_.refusal_of(q, state::needs::admin_of_all);
   return special != nullptr ? machine_.refusal_of(q, special->needs) : machine_.refusal_of(q);
 }

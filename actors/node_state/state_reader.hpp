@@ -133,6 +133,7 @@ class state_reader {
                             const frame_ptr& frame);
   void answer_image_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer_store_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void list_paths(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void node_report(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer_stats(const origin& from, const pb::Query& q, const frame_ptr& frame);

@@ -26,6 +26,7 @@ using or_error = tl::expected<T, error>;
 
 inline constexpr const char* setup_usage =
     "  --address HOST[:PORT]      address at which this node listens and others reach it\n"
+    "  --second-address IP        address on a second network, used if the first one fails\n"
     "  --data-dir DIR             data directory [/var/lib/blixard]\n"
     "  --config FILE              settings file [/etc/blixard/node.toml]. With another file, or\n"
     "                             without systemd, the start command is printed instead of run\n"

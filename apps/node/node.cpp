@@ -411,7 +411,10 @@ void node::spawn() {
   info_.level = disk_.machine.inventory()->level;
   info_.fatal = fatal;
   info_.write_later = [this](std::function<void()> write) { wal_loop_->post(std::move(write)); };
-  info_.measure_speed = [this] { io_->measure_speed(); };
+  info_.measure_paths = [this](bool with_speed) {
+    if (with_speed) io_->measure_speed();
+    return io_->peers();
+  };
   info_.network = network_.host.get();
   info_.floating = network_.floating.get();
   system_ = std::make_unique<caf::actor_system>(caf_config_);

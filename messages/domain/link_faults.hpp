@@ -44,4 +44,24 @@ inline void write_fault(const path_fault& f, pb::PathFault& to) {
   return a.id() != b.id() && (blocks(a, b) || blocks(b, a));
 }
 
+struct fault_wording {
+  const char* what;
+  const char* check;
+};
+/// Indexed by path_verdict.
+inline constexpr std::array<fault_wording, path_verdict_names.size()> fault_wordings{{
+    {"works", "nothing"},
+    {"loses packets", "the cables, the load and the error counters (`ip -s link`)"},
+    {"was interrupted three times within 10 minutes",
+     "the cables and the switch ports, and `dmesg`"},
+    {"loses many packets", "the cables, the load and the error counters (`ip -s link`)"},
+    {"drops full-size packets",
+     "that the interfaces (`ip link`) and the switch ports have the same MTU"},
+    {"is down", "the cables, the switch ports, the addresses and the firewalls"},
+}};
+
+[[nodiscard]] inline const fault_wording& wording_of(path_verdict v) noexcept {
+  return fault_wordings[std::min(static_cast<std::size_t>(v), fault_wordings.size() - 1)];
+}
+
 }  // namespace blixard

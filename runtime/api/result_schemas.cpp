@@ -57,6 +57,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"RebalancePlan", "rebalance"},
     {"Members", "joined"},
     {"Digest", "digest"},
+    {"Paths", "paths"},
     {"Key", "kv"},
     {"KeyList", "kv_items"},
     {"Quota", "quotas"},

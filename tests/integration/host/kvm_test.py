@@ -416,7 +416,8 @@ class Debian13(HostCases, unittest.TestCase):
         self.sh(f"{SECOND_CLUSTER} vm delete app --now")
         report = self.host.run(f"{SECOND_CLUSTER} cluster selftest --node 1 --timeout 30 -o json").output
         checks = json.loads(report)["result"]["checks"]
-        self.assertEqual([check["name"] for check in checks if check["outcome"] == "passed"],
+        self.assertEqual([check["name"] for check in checks
+                          if check["outcome"] == "passed" and check["name"] != "link"],
                          ["boot", "kvm", "dns", "replica", "snapshot", "resume", "migration", "fsync", "clock"], report)
 
 

@@ -201,6 +201,10 @@ class Screens(PageCase):
             b.sees(r"VM shop/cart has 1 of 2 replicas in sync", ".issues")
             b.sees(f"host-{other.number}: out of date", ".replicas")
             self.screenshot("storage")
+            self.open("nodes")
+            b.sees(r"(?s)Network paths.*host-1\s+–\s+(down\s+[\d.]+ ms|[\d.]+ ms\s+down).*unknown")
+            self.inspect("paths")
+            self.open("storage")
         finally:
             other.start()
         b.sees("Storage is healthy", "h1")

@@ -35,12 +35,13 @@ class Selftest(Case):
         return client
 
     def outcomes(self, *flags):
-        """Returns {node: {check: outcome}}, without the check whose outcome depends on this machine's speed."""
+        """Returns {node: {check: outcome}}, without the checks whose outcome depends on this machine's speed."""
         client = self.start("-o", "json", "--timeout", str(hosts.BOOT_SECONDS), *flags)
         self.checks = json.load(client.stdout)["result"]["checks"]
         self.assertEqual(client.wait(), 6)
         self.assert_nothing_remains()
-        return {node: {c["name"]: c["outcome"] for c in self.checks if c["node"] == node and c["name"] != "fsync"}
+        return {node: {c["name"]: c["outcome"] for c in self.checks
+                       if c["node"] == node and c["name"] not in ("fsync", "link")}
                 for node in {check["node"] for check in self.checks}}
 
     def assert_nothing_remains(self):
@@ -50,8 +51,8 @@ class Selftest(Case):
     def test_healthy_hosts_pass_every_check_but_kvm(self):
         expected = {**dict.fromkeys(CHECKS, "passed"), "kvm": "failed"}
         self.assertEqual(self.outcomes(), {1: expected, 2: expected}, self.checks)
-        measured = [check["value"] for check in self.checks if check["name"] in ("fsync", "speed")]
-        self.assertEqual([value > 0 for value in measured], [True] * 4)
+        measured = [check["value"] for check in self.checks if check["name"] in ("fsync", "link", "speed")]
+        self.assertEqual([value > 0 for value in measured], [True] * 6)
 
     def test_an_interrupted_test_deletes_its_vms(self):
         client = self.start()

@@ -9,7 +9,7 @@ const STATE_STYLES = [
   ['good', 'check', 'ready ok done'],
   ['busy', 'spinner', 'scheduled starting stopping deleting joining draining leaving recovering'],
   ['warn', 'clock', 'pending'],
-  ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined warning'],
+  ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined warning lossy'],
   ['idle', 'paused', 'paused suspended frozen'],
   ['idle', 'stopped', 'stopped left deleted new unknown info silenced never cancelled drained'],
 ];

@@ -2,6 +2,7 @@
 import { clusterActions, invite, nodeActions } from '../actions/nodes.js';
 import { actionButton, changeMenu } from '../components/buttons.js';
 import { issueCard } from '../components/heading.js';
+import { pathCards } from '../components/paths.js';
 import { listCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { meter, stateBadge, tags } from '../components/widgets.js';
@@ -70,6 +71,7 @@ export function nodesScreen() {
       taskCard(tasks()?.filter(task => ['drain', 'maintenance'].includes(task.kind))),
       listCard({ title: 'Nodes', columns, nameOf: node => node.name, actions: nodeActions },
         { value: all }, mostUrgentFirst),
+      pathCards(all.length),
     ],
   };
 }

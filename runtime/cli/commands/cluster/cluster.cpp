@@ -13,6 +13,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/access/access.hpp"
+#include "runtime/cli/commands/cluster/cluster_network.hpp"
 #include "runtime/cli/commands/cluster/cluster_plan.hpp"
 #include "runtime/cli/commands/cluster/maintain.hpp"
 #include "runtime/cli/commands/cluster/power_off.hpp"
@@ -461,6 +462,18 @@ json joined_json(const pb::JoinResult& joined) {
   return out;
 }
 
+view digest_view() {
+  return {pb::Answer::kDigestFieldNumber,
+          [](const command_result& r, const invocation&, std::size_t) {
+            const auto& d = r.answer->digest();
+            return d.digest() + "  at index " + std::to_string(d.index()) + "\n";
+          },
+          [](const command_result& r, const invocation*) -> json {
+            const auto& d = r.answer->digest();
+            return {{"index", d.index()}, {"digest", d.digest()}};
+          }};
+}
+
 }  // namespace
 
 const resource& cluster_resource() {
@@ -469,6 +482,7 @@ const resource& cluster_resource() {
           {{"cluster", "status", no_args, status_flags,
             "show the cluster's problems, leader, nodes, usage and settings", "cluster status",
             contract::read("ClusterStatus"), action::request, cluster_status, make_status},
+           cluster_network_command(),
            cluster_plan_command(),
            cluster_maintain_command(),
            cluster_power_off_command(),
@@ -502,6 +516,7 @@ const resource& cluster_resource() {
                    return status_text(r, inv, columns);
                  },
                  [](const command_result& r, const invocation*) { return status_json(r); }},
+                paths_view(),
                 forecast_view(),
                 maintenance_view(),
                 rebalance_view(),
@@ -522,15 +537,7 @@ const resource& cluster_resource() {
                  [](const command_result& r, const invocation*) -> json {
                    return {{"bytes", r.answer->backup().offset()}};
                  }},
-                {pb::Answer::kDigestFieldNumber,
-                 [](const command_result& r, const invocation&, std::size_t) {
-                   const auto& d = r.answer->digest();
-                   return d.digest() + "  at index " + std::to_string(d.index()) + "\n";
-                 },
-                 [](const command_result& r, const invocation*) -> json {
-                   const auto& d = r.answer->digest();
-                   return {{"index", d.index()}, {"digest", d.digest()}};
-                 }}}};
+                digest_view()}};
   return all;
 }
 

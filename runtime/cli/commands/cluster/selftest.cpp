@@ -4,8 +4,10 @@
 #include <array>
 #include <cmath>
 #include <optional>
+#include <set>
 #include <sstream>
 
+#include "messages/domain/link_faults.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -26,6 +28,8 @@ constexpr double clock_offset_max_seconds = 1;
 constexpr double speed_min_bytes = 5 * limits::MiB;
 constexpr const char* nat_limits =
     "with --network nat, VMs have no names and cannot reach each other";
+constexpr const char* check_speed =
+    "check the link speed and the error counters of both hosts with ethtool";
 constexpr const char* no_metric = "the node does not respond, or runs an earlier release";
 
 // The scripts that run in the guests, with BusyBox.
@@ -111,6 +115,7 @@ class selftest {
                          {"resume", &selftest::resume},
                          {"migration", &selftest::migration}});
     for (auto& node : nodes_) check(node, "fsync", &selftest::fsync);
+    for (auto& node : nodes_) check(node, "link", &selftest::link);
     check_clocks();
     const auto cleaned = clean_up();
     runner_.show_progress({});
@@ -183,6 +188,7 @@ class selftest {
     for (const auto& info : listed->nodes().nodes()) {
       const tested_node node{info};
       if (info.state() == pb::NODE_LEFT) continue;
+      if (info.state() == pb::NODE_DOWN) down_.insert(info.id());
       vm_nodes_ += info.state() == pb::NODE_READY && offers_qemu(info) ? 1 : 0;
       if (wanted.empty() || std::ranges::count(wanted, node.id()) != 0) nodes_.push_back(node);
     }
@@ -442,7 +448,7 @@ class selftest {
     if (rate >= speed_min_bytes || !node.has_kvm || !other.has_kvm) return verdict{}.with(rate);
     return verdict::failed("the guest receives only " + format_size(std::llround(rate)) +
                                "/s from node " + other.id(),
-                           "check the link speed and the error counters of both hosts with ethtool")
+                           check_speed)
         .with(rate);
   }
 
@@ -574,6 +580,31 @@ class selftest {
         .with(mean);
   }
 
+  /// Tests the host's own paths, on both networks. The value is the speed of the slowest.
+  verdict link(tested_node& node) {
+    if (node.info.state() == pb::NODE_DOWN) return verdict::skipped(no_metric);
+    const auto got = ask({"cluster", "network", "--node", node.id(), "--speed"});
+    if (!got) return verdict::skipped(no_metric);
+    auto out = verdict::skipped("this needs a second node of this release");
+    for (const auto& path : got->paths().paths()) {
+      if (down_.contains(path.to())) continue;
+      const auto name = std::string{path.is_second() ? "the second" : "the"} + " path to node " +
+                        std::to_string(path.to());
+      const auto& [what, check] = wording_of(static_cast<path_verdict>(path.verdict()));
+      if (path.verdict() != pb::PATH_SOUND)
+        return verdict::failed(name + " " + what, std::string{"check "} + check);
+      const auto rate = static_cast<double>(path.bytes_per_second());
+      if (rate == 0 || rate >= out.value.value_or(INFINITY)) continue;
+      out = rate >= speed_min_bytes
+                ? verdict{}
+                : verdict::failed(
+                      name + " carries only " + format_size(path.bytes_per_second()) + "/s",
+                      check_speed);
+      out.value = rate;
+    }
+    return out;
+  }
+
   /// Returns how far the node's clock is ahead of this client's, from the quickest of three
   /// queries.
   std::optional<double> clock_offset_of(const tested_node& node) {
@@ -625,6 +656,7 @@ class selftest {
   const std::string timeout_ = inv_.value("--timeout").value_or("120");
   std::int64_t timeout_ms_ = 0;
   std::vector<tested_node> nodes_;
+  std::set<std::uint64_t> down_;
   words vms_;                  // that may exist
   std::size_t vm_nodes_ = 0;   // how many nodes of the whole cluster accept guests
   std::uint64_t current_ = 0;  // the node that is being tested

@@ -40,7 +40,8 @@ constexpr std::array selftest_flags{
               .offered = offered_in::calls}};
 
 std::string measurement_text(const pb::SelftestReport::Check& check) {
-  if (check.name() == "speed") return format_size(std::llround(check.value())) + "/s";
+  if (check.name() == "speed" || check.name() == "link")
+    return format_size(std::llround(check.value())) + "/s";
   const auto amount = format_duration_ns(std::llround(std::abs(check.value()) * 1e9));
   return check.name() != "clock" ? amount : (check.value() < 0 ? "-" : "+") + amount;
 }
@@ -49,7 +50,8 @@ std::string selftest_text(const command_result& r, const invocation& inv, std::s
   struct row {
     int passed = 0;
     int ran = 0;
-    std::map<std::string, std::string> values{{"fsync", "-"}, {"clock", "-"}, {"speed", "-"}};
+    std::map<std::string, std::string> values{
+        {"fsync", "-"}, {"clock", "-"}, {"speed", "-"}, {"link", "-"}};
     std::map<std::string, std::string> skipped;  // the names of the checks, by reason
   };
   std::map<std::uint64_t, row> rows;
@@ -70,11 +72,11 @@ std::string selftest_text(const command_result& r, const invocation& inv, std::s
       failures += "\nFAILED on node " + inv.names().of(check.node()) + ": " + check.name() + ": " +
                   detail + "\n  remedy: " + printable(inv.names().in(check.remedy())) + "\n";
   }
-  text_table table({"NODE", ">PASSED", ">FSYNC", ">CLOCK", ">SPEED"});
+  text_table table({"NODE", ">PASSED", ">FSYNC", ">CLOCK", ">SPEED", ">LINK"});
   std::string skips;
   for (auto& [node, one] : rows) {
     table.add({inv.names().of(node), std::to_string(one.passed) + " of " + std::to_string(one.ran),
-               one.values["fsync"], one.values["clock"], one.values["speed"]});
+               one.values["fsync"], one.values["clock"], one.values["speed"], one.values["link"]});
     for (const auto& [reason, names] : one.skipped)
       skips += "skipped on node " + inv.names().of(node) + ": " + names + ": " + reason + "\n";
   }

@@ -412,8 +412,9 @@ void admin_of_all(const tables& /*t*/, const pb::Query& q, permission_check& j) 
 }
 
 void any_operator(const tables& /*t*/, const pb::Query& q, permission_check& j) {
-  j.require_in_any_tenant(pb::ROLE_OPERATOR,
-                          q.has_trial() || q.has_trials() ? "a dry run" : "managing images");
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, q.has_trial() || q.has_trials() ? "a dry run"
+                                             : q.has_path_list()             ? "a speed test"
+                                                                             : "managing images");
 }
 
 void job_start(const tables& /*t*/, const pb::Query& q, permission_check& j) {

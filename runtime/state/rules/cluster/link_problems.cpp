@@ -7,25 +7,6 @@
 #include "runtime/state/rules/cluster/problem_search.hpp"
 
 namespace blixard::state {
-namespace {
-
-struct fault_wording {
-  const char* what;
-  const char* check;
-};
-/// Indexed by path_verdict.
-constexpr std::array<fault_wording, path_verdict_names.size()> fault_wordings{{
-    {"works", "nothing"},
-    {"loses packets", "the cables, the load and the error counters (`ip -s link`)"},
-    {"was interrupted three times within 10 minutes",
-     "the cables and the switch ports, and `dmesg`"},
-    {"loses many packets", "the cables, the load and the error counters (`ip -s link`)"},
-    {"drops full-size packets",
-     "that the interfaces (`ip link`) and the switch ports have the same MTU"},
-    {"is down", "the cables, the switch ports, the addresses and the firewalls"},
-}};
-
-}  // namespace
 
 bool problem_search::has_link_fault(const pb::Node& node) const {
   return std::ranges::any_of(link_faults_, [id = node_id{node.id()}](const auto& one) {
@@ -39,7 +20,7 @@ void problem_search::check_links(std::size_t members) {
   for (const auto& [node, f] : link_faults_)
     if (!f.peer) hosts[f.is_second ? 1 : 0].insert(node);
   for (const auto& [node, f] : link_faults_) {
-    const auto& [what, check] = fault_wordings[static_cast<std::size_t>(f.verdict)];
+    const auto& [what, check] = wording_of(f.verdict);
     const std::string which = f.is_second ? "second " : f.has_detour ? "first " : "";
     const std::string key = f.is_second ? "second-link" : "link";
     const auto says = [&, what = what, check = check,
