@@ -31,6 +31,7 @@ ELSEWHERE = {
                                              "node.memory_held"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
     "integration/cluster/half_broken_test.py": {"node.drive_slow"},
+    "integration/cluster/links_test.py": {"node.link_bad", "cluster.path_bad", "cluster.two_voters"},
     "integration/disks/rescue_test.py": {"disk.lost", "disk.copy_kept"},
     "integration/compat/rolling_test.py": {"vm.old_guard"},
 }

@@ -69,7 +69,7 @@ def on_host(number, what):
         return thread.submit(there).result()
 
 
-def add_host(case, number):
+def add_host(case, number, binary=BIN):
     """Creates a host with the address PREFIX + number and returns a wrapper script that runs Blixard on it."""
     name = namespace(number)
     sh("ip", "netns", "add", name)
@@ -79,12 +79,12 @@ def add_host(case, number):
     sh("ip", "-n", name, "-batch", "-", input="link set lo up\nlink set eth0 up\n"
        f"addr add {PREFIX}{number}/24 dev eth0\nroute add default via {TEST}\n")
     program = case.directory / f"blixard{number}"
-    program.write_text(f'#!/bin/sh\nexec nsenter --net=/run/netns/{name} "{BIN}" "$@"\n')
+    program.write_text(f'#!/bin/sh\nexec nsenter --net=/run/netns/{name} "{binary}" "$@"\n')
     program.chmod(0o755)
     return str(program)
 
 
-def add_node(case, cluster, *flags):
+def add_node(case, cluster, *flags, has_real_packets=False):
     """Starts another node with TLS on a new host. The first call also creates the certificates and the cluster."""
     number = len(cluster.nodes) + 1
     certs = cluster.directory / "certs"
@@ -96,7 +96,10 @@ def add_node(case, cluster, *flags):
            "--tls-key", f"{certs}/node-{number}.key")
     node = Node(cluster.directory, number, [*cluster.flags, *tls, *flags], cluster.env)
     node.client_env = cluster.client_env
-    node.program = add_host(case, number)
+    node.program = add_host(case, number, cluster.program)
+    if has_real_packets:  # no larger than the MTU, and with Debian's congestion control
+        sh("ip", "-n", namespace(number), "-batch", "-", input="link set eth0 gso_max_segs 1\n"
+           f"route replace {PREFIX}0/24 dev eth0 congctl cubic\n")
     node.address, node.metrics = f"{PREFIX}{number}:7001", f"{PREFIX}{number}:9464"
     cluster.nodes.append(node)
     return node.start(*(["--join", f"{PREFIX}1:7001"] if number > 1 else ["--bootstrap"]))
