@@ -138,6 +138,35 @@ def rot_block(s):
     verify_disk(s, "--repair", *(("--from", str(min(intact))) if chooses else ()))
 
 
+@operation
+def undo_repair(s):
+    """`disk undo` makes a new disk with what the repair has overwritten, and leaves the VM's disk alone."""
+    if not s.vm or s.vm.state != "stopped":
+        raise Refused
+    intact = rot_after_verification(s)
+    before = s.rig.read("disk", "show", *s.slot.words).get("saved")
+    (node,) = checks.in_sync(s.shown()["disks"][0]) - intact
+    damaged = system_disk_file(s, s.shown(), node).read_bytes()
+    verify_disk(s, "--repair")
+    s.settle()
+    copy = ("undone", "--tenant", s.slot.tenant)
+
+    def is_unsaved():
+        if s.rig.read("disk", "show", *s.slot.words).get("saved") == before:
+            yield "a repair saves nothing", before
+
+    def differs():
+        disk = s.rig.read("disk", "show", *copy)
+        if disk["copying"] or not checks.in_sync(disk) or any(
+                checks.replica_path(s.rig, one, disk).read_bytes() != damaged for one in checks.in_sync(disk)):
+            yield "`disk undo` does not bring the blocks back", disk
+
+    checks.wait_until_equal(is_unsaved)
+    s.rig.ok("disk", "undo", s.slot.name, *copy)
+    checks.wait_until_equal(differs)
+    s.rig.ok("disk", "delete", *copy)
+
+
 def add_replica(s):
     s.act("vm set", "--replicas", "3")
     s.vm.replicas = 3

@@ -1,4 +1,5 @@
 """The real cluster of a walk: runs commands and records them, talks to guests, and kills and replaces nodes."""
+import functools
 import os
 import pathlib
 import queue
@@ -7,7 +8,9 @@ import select
 import shlex
 import subprocess
 import time
+import unittest
 
+import lan
 import marker_guest
 import restic
 from disk import FailingFiles
@@ -15,8 +18,21 @@ from harness import BIN, Cluster, Node, environment, eventually
 from session import Session
 
 SECONDS = 45  # for a command, and for the cluster to settle afterwards
+FIRST_GROUP = 61000  # a node's group id is this plus its number
 NODE_FLAGS = ("--backend", "qemu", "--vcpus", "32", "--memory", "4G", "--disk", "10G", "--network", "nat",
               "--keep-unused-images", "10s")
+
+
+@functools.cache
+def enter_own_network():
+    """Returns false without the necessary rights. Packets have the size that they have on Ethernet."""
+    try:
+        lan.require("nft", "tc", "setpriv")
+        lan.enter()
+    except unittest.SkipTest:
+        return False
+    lan.sh("ip", "link", "set", "lo", "mtu", "1500", "gso_max_segs", "1")
+    return True
 
 
 class Mismatch(AssertionError):
@@ -31,11 +47,17 @@ class Rig:
     def __init__(self, directory):
         self.directory = pathlib.Path(directory)
         self.script = []  # every command that changes something, and what was done to the nodes
+        self.has_own_network = enter_own_network()
         self.restic = restic.Restic(directory)
         self.failing = FailingFiles(directory)
         self.cluster = Cluster(directory, NODE_FLAGS, {**self.restic.env, **self.failing.env})
         self.removed = set()  # node ids
         self.session = None
+        if self.has_own_network:
+            wrapper = self.directory / "blixard"  # its arguments begin with `node --id N`
+            wrapper.write_text(f'#!/bin/sh\nexec setpriv --keep-groups --regid $(({FIRST_GROUP} + $3)) "{BIN}" "$@"\n')
+            wrapper.chmod(0o755)
+            self.cluster.program = str(wrapper)
 
     def start(self):
         for _ in range(3):

@@ -563,7 +563,8 @@ def restart_on_cordoned_node(s):
 @operation
 def set_bandwidths(s):
     s.rig.ok("cluster", "set", "--resync-bandwidth", s.random.choice(("8M/s", "none")),
-             "--migration-bandwidth", s.random.choice(("32M/s", "none")))
+             "--migration-bandwidth", s.random.choice(("32M/s", "none")),
+             "--node-bandwidth", s.random.choice(("16M/s", "none")))
 
 
 @operation

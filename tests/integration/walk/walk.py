@@ -19,6 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import backup_steps  # noqa: E402,F401  (registers its operations)
 import cluster_steps  # noqa: E402,F401
 import drive_steps  # noqa: E402,F401
+import link_steps  # noqa: E402
 import snapshot_steps  # noqa: E402,F401
 import stack_steps  # noqa: E402,F401
 import steps  # noqa: E402
@@ -31,11 +32,15 @@ EPISODE_STEPS = 200  # then everything is deleted, and the walk continues on a n
 NAMES = list(steps.OPERATIONS)
 SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
         "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2,
-        "fail_slow_host": 0.05, "stall_log": 0.05}
+        "fail_slow_host": 0.05, "stall_log": 0.05, "break_path": 0.05, "spoil_link": 0.1,
+        "migrate_on_slow_network": 0.2}
+# problems.md: a link counts as flapping for 10 minutes
+BAD_LINKS = {"node.link_bad", "cluster.path_bad"}
 # problems.md: "a VM has had three outages in a row", and "damage was repaired in the last day"
 AFTERMATH = {"fail_host": {"vm.interrupted"}, "replace_host": {"vm.interrupted"}, "rot_block": {"disk.damaged"},
              "fail_drive": {"vm.interrupted", "disk.damaged"}, "fail_slow_host": {"vm.interrupted"},
-             "rot_before_copy": {"disk.damaged"},
+             "rot_before_copy": {"disk.damaged"}, "undo_repair": {"disk.damaged"}, "break_path": BAD_LINKS,
+             "spoil_link": {"vm.interrupted", *BAD_LINKS}, "migrate_on_slow_network": BAD_LINKS,
              "drain_keeping_replicas": {"cluster.no_reserve"}}  # misplaced replicas stay on that node for a minute
 
 
@@ -139,6 +144,7 @@ def run(moves, on_step=lambda move, is_done: None):
     with tempfile.TemporaryDirectory(prefix="blixard-walk.") as directory, contextlib.closing(Rig(directory)) as rig:
         world = World()
         try:
+            link_steps.prepare(rig)
             rig.start()
             steps.prepare(rig)
             for move in moves(world):
