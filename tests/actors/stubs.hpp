@@ -13,6 +13,7 @@
 #include "actors/links.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "metrics/registry.hpp"
+#include "runtime/consensus/member/lease_codec.hpp"
 
 namespace blixard::actors::test {
 
@@ -87,7 +88,11 @@ class raft_stub final : public raft_actor::base {
             [](const applied_up_to&) {},
             [](tick_atom) {},
             [](const admin_request&) {},
-            [this](const lease_frame& m) { r_.renewals.push_back(m); },
+            [this](const lease_frame& m) {
+              // Without an incarnation, it is only a report on the host.
+              if (consensus::decode_lease_request(m.frame->body()).value().incarnation != 0)
+                r_.renewals.push_back(m);
+            },
             [](const removed_notice&) {},
             [](const leaseholders&) {},
             [](const withheld_leases&) {},

@@ -5,6 +5,9 @@ target_link_libraries(blixard-stories PRIVATE blixard_stories)
 
 blixard_add_test(stories_of_one_event COMMAND blixard-stories --events 1)
 blixard_add_test(stories_smoke COMMAND blixard-stories --events 6 --seeds 200)
+string(JOIN ", " absent_replica "2x3 stopped verified" "n2 gets a new drive a" "n1 is away"
+  "disk set data --size 4194304" "vm set v --replicas 1" "rot on n3")
+blixard_add_test(stories_absent_replica COMMAND blixard-stories --replay ${absent_replica})
 
 if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   foreach(replicas 1 2 3)

@@ -127,18 +127,38 @@ TEST(replica_resync, writes_during_a_round_are_copied_in_the_next_round) {
   EXPECT_EQ(second[0].ranges, (range_run{0, 1}));
 }
 
-TEST(replica_resync, a_guest_that_writes_faster_than_the_resync_is_throttled) {
+TEST(replica_resync,
+     writes_beyond_the_dirty_allowance_are_forwarded_after_the_copy_of_their_range) {
   auto r = rig::out_of_date(~0ULL);
   r.decide_state(remote_id, replica_state::rewritten);
   r->paused(r.now());
   const auto jobs = r.take_actions(kind::copy_ranges);
-  r->write(0, {0, 16}, r.now());
-  r->write(1, {0, 16}, r.now());  // these ranges are already dirty
+  r->write(0, {48, 16}, r.now());
+  r->write(1, {40, 2}, r.now());  // this round has yet to copy these
   EXPECT_THAT(r.answers(), ElementsAre(0, 1));
-  r->write(2, {16, 2}, r.now());
-  EXPECT_THAT(r.answers(), IsEmpty());
+  r->write(2, jobs[0].ranges, r.now());
+  EXPECT_THAT(r.take_actions(kind::forward), IsEmpty());
   r->finished(jobs[0].job, 0, r.now());
-  EXPECT_THAT(r.answers(), ElementsAre(2)) << "16 ranges were copied: 8 more may be dirty";
+  EXPECT_EQ(r.take_actions(kind::forward).size(), 1U);
+  EXPECT_THAT(r.answers(), IsEmpty());
+  r->answered(remote_id, 2, r.now());
+  EXPECT_THAT(r.answers(), ElementsAre(2));
+}
+
+TEST(replica_resync, a_replica_stays_complete_while_it_waits_for_its_turn) {
+  rig r({replica_state::in_sync, replica_state::out}, false, 5, 128);
+  r.finish_jobs();
+  r.decide_open();
+  r.decide([](decision& d) { d.has_turns = true; });
+  r.connect(remote_id, complete_stamp(3));
+  r.finish_jobs(~0ULL);
+  ASSERT_TRUE(r.proposes(change::progress, remote_id));
+  EXPECT_EQ(r->wanted()->turn, (turn_request{128 * range_bytes, true}));
+  r.decide([](decision& d) { rig::of(d, remote_id).turn = turn_state::waiting; });
+  EXPECT_FALSE(r.proposes(change::rewrite, remote_id));
+  r.decide([](decision& d) { rig::of(d, remote_id).turn = turn_state::catch_up; });
+  r.catch_up();
+  EXPECT_EQ(r.mode_of(remote_id), mode::mirroring);
 }
 
 TEST(replica_resync, the_guest_is_not_paused_while_writes_wait_for_the_cluster) {

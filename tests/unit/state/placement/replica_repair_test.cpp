@@ -185,6 +185,8 @@ TEST_F(replica_repair, a_misplaced_replica_is_dropped_only_when_its_replacement_
   create("web1", 1, pair);
   settle();
   create("web2", 2, pair);
+  for (int i = 0; i < 19; ++i) lead();
+  EXPECT_THAT(replicas("web1"), ElementsAre(1, 2)) << "it may be misplaced only briefly";
   for (int i = 0; i < 5; ++i) lead();
   EXPECT_THAT(replicas("web1"), ElementsAre(1, 2, -3));
   settle();
@@ -219,13 +221,13 @@ TEST_F(replica_repair, a_frozen_guest_does_not_continue_after_its_disk_was_copie
   EXPECT_EQ(f.vm("web1").phase(), pb::PHASE_PENDING);
 }
 
-TEST_F(replica_repair, a_misplaced_replica_of_a_stopped_vm_is_moved) {
+TEST_F(replica_repair, the_replica_of_a_stopped_vm_is_not_moved_because_of_another_vm) {
   create("web1", 1, pair);
   settle();
   stop("web1");
   create("web2", 2, pair);
-  settle();
-  EXPECT_THAT(replicas("web1"), ElementsAre(1, 3));
+  for (int i = 0; i < 50; ++i) lead();
+  EXPECT_THAT(replicas("web1"), ElementsAre(1, 2));
 }
 
 TEST_F(replica_repair, a_pinned_vm_keeps_the_replica_on_its_node_while_that_is_down) {

@@ -35,8 +35,8 @@ class selftest_cluster final : public command_runner {
       ++vms_with_two_vcpus;
     const auto topic = topic_of(command);
     const std::string name{command.arg(0)};
-    const bool is_second =
-        name.find("-2") != std::string::npos || command.value("--node") == "2" || name.empty();
+    const bool is_second = name.find("-2") != std::string::npos || command.value("--node") == "2" ||
+                           (name.empty() && !command.has("--node"));
     pb::Answer answer;
     const auto text =
         is_second && faults.contains(topic) ? faults[topic] : healthy(topic, is_second);
@@ -82,6 +82,7 @@ class selftest_cluster final : public command_runner {
         {"wait vm", std::string{"vm { accelerator: 'kvm' nics { address: '10.77.0."} +
                         (is_second ? "2" : "1") + "' } }"},
         {"vm show", "vm { disks { " + replica + replica + " } }"},
+        {"cluster network", "paths { paths { bytes_per_second: 1073741824 } }"},
         {"setup", "guest_output { out: 'id' }"},
         {"identity", "guest_output { out: 'id' }"},
         {"writer", "guest_output { out: '1 1 sum -' }"},
@@ -120,9 +121,9 @@ TEST(selftest, a_healthy_cluster_passes_every_check_and_nothing_remains) {
   const auto r = cluster.test();
   EXPECT_TRUE(r.ok());
   EXPECT_EQ(render_text(r, test::command("cluster selftest")),
-            "NODE    PASSED  FSYNC  CLOCK   SPEED\n"
-            "1     12 of 12    1ms   +0ns  100M/s\n"
-            "2     12 of 12    1ms   +0ns  100M/s\n\nno check failed\n");
+            "NODE    PASSED  FSYNC  CLOCK   SPEED  LINK\n"
+            "1     13 of 13    1ms   +0ns  100M/s  1G/s\n"
+            "2     13 of 13    1ms   +0ns  100M/s  1G/s\n\nno check failed\n");
   EXPECT_THAT(cluster.existing, IsEmpty());
 }
 
@@ -147,6 +148,11 @@ TEST(selftest, each_fault_fails_its_check_and_no_other) {
             "network: packets do not reach the VMs on node 1"},
            {"large ping", R"(guest_output { out: '10.77.0.1\n' })",
             "mtu: full-sized packets do not reach the VMs on node 1"},
+           {"cluster network",
+            "paths { paths { to: 1 is_second: true verdict: PATH_DROPS_LARGE } }",
+            "link: the second path to node 1 drops full-size packets"},
+           {"cluster network", "paths { paths { to: 1 bytes_per_second: 1048576 } }",
+            "link: the path to node 1 carries only 1M/s"},
            {"VM name", "", "dns: the guest cannot look up the name of a VM"},
            {"outside name", "", "dns: the guest cannot look up example.org"},
            {"transfer", "guest_output { out: '5 0 6 1048576' }",

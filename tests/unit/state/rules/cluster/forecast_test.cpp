@@ -130,7 +130,7 @@ TEST(node_failure, gives_free_capacity_to_the_highest_priority_and_evicts_no_vm)
   const auto plan = c.what_if("fail: 2");
   EXPECT_THAT(forecast_lines(plan), ElementsAre("low NO_ROOM", "high STARTS 1", "small STARTS 1"));
   EXPECT_THAT(plan.forecast().vms(0).note(), HasSubstr("node 1"));
-  EXPECT_THAT(plan.forecast().counts(), ElementsAre(2, 0, 1, 0, 0, 0, 0));
+  EXPECT_THAT(plan.forecast().counts(), ElementsAre(2, 0, 1, 0, 0, 0, 0, 0));
   EXPECT_EQ(c.sm.digest(), digest);
   c.node_down(2);
   c.lead();

@@ -100,6 +100,18 @@ TEST_F(recorded_evidence, undo_needs_a_saved_set_an_idle_disk_and_a_free_name) {
   EXPECT_EQ(code_of(attach("before", "db")), errc::invalid_state) << "it has no file yet";
 }
 
+TEST_F(recorded_evidence, an_undo_is_a_problem_while_it_cannot_read_its_source) {
+  const auto listed = [this] {
+    return find_problems({f.sm.contents(), {}}).all["undo/default/before"].text();
+  };
+  report_saved(4, 0);
+  stop("db");
+  ASSERT_EQ(code_of(undo("before")), errc::ok);
+  EXPECT_EQ(listed(), "");
+  f.act("db", pb::VM_START);
+  EXPECT_THAT(listed(), HasSubstr("is in use"));
+}
+
 TEST_F(recorded_evidence, blocks_that_could_not_be_saved_are_a_problem_for_a_day) {
   report_saved(0, 7);
   EXPECT_THAT(problem(), HasSubstr("than could be saved"));

@@ -138,6 +138,37 @@ TEST_F(survey, a_node_with_an_unavailable_pool_has_not_reported_its_replica) {
   EXPECT_THAT(try_to_end(), HasSubstr("waits for node " + std::to_string(second)));
 }
 
+TEST_F(survey, a_pool_that_is_not_mounted_cannot_be_accepted_as_lost) {
+  if (testing::tested_level() < 5) GTEST_SKIP() << "requires a higher feature level";
+  const auto added = execute("pool_add { name: 'ssd' directory: '/mnt' nodes: [1, 2, 3] }");
+  const auto report_pools = [&](const std::string& problem) {
+    for (const std::uint64_t id : {1, 2, 3})
+      EXPECT_EQ(execute("node_pools { node: " + std::to_string(id) +
+                        " incarnation: " + std::to_string(node(id).incarnation()) +
+                        " pools { size_bytes: 107374182400 } pools { name: 'ssd' added_index: " +
+                        std::to_string(added.index()) + " size_bytes: 107374182400 problem: '" +
+                        problem + "' } }")
+                    .message(),
+                "");
+  };
+
+  report_pools("");
+  auto c = testing::fixture::create_command(
+      from_text<pb::VmSpec>("name: 'in-ssd' backend: BACKEND_QEMU desired: DESIRED_STOPPED "
+                            "disk_bytes: 1048576 pool: 'ssd'"),
+      0);
+  c.mutable_vm_create()->set_uuid(std::string(uuid_bytes, 'x'));
+  c.mutable_vm_create()->set_disk_id(std::string(uuid_bytes, 'y'));
+  ASSERT_EQ(f.run(c).message(), "");
+  run_in_sync("in-ssd");
+  stop("in-ssd");
+  restore();
+  report_pools("not mounted");
+  for (const std::uint64_t on : {1, 2, 3}) list(on, {}, "is_last: true is_partial: true");
+  EXPECT_THAT(execute("vm_action { name: 'in-ssd' action: VM_START accept_loss: true }").message(),
+              HasSubstr("only unavailable"));
+}
+
 TEST_F(survey, a_page_that_is_repeated_or_belongs_to_another_listing_is_refused) {
   restore();
   EXPECT_EQ(list(first, {file(0)}, "index: 1"), errc::conflict);
