@@ -47,6 +47,7 @@ smoke(forwarding ${floor})
 smoke(disks ${guest} ${floor})
 smoke(backups ${guest})
 smoke(limits ${guest})
+smoke(rebuilds ${guest})
 foreach(name against_release beside_lists catching_up cluster_size events http_api images imports large_snapshot
     many_nodes many_viewers many_vms migrations network nomad permissions screen stacks suspend warm web_ui)
   smoke(${name})
