@@ -31,13 +31,16 @@ struct turn_controller::candidate {
   std::ptrdiff_t usable = 0;  // replicas of its disks
   std::uint32_t priority = 0;
   bool is_idle = false;
+  bool is_for_migration = false;  // may exceed the limit by one, so that no drain waits for hours
   bool can_run = false;
   bool is_stalled = false;
   bool has_used_turn = false;  // without progress, so another stalled copy may try
 
-  /// Lower is more urgent. A small disk, such as that of a new VM, does not wait for a large one.
+  /// Lower is more urgent. A small disk, such as that of a new VM, does not wait for a large one,
+  /// unless that is an idle disk, whose comparison would start over.
   [[nodiscard]] auto rank() const {
-    const bool is_large = replica.turn().bytes() > 1024 * limits::MiB;
+    const bool is_large =
+        replica.turn().bytes() > 1024 * limits::MiB && (!is_idle || waits_for_turn(replica));
     return std::tuple{is_stalled || replica.failing_ms() != 0,
                       has_used_turn,
                       !place.deleted().empty(),
@@ -95,6 +98,7 @@ std::vector<turn_controller::candidate> turn_controller::candidates(const state:
       one.usable = std::ranges::count_if(vm.disks(0).copies(), is_readable, &pb::Disk::Copy::node);
       one.priority = vm.spec().priority();
       one.is_idle = !disk.empty() || has_idle_disks(vm);
+      one.is_for_migration = vm.move_to() == c.node();
       one.can_run = (has_guest || one.is_idle) && is_readable(c.turn().source()) &&
                     usability(c.node()) < pb::Disk::POOL_UNAVAILABLE;
     }
@@ -138,15 +142,20 @@ std::vector<slice> turn_controller::due(const state::machine& m, std::int64_t un
     std::array<bool, 2> sends_idle{};  // a node has one thread for each kind of such copy
   };
   std::map<std::uint64_t, load> loads;
+  std::set<std::uint64_t> copying_vms;  // a relay copies to one replica at a time
   for (auto& one : all) {
     auto& turn = *one.place.mutable_turn() = one.replica.turn();
     auto& from = loads[turn.source()];
     auto& to = loads[one.replica.node()];
     const auto full = is_full_copy(turn) ? 1U : 0U;
-    turn.set_is_granted(one.can_run && !(one.is_idle && from.sends_idle[full]) &&
-                        std::max(from.full_copies, to.full_copies) + full <= full_copies_max);
+    const bool has_room = std::max(from.full_copies, to.full_copies) <
+                          full_copies_max + (one.is_for_migration ? 1 : 0);
+    const bool is_busy =
+        one.is_idle ? from.sends_idle[full] : full != 0 && copying_vms.contains(one.place.vm());
+    turn.set_is_granted(one.can_run && !is_busy && (full == 0 || has_room));
     if (!turn.is_granted()) continue;
     from.sends_idle[full] = from.sends_idle[full] || one.is_idle;
+    if (full != 0) copying_vms.insert(one.place.vm());
     for (auto* end : {&from, &to}) {
       ++end->copies;
       end->full_copies += full;

@@ -49,7 +49,9 @@ void detached_replicator::stop() {
 
 detached_replicator::worker& detached_replicator::worker_for(const task& t) {
   const bool is_local_and_long = t.rules.verify != 0 || !t.undone_from.empty();
-  return workers_[t.turn == replication::turn_state::full_copy ? 2 : is_local_and_long ? 1 : 0];
+  auto& [for_short_tasks, for_local_tasks, for_full_copies] = workers_;
+  if (t.turn == replication::turn_state::full_copy) return for_full_copies;
+  return is_local_and_long ? for_local_tasks : for_short_tasks;
 }
 
 void detached_replicator::update_workers() {

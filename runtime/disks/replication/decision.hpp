@@ -19,8 +19,12 @@ enum class replica_state : std::uint8_t { in_sync, out, rewritten };
 /// pb::Disk.Copy.turn, if this node has asked for it. The last two are granted.
 enum class turn_state : std::uint8_t { none, waiting, catch_up, full_copy };
 
-/// A copy of at most this size needs no turn.
-inline constexpr std::uint64_t turnless_bytes_max = 4 << 20;
+/// Returns true if a copy of this size must ask for a turn first. A very small one needs none, and
+/// a catch-up that has grown into a full copy (is_full_copy()) needs a new one.
+[[nodiscard]] constexpr bool needs_turn(turn_state held, std::uint64_t bytes) noexcept {
+  return (held == turn_state::none && bytes > 4 << 20) ||
+         (held == turn_state::catch_up && bytes > 1 << 30);
+}
 
 /// As in pb::RebuildTurn.
 struct turn_request {

@@ -24,7 +24,7 @@ class idle_copy {
     const auto runs = files_.changes(task_.to);
     if (!runs) return tl::unexpected(runs.error());
     if (const auto bytes = files_.expect(*runs);
-        task_.rules.has_turns && task_.turn == turn_state::none && bytes > turnless_bytes_max)
+        task_.rules.has_turns && needs_turn(task_.turn, bytes))
       return proposal{.turn = {bytes, other->status == stamp::condition::complete}};
     result done;
     if (!task_.only_reads)

@@ -192,8 +192,8 @@ peer* relay::next_to_resync(clock_ms now_ms) {
 
 /// A complete replica waits for its turn before it becomes inconsistent.
 bool relay::must_ask_for_turn(const peer& p) const noexcept {
-  return decision_.has_turns && recorded_replica(p.node)->turn == turn_state::none &&
-         round_.size == 0 && p.ranges.missed.count() * range_bytes > turnless_bytes_max;
+  return decision_.has_turns && round_.size == 0 &&
+         needs_turn(recorded_replica(p.node)->turn, p.ranges.missed.count() * range_bytes);
 }
 
 void relay::resync(clock_ms now_ms) {

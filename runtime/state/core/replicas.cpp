@@ -338,7 +338,8 @@ bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::
       record_progress(c, change, now_ms);
       c.set_seconds_left(change.seconds_left());
     }
-    if (change.has_turn() && c.turn().source() != change.node()) {
+    const bool has_grown = is_full_copy(change.turn()) && !is_full_copy(c.turn());
+    if (change.has_turn() && (c.turn().source() != change.node() || has_grown)) {
       (*c.mutable_turn() = change.turn()).set_source(change.node());
       c.clear_failing_ms();
       c.clear_failure();
@@ -353,7 +354,7 @@ bool record_resync_details(pb::Disk& disk, const pb::CopiesChange& change, std::
 void record_turn(pb::Disk& disk, const pb::CopyPlace& request, std::int64_t now_ms) {
   for (auto& c : *disk.mutable_copies()) {
     if (c.node() != request.turn_of() || !c.has_turn() ||
-        c.turn().source() != request.turn().source())
+        c.turn().source() != request.turn().source() || c.turn().bytes() != request.turn().bytes())
       continue;
     if (waits_for_turn(c) && c.failing_ms() != 0) c.set_failing_ms(now_ms);
     *c.mutable_turn() = request.turn();

@@ -73,6 +73,32 @@ TEST_F(rebuild_turns, a_short_catch_up_does_not_wait_but_shares_the_bandwidth) {
   EXPECT_EQ(bandwidth, 7U << 20);
 }
 
+TEST_F(rebuild_turns, a_vm_with_two_new_replicas_takes_one_turn) {
+  ask('a', "copies: 3");
+  propose('a', "what: PROGRESS turn { bytes: 1073741824 }", 2);
+  ask('b');
+  EXPECT_EQ(granted_after(), "ab");
+}
+
+TEST_F(rebuild_turns, a_catch_up_that_grows_into_a_full_copy_waits) {
+  for (const char name : {'a', 'b'}) ask(name);
+  ask('c', "", "is_catch_up: true");
+  EXPECT_EQ(granted_after(), "abc");
+  propose('c', "what: PROGRESS turn { bytes: 1073741825 is_catch_up: true }");
+  EXPECT_EQ(granted_after(), "ab");
+}
+
+TEST_F(rebuild_turns, one_migration_runs_beside_the_rebuilds) {
+  for (const char name : {'a', 'b', 'c', 'd'}) ask(name);
+  EXPECT_EQ(granted_after(), "ab");
+  for (const std::string name : {"c", "d"})
+    ASSERT_EQ(run_text("vm_move { name: '" + name +
+                       "' to: " + std::to_string(f.vm(name).disks(0).copies(1).node()) + " }")
+                  .message(),
+              "");
+  EXPECT_EQ(granted_after(), "abc");
+}
+
 TEST_F(rebuild_turns, a_stalled_copy_gives_up_its_turn_until_no_other_waits) {
   for (const char name : {'a', 'b', 'c'}) ask(name);
   EXPECT_EQ(granted_after(), "ab");
