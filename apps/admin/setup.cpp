@@ -258,6 +258,13 @@ pid_t host_setup::running() const {
 }
 
 or_error<void> host_setup::choose_address(const std::optional<endpoint>& towards) {
+  // The node itself starts without it, because its interface may come up later.
+  if (const auto second =
+          parse_address_flag(settings.get("second-address").value_or(""), node_config{}.bind.port))
+    if (const auto port = net::listen_on(*net::address::parse(to_string(*second)));
+        !port && port.error().code == errc::not_found)
+      return usage_error("--second-address: this host does not have the address " + second->host,
+                         "see `ip address`");
   const auto before = parse_endpoint(settings.get("bind").value_or(""));
   const auto port = before && before->port != 0 ? before->port : node_config{}.bind.port;
   if (!address_ && before && before->port != 0 && (has_tls() || !is_loopback(*before))) return {};

@@ -222,6 +222,12 @@ class TwoNetworks(Hosts):
         for guest in self.guests:
             self.assert_unharmed(guest)
 
+    def test_init_refuses_a_second_address_that_the_host_does_not_have(self):
+        code, _, error = run("init", "--config", str(self.directory / "node.toml"), "--data-dir",
+                             str(self.directory / "data"), "--address", lan.TEST, "--second-address", "10.98.0.253")
+        self.assertIn("this host does not have the address 10.98.0.253", error)
+        self.assertEqual((code, list(self.directory.iterdir())), (2, []))
+
     def test_the_second_network_takes_over_and_a_node_restarts_meanwhile(self):
         self.start_with_guests(3)
         with switches.hung_switch(0):
