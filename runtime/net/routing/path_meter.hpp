@@ -76,11 +76,13 @@ class network_choice {
   [[nodiscard]] bool is_second() const noexcept { return is_second_; }
   /// Call about once a second.
   void update(path_verdict first, path_verdict second, std::uint64_t now_ns) noexcept {
-    const bool is_other_better = is_second_ ? first < path_verdict::failing || first < second
-                                            : first >= path_verdict::failing && second < first;
-    const std::uint64_t seconds = !is_second_ || second >= path_verdict::failing ? 2
-                                  : first == path_verdict::flapping              ? 60
-                                                                                 : 10;
+    // Flapping is about the past, and each new interruption changes the network by itself.
+    const bool is_first_fit = first == path_verdict::sound || first == path_verdict::flapping;
+    const bool is_other_better =
+        is_second_ ? is_first_fit || first < second : !is_first_fit && second < first;
+    const std::uint64_t seconds = (is_second_ ? second : first) >= path_verdict::failing ? 2
+                                  : first == path_verdict::sound                         ? 10
+                                                                                         : 60;
     if (!is_other_better || settled_ns_ == 0) settled_ns_ = now_ns;
     if (now_ns - settled_ns_ < seconds * path_meter::second_ns) return;
     is_second_ = !is_second_;

@@ -68,12 +68,15 @@ void assign_blame(faulty_paths all, link_diagnosis& to) {
         std::ranges::max_element(all, {}, [](const auto& one) { return one.second.size(); });
     if (!is_to_blame(*worst)) break;
     const auto common = common_fault(worst->second);
-    to.emplace(worst->first, common);
+    // The paths that still work are needed for replicas.
+    const bool is_partly_cut =
+        common.verdict == path_verdict::unreachable && !common.has_detour && !is_alone(*worst);
+    if (!is_partly_cut) to.emplace(worst->first, common);
     for (const auto& [peer, f] : worst->second) {
       all.at(peer).erase(worst->first);
       // A milder fault of the host does not explain a broken path.
       if (f.verdict == path_verdict::unreachable && !f.has_detour &&
-          (common.verdict < path_verdict::failing || common.has_detour))
+          (is_partly_cut || common.verdict < path_verdict::failing || common.has_detour))
         to.emplace(std::min(worst->first, peer),
                    path_fault{std::max(worst->first, peer), f.is_second, f.verdict});
     }

@@ -73,6 +73,14 @@ TEST_F(link_blame, a_host_explains_its_own_paths_and_no_others) {
                                               "the link of node 4 drops full-size packets"));
 }
 
+TEST_F(link_blame, a_host_with_many_broken_paths_can_still_use_its_last_one) {
+  start(6);
+  spoil(6, {2, 3, 4, 5}, path_verdict::unreachable);
+  EXPECT_EQ(problems_after(20).size(), 4U);
+  EXPECT_TRUE(are_apart(f.node(6), f.node(2)));
+  EXPECT_FALSE(are_apart(f.node(6), f.node(1)));
+}
+
 TEST_F(link_blame, a_dead_host_has_no_bad_link) {
   start(3);
   spoil(3, {1, 2}, path_verdict::unreachable);

@@ -56,12 +56,14 @@ TEST(network_choice, leaves_the_first_network_quickly_and_returns_slowly) {
     }
     return 0;
   };
-  EXPECT_EQ(seconds_to_change(path_verdict::lossy, path_verdict::sound), 0);
+  EXPECT_EQ(seconds_to_change(path_verdict::lossy, path_verdict::lossy), 0);
   EXPECT_EQ(seconds_to_change(path_verdict::unreachable, path_verdict::unreachable), 0);
   EXPECT_EQ(seconds_to_change(path_verdict::unreachable, path_verdict::lossy), 2);
   EXPECT_EQ(seconds_to_change(path_verdict::sound, path_verdict::sound), 10);
   EXPECT_EQ(seconds_to_change(path_verdict::drops_large, path_verdict::sound), 2);
   EXPECT_EQ(seconds_to_change(path_verdict::flapping, path_verdict::sound), 60);
+  EXPECT_EQ(seconds_to_change(path_verdict::lossy, path_verdict::sound), 60);
+  EXPECT_EQ(seconds_to_change(path_verdict::lossy, path_verdict::sound), 0);
 }
 
 }  // namespace
