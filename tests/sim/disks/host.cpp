@@ -201,6 +201,7 @@ void host::reconcile_without_guard(const view& v, bool is_sure) {
     world_.state.propose(*this, [of = v.vm.generation()](view& next) {
       if (next.vm.generation() != of || !next.leaving) return false;
       next.vm.set_node(0);
+      next.vm.clear_move_to();
       next.leaving = false;
       return true;
     });
