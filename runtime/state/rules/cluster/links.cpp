@@ -87,6 +87,22 @@ void assign_blame(faulty_paths all, link_diagnosis& to) {
       if (id < peer) to.emplace(id, f);
 }
 
+/// A host is not cleared because its peers have died, or have restarted and forgotten its
+/// interruptions. Nor does it stop flapping while its link is down.
+void keep_blame(node_id host, const path_fault& known, const link_diagnosis& fresh,
+                link_diagnosis& to) {
+  const bool flaps_alone = known.verdict == path_verdict::flapping && !known.has_detour;
+  for (const auto& [id, f] : fresh) {
+    const bool is_same =
+        f.peer ? f.verdict == known.verdict : flaps_alone && f.verdict == path_verdict::unreachable;
+    if (!is_same || (id != host && f.peer != host) || f.is_second != known.is_second ||
+        f.has_detour != known.has_detour)
+      continue;
+    to.erase({id, f});
+    to.emplace(host, known);
+  }
+}
+
 void change_links(const command_context& w, const pb::LinksChange& change, pb::Answer& answer) {
   for (const auto& item : change.nodes()) {
     const auto old = w.vms_and_nodes.node(node_id{item.node()});
@@ -115,10 +131,10 @@ link_diagnosis diagnose_links(const inventory& in, const node_observer& observer
   });
   for (const bool is_second : {false, true})
     assign_blame(paths_among(running, all, is_second), out);
+  const auto fresh = out;
   for (const auto& [id, f] : recorded)
-    if (!f.peer && !f.has_detour && f.verdict == path_verdict::flapping &&
-        out.erase({id, {{}, f.is_second, path_verdict::unreachable}}) != 0)
-      out.emplace(id, f);  // it is merely down at the moment
+    if (!f.peer && (f.verdict == path_verdict::flapping || running.size() == 2))
+      keep_blame(id, f, fresh, out);
   return out;
 }
 

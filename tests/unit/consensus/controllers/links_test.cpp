@@ -96,8 +96,24 @@ TEST_F(link_blame, a_host_that_flaps_keeps_its_verdict_while_its_link_is_down) {
   heal();
   spoil(3, {1, 2}, path_verdict::unreachable);
   EXPECT_EQ(problems_after(20), flapping);
+  heal();
+  spoil(3, {1}, path_verdict::flapping);
+  EXPECT_EQ(problems_after(20), flapping) << "node 2 has restarted";
+  heal();
+  spoil(3, {1, 2}, path_verdict::unreachable);
   reports[3] = {};
   EXPECT_EQ(problems_after(20), flapping);
+}
+
+TEST_F(link_blame, a_host_keeps_the_blame_when_one_of_its_two_peers_dies) {
+  start(3);
+  spoil(3, {1, 2}, path_verdict::lossy);
+  const auto before = problems_after(10);
+  heal();
+  spoil(3, {1}, path_verdict::lossy);
+  spoil(2, {1, 3}, path_verdict::unreachable);
+  reports[2] = {};
+  EXPECT_EQ(problems_after(60), before);
 }
 
 TEST_F(link_blame, the_record_of_a_node_is_bounded) {
