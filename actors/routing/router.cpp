@@ -648,7 +648,8 @@ void router::tick() {
   tick_auth();
   tick_keys();
   propose_note();
-  publish_links();
+  // Its cost grows with the cluster.
+  if (ticks_ % std::clamp<std::size_t>(members_.size() / 16, 1, 5) == 0) publish_links();
 }
 
 }  // namespace blixard::actors

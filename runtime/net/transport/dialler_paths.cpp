@@ -112,7 +112,9 @@ void dialler::choose_probes() {
                                                                                : probed_at_once) ||
                      way->meter.has_failed_probe() || way->measured.is_measuring;
     if (way->is_probed && !way->probe.waiting) dial(*p, way->probe);
-    if (way->is_probed) way->main.via->ping();  // for on_probe_lost()
+    const bool is_answered =
+        way->probe.is_up() && way->probe.via->silent_for_ns(shared_.io.now_ns()) == 0;
+    if (way->is_probed && !is_answered) way->main.via->ping();  // for on_probe_lost()
     if (was_probed && !way->is_probed) close(*p, way->probe);
   }
 }
