@@ -303,16 +303,16 @@ class Rebuilds(Hosts):
                 os.pwrite(file.fileno(), self.random.randbytes(15 << 20), 1 << 20)
         self.nodes.ok("cluster", "set", "--node-bandwidth", "4M/s")
         began, at_once = time.monotonic(), set()
-        for name in names:
-            self.nodes.ok("vm", "set", name, "--replicas", "2")
+        self.nodes.ok("vm", "set", *names, "--replicas", "2")
         self.nodes.ok("vm", "start", *names[:3])
 
-        def are_in_sync():
+        def are_copied():
             sizes = [path.stat().st_blocks * 512 for path in self.nodes[1].data.glob("disks/*/data")]
-            at_once.add(sum(5 << 20 < size < 15 << 20 for size in sizes))
-            return [copy["state"] for copy in copies()] == ["sync"] * 12
+            at_once.add(sum(2 << 20 < size < 15 << 20 for size in sizes))
+            return len(sizes) == 6 and min(sizes) >= 15 << 20
 
-        eventually(lambda: f"all are copied: {copies()}", are_in_sync, 180)
+        eventually(lambda: f"all are copied: {copies()}", are_copied, 180)
+        eventually("all are in sync", lambda: [copy["state"] for copy in copies()] == ["sync"] * 12)
         self.assertEqual(max(at_once), 2)
         self.assertGreater(time.monotonic() - began, 6 * 15 / 4)  # no load on the machine makes it faster
         for path in files:
