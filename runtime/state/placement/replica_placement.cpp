@@ -117,8 +117,9 @@ bool is_stuck(const inventory& in, const pb::Vm& vm, const pb::Disk::Copy& c,
   const bool is_left_out =
       has_guard(vm, in.level) && c.state() == pb::Disk::COPY_OUT && is_overdue(c.since_ms());
   if (in.level < damage_level) return is_left_out;
-  constexpr std::int64_t apart_ms = 30'000;  // no reboot explains that, so it needs less patience
-  if (!is_in_sync(c) && is_healthy(*n->info) && limits.now_ms - c.since_ms() >= apart_ms &&
+  // Shorter than the usual timeout, which allows for a reboot: this replica's node is running.
+  constexpr std::int64_t unreachable_ms = 30'000;
+  if (!is_in_sync(c) && is_healthy(*n->info) && limits.now_ms - c.since_ms() >= unreachable_ms &&
       is_beyond_reach(in, vm, *n->info))
     return true;
   return (is_left_out && c.percent() == 0 && c.seconds_left() == 0 && !c.has_turn()) ||

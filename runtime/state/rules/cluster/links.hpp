@@ -2,8 +2,8 @@
 // that in pb::Node.link_faults. Placement and the list of problems use the record.
 //
 // A node whose paths to all others are faulty, or to at least four, has a bad link of its own. The
-// faults that this does not explain are those of single paths. A node that nobody reaches is simply
-// down.
+// faults that this does not explain are those of single paths. So are paths that are down, while
+// their node has one that works. A node that nobody reaches is simply down.
 #pragma once
 
 #include <set>
