@@ -2,6 +2,7 @@
 """Tests faulty cables and switches, with one network and with two. Each host is a network namespace, the nodes have
 their default timings, and the guests write to replicated disks all the time.
 """
+import hashlib
 import json
 import os
 import pathlib
@@ -285,6 +286,19 @@ class TwoNetworks(Hosts):
 
 
 class Rebuilds(Hosts):
+    @full
+    def test_image_copies_keep_to_the_limit_of_the_node(self):
+        self.start(2)
+        self.nodes.ok("cluster", "set", "--node-bandwidth", "2M/s")
+        content = counting_disk.image() + self.random.randbytes(24 << 20)
+        digest, began = hashlib.sha256(content).hexdigest(), time.monotonic()
+        (self.directory / "large.raw").write_bytes(content)
+        self.nodes[0].ok("image", "add", "large", str(self.directory / "large.raw"), timeout=120)
+        copy = self.nodes[1].data / "images" / digest
+        eventually("node 2 has the image", copy.exists)
+        self.assertGreater(time.monotonic() - began, 9)  # the first chunks do not wait
+        self.assertTrue(copy.read_bytes() == content)
+
     @full
     def test_full_copies_take_turns_within_the_limit_of_the_node(self):
         def copies():
