@@ -154,23 +154,19 @@ class stack_procedure final : public procedure {
   task::step on_timer(task_clock now) override {
     if (runner_) return ended(runner_->on_timer(now), now);
     if (plan_ && !asks_) return carry_out(now);
-    if (plan_) {
-      asked_ms_ = now.mono_ms;
-      return {.what = task::step::kind::ask, .question = "Apply these changes?"};
-    }
+    if (plan_) return {.what = task::step::kind::ask, .question = "Apply these changes?"};
     auto made = planner_->proceed();
     if (!made) return finish_with(made.error());
     plan_ = std::move(*made);
     return plan_ ? dry_run() : task::step{.what = task::step::kind::wait};
   }
 
-  /// If a person has read the plan, another dry run finds what has changed meanwhile, before
+  /// However quick the answer, another dry run finds what has changed meanwhile, before
   /// anything is touched.
-  task::step on_confirmation(bool yes_given, task_clock now) override {
-    constexpr std::uint64_t immediate_ms = 20;
+  task::step on_confirmation(bool yes_given, task_clock /*now*/) override {
     if (!yes_given) return finish_with(make_error(errc::cancelled, "nothing was changed"));
     is_confirmed_ = true;
-    return now.mono_ms - asked_ms_ < immediate_ms ? carry_out(now) : dry_run();
+    return dry_run();
   }
 
   [[nodiscard]] std::string background_hint() const override {
@@ -432,7 +428,6 @@ class stack_procedure final : public procedure {
   std::optional<plan_runner> runner_;
   std::size_t requests_ = 0;
   std::size_t runner_offset_ = 0;  // the number of the runner's first request
-  std::uint64_t asked_ms_ = 0;
   bool is_confirmed_ = false;
 };
 
