@@ -64,6 +64,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"QuotaList", "quotas"},
     {"Access", "access"},
     {"AccessList", "access"},
+    {"Offboarding", "offboarding"},
     {"Caller", "caller"},
     {"Sso", "sso"},
     {"NewToken", "tokens"},

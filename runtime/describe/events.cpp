@@ -114,6 +114,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kAccessSet, 2, {"access.revoke", "lost all its roles", "revoke all its roles"}},
     {cmd::kAccessSet, 3, {"access.delete", "deleted", "delete it"}},
     {cmd::kAccessSet, 4, {"access.grant", "granted the auditor role", "grant the auditor role"}},
+    {cmd::kAccessSet, 5, {"access.offboard", "lost all its roles and tokens", "offboard it"}},
     {cmd::kSsoSet, 0, {"sso.set", "set up", "set it up"}},
     {cmd::kSsoDelete, 0, {"sso.delete", "turned off", "turn it off"}},
     {cmd::kTokenCreate, 0, {"token.create", "created for $", "create it for $"}},

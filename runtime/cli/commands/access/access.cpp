@@ -71,6 +71,18 @@ result set_access(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
+result offboard_user(const invocation& i, const request_context& c) {
+  if (!is_dns_label(i.arg(0)) && (!is_sso_user(i.arg(0)) || !is_utf8(i.arg(0))))
+    return refuse(build::quoted(i.arg(0)) + " is not the name of a user",
+                  "see `access list` and `token list`");
+  pb::Command command;
+  auto& wanted = *command.mutable_access_set();
+  wanted.set_name(i.args[0]);
+  wanted.set_forget(true);
+  wanted.set_offboards(true);
+  return propose(frame_kind::command, command, c);
+}
+
 result list_access(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
@@ -263,6 +275,10 @@ const resource& access_resource() {
                     "remove a user's own roles, so the default roles apply", "access delete alice",
                     contract::log_entry().needs(level_of_access), action::request, set_access,
                     make_access_change},
+                   {"access", "offboard", user_arg, no_flags,
+                    "remove a person: roles, tokens, sessions, invitations", "access offboard eve",
+                    contract::log_entry("Offboarding").needs(offboarding_level), action::request,
+                    offboard_user, make_access_change},
                    {"", "whoami", no_args, stale_flag, "show your identity and roles", "whoami",
                     contract::read("Caller"), action::request, whoami}},
       .views = {{pb::Answer::kAccessFieldNumber, access_text,

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -100,10 +101,20 @@ result create_token(const invocation& i, const request_context& c) {
   return token_command_of(i).and_then([&](const auto& wanted) { return propose_token(wanted, c); });
 }
 
+bool is_token_id(std::string_view text) {
+  return !text.empty() && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+}
+
+std::uint32_t level_of_revocation(const invocation& i) {
+  return is_token_id(i.arg(0)) ? 0 : offboarding_level;
+}
+
 result revoke_token(const invocation& i, const request_context& c) {
   // Reject a full token pasted by mistake: the secret must not reach the Raft log.
-  if (i.arg(0).empty() || i.arg(0).find_first_not_of("0123456789abcdef") != std::string_view::npos)
-    return refuse("that is not a token ID", "`token list` shows the IDs, such as 7f3a9c");
+  const bool is_user = (is_dns_label(i.arg(0)) && !i.arg(0).starts_with("blx1")) ||
+                       (is_sso_user(i.arg(0)) && is_utf8(i.arg(0)));
+  if (!is_token_id(i.arg(0)) && !is_user)
+    return refuse("that is not a token ID or a user", "`token list` shows the IDs, such as 7f3a9c");
   pb::Command command;
   command.set_token_revoke(i.args[0]);
   return propose(frame_kind::command, command, c);
@@ -278,6 +289,33 @@ json token_json(const pb::Token& t) {
           {"groups", std::vector(t.identity().groups().begin(), t.identity().groups().end())}};
 }
 
+std::string offboarding_text(const pb::Offboarding& done) {
+  const auto name = printable(done.name());
+  auto out =
+      name + (is_sso_user(name)
+                  ? ": signed out; disable the account at the provider, or it can sign in again\n"
+                  : ": has no access any more\n");
+  for (const auto& t : done.revoked())
+    out += std::string{"revoked "} +
+           (t.name().empty() ? "invitation "
+            : t.is_session() ? "session "
+                             : "token ") +
+           t.id() + "\n";
+  if (done.for_others().empty()) return out;
+  text_table table({"ID", "FOR", "EXPIRES", "LAST USED"});
+  for (const auto& t : done.for_others())
+    table.add({t.id(), printable(t.name()), format_utc(t.ends_ms()), format_utc(t.used_ms())});
+  return out + "\n" + name + " created these tokens for others, and may have kept them:\n" +
+         table.str() + "replace each, then run `token revoke ID`\n";
+}
+
+json offboarding_json(const pb::Offboarding& done) {
+  json out{{"name", done.name()}};
+  out.update(list_json("revoked", done.revoked(), token_json));
+  out.update(list_json("for_others", done.for_others(), token_json));
+  return out;
+}
+
 json tokens_json(const command_result& r, const invocation* inv) {
   const auto& tokens = r.answer->tokens();
   if (inv == nullptr || inv->spec->verb == "list" || tokens.items().empty())
@@ -330,9 +368,12 @@ const resource& token_resource() {
                     "list access tokens, sessions and join tokens", "token list",
                     contract::read("TokenList"), action::request, list_tokens},
                    {"token", "revoke", token_arg, no_flags,
-                    "revoke an access token, a session or a join token", "token revoke 7f3a9c",
-                    contract::log_entry(), action::request, revoke_token}},
-      .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
+                    "revoke a token or a session by ID, or all of a user", "token revoke 7f3a9c",
+                    contract::log_entry().needs(level_of_revocation), action::request,
+                    revoke_token}},
+      .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json},
+                plain_view<&pb::Answer::offboarding, offboarding_text, offboarding_json>(
+                    pb::Answer::kOffboardingFieldNumber)}};
   return all;
 }
 

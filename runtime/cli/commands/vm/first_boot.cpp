@@ -9,6 +9,7 @@
 #include <optional>
 #include <unordered_set>
 
+#include "messages/domain/ssh_keys.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/input_file.hpp"
 #include "runtime/base/os/system.hpp"
@@ -289,8 +290,13 @@ std::string first_boot_text(const pb::VmSpec& spec) {
   };
   add(!f.hostname().empty(), "host " + f.hostname());
   add(!f.user().empty(), "user " + f.user());
-  add(!f.ssh_keys().empty(),
-      std::to_string(f.ssh_keys_size()) + (f.ssh_keys_size() == 1 ? " key" : " keys"));
+  name_list comments;
+  for (const auto& key : f.ssh_keys())
+    if (const auto comment = comment_of_ssh_key(key); !comment.empty())
+      comments.add(printable(excerpt(comment)));
+  add(!f.ssh_keys().empty(), std::to_string(f.ssh_keys_size()) +
+                                 (f.ssh_keys_size() == 1 ? " key" : " keys") +
+                                 (comments.empty() ? "" : " (" + comments.text() + ")"));
   add(!f.password_hash().empty(), f.ssh_password() ? "password (also for SSH)" : "password");
   add(!f.user_data().empty(), format_size(f.user_data().size()) + " of user data");
   add(!f.network_config().empty(), "own network configuration");

@@ -85,7 +85,8 @@ pb::Access row_after(const command_context& w, const pb::AccessSet& wanted) {
 /// first row also removes the roles inherited from "*", and deleting the row restores them.
 void authorize_access_set(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& wanted = c.access_set();
-  const std::string_view what = wanted.forget()                  ? "`access delete`"
+  const std::string_view what = wanted.offboards()               ? "`access offboard`"
+                                : wanted.forget()                ? "`access delete`"
                                 : wanted.role() == pb::ROLE_NONE ? "`access revoke`"
                                                                  : "`access grant`";
   if (wanted.tenant().empty() || wanted.forget())
@@ -120,13 +121,66 @@ bool is_valid_access(const pb::AccessSet& wanted, std::uint32_t level, pb::Answe
          reject("tenant " + quote(wanted.tenant()) + name_rule);
 }
 
+bool has_default_role(const machine::tables& t) {
+  return permissions_of_user(rows(t).items(), any_user).highest_role() != pb::ROLE_NONE;
+}
+
+void revoke_credentials(const command_context& w, const pb::Offboarding& found) {
+  for (const auto& token : found.revoked()) std::get<token_table>(w.tables.all).erase(token.id());
+}
+
+/// A row without roles stays if the user's certificate would otherwise get the default roles.
+void offboard_user(const command_context& w, const std::string& name, pb::Answer& answer) {
+  if (!is_dns_label(name) && !is_sso_user(name))
+    return refuse(answer, errc::invalid_argument, quote(name) + " is not the name of a user");
+  auto& table = std::get<access_table>(w.tables.all);
+  auto found = credentials_of(w, name);
+  const bool keeps_row = is_dns_label(name) && has_default_role(w.tables);
+  const bool had_row = table.erase(name);
+  if (!had_row && !keeps_row && found.revoked().empty() && found.for_others().empty())
+    return refuse(answer, errc::not_found, quote(name) + " has no roles and no tokens",
+                  "see `access list` and `token list`");
+  if (keeps_row && table.items().size() >= names_max && !had_row)
+    return refuse(answer, errc::quota_exceeded,
+                  "the cluster has " + std::to_string(names_max) + " users, which is the limit",
+                  "`access delete NAME` removes one");
+  if (keeps_row) {
+    pb::Access row;
+    row.set_name(name);
+    table.put(std::move(row));
+  }
+  revoke_credentials(w, found);
+  *answer.mutable_offboarding() = std::move(found);
+}
+
+/// A token of a deleted user would work again for the next user of that name.
+void end_credentials_of_deleted(const command_context& w, const std::string& name,
+                                pb::Answer& answer) {
+  constexpr int listed_max = 20;
+  const auto found = credentials_of(w, name);
+  if (found.revoked().empty()) return;
+  std::string ids;
+  for (int i = 0; i < std::min(found.revoked_size(), listed_max); ++i)
+    ids += (i == 0 ? "" : ", ") + found.revoked(i).id();
+  if (found.revoked_size() > listed_max) ids += " and more";
+  if (has_default_role(w.tables))
+    return answer.add_warnings(
+        name + " has the default roles now, and these tokens and invitations stay valid: " + ids +
+        "; `access offboard " + name + "` ends them");
+  revoke_credentials(w, found);
+  answer.add_warnings("the tokens and open invitations of " + name + " are revoked: " + ids);
+}
+
 void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answer& answer) {
+  if (wanted.forget() && wanted.offboards() && w.level() >= offboarding_level)
+    return offboard_user(w, wanted.name(), answer);
   if (!is_valid_access(wanted, w.level(), answer)) return;
   auto& table = std::get<access_table>(w.tables.all);
   if (wanted.forget()) {
     if (!table.erase(wanted.name()))
       return refuse(answer, errc::not_found, quote(wanted.name()) + " is not in the access list",
                     "see `access list`");
+    if (w.level() >= offboarding_level) end_credentials_of_deleted(w, wanted.name(), answer);
     answer.mutable_done();
     return;
   }

@@ -13,6 +13,7 @@
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/rules/access/sso.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
@@ -179,9 +180,29 @@ void create_token(const command_context& w, const pb::TokenCreate& wanted, pb::A
   table.put(std::move(token));
 }
 
+/// Revokes the user's tokens and sessions that the caller may revoke. Returns false if there are
+/// none.
+bool revoke_tokens_of_user(const command_context& w, const std::string& name, pb::Answer& answer) {
+  std::vector<std::string> gone;
+  const auto& all = tokens(w.tables);
+  const auto is_visible = [&](const pb::Token* token) {
+    return is_token_visible(w.tables, *token, w.tables.who, w.tables.caller_permissions);
+  };
+  all.items().for_each([&](const token_table::item& i) {
+    if (!name.empty() && i.message->name() == name &&
+        std::ranges::any_of(token_ancestry(all, *i.message), is_visible))
+      gone.push_back(i.message->id());
+  });
+  for (const auto& id : gone) std::get<token_table>(w.tables.all).erase(id);
+  answer.mutable_done();
+  return !gone.empty();
+}
+
 void revoke_token(const command_context& w, const std::string& id, pb::Answer& answer) {
   auto& table = std::get<token_table>(w.tables.all);
   const auto* token = table.find(id);
+  if (token == nullptr && w.level() >= offboarding_level && revoke_tokens_of_user(w, id, answer))
+    return;
   if (token == nullptr ||
       !is_token_visible(w.tables, *token, w.tables.who, w.tables.caller_permissions))
     return refuse(answer, errc::not_found, "there is no token " + quote(id), "see `token list`");
@@ -249,6 +270,22 @@ std::optional<error> validate_grant_against_tokens(const machine::tables& t,
         "run `token revoke " + first.id() + "` first, and create a new token afterwards");
   });
   return why;
+}
+
+pb::Offboarding credentials_of(const command_context& w, const std::string& name) {
+  pb::Offboarding out;
+  out.set_name(name);
+  tokens(w.tables).items().for_each([&](const token_table::item& i) {
+    const pb::Token& token = *i.message;
+    const auto host = w.vms_and_nodes.node(node_id{token.host()});
+    const bool has_admitted =
+        host && is_member(*host) && !token.key().empty() && host->key() == token.key();
+    if (token.name() == name || (token.name().empty() && token.by() == name && !has_admitted))
+      *out.add_revoked() = without_hash(token);
+    else if (!token.name().empty() && token.by() == name && token.ends_ms() > w.time_ms)
+      *out.add_for_others() = without_hash(token);
+  });
+  return out;
 }
 
 const rule_set& token_rules() {

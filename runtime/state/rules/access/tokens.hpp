@@ -7,6 +7,7 @@
 #include "messages/errc.hpp"
 #include "messages/schema/access.pb.h"
 #include "runtime/state/tables/machine.hpp"
+#include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
 
@@ -18,5 +19,8 @@ inline constexpr std::size_t tokens_max = 10'000;
 [[nodiscard]] std::optional<error> validate_grant_against_tokens(const machine::tables& t,
                                                                  const pb::AccessSet& grant,
                                                                  std::int64_t now_ms);
+
+/// Lists what must be revoked when the user leaves: tokens, sessions and open invitations.
+[[nodiscard]] pb::Offboarding credentials_of(const command_context& w, const std::string& name);
 
 }  // namespace blixard::state

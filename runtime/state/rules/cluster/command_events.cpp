@@ -119,7 +119,8 @@ command_summary network_summary(const pb::NetworkSet& set, std::uint32_t level) 
 }
 
 command_summary access_summary(const pb::AccessSet& set, std::uint32_t level) {
-  const std::uint64_t variant = set.forget()                           ? 3
+  const std::uint64_t variant = set.forget()
+                                    ? (set.offboards() && level >= offboarding_level ? 5 : 3)
                                 : set.audits() && level >= audit_level ? 4
                                 : set.role() != pb::ROLE_NONE          ? 0
                                 : set.tenant().empty()                 ? 2

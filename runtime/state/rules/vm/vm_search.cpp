@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/ssh_keys.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/describe/text.hpp"
@@ -93,6 +94,7 @@ class vm_matcher {
   /// The full name of a state or a node, and KEY=VALUE, do not match longer ones.
   void add(const std::string& term) {
     const auto equals = term.find('=');
+    searches_keys_ = searches_keys_ || term.find('@') != std::string::npos;
     const bool names_node =
         std::ranges::any_of(node_names_, [&](const auto& node) { return node.second == term; });
     if (names_node || term == degraded_term || term == with_disk_term ||
@@ -125,12 +127,15 @@ class vm_matcher {
       append(nic.address6());
     }
     for (const auto& address : vm.reported_addresses()) append(address);
+    if (searches_keys_)
+      for (const auto& key : spec.first_boot().ssh_keys()) append(comment_of_ssh_key(key));
     make_lower_case(text_);
   }
 
   std::map<std::uint64_t, std::string> node_names_;
   std::vector<std::string> exact_terms_, text_terms_;
   std::string text_;
+  bool searches_keys_ = false;  // by comments such as eve@laptop
 };
 
 struct search_match {
