@@ -10,6 +10,7 @@
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/log.hpp"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -62,6 +63,7 @@ void problem_monitor::begin_search() {
                                       .self = info_.self,
                                       .has_leader = static_cast<bool>(info_.flags->leader()),
                                       .has_tls = info_.tls != nullptr,
+                                      .ca_ends = info_.tls ? info_.tls->ca_not_after() : 0,
                                       .vms_without_room = vms_without_room_,
                                       .replicas_after_ms = info_.replica_timeout_ms,
                                       .now_ms = unix_time_ms(),

@@ -333,10 +333,17 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
     if (auto ok = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_SERVER); !ok)
       return tl::unexpected(ok.error());
   SSL_CTX_set_cert_store(context.get(), store.release());
+  auto ca_ends = INT64_MAX;
+  for (std::size_t i = 1; i < chain->size(); ++i)
+    ca_ends = std::min(ca_ends, expiry_of((*chain)[i].get()));
+  const auto chain_ends = std::min(ca_ends, expiry_of(first));
   if (files.of_cluster) {
     tl::expected<std::vector<x509_ptr>, error> client_cas;
     if (!files.clients_ca.empty()) client_cas = certificates(files.clients_ca, "tls-ca");
     if (!client_cas) return tl::unexpected(client_cas.error());
+    std::int64_t last = client_cas->empty() ? INT64_MAX : 0;
+    for (const auto& ca : *client_cas) last = std::max(last, expiry_of(ca.get()));
+    ca_ends = std::min(ca_ends, last);
     verify_with(context.get(), verifier_with_client_cas(std::move(*client_cas)));
   }
   if (!use_certificate_chain(context.get(), key->get(), *own, *chain)) {
@@ -345,8 +352,12 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
         "tls-cert: " + files.cert + " cannot be used: " + (reason != nullptr ? reason : "?"),
         "use an ECDSA P-256 key, as `blixard certs` does");
   }
-  return loaded{std::move(context), *subject, expiry_of(first), key_of(first),
-                key_of(chain->size() > 1 ? (*chain)[1].get() : first).substr(0, token::part_bytes)};
+  return loaded{std::move(context),
+                *subject,
+                chain_ends,
+                key_of(first),
+                key_of(chain->size() > 1 ? (*chain)[1].get() : first).substr(0, token::part_bytes),
+                ca_ends};
 }
 
 std::shared_ptr<tls_credentials> tls_credentials::trusting(std::string authority) {
@@ -394,6 +405,11 @@ void tls_credentials::reload(std::uint64_t now_ns) {
 std::int64_t tls_credentials::not_after() const {
   const std::lock_guard guard(lock_);
   return current_.not_after;
+}
+
+std::int64_t tls_credentials::ca_not_after() const {
+  const std::lock_guard guard(lock_);
+  return current_.ca_not_after;
 }
 
 std::string tls_credentials::key() const {

@@ -73,8 +73,11 @@ class tls_credentials {
   void reload(std::uint64_t now_ns);
   [[nodiscard]] const certified& identity() const noexcept { return identity_; }
   [[nodiscard]] const tls_files& files() const noexcept { return files_; }
-  /// Returns the expiry of the current certificate, as Unix time in seconds.
+  /// Returns the first expiry in the current certificate chain, as Unix time in seconds.
   [[nodiscard]] std::int64_t not_after() const;
+  /// Returns when the first CA of its chain expires, or else the last CA for clients if that is
+  /// earlier.
+  [[nodiscard]] std::int64_t ca_not_after() const;
   /// Return the SHA-256 of the current certificate's public key, and the fingerprint of its CA in
   /// the form of token::authority.
   [[nodiscard]] std::string key() const;
@@ -90,6 +93,7 @@ class tls_credentials {
     std::int64_t not_after = 0;
     std::string key;
     std::string authority;
+    std::int64_t ca_not_after = 0;
   };
 
   tls_credentials(tls_files files, event_fn on_event, loaded first, const stamps& seen);

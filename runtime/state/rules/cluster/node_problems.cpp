@@ -17,6 +17,8 @@ namespace blixard::state {
 namespace {
 
 constexpr std::int64_t certificate_warning_seconds = 14 * 86'400;
+/// Replacing a CA takes longer, because every node and client needs the new one.
+constexpr std::int64_t ca_warning_seconds = 30 * 86'400;
 
 std::string node_key(const pb::Node& node) { return "node/" + std::to_string(node.id()); }
 
@@ -140,10 +142,12 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
          node.read_only() ? "repair the file system of its data directory"
                           : "free space in the file system of its data directory"});
   const auto expiry = seen.witness ? seen.certificate_ends : node.certificate_ends();
-  if (expiry != 0 && expiry - now_ms_ / 1000 < certificate_warning_seconds)
+  if (expiry != 0 && expiry != in_.known.ca_ends &&
+      expiry - now_ms_ / 1000 < certificate_warning_seconds)
     add(alert_kinds::certificate_expiring, key + "/certificate", about,
         {"the certificate of " + name + " expires " + format_utc(expiry * 1000),
-         "replace the certificate's file; the node reads it again by itself"});
+         "replace the certificate's file, or its CA's if that ends first; the node reads them "
+         "again by itself"});
   for (const auto& pool : node.pools()) {
     const subject of_pool{.name = shown_pool(pool.name()), .node = node.id()};
     const auto where = "pool " + of_pool.name + " on " + name;
@@ -162,6 +166,16 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
         key + "/network/" + hex_digits(hash_of(object_kind::named, 0, conflict).low).substr(0, 8),
         about,
         {name + " has a network conflict: " + conflict, "see \"Network conflicts\" in the manual"});
+}
+
+void problem_search::check_authority() {
+  const auto expiry = in_.known.ca_ends;
+  if (expiry != 0 && expiry - now_ms_ / 1000 < ca_warning_seconds)
+    add(alert_kinds::ca_expiring, "ca", {},
+        {"the CA in tls-ca expires " + format_utc(expiry * 1000) +
+             ", and all certificates that it has signed end with it",
+         "renew the CA, and replace its file on all nodes and clients; the nodes read it again by "
+         "themselves"});
 }
 
 void problem_search::check_drive(const pb::Node& node, const drive_status& drive) {

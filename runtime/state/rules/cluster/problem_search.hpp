@@ -93,6 +93,7 @@ class problem_search {
   void check_damage(const char* noun, const subject& about, bool differs, const pb::Vm& vm);
   void check_undo(const pb::Disk& disk, const subject& about);
   void check_images();
+  void check_authority();
   void check_backup(const pb::Cover& row);
   void check_policy(const pb::Policy& policy);
   void check_networks();

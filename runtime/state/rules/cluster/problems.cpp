@@ -116,6 +116,7 @@ problem_search::problem_search(const problem_input& in)
 
 problem_list problem_search::run() {
   check_images();
+  check_authority();
   in_.vms.for_each([&](const vm_ptr& vm) { check_vm(*vm); });
   check_cluster();
   in_.disks.items().for_each([&](const disk_table::item& i) {

@@ -36,6 +36,7 @@ struct node_knowledge {
   node_id self = {};
   bool has_leader = true;
   bool has_tls = false;
+  std::int64_t ca_ends = 0;            // when the first of this node's CAs expires, in Unix seconds
   std::uint64_t vms_without_room = 0;  // from the failover survey
   std::int64_t replicas_after_ms = 0;  // this node's setting, which stands for the leader's
   std::int64_t now_ms = 0;
