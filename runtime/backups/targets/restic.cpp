@@ -184,7 +184,10 @@ class child {
     while (read_pipes(0)) {
     }
     if (const auto why = check_output()) return tl::unexpected(*why);
-    if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) return output_ + line_;
+    if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) {
+      if (const auto why = diagnose_success(errors_)) return tl::unexpected(*why);
+      return output_ + line_;
+    }
     if (WIFSIGNALED(*status_))
       return tl::unexpected(
           diagnosis{problem::other, "restic was killed by another process or for lack of memory"});

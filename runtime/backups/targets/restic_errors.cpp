@@ -43,6 +43,7 @@ constexpr auto error_patterns = std::to_array<error_pattern>({
     {"unable to start the sftp session", problem::unreachable},
     {"stale NFS file handle", problem::unreachable},
     {"stale file handle", problem::unreachable},
+    {"input/output error", problem::refused},
     {"wrong password or no key found", problem::wrong_passphrase},
     {"repository is already locked", problem::locked},
     {"repository contains errors", problem::damaged},
@@ -60,6 +61,31 @@ constexpr auto error_patterns = std::to_array<error_pattern>({
 std::string_view line_around(std::string_view text, std::size_t at) {
   const auto begin = text.rfind('\n', at) + 1;  // 0 if there is no earlier newline
   return text.substr(begin, text.find('\n', at) - begin);
+}
+
+/// What a failed read says if the file is missing, too short or wrong.
+constexpr auto signs_of_damage = std::to_array<std::string_view>(
+    {"no such file", "not exist", "not found", "EOF", "too short", "not satisfiable",
+     "verification failed", "invalid data", "does not match", "decompress", "context canceled"});
+
+/// Returns the reason for the first request that has failed for good or is still being retried,
+/// unless that reason is damage. restic prints "Load(<data/ID>, ...) returned error, retrying after
+/// 1s: REASON".
+std::string_view refusal_in(std::string_view output) {
+  for (const std::string_view request : {"Load(<", "Remove(<"})
+    for (auto at = output.find(request); at != std::string_view::npos;
+         at = output.find(request, at + 1)) {
+      const auto line = output.substr(at, output.find('\n', at) - at);
+      const auto colon = line.find(": ");
+      const auto is_said = [line](std::string_view words) {
+        return line.find(words) != std::string_view::npos;
+      };
+      if (colon == std::string_view::npos || std::ranges::any_of(signs_of_damage, is_said))
+        continue;
+      const auto success = std::string{line.substr(0, line.find(')'))} + ") operation successful";
+      if (output.find(success, at) == std::string_view::npos) return line.substr(colon + 2);
+    }
+  return {};
 }
 
 std::string sanitize(std::string_view output, const backup_target& target) {
@@ -104,7 +130,8 @@ error error_of(problem cause, const backup_target& target, const std::string& st
               ? "if its host key has changed, put the output of `ssh-keyscan` into the secrets file"
               : "append the server's CA certificate to the secrets file");
     case problem::keys_refused:
-      return make_error(errc::invalid_argument, subject + " rejects the keys in the secrets file");
+      return make_error(errc::invalid_argument, subject + " rejects the keys in the secrets file" +
+                                                    (output.empty() ? "" : ": " + output));
     case problem::full:
       return make_error(errc::disk_full, subject + " is full", "free space on the target");
     case problem::read_only:
@@ -112,6 +139,12 @@ error error_of(problem cause, const backup_target& target, const std::string& st
     case problem::denied:
       return make_error(errc::invalid_state, subject + " denies access: " + output,
                         "the user that accesses the target must own its directory");
+    case problem::refused:
+      return make_error(
+          errc::invalid_state, subject + " answers with an error: " + output,
+          target.type == backup_target::kind::s3
+              ? "check the key's permissions, and the bucket's storage classes and limits"
+              : "check its drives and its file server");
     case problem::wrong_passphrase:
       return make_error(errc::invalid_argument, "wrong passphrase for " + target.url,
                         "use the passphrase of the existing backups, or choose another directory");
@@ -134,12 +167,27 @@ diagnosis diagnose(std::string_view output, int exit_code) {
   if (exit_code == 10) return {problem::no_store};
   if (exit_code == 11) return {problem::locked};
   if (exit_code == 12) return {problem::wrong_passphrase};
-  for (const auto& one : error_patterns)
-    if (const auto at = output.find(one.words); at != std::string_view::npos)
+  const auto refusal = refusal_in(output);
+  for (const auto& one : error_patterns) {
+    const bool is_explained = one.cause == problem::damaged || one.words == "Access Denied";
+    if (const auto at = output.find(one.words);
+        at != std::string_view::npos && !(is_explained && !refusal.empty()))
       return {one.cause, line_around(output, at)};
+  }
+  if (!refusal.empty()) return {problem::refused, refusal};
   const auto fatal = output.rfind("Fatal: ");
   const auto at = fatal != std::string_view::npos ? fatal : output.find_last_not_of(" \r\n");
   return {problem::other, at == std::string_view::npos ? "" : line_around(output, at)};
+}
+
+std::optional<diagnosis> diagnose_success(std::string_view output) {
+  const auto has = [output](std::string_view words) {
+    return output.find(words) != std::string_view::npos;
+  };
+  if (has("unable to remove ") ||
+      ((has("Ignoring ") || has("could not load snapshot")) && !refusal_in(output).empty()))
+    return diagnose(output);
+  return std::nullopt;
 }
 
 failure failure_of(const diagnosis& found, const backup_target& target, const std::string& path) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -24,6 +25,7 @@ enum class problem : std::uint8_t {
   full,
   read_only,
   denied,
+  refused,  // the server or the drive answers with an error for one file, which may well be sound
   wrong_passphrase,
   locked,
   no_store,
@@ -42,6 +44,9 @@ struct diagnosis {
 /// Diagnoses restic's exit code, and the standard error output of restic and its `ssh`.
 [[nodiscard]] diagnosis diagnose(std::string_view output, int exit_code = 1);
 
+/// Diagnoses a restic that has exited with 0, although it could not delete a file, or has left a
+/// snapshot out of a list for a reason other than damage.
+[[nodiscard]] std::optional<diagnosis> diagnose_success(std::string_view output);
 /// Returns true if retrying cannot help, although restic itself would retry for minutes.
 [[nodiscard]] constexpr bool is_final(problem cause) noexcept {
   return cause == problem::full || cause == problem::read_only || cause == problem::denied;
