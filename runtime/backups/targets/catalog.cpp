@@ -153,7 +153,7 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
     }
     const bool is_damaged = is_abandoned(one, *stores);
     for (auto& backup : *found) {
-      if (is_damaged) backup.set_damaged(true);
+      if (is_damaged && !backup.cleared()) backup.set_damaged(true);
       *backup.mutable_store() = one;
       out.push_back(std::move(backup));
     }
@@ -167,6 +167,11 @@ bool was_taken(const pb::StoredBackup& backup, std::string_view time) {
   std::string begin{time};
   std::ranges::replace(begin, 'T', ' ');
   return format_utc(backup.taken_ms()).starts_with(begin);
+}
+
+bool is_within(const pb::StoredBackup& backup, std::int64_t before_ms, std::string_view cluster) {
+  return (before_ms == 0 || backup.taken_ms() < before_ms) &&
+         hex_digits(backup.store().cluster()).starts_with(cluster);
 }
 
 tl::expected<pb::StoredBackup, error> find_backup(const std::vector<pb::StoredBackup>& all,

@@ -48,6 +48,9 @@ using current_names = std::map<std::string, std::string>;
 /// Returns true if the backup's UTC time starts with `time`: "2026-12-26", "2026-12-26T02:00" or
 /// "2026-12-26 02:00:07Z".
 [[nodiscard]] bool was_taken(const pb::StoredBackup& backup, std::string_view time);
+/// Applies --before and --cluster, which is a prefix of the id. 0 and an empty prefix match all.
+[[nodiscard]] bool is_within(const pb::StoredBackup& backup, std::int64_t before_ms,
+                             std::string_view cluster);
 /// Returns the newest good backup that matches `time`; an empty `time` matches all. `all` must be
 /// sorted oldest first. Errors: not_found.
 [[nodiscard]] tl::expected<pb::StoredBackup, error> find_backup(

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/check_share.hpp"
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
@@ -97,6 +98,7 @@ class backup_run {
     result_.set_store(store_at(store_number_).path());
     if (const auto retained = apply_retention(); !retained)
       result_.set_warning("older backups were not deleted: " + retained.error().message);
+    if (run_.options().full_check()) check_abandoned_stores();
     if (backup_.provenance().replicas_differed())
       result_.set_warning(suspect_warning("this backup", backup_.provenance()) +
                           (result_.warning().empty() ? "" : "; " + result_.warning()));
@@ -110,6 +112,9 @@ class backup_run {
     if (f.cause == problem::no_store)
       f.hint += std::string{f.hint.empty() ? "" : "; "} + "if its backups are lost, `policy set " +
                 policy + " --init` starts over";
+    if (f.cause == problem::refused && is_checking_)
+      f.hint += "; until then, `policy set " + policy +
+                " --check-share none` lets backups pass without reading old data";
     pb::KeepRules fewer;
     fewer.set_last(
         std::max<std::uint32_t>(static_cast<std::uint32_t>(own_backups().size() / 2), 1));
@@ -150,6 +155,7 @@ class backup_run {
       found = std::move(next);
       ++store_number_;
     }
+    first_store_number_ = store_number_;
     if (failed_with(found, problem::no_store)) return create_store();
     if (failed_with(found, problem::damaged)) return abandon_store(found.error());
     if (!found) return tl::unexpected(found.error());
@@ -157,7 +163,7 @@ class backup_run {
     for (const auto& one : existing_backups_)
       if (one.good()) parent_ = one;
     if (existing_backups_.empty()) return announce_store();
-    if (run_.subset() == 1 || !work_.vm.first_name().empty())
+    if (run_.subset() == 1 || run_.prunes() || !work_.vm.first_name().empty())
       if (const auto listed = announce_store_if_missing(); !listed)
         result_.set_warning("restores may not find this backup: " + listed.error().message);
     return {};
@@ -391,9 +397,12 @@ class backup_run {
     if (!added) return tl::unexpected(added.error());
     result_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
+    is_checking_ = true;
     const auto check = [&] {
-      return is_in_doubt() || run_.options().full_check() ? to.check(1, 1)
-                                                          : to.check(run_.subset(), check_subsets);
+      return is_in_doubt() || run_.options().full_check()
+                 ? to.check(1, 1)
+                 : to.check(run_.subset(),
+                            run_.check_parts() != 0 ? run_.check_parts() : default_check_parts);
     };
     auto done = check();
     // Check again, because restic also reports damage if the target temporarily fails to deliver a
@@ -449,10 +458,17 @@ class backup_run {
     return {};
   }
 
-  /// Precondition: this run has read the whole repository, if any backup is doubted.
+  /// A repository may have been abandoned for a fault of its server that has been repaired since.
+  void check_abandoned_stores() const {
+    for (int number = 1; number < first_store_number_; ++number)
+      if (const auto old = store_at(number); old.check(1, 1)) (void)old.clear_damage(true);
+  }
+
   store::done clear_doubt(const store& in) {
-    if (std::ranges::none_of(existing_backups_, &pb::StoredBackup::doubted)) return {};
-    return in.clear_doubt().and_then([&] { return in.list(); }).map([this](auto now) {
+    const bool has_read_all = is_in_doubt() || run_.options().full_check();
+    if (!has_read_all || std::ranges::none_of(existing_backups_, &pb::StoredBackup::damaged))
+      return {};
+    return in.clear_damage(false).and_then([&] { return in.list(); }).map([this](auto now) {
       existing_backups_ = std::move(now);
       std::erase_if(existing_backups_, [this](const auto& b) {
         return b.good() && b.run() == run_.id() && b.taken_ms() == backup_.taken_ms();
@@ -480,9 +496,11 @@ class backup_run {
   const watcher& watch_;
   const restic_options options_;
   int store_number_ = 1;                                 // number of the current repository
+  int first_store_number_ = 1;                           // when this run began
   std::vector<pb::StoredBackup> existing_backups_;       // its existing backups
   pb::StoredBackup parent_;                              // the last good one among them
   std::shared_ptr<const std::atomic<bool>> has_damage_;  // of the view
+  bool is_checking_ = false;
   bool is_parent_unusable_ = false;
   bool is_replica_unreadable_ = false;
   std::string directory_;  // of the files that restic stores

@@ -31,8 +31,6 @@ using watcher = std::function<bool(pb::Task::Step step, std::uint64_t done, std:
 
 /// Limits the repositories per VM and target, including damaged ones.
 inline constexpr int stores_max = 8;
-/// Each run reads 1/N of the repository's data.
-inline constexpr std::uint32_t check_subsets = 30;
 
 struct assignment {
   pb::Run run;

@@ -53,7 +53,9 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   out.set_is_protected(snapshot.has("protected"));
   out.set_stopped(snapshot.has("stopped"));
   out.set_doubted(snapshot.has("doubted"));
-  out.set_damaged(out.doubted() || snapshot.has("damaged"));
+  out.set_malformed(snapshot.has("malformed"));
+  out.set_cleared(snapshot.has("cleared"));
+  out.set_damaged(out.doubted() || out.malformed() || snapshot.has("damaged"));
   out.mutable_provenance()->set_blixard(snapshot.value("blixard"));
   out.mutable_provenance()->set_qemu(snapshot.value("qemu"));
   out.mutable_provenance()->set_replicas_differed(snapshot.has("unequal"));
@@ -317,19 +319,23 @@ tl::expected<pb::StoredBackup, failure> store::protect(const pb::StoredBackup& b
 
 store::done store::mark_damaged(const pb::StoredBackup& backup) const {
   const auto only_this = "good,taken=" + std::to_string(backup.taken_ms());
-  const auto all = change({{"tag", "--add", "doubted", "--tag", "good"}})
-                       .and_then([&] {
-                         return change({{"tag", "--add", "damaged", "--tag", only_this}});
-                       })
-                       .and_then([&] { return list(); });
+  const auto all =
+      change({{"tag", "--add", "doubted", "--tag", "good"}})
+          .and_then([&] {
+            return change({{"tag", "--add", backup.malformed() ? "damaged,malformed" : "damaged",
+                            "--tag", only_this}});
+          })
+          .and_then([&] { return list(); });
   if (!all) return tl::unexpected(all.error());
   if (std::ranges::all_of(*all, [](const auto& b) { return b.doubted() || !b.good(); })) return {};
   return tl::unexpected(
       failure_of({problem::other, "the backups' tags could not be changed"}, target_, path_));
 }
 
-store::done store::clear_doubt() const {
-  return change({{"tag", "--remove", "doubted", "--tag", "doubted"}});
+store::done store::clear_damage(bool is_abandoned) const {
+  restic_call call{{"tag", "--remove", "doubted,damaged", "--tag", "good"}};
+  if (is_abandoned) call.words.insert(call.words.end(), {"--add", "cleared"});
+  return change(call);
 }
 
 /// Deletes by id, because one mistake in restic's own retention flags could delete all backups.
@@ -337,7 +343,16 @@ store::done store::forget(const std::vector<std::string>& ids) const {
   if (ids.empty()) return {};
   restic_call call{{"forget"}, long_timeout};
   call.words.insert(call.words.end(), ids.begin(), ids.end());
-  return change(call);
+  const auto left = change(call).and_then([this] { return snapshots(); });
+  if (!left) return tl::unexpected(left.error());
+  const auto is_same = [](const tagged& one, const std::string& id) {
+    return one.id.starts_with(id);
+  };
+  if (std::find_first_of(left->begin(), left->end(), ids.begin(), ids.end(), is_same) ==
+      left->end())
+    return {};
+  return tl::unexpected(failure_of(
+      {problem::other, "the target still lists a backup after its deletion"}, target_, path_));
 }
 
 store::done store::prune(bool may_repack) const {

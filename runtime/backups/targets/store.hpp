@@ -119,9 +119,12 @@ class store {
   [[nodiscard]] tl::expected<pb::StoredBackup, failure> protect(const pb::StoredBackup& backup,
                                                                 bool on) const;
   /// Records that `backup` could not be read. Backups share their data, so all others are doubted
-  /// until clear_doubt(). Both change the ids of all backups.
+  /// until clear_damage(). Both change the ids of all backups. A backup that is `malformed` stays
+  /// damaged, because restic's check does not look into its files.
   [[nodiscard]] done mark_damaged(const pb::StoredBackup& backup) const;
-  [[nodiscard]] done clear_doubt() const;
+  /// Precondition: the whole repository has just passed a check.
+  [[nodiscard]] done clear_damage(bool is_abandoned) const;
+  /// Fails unless the backups are seen to be gone.
   [[nodiscard]] done forget(const std::vector<std::string>& ids) const;
   /// Frees data that no backup uses. If `may_repack` is false, nothing is repacked.
   [[nodiscard]] done prune(bool may_repack = true) const;

@@ -6,9 +6,11 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <memory>
 #include <utility>
 
+#include "messages/domain/check_share.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/backup_target.hpp"
@@ -97,6 +99,11 @@ constexpr std::array shared_flags{
               .help = "stop a backup or snapshot that takes longer than this, such as 90m",
               .by_default = "12h"},
     freeze_flag,
+    flag_spec{.name = "--check-share",
+              .value = "SHARE",
+              .help = "how much of each repository the daily check downloads, such as 1/100 or "
+                      "10%; also `all` or `none`",
+              .by_default = "1/30"},
     on_or_off("--test", "once a day, restore the backup of one VM and check that it boots", "on"),
     flag_spec{.name = "--expect",
               .value = "TEXT",
@@ -238,6 +245,23 @@ checked read_url(std::string_view text, P& to) {
   return {};
 }
 
+/// restic reads one of N parts, so a percentage becomes the nearest such share.
+checked read_check_share(std::string_view text, P& to) {
+  const auto percent = text.ends_with('%')
+                           ? parse_fraction(text.substr(0, text.size() - 1), {0, 100}).value_or(-1)
+                           : -1;
+  const auto parts = text == "all"            ? 1
+                     : text.starts_with("1/") ? parse_unsigned(text.substr(2)).value_or(0)
+                     : percent > 0.1 ? static_cast<std::uint64_t>(std::lround(100 / percent))
+                                     : 0;
+  if ((parts == 0 && text != "none" && percent != 0) || parts > check_parts_max)
+    return refuse("--check-share: " + build::quoted(text) + " is not a share from 1/" +
+                      std::to_string(check_parts_max) + " to all",
+                  "such as 1/100, 10% or none");
+  if (parts != default_check_parts) to.set_check_parts(static_cast<std::uint32_t>(parts));
+  return {};
+}
+
 checked read_upload(std::string_view text, P& to) {
   const auto bytes = parse_rate(text == "none" ? "0" : text);
   if (!bytes) return at_flag("--limit-upload", bytes.error());
@@ -315,6 +339,7 @@ checked read_flags(const invocation& i, pb::PolicySet& to) {
   read("--keep", P::kKeepFieldNumber, read_keep);
   read("--to", P::kUrlFieldNumber, read_url);
   read("--limit-upload", P::kUploadKibFieldNumber, read_upload);
+  read("--check-share", P::kCheckPartsFieldNumber, read_check_share);
   read("--time-limit", P::kLimitSecondsFieldNumber, read_limit);
   read("--test", P::kTestsFieldNumber, read_switch<&P::set_tests>);
   read("--unattached-disks", P::kUnattachedDisksFieldNumber, read_switch<&P::set_unattached_disks>);
@@ -571,6 +596,7 @@ std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
 }
 
 std::uint32_t level_of_policy(const invocation& i) {
+  if (i.value("--check-share").value_or("1/30") != "1/30") return check_share_level;
   return i.value("--unattached-disks") == "on" ? disk_backups_level : 0;
 }
 

@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/check_share.hpp"
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/run_limit.hpp"
@@ -20,6 +21,11 @@
 
 namespace blixard::cli {
 namespace {
+
+std::string check_share_text(const pb::Policy& p) {
+  const auto parts = check_parts_of(p);
+  return parts == 0 ? "none" : parts == 1 ? "all" : "1/" + std::to_string(parts);
+}
 
 using P = pb::Policy;
 
@@ -271,6 +277,7 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
     f.add("test", !p.tests()           ? "off"
                   : p.expect().empty() ? tested
                                        : tested + ", expecting " + printable(p.expect()));
+    if (p.has_check_parts()) f.add("check share", check_share_text(p));
     if (p.unattached_disks()) f.add("unattached disks", "on");
     f.add("cluster state", p.has_state() ? vm_status_text(p.state(), names) : "off");
   }
@@ -370,6 +377,7 @@ json policy_json(const P& p) {
        {"time_limit_seconds", has_retention(p.action()) ? run_limit::seconds_of(p) : 0U},
        {"freeze_timeout_seconds",
         has_retention(p.action()) ? freeze_limit::seconds_of(p.freeze_seconds()) : 0U},
+       {"check_share", p.action() == P::BACKUP ? check_share_text(p) : ""},
        {"tests", p.tests()},
        {"expect", p.expect()},
        {"paused", p.paused()},
@@ -438,6 +446,7 @@ settings settings_of(const pb::Policy& p) {
   out["time_limit"] = {seconds_setting(run_limit::seconds_of(p))};
   out["freeze_timeout"] = {seconds_setting(freeze_limit::seconds_of(p.freeze_seconds()))};
   if (p.action() == P::BACKUP) {
+    out["check_share"] = {check_share_text(p)};
     out["test"] = {p.tests() ? "on" : "off"};
     out["cluster_state"] = {p.with_state() ? "on" : "off"};
     out["unattached_disks"] = {p.unattached_disks() ? "on" : "off"};

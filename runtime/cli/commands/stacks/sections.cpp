@@ -46,7 +46,7 @@ constexpr auto section_rows = std::to_array<section_row>({
     {object_ref::SERVICE, "services", "service create", true, {}, "ip"},
     {object_ref::POLICY, "policies", "policy create", false,
      "tenant=default|every=day|on=daily|limit_upload=none|time_limit=12h|freeze_timeout=1m|"
-     "unattached_disks=off",
+     "unattached_disks=off|check_share=1/30",
      "zone", "secrets"},
 });
 

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/check_share.hpp"
 #include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/run_limit.hpp"
@@ -43,7 +44,8 @@ constexpr std::array settable{P::kLabelsFieldNumber,        P::kVmsFieldNumber,
                               P::kWithStateFieldNumber,     P::kTestsFieldNumber,
                               P::kExpectFieldNumber,        P::kPausedFieldNumber,
                               P::kLimitSecondsFieldNumber,  P::kEveryMinutesFieldNumber,
-                              P::kFreezeSecondsFieldNumber, P::kUnattachedDisksFieldNumber};
+                              P::kFreezeSecondsFieldNumber, P::kUnattachedDisksFieldNumber,
+                              P::kCheckPartsFieldNumber};
 
 policy_table& policy_rows(const command_context& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const command_context& w) { return std::get<target_table>(w.tables.all); }
@@ -162,6 +164,9 @@ std::string policy_action_error(const P& policy) {
                     !policy.expect().empty() || policy.with_state()))
     return "--to, --limit-upload, --test, --expect and --cluster-state are only for backups";
   if (!backs_up && policy.unattached_disks()) return "--unattached-disks is only for backups";
+  if (policy.has_check_parts() && (!backs_up || policy.check_parts() > check_parts_max))
+    return "--check-share is only for backups, and must be at least 1/" +
+           std::to_string(check_parts_max);
   if (!is_plain(policy.url()) || !is_plain(policy.expect()))
     return "--to or --expect is too long, or has a control character";
   return {};
@@ -235,6 +240,7 @@ void copy_policy_fields(const command_context& w, P& policy, P given, const Fiel
     given.clear_freeze_seconds();
   }
   if (w.level() < backup_coverage_level) given.clear_unattached_disks();
+  if (w.level() < check_share_level) given.clear_check_parts();
   std::vector<const google::protobuf::FieldDescriptor*> taken;
   for (const int field : settable)
     if (std::ranges::any_of(fields, [field](auto f) { return static_cast<int>(f) == field; }))

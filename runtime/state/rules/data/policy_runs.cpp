@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/check_share.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
@@ -39,7 +40,6 @@ constexpr std::array<std::int64_t, 3> retry_delays_ms{5 * minute_ms, 15 * minute
                                                       45 * minute_ms};
 // Six and a half days, so that every seventh nightly run prunes.
 constexpr std::int64_t prune_every_ms = (7 * 24 - 12) * (60 * minute_ms);
-constexpr std::uint64_t subsets = 30;
 constexpr std::size_t run_text_max_bytes = 400;
 constexpr std::size_t state_backup_nodes_max = 8;
 
@@ -117,6 +117,8 @@ std::uint32_t subset_to_check(const pb::Policy& policy, const pb::Cover& row, st
   const auto day_number = [](std::int64_t ms) {
     return static_cast<std::uint64_t>(ms / (minute_ms * 60 * 24));
   };
+  const auto subsets = check_parts_of(policy);
+  if (subsets == 0) return 0;
   if (policy.every_minutes() == 0) return static_cast<std::uint32_t>(row.good_runs() % subsets) + 1;
   if (day_number(row.good_ms()) == day_number(now_ms)) return 0;
   return static_cast<std::uint32_t>(day_number(now_ms) % subsets) + 1;
@@ -443,6 +445,7 @@ void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer
     const auto since_ms = row->pruned_ms() != 0 ? row->pruned_ms() : row->since_ms();
     run.set_prunes(std::llabs(w.time_ms - since_ms) >= prune_every_ms);
     run.set_subset(subset_to_check(policy, *row, w.time_ms));
+    run.set_check_parts(policy.check_parts());
     run.set_writes_layers(w.level() >= layers_level);
     if (row->has_options()) *run.mutable_options() = row->options();
     begin_backup_task(w, run, *row);
