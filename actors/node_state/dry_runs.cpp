@@ -20,8 +20,8 @@ tl::expected<pb::Command, error> extract_command(const pb::Query& q, const std::
     return tl::unexpected(make_error(errc::invalid_argument, "not a command"));
   const auto kind = out.has_vm_create() ? frame_kind::planned : frame_kind::command;
   const auto about = state::subject_of(kind, bytes);
-  // Only nodes add images, after a download. A list may pretend to, for the VMs that follow.
-  const auto verdict = q.has_trials() && out.has_image_add()
+  // Only nodes add images and restore VMs, after a download. A list may pretend to.
+  const auto verdict = q.has_trials() && (out.has_image_add() || out.backup_return().adopts())
                            ? errc::ok
                            : state::check_client_command(kind, bytes, level);
   if (verdict == errc::unsupported)
@@ -69,6 +69,8 @@ std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
       return make_error(errc::invalid_state, "a cluster without TLS has no users to grant roles to",
                         "`blixard init` sets up a cluster with TLS");
     if (command->has_image_add()) command->mutable_image_add()->set_node(info_.self.value());
+    if (command->has_backup_return())
+      command->mutable_backup_return()->set_tried_on(info_.self.value());
     run.commands.push_back(std::move(*command));
   }
   const std::lock_guard guard(lock_);

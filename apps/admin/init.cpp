@@ -60,8 +60,10 @@ class first_host {
 or_error<void> first_host::choose_settings() {
   if (!host_.settings.get("id"))
     host_.settings.set("id", {data_owner_ ? to_string(data_owner_->node) : "1"});
-  if (!has_cluster_) {
+  // A node that has never run has no name yet, as after `blixard restore`.
+  if (!has_cluster_ || ::access((host_.data_dir + "/lease").c_str(), F_OK) != 0)
     host_.name_after_host();
+  if (!has_cluster_) {
     host_.settings.erase("join");
     host_.settings.set("bootstrap", {"true"});
   }

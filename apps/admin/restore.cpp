@@ -23,6 +23,7 @@
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/commands.hpp"
 #include "runtime/consensus/member/recovery.hpp"
 #include "runtime/net/tls/tls_directory.hpp"
 
@@ -40,6 +41,7 @@ constexpr const char* restore_usage =
     "  --secrets FILE             file with its passphrase and keys (-: standard input)\n"
     "  --cluster ID               the cluster to restore, if the target holds several\n"
     "  --taken TIME               time of the backup, in UTC, such as 2026-12-26 [newest]\n"
+    "  --before TIME              the newest backup from before this time, in UTC\n"
     "  --data-dir D               the data directory; its log is set aside, and its disks stay\n"
     "  --id N                     id of the node that will run there [its former id, or 1]\n"
     "  --others-are-off           all hosts of the backup's cluster are off, so VMs can start\n"
@@ -59,14 +61,16 @@ std::string problem_with_source(const strings& words, const restore_source& from
   if (words.size() > 1) return "only one file can be restored; unexpected argument " + words[1];
   if (!from.url.empty() && !words.empty()) return "a backup comes from a file or --from, not both";
   if (!from.url.empty()) return from.secrets.empty() ? "--from needs --secrets FILE" : "";
-  if (!(from.secrets + from.cluster + from.taken).empty())
-    return "--secrets, --cluster and --taken need --from URL";
+  if (!(from.secrets + from.cluster + from.taken).empty() || from.before_ms != 0)
+    return "--secrets, --cluster, --taken and --before need --from URL";
   return words.empty() ? "there is no file to restore" : "";
 }
 
 int parse_restore_flags(const strings& args, restore_flags& flags) {
   flag_parser parser;
   std::string id;
+  std::string before;
+  parser.option("--before", before);
   parser.option("--data-dir", flags.data_dir);
   parser.option("--id", id);
   parser.option("--from", flags.source.url);
@@ -91,6 +95,10 @@ int parse_restore_flags(const strings& args, restore_flags& flags) {
     return report_error(ctl_exit::usage, "--id: " + number.error().message,
                         "see blixard restore --help");
   flags.id = *number;
+  const auto before_ms = before.empty() ? 0 : parse_before(before);
+  if (!before_ms)
+    return report_error(ctl_exit::usage, before_ms.error().message, before_ms.error().hint);
+  flags.source.before_ms = *before_ms;
   auto problem = problem_with_source(words, flags.source);
   if (problem.empty() && flags.data_dir.empty()) problem = "--data-dir is missing";
   if (problem.empty() && flags.id == 0) problem = "--id: a node's id cannot be 0";
@@ -198,13 +206,15 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
   if (!fetched)
     return report_error(ctl_exit::failed, fetched.error().message, fetched.error().hint);
   if (const int code = create_cluster(flags, fs, std::move(fetched->state)); code != 0) return code;
+  const auto before_ms = flags.source.before_ms;
+  const auto earlier = before_ms == 0 ? "" : " --before '" + format_utc(before_ms) + "'";
   std::printf(
-      "The backup was taken at %s. Its policies need their secrets again: see `policy list`.\n"
-      "If a VM's disks are lost, start the node and restore the VM from the target:\n"
-      "  blixard vm delete VM --now\n"
-      "  blixard disk delete DISK    (each one that was attached to it)\n"
-      "  blixard backup restore --vm VM --from %s --secrets FILE\n",
-      format_utc(fetched->taken_ms).c_str(), target->url.c_str());
+      "The backup was taken at %s. If the disks are lost too, start the node, join the\n"
+      "other hosts and add their pools. This then restores the VMs, and lists what is left to do:\n"
+      "  blixard backup restore --all --replace --accept-loss --others-are-off%s \\\n"
+      "    --from %s --secrets %s\n",
+      format_utc(fetched->taken_ms).c_str(), earlier.c_str(), cli::quote_word(target->url).c_str(),
+      cli::quote_word(flags.source.secrets).c_str());
   return 0;
 }
 

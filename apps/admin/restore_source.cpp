@@ -26,14 +26,16 @@ constexpr std::uint64_t state_file_max_bytes = 4 * limits::state_max_bytes;
 tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup> all,
                                                     const restore_source& from) {
   std::erase_if(all, [&](const pb::StoredBackup& one) {
-    return !one.good() || !hex_digits(one.store().cluster()).starts_with(from.cluster);
+    return !one.good() || !backups::is_within(one, from.before_ms, from.cluster);
   });
   if (all.empty())
-    return tl::unexpected(make_error(errc::not_found,
-                                     from.url + " has no backup of the state of " +
-                                         (from.cluster.empty() ? "a cluster" : "that cluster"),
-                                     "you can still restore its VMs into a new cluster: see "
-                                     "`blixard help backup restore`"));
+    return tl::unexpected(
+        make_error(errc::not_found,
+                   from.url + " has no backup of the state of " +
+                       (from.cluster.empty() ? "a cluster" : "that cluster") +
+                       (from.before_ms == 0 ? "" : " from before " + format_utc(from.before_ms)),
+                   "you can still restore its VMs into a new cluster: see "
+                   "`blixard help backup restore`"));
   std::map<std::uint64_t, std::int64_t> newest;
   for (const auto& one : all) newest[one.store().cluster()] = one.taken_ms();
   if (newest.size() > 1) {
@@ -59,6 +61,12 @@ tl::expected<backup_target, error> target_of(const restore_source& from) {
   return cli::target_of(typed, "--from").and_then([](const pb::BackupTarget& named) {
     return parse_target(named.url(), named.secrets());
   });
+}
+
+tl::expected<std::int64_t, error> parse_before(const std::string& text) {
+  cli::invocation typed;
+  typed.flags = {{"--before", {text}}};
+  return cli::backup_choice_of(typed).map([](const auto& choice) { return choice.before_ms(); });
 }
 
 tl::expected<fetched_state, error> fetch_state(const backup_target& target,

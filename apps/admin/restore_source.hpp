@@ -13,13 +13,17 @@ namespace blixard::apps {
 
 struct restore_source {
   std::string url;
-  std::string secrets;  // path of the secrets file
-  std::string cluster;  // prefix of the cluster id; may be empty if the target has only one
-  std::string taken;    // prefix of a timestamp; empty means the newest backup
+  std::string secrets;         // path of the secrets file
+  std::string cluster;         // prefix of the cluster id; may be empty if the target has only one
+  std::string taken;           // prefix of a timestamp; empty means the newest backup
+  std::int64_t before_ms = 0;  // 0 means any time
 };
 
 /// Parses the URL and reads the secrets. Errors: invalid_argument.
 [[nodiscard]] tl::expected<backup_target, error> target_of(const restore_source& from);
+
+/// Parses the value of --before. Errors: invalid_argument.
+[[nodiscard]] tl::expected<std::int64_t, error> parse_before(const std::string& text);
 
 struct fetched_state {
   consensus::backup state;

@@ -75,6 +75,8 @@ inline constexpr alert_kind link_bad{"node.link_bad", pb::SEVERITY_WARNING};
 inline constexpr alert_kind path_bad{"cluster.path_bad", pb::SEVERITY_WARNING};
 inline constexpr alert_kind two_voters{"cluster.two_voters", pb::SEVERITY_INFO};
 inline constexpr alert_kind ca_expiring{"cluster.ca_expiring", pb::SEVERITY_WARNING};
+inline constexpr alert_kind image_lost{"image.lost", pb::SEVERITY_WARNING};
+inline constexpr alert_kind restore_unfinished{"restore.unfinished", pb::SEVERITY_WARNING};
 /// In the order of the label of the metric blixard_problems.
 inline constexpr std::array all{
     no_majority,     maintenance_failed, node_down,     node_disk_full,   certificate_expiring,
@@ -85,7 +87,8 @@ inline constexpr std::array all{
     vm_degraded,     vm_interrupted,     image_damaged, snapshot_suspect, policy_broken,
     service_down,    network_full,       rule_idle,     notify_failing,   quota_reached,
     token_expiring,  access_open,        drive_slow,    old_guard,        disk_lost,
-    copy_kept,       link_bad,           path_bad,      two_voters,       ca_expiring};
+    copy_kept,       link_bad,           path_bad,      two_voters,       ca_expiring,
+    image_lost,      restore_unfinished};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

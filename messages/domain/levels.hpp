@@ -199,6 +199,9 @@ inline constexpr std::uint32_t vendor_images_level = 4;
 /// Copies report damage and saved blocks, repairs follow the evidence and can be undone, and a
 /// replica is deleted only after the others have been read.
 inline constexpr std::uint32_t evidence_level = 5;
+/// Restored and imported files become replicas at once, each in its own pool. A VM that a former
+/// cluster has left without disks returns from its backup, and no VM is made from a lost image.
+inline constexpr std::uint32_t adoption_level = 5;
 /// A policy can set the share of a repository that its check downloads.
 inline constexpr std::uint32_t check_share_level = 5;
 /// A user's tokens and invitations end with the user.

@@ -18,13 +18,25 @@ std::string node_warnings_text(const command_result& r) {
   return out;
 }
 
+std::string restore_plan_text(const command_result& r, const invocation& inv) {
+  const auto& vm = r.answer->vm();
+  const auto& disk = r.answer->has_vm() ? vm.disks(0) : r.answer->disks().items(0).disk();
+  const auto& name = !r.about.empty()     ? r.about
+                     : r.answer->has_vm() ? vm.spec().name()
+                                          : disk.name();
+  const char* state = !r.answer->has_vm() ? ", as a detached disk"
+                      : vm.node() != 0    ? ", and start"
+                                          : "";
+  auto out = name + ": would be restored on node " + inv.names().of(disk.copies(0).node()) + state +
+             (r.about.empty() ? " (dry run: nothing was changed)\n" : "\n");
+  for (const auto& line : r.answer->warnings()) out += "  " + printable(line) + "\n";
+  for (const auto& line : r.warnings) out += "  " + printable(line) + "\n";
+  return out;
+}
+
 std::string dry_run_text(const command_result& r, const invocation& inv) {
   const auto& vm = r.answer->vm();
-  if (inv.spec->verb == "restore") {
-    auto out = vm.spec().name() + ": would be restored (dry run: nothing was changed)\n";
-    for (const auto& line : r.warnings) out += printable(line) + "\n";
-    return out;
-  }
+  if (inv.spec->verb == "restore") return restore_plan_text(r, inv);
   const auto node = vm.move_to() != 0 ? vm.move_to() : vm.node();
   return vm.spec().name() + ": would " +
          (node == 0 ? "wait for a node" : "run on node " + inv.names().of(node)) +
@@ -32,7 +44,8 @@ std::string dry_run_text(const command_result& r, const invocation& inv) {
 }
 
 bool is_dry_run(const command_result& r, const invocation& inv) {
-  return r.ok() && r.answer && r.answer->has_vm() && inv.has("--dry-run");
+  return r.ok() && r.answer && (r.answer->has_vm() || inv.spec->verb == "restore") &&
+         inv.has("--dry-run");
 }
 
 /// Lists the VMs for which a command on several VMs succeeded.
@@ -96,13 +109,13 @@ std::string render_failure(const command_result& r, const invocation* inv) {
 }
 
 std::string render_text(const command_result& r, const invocation& inv, std::size_t columns) {
-  if (r.each) return each_text(*r.each, inv);
+  if (r.each) return each_text(*r.each, inv) + r.footer;
   const bool has_report = r.answer && (r.answer->has_import_report() || r.answer->has_selftest() ||
                                        r.answer->has_status() || r.answer->has_plan());
   if (!r.ok() && !has_report) return {};
   if (is_dry_run(r, inv)) return dry_run_text(r, inv);
   if (r.disks) return disks_text(*r.disks, inv, columns);
-  if (!r.answer) return r.text;
+  if (!r.answer) return r.text + r.footer;
   const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);
   return (shown == nullptr ? done_text(r, inv) : shown->text(r, inv, columns)) + r.footer +
          node_warnings_text(r);

@@ -1,12 +1,17 @@
 #include "runtime/images/foreign_disk.hpp"
 
+#include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <utility>
 
+#include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/images/program.hpp"
 #include "runtime/imports/allowed_files.hpp"
@@ -32,6 +37,36 @@ tl::unexpected<error> invalid_disk(const std::string& why) {
       make_error(errc::invalid_argument, "the files do not form a valid disk: " + why));
 }
 
+/// A range of a disk, and where an uploaded file has it.
+struct mapped_range {
+  std::uint64_t in_file;
+  std::uint64_t on_disk;
+  std::uint64_t bytes;
+};
+
+/// Returns the ranges with data, in the order of the file. Returns nothing if some are compressed,
+/// or share their place in the file.
+std::optional<std::vector<mapped_range>> ranges_of(const block_node& node,
+                                                   const std::function<bool()>& should_continue) {
+  const auto listed = blixard::run_program(
+      {"qemu-img", "map", "--output=json", as_file_name(node)},
+      {.limit = {}, .output_max_bytes = 64 * limits::MiB, .should_continue = should_continue});
+  const auto all = nlohmann::json::parse(listed.ok() ? listed.output : "", nullptr, false);
+  if (!all.is_array()) return std::nullopt;
+  std::vector<mapped_range> out;
+  for (const auto& one : all) {
+    if (one.value("zero", false)) continue;
+    if (!one.contains("offset")) return std::nullopt;
+    const auto number = [&one](const char* key) { return one.value(key, std::uint64_t{0}); };
+    out.push_back({number("offset"), number("start"), number("length")});
+  }
+  std::ranges::sort(out, {}, &mapped_range::in_file);
+  const auto overlaps = [](const auto& a, const auto& b) {
+    return a.in_file + a.bytes > b.in_file;
+  };
+  return std::ranges::adjacent_find(out, overlaps) == out.end() ? std::optional{out} : std::nullopt;
+}
+
 class raw_converter {
  public:
   raw_converter(const std::vector<foreign_upload>& uploads, const std::string& target,
@@ -53,11 +88,15 @@ class raw_converter {
       backing = std::move(*node);
     }
     const auto& top = uploads_[extent.layers(0).place()];
-    if (at == 0 && extent.layers(0).format() == "raw") {
+    if (at == 0 && top.uses == 1 && extent.layers(0).format() == "raw") {
       const bool moved = std::rename(top.path.c_str(), target_.c_str()) == 0 &&
                          ::truncate(target_.c_str(), static_cast<off_t>(all)) == 0;
       return moved ? checked{} : tl::unexpected(system_error("cannot create " + target_));
     }
+    if (extent.layers_size() == 1 && top.uses == 1 &&
+        !check_free_space(directory(), allocated_bytes_of(top.path)))
+      if (const auto ranges = ranges_of(backing, should_continue_))
+        return move_ranges(top, *ranges, at);
     auto window = node_of("raw", target_);
     window["offset"] = at;
     window["size"] = extent.bytes();
@@ -66,6 +105,36 @@ class raw_converter {
   }
 
  private:
+  [[nodiscard]] std::string directory() const { return target_.substr(0, target_.rfind('/')); }
+
+  /// Frees each part of the upload as soon as it is copied, so that the data needs its room once.
+  checked move_ranges(const foreign_upload& file, const std::vector<mapped_range>& ranges,
+                      std::uint64_t at) {
+    const unique_fd from{::open(file.path.c_str(), O_RDWR | O_CLOEXEC)};
+    const unique_fd to{::open(target_.c_str(), O_WRONLY | O_CLOEXEC)};
+    if (!from || !to) return tl::unexpected(system_error("cannot convert " + file.shown));
+    std::string data;
+    for (const auto& range : ranges)
+      for (std::uint64_t done = 0; done < range.bytes; done += data.size()) {
+        data.resize(std::min(range.bytes - done, sparse_chunk_bytes));
+        auto copied =
+            read_at(from.get(), range.in_file + done, std::as_writable_bytes(std::span{data}))
+                .and_then(
+                    [&] { return write_into_hole(to.get(), at + range.on_disk + done, data); });
+        if (!copied) return copied;
+        // From an earlier boundary, because only whole blocks are freed. The ranges are in order.
+        const auto begin = (range.in_file + done) / sparse_chunk_bytes * sparse_chunk_bytes;
+        (void)::fallocate(from.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                          static_cast<off_t>(begin),
+                          static_cast<off_t>(range.in_file + done + data.size() - begin));
+        if (!check_free_space(directory(), 8 * sparse_chunk_bytes))
+          ::fsync(from.get());  // ext4 frees at a commit
+        if (!should_continue_())
+          return tl::unexpected(make_error(errc::cancelled, "it was cancelled"));
+      }
+    return {};
+  }
+
   /// Validates a layer and returns its block node. `bytes` is the expected disk size; 0 means any.
   tl::expected<block_node, error> open(const pb::ForeignFile& layer, block_node backing,
                                        std::uint64_t bytes) {
@@ -155,6 +224,9 @@ checked make_raw(const pb::ForeignDisk& disk, const std::vector<foreign_upload>&
   std::uint64_t at = 0;
   for (const auto& extent : disk.extents()) {
     if (done) done = maker.write_extent(extent, at, all);
+    if (done && !extent.layers().empty())
+      if (const auto& top = uploads[extent.layers(0).place()]; top.uses == 1)
+        ::unlink(top.path.c_str());
     at += extent.bytes();
   }
   return done;

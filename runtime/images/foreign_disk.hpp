@@ -18,10 +18,12 @@ namespace blixard::images {
 struct foreign_upload {
   std::string path;
   std::string shown;  // the file name for error messages
+  int uses = 1;       // by layers of all disks
 };
 
-/// Writes the raw disk to `target`. `uploads` is indexed by pb::ForeignFile.place; a raw upload may
-/// be renamed to `target`. Errors: invalid_argument, unsupported, disk_full; those of run_program.
+/// Writes the raw disk to `target`. `uploads` is indexed by pb::ForeignFile.place; the top layer of
+/// each extent is consumed, unless it has other uses. Errors: invalid_argument, unsupported,
+/// disk_full; those of run_program.
 [[nodiscard]] checked make_raw(const pb::ForeignDisk& disk,
                                const std::vector<foreign_upload>& uploads,
                                const std::string& target,

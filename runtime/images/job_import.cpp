@@ -1,4 +1,5 @@
-// The node's side of `vm import`: turns the uploaded files into a temporary image.
+// The node's side of `vm import`: turns the uploaded files into raw disks. Those become the
+// VM (job_adoption.cpp), or below adoption_level a temporary image.
 //
 //   verify checksums ─► convert to raw ─► find the boot disk ─► build the firmware disk ─► hash
 #include <fcntl.h>
@@ -245,12 +246,18 @@ tl::expected<std::vector<std::string>, error> jobs::convert_foreign(
         make_error(errc::invalid_argument, "the import has no disks, or too many"));
   std::vector<foreign_upload> files;
   files.reserve(uploads.size());
-  for (const auto& one : uploads) files.push_back({one.path, one.shown});
+  for (const auto& one : uploads) files.push_back({one.path, one.shown, 0});
+  auto all = wanted.foreign().disks();
+  for (const auto& part : {wanted.foreign().variables(), wanted.foreign().tpm()}) *all.Add() = part;
+  for (const auto& disk : all)
+    for (const auto& extent : disk.extents())
+      for (const auto& layer : extent.layers())
+        if (layer.place() < files.size()) ++files[layer.place()].uses;
   foreign_vm made{
       wanted, std::move(files), uploads.front().path,
       [&](pb::Task::Step step, std::uint64_t total) { return progress_of(j, step, total); }};
-  const auto identify_converted = [this](const auto& path, const auto& progress, auto& as) {
-    return identify(path, progress, as, true);
+  const auto identify_converted = [&](const auto& path, const auto& progress, auto& as) {
+    return wanted.create().empty() ? identify(path, progress, as, true) : checked{};
   };
   checked done;
   for (std::size_t i = 0; done && i < uploads.size(); ++i)

@@ -275,6 +275,9 @@ checked jobs::copy_disk(job& j, const disks::view_source& disk, disk_copy& to) c
   to.file.set_disk_bytes(disk.bytes);
   to.file.set_format("raw");
   to.file.set_disk(disk.name);
+  to.is_clone = j.links_disks && disk.file.ends_with(disk.id + "/data") &&
+                size_of(disk.file) == disk.bytes && ::link(disk.file.c_str(), to.path.c_str()) == 0;
+  if (to.is_clone) return {};
   const auto directory = to.path.substr(0, to.path.rfind('/'));
   const auto needed = disks::has_reflinks(directory) ? 0 : allocated_bytes_of(disk.file);
   bool has_space = true;

@@ -68,7 +68,10 @@ error without_url(error e, const std::string& url) {
   return e;
 }
 
-bool is_same_work(const pb::JobStart& a, const pb::JobStart& b) {
+/// A repeated restore may have planned other nodes for the further replicas.
+bool is_same_work(pb::JobStart a, pb::JobStart b) {
+  for (auto* one : {&a, &b})
+    if (one->restore().has_restore()) one->mutable_restore()->mutable_restore()->clear_nodes();
   return a.image().SerializeAsString() == b.image().SerializeAsString() &&
          a.restore().SerializeAsString() == b.restore().SerializeAsString() &&
          a.snapshot().SerializeAsString() == b.snapshot().SerializeAsString();
@@ -93,17 +96,18 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk
     known = uploads_.try_emplace(purpose.job()).first;
     known->second.task = board_.begin(std::move(what), who);
     known->second.tenant = purpose.tenant();
-    if (check_image_pool(purpose.pool())) known->second.pool = purpose.pool();
   }
   auto& u = known->second;
   u.last_poll = clock::now();
   if (auto stop = u.task.status().stop) return tl::unexpected(std::move(*stop));
   if (chunk.total() != 0) u.total = chunk.total();
-  if (u.files.size() < uploads_known_max) u.files.insert(chunk.id());
+  if (u.files.size() < uploads_known_max && !u.files.contains(chunk.id()) &&
+      check_image_pool(purpose.pool()))
+    u.files.emplace(chunk.id(), purpose.pool());
   // Touch the completed files, so that they do not expire while the last one is being uploaded.
   if (chunk.offset() % touch_every_bytes < chunk.data().size())
-    for (const auto id : u.files)
-      ::utimensat(AT_FDCWD, path_of_upload(id, u.pool).c_str(), nullptr, 0);
+    for (const auto& [id, pool] : u.files)
+      ::utimensat(AT_FDCWD, path_of_upload(id, pool).c_str(), nullptr, 0);
   auto received_bytes = write_chunk(chunk);
   if (received_bytes)
     u.task.progress(pb::Task::UPLOADING, *received_bytes, u.total);
@@ -143,12 +147,11 @@ bool jobs::outlives_client(const job& j) { return j.wanted.lasts() && j.task.sta
 
 /// Ends the job's task. A backup's task stays open until the client has read the files.
 void jobs::end_task(const job& j, const tl::expected<pb::Image, error>& made) {
-  const bool is_dry_run = j.wanted.restore().restore().dry_run();
   if (!made)
     j.task.end(without_url(made.error(), j.wanted.image().url()));
-  else if (!made->name().empty() && !is_dry_run)
+  else if (!made->name().empty())
     j.task.done();
-  else if (j.is_cancelled || is_dry_run)
+  else if (j.is_cancelled)
     j.task.cancel();
 }
 
@@ -196,8 +199,8 @@ void jobs::end_stopped_tasks() {
     }
   for (auto& [id, u] : uploads_)
     if (const auto stop = u.task.status().stop) {
-      for (const auto file : std::exchange(u.files, {}))
-        ::unlink(path_of_upload(file, u.pool).c_str());
+      for (const auto& [file, pool] : std::exchange(u.files, {}))
+        ::unlink(path_of_upload(file, pool).c_str());
       u.task.end(*stop);
     }
   std::erase_if(uploads_, [this](const auto& each) {

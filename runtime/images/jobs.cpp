@@ -192,6 +192,10 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   if (all_.contains(wanted.id())) return show(wanted.id());
   const auto& pool = wanted.image().pool();
   if (const auto ok = check_image_pool(pool); !ok) return error_answer(ok.error());
+  for (const auto& more : wanted.image().more())
+    if (const auto ok = check_image_pool(more.pool()); !ok) return error_answer(ok.error());
+  if (!wanted.image().create().empty() && level_ < adoption_level)
+    return error_answer(make_error(errc::unsupported, "some nodes run an earlier release"));
   tidy();
   if (const auto* same = find_identical_job(wanted, who)) {
     ::unlink(path_of_upload(wanted.image().upload(), pool).c_str());
@@ -226,7 +230,7 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
     const auto own = sources_of(j);
     for (std::size_t i = 0; i < own.size(); ++i) {
       const auto upload = i == 0 ? image.upload() : image.more(static_cast<int>(i) - 1).upload();
-      (void)::rename(path_of_upload(upload, pool).c_str(), own[i].path.c_str());
+      (void)::rename(path_of_upload(upload, own[i].pool).c_str(), own[i].path.c_str());
     }
   }
   j.thread = std::thread{[this, &j] { run(j); }};
@@ -250,7 +254,7 @@ pb::Answer jobs::show(std::uint64_t id) const {
 pb::Answer jobs::end(std::uint64_t id) {
   ::unlink(path_of_upload(id, {}).c_str());
   for (const auto& [job_id, u] : uploads_)
-    if (u.files.contains(id)) ::unlink(path_of_upload(id, u.pool).c_str());
+    if (u.files.contains(id)) ::unlink(path_of_upload(id, u.files.at(id)).c_str());
   if (const auto it = all_.find(id); it != all_.end()) {
     auto& j = *it->second;
     j.is_cancelled = true;
@@ -327,21 +331,24 @@ std::string jobs::file_of_job(job& j, const std::string& suffix, const std::stri
 
 std::vector<jobs::incoming_file> jobs::sources_of(const job& j) const {
   const auto& what = j.wanted.image();
-  const auto of_job = [&](std::size_t place) {
-    return files_.temporary("job", hex_digits(j.wanted.id()) + "-" + std::to_string(place),
-                            what.pool());
+  const auto of_job = [&](std::size_t place, const std::string& pool) {
+    return files_.temporary("job", hex_digits(j.wanted.id()) + "-" + std::to_string(place), pool);
   };
   std::vector<incoming_file> out;
   if (what.upload() == 0) {
     out.push_back({files_.temporary("job", hex_digits(j.wanted.id()), what.pool()),
                    what.path().empty() ? what.url() : what.path(),
                    what.hash(),
-                   {}});
+                   {},
+                   what.pool()});
     return out;
   }
-  out.push_back({of_job(0), "FILE", what.hash(), {}});
-  for (const auto& more : what.more())
-    out.push_back({of_job(out.size()), "FILE:" + more.disk(), more.hash(), more.disk()});
+  out.push_back({of_job(0, what.pool()), "FILE", what.hash(), {}, what.pool()});
+  for (const auto& more : what.more()) {
+    const auto& pool = more.has_pool() ? more.pool() : what.pool();
+    out.push_back(
+        {of_job(out.size(), pool), "FILE:" + more.disk(), more.hash(), more.disk(), pool});
+  }
   return out;
 }
 
@@ -358,17 +365,23 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
       url && !url->has_user && what.url().find('?') == std::string::npos)
     image.set_url(what.url());
   image.set_checksum(what.hash());
+  const auto finish = [&](const std::vector<std::string>& paths,
+                          checked done) -> tl::expected<pb::Image, error> {
+    const bool is_for_vm = !what.create().empty();
+    if (done && is_for_vm) done = create_vm_from(j, image, paths);
+    for (int i = 0; const auto& path : paths) {
+      if (done && !is_for_vm) done = files_.place(path, image.files(i++).hash());
+      ::unlink(path.c_str());  // unless it was moved
+    }
+    if (!done) return tl::unexpected(done.error());
+    return is_for_vm ? image : add(j, image);
+  };
   if (what.has_foreign()) {
     const auto made = convert_foreign(j, all, image);
     for (const auto& one : all) ::unlink(one.path.c_str());
     if (!made) return tl::unexpected(made.error());
     for (auto& file : *image.mutable_files()) file.set_pool(what.pool());
-    checked placed;
-    for (int i = 0; const auto& path : *made) {
-      if (placed) placed = files_.place(path, image.files(i++).hash());
-      ::unlink(path.c_str());
-    }
-    return placed ? add(j, image) : tl::unexpected(placed.error());
+    return finish(*made, {});
   }
   auto done = what.upload() != 0 ? checked{} : fetch_file(j, all.front());
   image.set_checksum(all.front().hash);
@@ -379,10 +392,9 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
                                        [&] { return should_continue(j); }));
   if (done && all.size() == 1) record_cd_info(all.front().path, image);
   if (done && !should_continue(j)) done = tl::unexpected(cancellation_error(j));
-  for (int i = 0; done && i < image.files_size(); ++i)
-    done = files_.place(all[static_cast<std::size_t>(i)].path, image.files(i).hash());
-  for (const auto& one : all) ::unlink(one.path.c_str());  // unless they were moved into the store
-  return done ? add(j, image) : tl::unexpected(done.error());
+  std::vector<std::string> paths(all.size());
+  std::ranges::transform(all, paths.begin(), &incoming_file::path);
+  return finish(paths, done);
 }
 
 checked jobs::identify(const std::string& path, const progress_fn& progress, pb::ImageFile& as,
@@ -537,7 +549,7 @@ checked jobs::verify_and_describe(job& j, const incoming_file& from, pb::ImageFi
   as.set_disk_bytes(info->disk_bytes);
   as.set_format(info->format);
   as.set_disk(from.disk);
-  as.set_pool(j.wanted.image().pool());
+  as.set_pool(from.pool);
   return {};
 }
 
@@ -570,8 +582,7 @@ tl::expected<pb::Image, error> jobs::propose_image(const job& j, const pb::Image
       file.set_used_bytes(
           std::max<std::uint64_t>(allocated_bytes_of(files_.path_of(file.hash())), 1));
   c.mutable_image_add()->set_node(self_);
-  if (j.who.via() != 0) *c.mutable_who() = j.who;
-  const auto a = request_with_retries(j, [&](auto done) { services_.propose(c, std::move(done)); });
+  const auto a = propose_for(j, std::move(c));
   if (!a) return tl::unexpected(a.error());
   if (a->images().items_size() != 1)
     return tl::unexpected(make_error(errc::internal, "the response contains no image"));

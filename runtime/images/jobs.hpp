@@ -139,6 +139,8 @@ class jobs {
     mutable std::mutex mutex;  // protects `shown`, `directory` and `space_error`
     std::string directory;     // that the job writes to, if it is in a pool
     std::string pool_of_vm;    // for the copy of a disk that has no directory yet
+    bool links_disks =
+        false;  // a snapshot takes the disks' own files, which are about to be replaced
     pb::Job shown;
     error space_error{.code = errc::ok};  // set if the job ran out of disk space
     clock::time_point ended;
@@ -149,9 +151,8 @@ class jobs {
   struct upload_task {
     running_task task;
     std::string tenant;
-    std::string pool;
-    std::set<std::uint64_t> files;  // pb::Upload.id
-    std::uint64_t total = 0;        // size of the file being uploaded
+    std::map<std::uint64_t, std::string> files;  // their pools, by pb::Upload.id
+    std::uint64_t total = 0;                     // size of the file being uploaded
     clock::time_point last_poll;
   };
   /// A file that will become part of an image.
@@ -160,6 +161,7 @@ class jobs {
     std::string shown;  // the file name for error messages
     std::string hash;   // expected checksum; empty if it is not checked
     std::string disk;   // pb::ImageFile.disk
+    std::string pool = {};
   };
 
   // Defined in job_tasks.cpp.
@@ -178,6 +180,19 @@ class jobs {
   /// Converts the uploads into the raw files of `image`, and returns their paths.
   [[nodiscard]] tl::expected<std::vector<std::string>, error> convert_foreign(
       job& j, const std::vector<incoming_file>& uploads, pb::Image& image) const;
+
+  // Defined in job_adoption.cpp.
+  [[nodiscard]] tl::expected<pb::Answer, error> propose_for(const job& j, pb::Command c) const;
+  /// Returns the answer that the command would get.
+  [[nodiscard]] tl::expected<pb::Answer, error> check_return(const job& j,
+                                                             pb::BackupReturn command) const;
+  /// Makes the files at `paths` the disks that `plan`, the result of check_return(), has for them.
+  [[nodiscard]] tl::expected<pb::Answer, error> adopt_files(
+      job& j, const pb::BackupReturn& command, const pb::Answer& plan,
+      const std::vector<std::string>& paths) const;
+  /// Turns uploaded files into the VM of pb::ImageImport.create.
+  [[nodiscard]] checked create_vm_from(job& j, const pb::Image& image,
+                                       const std::vector<std::string>& paths) const;
 
   // Defined in job_snapshot.cpp.
   [[nodiscard]] tl::expected<pb::Vm, error> find_vm(const job& j, const std::string& tenant,

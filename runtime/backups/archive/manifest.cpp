@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_pending.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/backups/archive/qcow2_file.hpp"
 #include "runtime/base/os/system.hpp"
@@ -172,6 +173,21 @@ tl::expected<void, error> check_file(const manifest::file& f) {
 
 }  // namespace
 
+void record_vm(pb::Vm vm, manifest& to) {
+  apply_pending_settings(vm);
+  to.spec = vm.spec();
+  to.had.set_uuid(vm.uuid());
+  *to.had.mutable_nics() = vm.nics();
+  to.had.set_uses_4k_blocks(vm.has_4k_blocks());
+  for (const auto& disk : vm.disks()) {
+    auto& one = *to.had.add_disks();
+    one.set_name(disk.name());
+    one.set_pool(disk.pool());
+    one.set_is_protected(disk.is_protected());
+    if (disk.has_io()) *one.mutable_io() = disk.io();
+  }
+}
+
 std::string manifest_of(const std::string& path) { return path + ".json"; }
 
 std::string path_beside(const std::string& file, const std::string& disk, std::uint64_t id) {
@@ -198,6 +214,8 @@ std::string text_of(const manifest& m) {
     out["attached"].push_back(std::move(one));
   }
   out["spec"] = message_json(m.spec);
+  if (m.had.has_uses_4k_blocks()) out["4k_blocks"] = m.had.uses_4k_blocks();
+  for (const auto& disk : m.had.disks()) out["disk_settings"].push_back(message_json(disk));
   if (!m.was_running) out["running"] = false;
   if (m.is_disk) out["unattached"] = true;
   for (const auto& network : m.networks) out["networks"].push_back(message_json(network));
@@ -219,8 +237,10 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
     return unusable_backup(manifest_of(path) + " is missing, or does not contain the VM's settings",
                            "`image add NAME FILE` imports only the disk", errc::not_found);
   manifest out;
-  if (!parse_message(j["spec"], out.spec) || !parse_messages(j, "networks", out.networks) ||
-      !parse_messages(j, "rules", out.rules) || !parse_messages(j, "services", out.services))
+  std::vector<pb::Disk> disks;
+  if (!parse_message(j["spec"], out.spec) || !parse_messages(j, "disk_settings", disks) ||
+      !parse_messages(j, "networks", out.networks) || !parse_messages(j, "rules", out.rules) ||
+      !parse_messages(j, "services", out.services))
     return unusable_backup(manifest_of(path) + " does not describe a VM");
   out.taken_ms = parse_utc(text_at(j, "taken")).value_or(0);
   out.has_layers = number_at(j, "backup") == 2;
@@ -231,6 +251,8 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   out.provenance.set_qemu(text_at(j, "qemu"));
   out.provenance.set_replicas_differed(j.contains("unequal") && j["unequal"] == true);
   out.had = parse_identity(j);
+  out.had.mutable_disks()->Assign(disks.begin(), disks.end());
+  if (j.contains("4k_blocks")) out.had.set_uses_4k_blocks(j["4k_blocks"] == true);
   out.files.push_back(parse_file(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");

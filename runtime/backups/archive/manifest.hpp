@@ -42,9 +42,12 @@ struct manifest {
   std::vector<pb::Network> networks;  // those of the VM and of its services
   std::vector<pb::Rule> rules;        // those of its tenant, on these networks
   std::vector<pb::Service> services;  // those that select the VM
-  pb::Restored had;                   // the VM's UUID and addresses
+  pb::Restored had;                   // the VM's UUID and addresses, and its disks by name
   std::vector<file> files;            // the VM's own disk first
 };
+
+/// Records the VM's settings and identity, including the changes that wait for its next start.
+void record_vm(pb::Vm vm, manifest& to);
 
 [[nodiscard]] std::string manifest_of(const std::string& path);
 /// Returns the path for an attached disk of the backup FILE.

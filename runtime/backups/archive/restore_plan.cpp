@@ -1,8 +1,11 @@
 #include "runtime/backups/archive/restore_plan.hpp"
 
 #include <algorithm>
+#include <vector>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/pools.hpp"
+#include "messages/domain/restores.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -40,7 +43,105 @@ void apply_port_overrides(const pb::RestoreWishes& options, pb::VmCreate& create
   create.mutable_restored()->add_insists(pb::VmSpec::kPortsFieldNumber);
 }
 
+/// Earlier releases recorded only how much of the disks was in each pool. Disks of equal size can
+/// therefore change places.
+void infer_pools(const manifest& m, pb::Restored& to) {
+  constexpr std::size_t candidates_max = 15;
+  for (int part = 0; part < std::min(m.spec.pool_bytes_size(), node_pools_max); ++part) {
+    const auto& pool = m.spec.pool_bytes(part);
+    const auto wanted = pool.bytes() - (pool.name() == m.spec.pool() ? m.spec.disk_bytes() : 0);
+    std::vector<std::size_t> open;
+    for (std::size_t i = 1; i < m.files.size() && open.size() < candidates_max; ++i)
+      if (m.files[i].disk != firmware_disk_name && to.disks(static_cast<int>(i)).pool().empty())
+        open.push_back(i);
+    for (unsigned subset = 0; subset < 1U << open.size(); ++subset) {
+      const auto has = [subset](std::size_t n) { return (subset >> n & 1U) != 0; };
+      std::uint64_t bytes = 0;
+      for (std::size_t n = 0; n < open.size(); ++n)
+        bytes += has(n) ? m.files[open[n]].disk_bytes : 0;
+      if (bytes != wanted) continue;
+      for (std::size_t n = 0; n < open.size(); ++n)
+        if (has(n)) to.mutable_disks(static_cast<int>(open[n]))->set_pool(pool.name());
+      break;
+    }
+  }
+}
+
+/// Returns the VM's identity, with the settings of one disk for each file.
+pb::Restored restored_of(const manifest& m) {
+  pb::Restored out = m.had;
+  out.clear_disks();
+  for (const auto& file : m.files) {
+    const auto had = std::ranges::find(m.had.disks(), file.disk, &pb::Disk::name);
+    auto& disk = *out.add_disks() = had != m.had.disks().end() ? *had : pb::Disk{};
+    disk.set_name(file.disk);
+    if (file.disk.empty()) disk.set_pool(m.spec.pool());
+  }
+  if (m.had.disks().empty()) infer_pools(m, out);
+  return out;
+}
+
+void apply_pool_override(const pb::RestoreWishes& options, pb::VmCreate& create) {
+  if (options.pool().empty()) return;
+  create.mutable_spec()->set_pool(stored_pool(options.pool()));
+  for (auto& disk : *create.mutable_restored()->mutable_disks())
+    disk.set_pool(create.spec().pool());
+  create.mutable_restored()->add_insists(pb::VmSpec::kPoolFieldNumber);
+}
+
+/// Makes the manifest that of one disk, which has the VM's name if it is the VM's own.
+tl::expected<void, error> select_disk(const std::string& name, manifest& m) {
+  const auto file =
+      std::ranges::find(m.files, name == m.spec.name() ? "" : name, &manifest::file::disk);
+  if (file == m.files.end() || !is_dns_label(name)) {
+    name_list known;
+    known.add(m.spec.name());
+    for (const auto& one : m.files)
+      if (is_dns_label(one.disk)) known.add(one.disk);
+    return unusable_backup("the backup has no such disk", "its disks are: " + known.text(),
+                           errc::not_found);
+  }
+  pb::Restored had;
+  *had.add_disks() = restored_of(m).disks(static_cast<int>(file - m.files.begin()));
+  pb::VmSpec spec;
+  spec.set_name(name);
+  spec.set_tenant(m.spec.tenant());
+  spec.set_copies(m.spec.copies());
+  spec.set_pool(had.disks(0).pool());
+  m.spec = std::move(spec);
+  m.had = std::move(had);
+  m.files = {*file};
+  m.is_disk = true;
+  return {};
+}
+
 // ---------------------------------------------------------------- settings that are not restored
+
+void add_to_note(std::string& note, const std::string& more) {
+  if (!more.empty()) note += (note.empty() ? "" : "; ") + more;
+}
+
+void add_missing_pools(std::string& note, const pb::VmCreate& wanted,
+                       const google::protobuf::RepeatedPtrField<pb::Disk>& planned) {
+  const auto& had = wanted.restored().disks();
+  for (int i = 0; i < std::min(had.size(), planned.size()); ++i)
+    if (had[i].pool() != planned[i].pool() && !is_firmware(planned[i]))
+      add_to_note(note, "disk " +
+                            (planned[i].name().empty() ? wanted.spec().name() : planned[i].name()) +
+                            " was in pool " + shown_pool(excerpt(had[i].pool())) +
+                            ", and is now in " + shown_pool(planned[i].pool()));
+}
+
+/// Names the disks of a backup that the VM does not have.
+void add_unattached(std::string& note, const manifest& backup, const pb::Vm& vm) {
+  name_list names;
+  for (const auto& file : backup.files)
+    if (is_dns_label(file.disk) && std::ranges::count(vm.disks(), file.disk, &pb::Disk::name) == 0)
+      names.add(file.disk);
+  if (!names.empty())
+    add_to_note(note, "not restored, because the VM no longer has them: " + names.text() +
+                          "; --disk restores one by itself");
+}
 
 template <class Wanted, class Given, class Same, class Name>
 void add_missing(name_list& to, const Wanted& wanted, const Given& given, Same&& same,
@@ -78,7 +179,7 @@ std::string describe_omissions(const pb::VmCreate& wanted, const pb::Vm& planned
     if (!names.empty())
       out += (out.empty() ? "restored without its " : "; without its ") + names.text() + why;
   };
-  add_unavailable("CD ", spec.cdroms(), planned.spec().cdroms(), ": there is no such image");
+  add_unavailable("CD ", spec.cdroms(), planned.spec().cdroms(), ": no node has that image");
   add_unavailable("device ", spec.devices(), planned.spec().devices(), ": not free on any node");
   name_list moved;
   const auto add_moved = [&](const auto& nics) {
@@ -131,7 +232,7 @@ tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWish
   pb::VmCreate out;
   auto& spec = *out.mutable_spec();
   spec = m.spec;
-  *out.mutable_restored() = m.had;
+  *out.mutable_restored() = restored_of(m);
   out.mutable_restored()->set_beside(m.spec.name());
   if (!options.name().empty()) spec.set_name(options.name());
   if (!is_dns_label(spec.name()))
@@ -143,6 +244,7 @@ tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWish
     spec.mutable_placement()->clear_strategy();
   spec.clear_attached_bytes();
   if (options.no_publish()) spec.clear_publish();
+  apply_pool_override(options, out);
   apply_port_overrides(options, out);
   return apply_address_overrides(options, out).map([&] { return out; });
 }
@@ -170,6 +272,7 @@ std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
   if (planned != nullptr) {
     note = describe_omissions(wanted, *planned);
     add_renamed(note, image, *planned);
+    add_missing_pools(note, wanted, planned->disks());
     add_services(note, planned->spec());
   }
   add_unpinned(note, m.spec);
@@ -177,6 +280,63 @@ std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
     note += (note.empty() ? "" : "; ") +
             std::string{"the VM had --ttl or --on-exit, but is no longer deleted automatically"};
   return note;
+}
+
+tl::expected<pb::BackupReturn, error> restore_command_of(manifest& m,
+                                                         const pb::BackupFetch& wanted) {
+  const auto& options = wanted.restore();
+  m.spec.set_name(wanted.vm());
+  m.spec.set_tenant(std::string{tenant_or_default(wanted.tenant())});
+  if (!options.disk().empty())
+    if (auto found = select_disk(options.disk(), m); !found) return tl::unexpected(found.error());
+  if (m.is_disk && options.replace())
+    return unusable_backup("the backup is of an unattached disk, and not of a VM",
+                           "restore it under another name with --as NAME, and attach it");
+  return vm_of(m, options).map([&](pb::VmCreate create) {
+    pb::BackupReturn out;
+    auto& restored = *create.mutable_restored();
+    if (!wanted.store().empty() && !options.is_single()) restored.clear_beside();
+    if (m.is_disk && !options.name().empty()) restored.mutable_disks(0)->clear_is_protected();
+    *out.mutable_image() = image_of(m, {}, create.spec().name());
+    *out.mutable_create() = std::move(create);
+    *out.mutable_nodes() = options.nodes();
+    out.set_as_disk(m.is_disk);
+    out.set_of(wanted.vm());
+    out.set_taken_ms(m.taken_ms);
+    if (options.has_former()) *out.mutable_former() = options.former();
+    if (options.replace()) out.mutable_replace()->set_accept_loss(options.accept_loss());
+    return out;
+  });
+}
+
+google::protobuf::RepeatedPtrField<pb::Disk> disks_in(const pb::Answer& answer) {
+  auto out = answer.vm().disks();
+  for (const auto& detached : answer.disks().items()) *out.Add() = detached.disk();
+  return out;
+}
+
+std::string describe_restore(const manifest& m, const pb::BackupReturn& command,
+                             const pb::Answer& answer) {
+  std::string note;
+  // If the settings of a saved state apply, the answer says what they lose.
+  const bool uses_manifest = !command.has_former() || command.former().redefines();
+  if (uses_manifest && command.as_disk())
+    add_missing_pools(note, command.create(), disks_in(answer));
+  else if (command.has_replace())
+    add_unattached(note, m, answer.vm());
+  else if (uses_manifest)
+    note = describe_differences(m, command.create(), command.image(), &answer.vm());
+  for (const auto& warning : answer.warnings()) add_to_note(note, warning);
+  return note;
+}
+
+error explain_refusal(const pb::BackupReturn& command, error why) {
+  if (why.code == errc::already_exists && !command.has_former())
+    why.hint = std::string{"choose another name with --as NAME"} +
+               (command.as_disk() ? "" : ", or give the existing VM these disks with --replace");
+  if (why.code == errc::not_found && why.hint == "see `pool list`")
+    why.hint = "add it (`help pool add`), or choose another one with --pool";
+  return why;
 }
 
 }  // namespace blixard::archive

@@ -24,4 +24,17 @@ namespace blixard::archive {
 [[nodiscard]] std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
                                                const pb::Image& image, const pb::Vm* planned);
 
+/// Returns the command for a backup on a target, without ids and task. The catalog determines the
+/// tenant and the name, because the VM may have been renamed since, so `m` gets those. With --disk,
+/// it also loses its other files. Errors: invalid_argument, not_found.
+[[nodiscard]] tl::expected<pb::BackupReturn, error> restore_command_of(
+    manifest& m, const pb::BackupFetch& wanted);
+/// Returns the disks of the VM, or the detached disk, in the answer to that command.
+[[nodiscard]] google::protobuf::RepeatedPtrField<pb::Disk> disks_in(const pb::Answer& answer);
+/// Like describe_differences(), for that command and its answer.
+[[nodiscard]] std::string describe_restore(const manifest& m, const pb::BackupReturn& command,
+                                           const pb::Answer& answer);
+/// Adds the flags of `backup restore` that help to the state's refusal.
+[[nodiscard]] error explain_refusal(const pb::BackupReturn& command, error why);
+
 }  // namespace blixard::archive

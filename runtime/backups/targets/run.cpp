@@ -11,7 +11,6 @@
 #include "messages/domain/restores.hpp"
 #include "messages/domain/retention.hpp"
 #include "messages/domain/verification.hpp"
-#include "messages/domain/vm_pending.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/layers/layer_writer.hpp"
 #include "runtime/backups/targets/catalog.hpp"
@@ -252,19 +251,16 @@ class backup_run {
 
   checked write_manifest(std::vector<archive::manifest::file> files) {
     backup_.mutable_provenance()->set_replicas_differed(*has_damage_);
-    auto vm = work_.vm;
-    apply_pending_settings(vm);  // include changes that are pending until the next start
+    const auto& vm = work_.vm;
     archive::manifest about;
+    archive::record_vm(vm, about);
     about.has_layers = backup_.has_layers();
     about.taken_ms = backup_.taken_ms();
     about.frozen = backup_.frozen();
     about.stopped = backup_.stopped();
     about.provenance = backup_.provenance();
-    about.was_running = vm.desired() != pb::DESIRED_STOPPED;
+    about.was_running = vm.desired() != pb::DESIRED_STOPPED || vm.has_after_power_on();
     about.is_disk = stands_for_disk(vm.id());
-    about.spec = vm.spec();
-    about.had.set_uuid(vm.uuid());
-    *about.had.mutable_nics() = vm.nics();
     about.networks = work_.networks;
     about.rules = work_.rules;
     about.services = work_.services;

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
+#include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/base/os/capabilities.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -148,15 +150,46 @@ class request_runner {
         });
   }
 
+  [[nodiscard]] store store_of(const pb::StoredBackup& one) const {
+    return {*std::ranges::find(targets_, one.store().url(), &backup_target::url),
+            one.store().path(), options_};
+  }
+
+  /// A VM keeps its UUID in another cluster, unlike a VM there that only has the same name.
+  void find_newer(const pb::StoredBackup& chosen) {
+    constexpr std::size_t repositories_max = 8;
+    const auto uuid_in = [](const std::string& text) {
+      return archive::parse_manifest(text, {}).map([](const auto& m) { return m.had.uuid(); });
+    };
+    std::ranges::stable_sort(candidates_, std::greater{}, &pb::StoredBackup::taken_ms);
+    std::set<std::string> seen;
+    for (const auto& one : candidates_) {
+      if (one.taken_ms() <= chosen.taken_ms() || seen.size() == repositories_max) return;
+      if (!one.good() || one.store().cluster() == chosen.store().cluster() ||
+          !is_within(one, request_.list().before_ms(), {}) ||
+          !seen.insert(one.store().path()).second)
+        continue;
+      const auto uuid = uuid_in(store_of(one).read(one, manifest_file(one)).value_or(""));
+      if (uuid && *uuid != uuid_in(report_.manifest()).value_or("")) continue;
+      *report_.mutable_newer() = one;
+      return;
+    }
+  }
+
   /// Protects a backup, or reads its manifest. Another cluster's backup is changed only if the
   /// request names the target.
   tl::expected<void, error> handle_one_backup() {
-    const auto chosen =
-        choose_backup(candidates_, request_.protect().taken(), info_.cluster, info_.vm_id);
+    const auto& wanted = request_.list();
+    auto matching = candidates_;
+    std::erase_if(matching, [&](const auto& one) {
+      return !is_within(one, wanted.before_ms(), wanted.cluster());
+    });
+    const auto chosen = choose_backup(
+        std::move(matching), request_.has_protect() ? request_.protect().taken() : wanted.taken(),
+        info_.cluster, info_.vm_id);
     if (!chosen) return tl::unexpected(chosen.error());
     const auto& where = chosen->store();
-    const store in{*std::ranges::find(targets_, where.url(), &backup_target::url), where.path(),
-                   options_};
+    const auto in = store_of(*chosen);
     const auto as_error = [](const error& why) {
       return make_error(why.code == errc::unavailable ? errc::invalid_state : why.code, why.message,
                         why.hint);
@@ -165,7 +198,10 @@ class request_runner {
       add(*chosen);
       return in.read(*chosen, manifest_file(*chosen))
           .map_error(as_error)
-          .map([this](std::string text) { report_.set_manifest(std::move(text)); });
+          .map([&](std::string text) {
+            report_.set_manifest(std::move(text));
+            if (wanted.taken().empty()) find_newer(*chosen);
+          });
     }
     if (where.cluster() != info_.cluster && !request_.has_target())
       return tl::unexpected(make_error(errc::invalid_state, "the backup belongs to another cluster",

@@ -94,7 +94,7 @@ storage::result<backup> read_backup(storage::file_system& fs, const std::string&
   if (!found) return tl::unexpected(found.error());
   auto loaded = load_state(found->data);
   if (!loaded) return unreadable(file + ": " + loaded.error().message);
-  return backup{std::move(loaded->machine), loaded->context.cluster};
+  return backup{std::move(loaded->machine), loaded->context.cluster, loaded->context.omitted};
 }
 
 storage::result<cluster_id> restore(storage::store& disk, node_id self, backup from,
@@ -102,7 +102,8 @@ storage::result<cluster_id> restore(storage::store& disk, node_id self, backup f
   const state::recovery how{.former = from.cluster,
                             .member = self,
                             .unix_ms = info.unix_ms,
-                            .others_are_off = info.others_are_off};
+                            .others_are_off = info.others_are_off,
+                            .omitted = from.omitted};
   const auto id = new_cluster_id(how, info.random);
   if (auto done = write_first_snapshot(disk, std::move(from.machine), how, id, term{}); !done)
     return tl::unexpected(done.error());

@@ -10,6 +10,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "runtime/consensus/member/surviving_state.hpp"
 #include "runtime/consensus/storage/store.hpp"
@@ -39,7 +40,8 @@ struct recovery_info {
 
 struct backup {
   state::machine machine;
-  cluster_id cluster;  // the cluster that was backed up
+  cluster_id cluster;                     // the cluster that was backed up
+  std::vector<std::string> omitted = {};  // pb::SavedState.omitted
 };
 /// Reads a backup, or a file from the `snap` directory of a node. Errors: as for
 /// storage::read_snapshot.

@@ -51,6 +51,15 @@ std::uint64_t used_bytes_in(const std::string& root) {
   return out;
 }
 
+/// The files of a restore or an import are about to become disks, so they do not shrink the pool.
+std::uint64_t incoming_bytes_in(const std::string& root) {
+  std::uint64_t out = 0;
+  for (const auto& name : names_in(root + "/images"))
+    if (name.starts_with("job-") || name.starts_with("upload-"))
+      out += unshared_bytes_of(root + "/images/" + name);
+  return out;
+}
+
 bool is_close_to(std::uint64_t a, std::uint64_t b, std::uint64_t percent) {
   return std::max(a, b) - std::min(a, b) < std::max<std::uint64_t>(b / 100 * percent, limits::MiB);
 }
@@ -325,8 +334,8 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
     out.set_file_system(system->type);
   }
   out.set_used_bytes(used_bytes_in(root));
-  out.set_size_bytes(
-      std::max<std::uint64_t>(settings_.capacity_of(system->free_bytes, out.used_bytes()), 1));
+  out.set_size_bytes(std::max<std::uint64_t>(
+      settings_.capacity_of(system->free_bytes, out.used_bytes() + incoming_bytes_in(root)), 1));
   if (out.name().empty() && settings_.default_capacity)
     out.set_size_bytes(*settings_.default_capacity);
   const auto limit = out.is_filling() ? recovered_free_percent : filling_free_percent;

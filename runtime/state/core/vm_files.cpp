@@ -148,7 +148,8 @@ std::vector<std::uint64_t> healthy_idle_replicas(const pb::Vm& vm, const invento
 }
 
 node_id reserved_node_of(const pb::Vm& vm) noexcept {
-  if (vm.node() != 0 || vm.disks().empty() || vm.disks(0).copies().empty())
+  if (vm.node() != 0 || vm.disks().empty() || vm.disks(0).copies().empty() ||
+      vm.reserves_only_disks())
     return node_id{vm.node()};
   const auto& copies = vm.disks(0).copies();
   // Prefer the VM's former node. If several waiting VMs reserved one node that can hold only some

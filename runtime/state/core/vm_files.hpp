@@ -60,7 +60,7 @@ void make_disks(pb::Vm& vm, std::string_view id);
 
 /// Returns the node on which the VM's resources are reserved, or 0. This is its assigned node. For
 /// an unassigned VM it is a node with an in-sync replica, preferably the one it last ran on, so
-/// that the VM still fits when that node returns.
+/// that the VM still fits when that node returns. A restored VM has none until its first start.
 [[nodiscard]] node_id reserved_node_of(const pb::Vm& vm) noexcept;
 
 /// Adds disk records to a VM from the first release. Its disks are on its current node, and count

@@ -481,7 +481,7 @@ std::optional<pb::CopyPlace> replica_relocation(const inventory& in, const pb::V
   return replica_request(vm, next, {});
 }
 
-bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node) {
+bool has_room_for_replica(const inventory& in, const pb::Vm& vm, node_id node) {
   const auto* n = in.find(node);
   if (n == nullptr || replica_on(vm, node) != nullptr ||
       hindrance_to_add(in, vm, node) != hindrance::none)
@@ -489,7 +489,21 @@ bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node) {
   const auto spec = replica_requirements(vm.spec(), in.level);
   request wanted = make_request(in, spec, {});
   wanted.needs_guest = false;
-  return find_objections(wanted, *n, nullptr) && failover_check{in, vm}.of(*n) == fitness::fits;
+  return find_objections(wanted, *n, nullptr);
+}
+
+bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node) {
+  return has_room_for_replica(in, vm, node) &&
+         failover_check{in, vm}.of(*in.find(node)) == fitness::fits;
+}
+
+node_id node_for_first_replica(const inventory& in, const pb::Vm& vm, node_id preferred) {
+  if (!is_only_a_disk(vm)) {
+    if (fits(in, vm.spec(), preferred)) return preferred;
+    if (const node_id best{plan(in, vm.spec(), {.listed_max = 1, .rejected_max = 0}).node()})
+      return best;
+  }
+  return has_room_for_replica(in, vm, preferred) ? preferred : node_for_replica(in, vm);
 }
 
 bool begin_replica_move(const inventory& in, pb::Vm& vm, node_id from, node_id to,

@@ -62,6 +62,11 @@ struct patience {
 /// count.
 [[nodiscard]] std::optional<pb::CopyPlace> replica_relocation(const inventory& in,
                                                               const pb::Vm& vm);
+/// Chooses the node for the files of a VM that has no replicas: one where it could start, or else
+/// one with room for its disks. Takes `preferred` among equals. Returns 0 if there is none.
+[[nodiscard]] node_id node_for_first_replica(const inventory& in, const pb::Vm& vm,
+                                             node_id preferred);
+[[nodiscard]] bool has_room_for_replica(const inventory& in, const pb::Vm& vm, node_id node);
 /// Returns true if the node has room for a new replica, and the VM could fail over to it.
 [[nodiscard]] bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node);
 /// Returns true if the VM has exactly its replicas, all of them in sync and none about to move.

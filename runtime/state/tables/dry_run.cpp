@@ -96,6 +96,10 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
   for (const auto& command : commands) {
     auto answer = try_command(copy, command);
     refuse_start_during_power_off(copy, command, answer);
+    if (command.has_backup_return()) {
+      results.add_items()->set_answer(answer.SerializeAsString());
+      continue;
+    }
     if (answer.error() != 0) {
       out.set_error(answer.error());
       out.set_message(answer.message());
@@ -122,17 +126,27 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
   return out;
 }
 
-machine machine::scratch_copy() const {
-  machine out;
-  out.t_->applied = t_->applied;
-  out.t_->applied_term = t_->applied_term;
-  out.t_->next_vm_id = t_->next_vm_id;
+std::unique_ptr<machine::tables> scratch_tables(const machine::tables& t) {
+  auto out = std::make_unique<machine::tables>();
+  out->applied = t.applied;
+  out->applied_term = t.applied_term;
+  out->next_vm_id = t.next_vm_id;
+  out->time_ms = t.time_ms;
+  out->who = t.who;
+  out->caller_permissions = t.caller_permissions;
   const auto copy = [&]<class Table>(const Table& table) {
     if constexpr (!std::is_same_v<Table, key_table> && !std::is_same_v<Table, session_table> &&
                   !std::is_same_v<Table, event_table>)
-      std::get<Table>(out.t_->all) = table;
+      std::get<Table>(out->all) = table;
   };
-  std::apply([&](const auto&... table) { (copy(table), ...); }, t_->all);
+  std::apply([&](const auto&... table) { (copy(table), ...); }, t.all);
+  out->vms_and_nodes.begin(t.applied, nullptr);
+  return out;
+}
+
+machine machine::scratch_copy() const {
+  machine out;
+  out.t_ = scratch_tables(*t_);
   return out;
 }
 

@@ -4,6 +4,7 @@
 // that is told to stop or to go away does so at once.
 #pragma once
 
+#include <memory>
 #include <span>
 
 #include "runtime/state/tables/tables.hpp"
@@ -20,5 +21,8 @@ void show_rule_warning(const machine::tables& t, const permissions& caller, pb::
 /// Keeps `apply` from undoing a planned power-off. Defined in rules/vm/power_off.cpp.
 void refuse_start_during_power_off(const machine::tables& t, const pb::Command& c,
                                    pb::Answer& answer);
+
+/// Like machine::scratch_copy(). A command can also call it, to try its own steps.
+[[nodiscard]] std::unique_ptr<machine::tables> scratch_tables(const machine::tables& t);
 
 }  // namespace blixard::state

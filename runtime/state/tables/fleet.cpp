@@ -219,6 +219,7 @@ void fleet::put_vm(pb::Vm vm) {
   // A source repeats its work after an interruption, so its earlier report must become invalid.
   if (vm.resync_node() != 0 && !has_idle_disks(vm)) vm.clear_resync_node();
   for (auto& disk : *vm.mutable_disks()) forget_read_if_unneeded(disk, vm.spec().copies());
+  if (vm.node() != 0) vm.clear_reserves_only_disks();
   if (vm.pid() == 0 || vm.node() == 0) vm.clear_reported_addresses();
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
   if (known != nullptr) {

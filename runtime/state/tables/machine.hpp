@@ -82,6 +82,7 @@ struct snapshot_context {
   conf_state conf;
   /// Omits the certificate authority and secrets, because a backup is stored outside the cluster.
   bool is_backup = false;
+  std::vector<std::string> omitted = {};  // set by machine::load(): pb::SavedState.omitted
 };
 
 /// Parameters for starting a new cluster from an existing state.
@@ -91,6 +92,7 @@ struct recovery {
   bool keeps_directory = false;  // the member keeps its former data directory and whole log
   std::int64_t unix_ms = 0;      // the current time on the member's clock
   bool others_are_off = false;   // the user has confirmed that the other nodes run no VMs
+  std::vector<std::string> omitted = {};  // pb::SavedState.omitted
 };
 
 /// A consistent view of the machine at one index, taken in O(1). It shares every object with the

@@ -6,6 +6,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "messages/domain/saved_state.hpp"
 #include "messages/proto.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/level.hpp"
@@ -73,6 +74,11 @@ pb::SnapshotRecord header_of(const snapshot_view::parts& p, const snapshot_conte
   h.set_inventory_version(fleet_of(p).inventory.version.value());
   h.set_summary_version(fleet_of(p).inventory.summary_version.value());
   h.set_level(fleet_of(p).inventory.level);
+  if (!context.is_backup) return out;
+  std::get<notifier_table::copy>(p.tables).items.for_each([&h](const notifier_table::item& i) {
+    h.add_omitted(std::string{omitted_notifier_prefix} + i.message->name());
+  });
+  if (!std::get<sso_table::copy>(p.tables).items.empty()) h.add_omitted(std::string{omitted_sso});
   return out;
 }
 
@@ -221,7 +227,9 @@ tl::expected<snapshot_context, error> machine::load(std::span<const std::byte> b
                                         node_id{header.round_robin()});
   if (to_hex(fresh->digest()) != header.digest()) return damaged("its digest does not match");
   t_ = std::move(fresh);
-  return snapshot_context{cluster_id{header.cluster_id()}, conf_from_proto(header.conf())};
+  return snapshot_context{.cluster = cluster_id{header.cluster_id()},
+                          .conf = conf_from_proto(header.conf()),
+                          .omitted = {header.omitted().begin(), header.omitted().end()}};
 }
 
 }  // namespace blixard::state

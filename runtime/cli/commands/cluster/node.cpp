@@ -236,6 +236,7 @@ std::string nodes_text(const pb::NodeItems& items, bool is_wide) {
   if (labelled) titles.emplace_back("LABELS");
   text_table table(std::move(titles));
   for (const auto& n : items.nodes()) {
+    if (n.is_gone() && n.state() == pb::NODE_LEFT) continue;  // it never was in this cluster
     const auto& has = n.capacity();
     const auto& used = n.allocated();
     std::vector<std::string> row{std::to_string(n.id())};

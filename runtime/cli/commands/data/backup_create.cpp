@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "messages/domain/provenance.hpp"
-#include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
@@ -95,11 +94,7 @@ std::vector<request> backup_download::cleanup_requests() {
 
 task::step backup_download::on_vm(command_result got) {
   if (!got.ok()) return finish_with(std::move(got));
-  auto vm = got.answer->vm();
-  apply_pending_settings(vm);  // include the changes that wait for the next start
-  manifest_.spec = vm.spec();
-  manifest_.had.set_uuid(vm.uuid());
-  *manifest_.had.mutable_nics() = vm.nics();
+  archive::record_vm(got.answer->vm(), manifest_);
   stage_ = stage::snapshot;
   pb::JobStart what;
   auto& snapshot_request =

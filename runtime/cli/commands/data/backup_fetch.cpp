@@ -1,7 +1,8 @@
 // `backup restore --vm`, `backup test`, `backup attach` and `backup detach`. A node does all the
-// work (runtime/images/job_restore.cpp), and continues if the client disconnects. The client only
-// starts the job and waits for it.
+// work (runtime/images/job_restore.cpp), and continues if the client disconnects. For a restore,
+// the client first finds the backup and the node for its disks (restore_trial.hpp).
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +11,7 @@
 #include "messages/domain/restores.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/restore_trial.hpp"
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/shapes.hpp"
@@ -68,6 +70,7 @@ class backup_fetch final : public procedure {
   explicit backup_fetch(const procedure_plan& plan)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
+        listing_(timeout_ms_),
         job_(inv_.spec->verb == "test"     ? "test of the backup of " + inv_.args[0]
              : inv_.spec->verb == "attach" ? "attaching a backup to " + inv_.args[0]
                                            : "restore of " + inv_.value("--vm").value_or(""),
@@ -77,34 +80,50 @@ class backup_fetch final : public procedure {
     auto wanted = fetch_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     fetch_ = std::move(*wanted);
-    checks_level_ = is_dry_run();  // a node of an earlier release would carry out the restore
-    return checks_level_ ? send_one(build::local_status(timeout_ms_)) : start_job();
+    if (!fetch_.has_restore()) return start_job();
+    if (const auto valid = backup_choice_of(inv_); !valid) return finish_with(valid.error());
+    pb::Query q;
+    q.mutable_cluster_status();
+    return send_one(build::make_request(frame_kind::query, q, {.timeout_ms = timeout_ms_}));
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
-    if (std::exchange(checks_level_, false)) {
-      const auto got = result_of(r);
-      if (!got.ok()) return finish_with(got);
-      return got.answer->status().level() < rescue_level ? finish_with(feature_level_error())
-                                                         : start_job();
-    }
-    if (!has_job_ended_) {
-      if (auto next = job_.on_reply(r)) return std::move(*next);
-      return on_job_end();
+    switch (stage_) {
+      case stage::level:
+        return on_level(result_of(r));
+      case stage::listing:
+        if (auto next = listing_.on_reply(r)) return std::move(*next);
+        return on_listing(listing_.end());
+      case stage::trial:
+        return on_trial(result_of(r));
+      case stage::job:
+        if (auto next = job_.on_reply(r)) return std::move(*next);
+        return on_job_end();
+      case stage::show:
+        break;
     }
     auto shown = result_of(r);
-    if (is_dry_run()) shown.warnings.push_back(taken_text());
-    if (!fetched().note().empty()) shown.warnings.push_back(fetched().note());
+    for (const auto& warning : {newer_, fetched().note()})
+      if (!warning.empty()) shown.warnings.push_back(warning);
     return finish_with(std::move(shown));
   }
 
-  task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
+  task::step on_confirmation(bool yes_given, task_clock /*now*/) override {
+    return yes_given ? start_job()
+                     : finish_with(make_error(errc::cancelled, "nothing was restored"));
+  }
+
+  task::step on_timer(task_clock /*now*/) override {
+    return stage_ == stage::listing ? listing_.on_timer() : job_.on_timer();
+  }
   std::vector<request> cleanup_requests() override { return job_.cleanup_requests(); }
   [[nodiscard]] std::uint64_t background_task() const override { return job_.task_id(); }
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  [[nodiscard]] bool is_dry_run() const { return fetch_.restore().dry_run(); }
+  enum class stage : std::uint8_t { level, listing, trial, job, show };
+
+  [[nodiscard]] bool is_dry_run() const { return inv_.has("--dry-run"); }
   [[nodiscard]] const pb::BackupFetched& fetched() const {
     return job_.end().answer->job().fetched();
   }
@@ -112,23 +131,70 @@ class backup_fetch final : public procedure {
     return "the backup was taken " + format_utc(fetched().taken_ms());
   }
 
+  task::step on_level(const command_result& got) {
+    if (!got.ok()) return finish_with(got);
+    if (got.answer->status().level() < adoption_level)
+      return is_dry_run() ? finish_with(feature_level_error()) : start_job();
+    stage_ = stage::listing;
+    pb::StoreErrand wanted;
+    if (fetch_.has_from()) *wanted.mutable_target() = fetch_.from();
+    auto& list = *wanted.mutable_list() = *backup_choice_of(inv_);
+    list.set_tenant(fetch_.tenant());
+    list.set_vm(fetch_.vm());
+    auto first = listing_.start(std::move(wanted));
+    first.note.clear();  // start_job() warns about the secrets
+    return first;
+  }
+
+  task::step on_listing(const command_result& got) {
+    const auto chosen = chosen_backup::of(got);
+    // The job ends with the errors that scripts know, and records any damage on the target.
+    const bool job_finds_the_same =
+        !is_dry_run() && !inv_.has("--before") && !inv_.has("--cluster");
+    if (!chosen) return job_finds_the_same ? start_job() : finish_with(chosen.error());
+    newer_ = chosen->newer;
+    auto wanted = fetch_;
+    wanted.mutable_restore()->set_is_single(true);
+    wanted.mutable_restore()->add_nodes(got.node.value());  // it is known to reach the target
+    stage_ = stage::trial;
+    return send_one(trial_.emplace(std::move(wanted), *chosen).command().map([this](const auto& c) {
+      return dry_run_request({c}, {.timeout_ms = timeout_ms_});
+    }));
+  }
+
+  task::step on_trial(const command_result& got) {
+    if (!got.ok()) return finish_with(got);
+    auto planned = trial_->result_of(got.answer->trials().items().at(0));
+    if (!newer_.empty()) planned.warnings.push_back(newer_);
+    if (!planned.ok() || is_dry_run()) return finish_with(std::move(planned));
+    fetch_ = trial_->fetch_for(planned);
+    if (newer_.empty()) return start_job();
+    auto next =
+        inv_.has("--cluster")
+            ? start_job()
+            : task::step{.what = task::step::kind::ask,
+                         .question = "Restore the older backup, from " + fetch_.taken() + "?"};
+    next.note = newer_;
+    return next;
+  }
+
   task::step start_job() {
+    stage_ = stage::job;
+    const auto& nodes = fetch_.restore().nodes();
     pb::JobStart what;
     *what.mutable_restore() = fetch_;
     what.set_lasts(true);
-    auto first = job_.start(std::move(what), {});
+    auto first = job_.start(std::move(what), node_id{nodes.empty() ? 0 : nodes[0]});
     first.note = secrets_warning(fetch_.from());
     return first;
   }
 
   task::step on_job_end() {
     if (!job_.end().ok() || !fetch_.has_restore()) return finish_with(job_.end());
-    has_job_ended_ = true;
+    stage_ = stage::show;
     const auto& fetched = this->fetched();
     request_context c;
     c.timeout_ms = timeout_ms_;
-    if (is_dry_run())
-      return send_one(build::show_vm_or_disk(fetch_.tenant(), target_vm_of(fetch_), false, c));
     auto next =
         send_one(build::show_vm_or_disk(fetch_.tenant(), fetched.vm(), fetched.is_disk(), c));
     next.note =
@@ -141,8 +207,10 @@ class backup_fetch final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   pb::BackupFetch fetch_;
-  bool checks_level_ = false;
-  bool has_job_ended_ = false;
+  stage stage_ = stage::level;
+  target_request listing_;
+  std::optional<restore_trial> trial_;
+  std::string newer_;  // see chosen_backup
   node_job job_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "runtime/base/os/entropy.hpp"
@@ -9,6 +10,7 @@
 #include "runtime/base/os/input_file.hpp"
 #include "runtime/base/os/secret_prompt.hpp"
 #include "runtime/base/text/backup_target.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 
@@ -73,6 +75,30 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   if (!parsed) return build::at_flag(secrets_flag.name, parsed.error());
   out.set_secrets(*secrets);
   return out;
+}
+
+tl::expected<pb::StoreErrand::Listing, error> backup_choice_of(const invocation& i) {
+  pb::StoreErrand::Listing out;
+  out.set_newest(true);
+  out.set_taken(i.value("--taken").value_or(""));
+  out.set_cluster(i.value("--cluster").value_or(""));
+  if (i.has("--cluster") && (out.cluster().empty() || out.cluster().find_first_not_of(
+                                                          "0123456789abcdef") != std::string::npos))
+    return build::refuse(
+        "--cluster: " + build::quoted(out.cluster()) + " is not the id of a cluster",
+        "see `backup list`");
+  const auto before = i.value("--before");
+  if (!before) return out;
+  if (i.has("--taken")) return build::refuse("--before and --taken cannot be combined");
+  constexpr std::string_view midnight = "YYYY-MM-DD 00:00:00Z";
+  auto whole = before->substr(0, before->size() - (before->ends_with('Z') ? 1 : 0));
+  std::ranges::replace(whole, 'T', ' ');
+  const bool ends_with_a_field = whole.size() % 3 == 1;
+  whole += midnight.substr(std::min(whole.size(), midnight.size()));
+  out.set_before_ms(parse_utc(whole).value_or(0));
+  if (ends_with_a_field && format_utc(out.before_ms()) == whole) return out;
+  return build::refuse("--before: " + build::quoted(*before) + " is not a time in UTC",
+                       "such as 2026-12-24 or '2026-12-24 18:00'");
 }
 
 std::string secrets_warning(const pb::BackupTarget& target) {

@@ -29,6 +29,9 @@ inline constexpr flag_spec secrets_flag{
 [[nodiscard]] tl::expected<pb::BackupTarget, error> target_of(const invocation& i,
                                                               std::string_view flag);
 
+/// Parses --taken, --before and --cluster into a request for the backup that they select.
+[[nodiscard]] tl::expected<pb::StoreErrand::Listing, error> backup_choice_of(const invocation& i);
+
 /// Returns backup_target::warning for the secrets that the user gave.
 [[nodiscard]] std::string secrets_warning(const pb::BackupTarget& target);
 

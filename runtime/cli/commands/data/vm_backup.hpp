@@ -5,6 +5,7 @@
 #include <array>
 #include <memory>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/cli/commands/data/target_request.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -37,11 +38,36 @@ inline constexpr std::array restore_flags{
               .offered = offered_in::calls},
     flag_spec{
         .name = "--others-are-off",
-        .help = "with --all: also start the VMs of another cluster, whose hosts you know to be off",
+        .help = "with --all: the hosts of the backups' cluster are off, so its VMs can start here",
         .offered = offered_in::calls},
     taken_flag,
+    flag_spec{
+        .name = "--before",
+        .value = "TIME",
+        .help = "use the newest backups from before this time in UTC, such as '2026-12-24 18:00'",
+        .level = adoption_level,
+        .offered = offered_in::calls},
+    flag_spec{.name = "--cluster",
+              .value = "ID",
+              .help = "use the backups of this cluster; the start of its id is enough",
+              .by_default = "this cluster, if it has any",
+              .level = adoption_level,
+              .offered = offered_in::calls},
     from_flag,
     secrets_flag,
+    flag_spec{
+        .name = "--disk",
+        .value = "NAME",
+        .help =
+            "with --vm: restore only this disk, as a detached one; the VM's own disk has its name",
+        .level = adoption_level,
+        .offered = offered_in::calls},
+    flag_spec{.name = "--pool",
+              .value = "POOL",
+              .help = "put all restored disks into this pool",
+              .kind = completes::name,
+              .by_default = "the pool that each disk had",
+              .level = adoption_level},
     flag_spec{.name = "--replace",
               .help = "give the existing, stopped VM the backup's disks, and keep its current ones "
                       "as a snapshot",
@@ -52,11 +78,13 @@ inline constexpr std::array restore_flags{
               .offered = offered_in::calls},
     flag_spec{
         .name = "--dry-run",
-        .help = "with --vm and --accept-loss: change nothing, and show what each disk would get",
+        .help =
+            "change nothing, and show what would be restored, where, and with which differences",
+        .level = adoption_level,
         .offered = offered_in::terminals},
     flag_spec{.name = "--as",
               .value = "NAME",
-              .help = "name of the restored VM",
+              .help = "name of the restored VM or disk",
               .kind = completes::name,
               .by_default = "the original name"},
     flag_spec{.name = "--stopped", .help = "restore the VM without starting it"},

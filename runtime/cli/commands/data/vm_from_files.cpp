@@ -4,18 +4,27 @@
 #include <functional>
 #include <map>
 
+#include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
 namespace blixard::cli {
 
 task::step vm_from_files::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
   switch (stage_) {
-    case stage::first:
-      return on_first_answer(result_of(r), now);
+    case stage::first: {
+      auto got = result_of(r);
+      if (!connected_) connected_ = got.node;
+      return on_first_answer(std::move(got), now);
+    }
     case stage::check: {
       auto got = result_of(r);
       if (got.ok()) pool_ = got.answer->vm().spec().pool();
       if (!pool_.empty()) node_with_pool_ = node_id{got.answer->vm().node()};
+      if (const auto* vm = got.ok() ? &got.answer->vm() : nullptr;
+          vm != nullptr && !vm->disks().empty() && !vm->disks(0).copies().empty()) {
+        node_with_pool_ = node_id{vm->disks(0).copies(0).node()};
+        for (const auto& disk : vm->disks()) disk_pools_.push_back(disk.pool());
+      }
       return on_check(std::move(got));
     }
     case stage::image:
@@ -28,7 +37,10 @@ task::step vm_from_files::on_reply(const reply& r, task_clock now, std::size_t /
     case stage::job:
       if (auto next = job_->on_reply(r)) return std::move(*next);
       if (!job_->end().ok()) return finish_with(with_file_names(job_->end()));
-      return create_vm(job_->end(), now);
+      if (disk_pools_.empty()) return create_vm(job_->end(), now);
+      stage_ = stage::show;
+      return send_one(build::show_vm_or_disk(import_.tenant(), import_.vm(), false, context()));
+    case stage::show:
     case stage::create:
       return on_vm_created(result_of(r), now);
     case stage::roll_back:
@@ -70,6 +82,7 @@ request_context vm_from_files::context(task_clock now) const {
 task::step vm_from_files::check(pb::VmCheck wanted, task_clock now) {
   stage_ = stage::check;
   pb::Command c;
+  wanted.set_node(connected_.value());
   *c.mutable_vm_check() = std::move(wanted);
   return send_one(build::propose(frame_kind::command, c, context(now)));
 }
@@ -79,6 +92,7 @@ task::step vm_from_files::transfer(std::string subject) {
   job_.emplace(std::move(subject), timeout_ms_);
   import_ = image_to_add();
   import_.set_pool(pool_);
+  if (!disk_pools_.empty()) return begin_upload();
   pb::Query q;
   q.set_image_show(import_.name());
   return send_one(build::make_request(frame_kind::query, q, context()));
@@ -89,10 +103,20 @@ task::step vm_from_files::on_image(command_result got, task_clock now) {
   if (got.ok() && std::ranges::all_of(got.answer->images().items(0).files(), is_stored))
     return create_vm(got, now);
   if (!got.ok() && got.failure.code != errc::not_found) return finish_with(std::move(got));
+  return begin_upload();
+}
+
+/// A backup has one file for each disk. All disks of an import go into one pool.
+const std::string& vm_from_files::pool_of_file(std::size_t i) const {
+  return i < disk_pools_.size() ? disk_pools_[i] : pool_;
+}
+
+task::step vm_from_files::begin_upload() {
   stage_ = stage::upload;
   auto purpose = job_->purpose_of(import_);
-  for (const auto& file : files_)
-    purpose.set_takes(purpose.takes() + file.file_upload.allocated_bytes());
+  for (std::size_t i = 0; i < files_.size(); ++i)
+    if (pool_of_file(i) == pool_)
+      purpose.set_takes(purpose.takes() + files_[i].file_upload.allocated_bytes());
   return files_.front().file_upload.start(node_with_pool_, std::move(purpose));
 }
 
@@ -106,11 +130,18 @@ task::step vm_from_files::upload_step(task::step s) {
 /// the first.
 task::step vm_from_files::upload_next_or_import() {
   const auto on = files_[files_uploaded_].file_upload.node();
-  if (++files_uploaded_ < files_.size())
-    return files_[files_uploaded_].file_upload.start(on, job_->purpose_of(import_));
+  if (++files_uploaded_ < files_.size()) {
+    auto purpose = job_->purpose_of(import_);
+    purpose.set_pool(pool_of_file(files_uploaded_));
+    return files_[files_uploaded_].file_upload.start(on, std::move(purpose));
+  }
   stage_ = stage::job;
   import_ = image_to_add();
   import_.set_pool(pool_);
+  if (!disk_pools_.empty()) {
+    import_.set_create(vm_to_adopt().SerializeAsString());
+    for (std::size_t i = 1; auto& more : *import_.mutable_more()) more.set_pool(pool_of_file(i++));
+  }
   pb::JobStart what;
   *what.mutable_image() = import_;
   return job_->start(std::move(what), on);
@@ -137,7 +168,8 @@ task::step vm_from_files::create_vm(const command_result& image, task_clock now)
 }
 
 task::step vm_from_files::on_vm_created(command_result got, task_clock now) {
-  if (!got.ok()) return roll_back(std::move(got), now);
+  if (!got.ok())
+    return stage_ == stage::show ? finish_with(std::move(got)) : roll_back(std::move(got), now);
   auto end = finish_with(std::move(got));
   end.note = last_note(job_->notes());
   if (const auto text = warning(); !text.empty())

@@ -1,11 +1,12 @@
 // Creates a VM from local files. This is the base class of `backup restore` and `vm import`
 // (internal to the CLI).
 //
-//   first query ─► dry run ─► upload the files ─► build one image from them ─► vm create
-//                     └─ an earlier attempt has built the image ────────────────┘
+//   first query ─► dry run ─► upload the files ─► the node makes them the disks of the new VM
 //
-// The dry run reports any foreseeable failure before the first file is sent. The image exists until
-// the VM has written to its disks, and is deleted if the VM cannot be created.
+// The dry run reports any foreseeable failure before the first file is sent, and chooses the node.
+// If it chooses none, as below adoption_level, the node builds an image, and `vm create` follows.
+// That image exists until the VM has written to its disks, and is deleted if the VM cannot be
+// created.
 #pragma once
 
 #include <cstdint>
@@ -48,6 +49,8 @@ class vm_from_files : public procedure {
   /// this returns an error, the image is deleted.
   [[nodiscard]] virtual tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
                                                                        node_id on) const = 0;
+  /// Returns the VM whose disks the files become without an image.
+  [[nodiscard]] virtual pb::VmCreate vm_to_adopt() const = 0;
   /// Returns a warning for the user, in text and JSON, once the VM is created; empty if none.
   [[nodiscard]] virtual std::string warning() const { return {}; }
   /// Returns a note to print once the VM is created. `found` is pb::Job.notes.
@@ -66,13 +69,15 @@ class vm_from_files : public procedure {
   [[nodiscard]] request_context context(task_clock now = {}) const;
 
  private:
-  enum class stage : std::uint8_t { first, check, image, upload, job, create, roll_back };
+  enum class stage : std::uint8_t { first, check, image, upload, job, show, create, roll_back };
   struct named_upload {
     upload file_upload;
     std::string name;
   };
 
   [[nodiscard]] task::step on_image(command_result got, task_clock now);
+  [[nodiscard]] task::step begin_upload();
+  [[nodiscard]] const std::string& pool_of_file(std::size_t i) const;
   [[nodiscard]] task::step upload_step(task::step s);
   [[nodiscard]] task::step upload_next_or_import();
   [[nodiscard]] command_result with_file_names(command_result r) const;
@@ -91,6 +96,8 @@ class vm_from_files : public procedure {
   // The files go into the VM's pool, on a node that has it:
   std::string pool_;
   node_id node_with_pool_;
+  node_id connected_;
+  std::vector<std::string> disk_pools_;  // empty unless the files become disks without an image
   std::optional<node_job> job_;
   command_result end_;
 };

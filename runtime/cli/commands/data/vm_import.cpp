@@ -251,11 +251,16 @@ class vm_import final : public vm_from_files {
 
   [[nodiscard]] tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
                                                                node_id /*on*/) const override {
-    pb::VmCreate out;
+    auto out = vm_to_adopt();
     auto& spec = *out.mutable_spec();
-    spec = plan_.spec;
     if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image.firmware() == pb::FIRMWARE_UEFI)
       spec.set_firmware(pb::FIRMWARE_UEFI);
+    return out;
+  }
+
+  [[nodiscard]] pb::VmCreate vm_to_adopt() const override {
+    pb::VmCreate out;
+    *out.mutable_spec() = plan_.spec;
     return out;
   }
 

@@ -148,6 +148,12 @@ class restore_from_file final : public vm_from_files {
         "use --connect to reach a node that has been updated"));
   }
 
+  [[nodiscard]] pb::VmCreate vm_to_adopt() const override {
+    auto out = create_;
+    out.mutable_spec()->set_image(manifest_.spec.image());
+    return out;
+  }
+
   std::optional<archive_reader> archive_;  // if set, replaces the local files
   archive::manifest manifest_;
   pb::VmCreate create_;
@@ -164,8 +170,14 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
   if (i.has("--accept-loss") && !i.has("--replace")) return refuse("--accept-loss needs --replace");
-  if (i.has("--dry-run") && !i.has("--accept-loss"))
-    return refuse("--dry-run needs --replace and --accept-loss");
+  for (const std::string_view flag : {"--replace", "--no-publish", "--ip", "--port"})
+    if (i.has(flag) && i.has("--disk"))
+      return refuse(std::string{flag} +
+                    " cannot be combined with --disk, which restores a detached disk");
+  out.set_disk(i.value("--disk").value_or(""));
+  out.set_pool(i.value("--pool").value_or(""));
+  if (i.has("--pool") && !is_dns_label(out.pool()))
+    return refuse("--pool: " + build::quoted(out.pool()) + " is not a name", "see `pool list`");
   if (i.has("--dry-run") && i.has("--no-wait"))
     return refuse("--dry-run cannot be combined with --no-wait");
   for (const std::string_view flag : {"--no-publish", "--ip", "--port"})
@@ -175,7 +187,6 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
           "see `help vm set`");
   out.set_replace(i.has("--replace"));
   out.set_accept_loss(i.has("--accept-loss"));
-  out.set_dry_run(i.has("--dry-run"));
   out.set_stopped(i.has("--stopped"));
   out.set_no_publish(i.has("--no-publish"));
   for (auto address : i.values("--ip")) {
@@ -202,11 +213,13 @@ result build::backup_restore(const invocation& i, const request_context& c) {
                   "a single VM starts unless --stopped is given");
   if (i.has("--vm") && !i.args.empty())
     return refuse("FILE and --vm cannot be combined", "to rename the restored VM, use --as NAME");
-  if (i.has("--vm")) return fetch_backup(i, c);
+  if (i.has("--vm"))
+    return backup_choice_of(i).and_then([&](const auto&) { return fetch_backup(i, c); });
   if (i.args.empty())
     return refuse("no backup is specified",
                   "specify a backup FILE, or --vm VM or --all for backups on a target");
-  for (const std::string_view flag : {"--taken", "--from", "--secrets", "--replace"})
+  for (const std::string_view flag : {"--taken", "--before", "--cluster", "--from", "--secrets",
+                                      "--replace", "--disk", "--dry-run"})
     if (i.has(flag))
       return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
                     "use --vm VM instead of FILE");

@@ -8,11 +8,13 @@
 
 #include "messages/domain/identities.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/saved_state.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/access/tokens.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/saved_state.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -63,6 +65,7 @@ void set_sso(const command_context& w, const pb::Sso& wanted, pb::Answer& answer
     return t.has_identity() &&
            (t.identity().issuer() != now.issuer() || !(t.is_session() || now.allows_tokens()));
   });
+  mark_set_up_again(w, omitted_sso);
   *answer.mutable_sso() = shown_sso(now);
   std::get<sso_table>(w.tables.all).put(std::move(now));
 }

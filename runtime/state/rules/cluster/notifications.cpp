@@ -8,8 +8,10 @@
 
 #include "messages/domain/alerts.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/saved_state.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/saved_state.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
@@ -142,6 +144,7 @@ void create_notifier(const command_context& w, const pb::Notifier& wanted, pb::A
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(notifiers_max) +
                       " notification targets, which is the limit");
+  mark_set_up_again(w, std::string{omitted_notifier_prefix} + wanted.name());
   auto target = requested_notifier(wanted);
   target.set_events_index(w.applied.value());
   // The new target learns of the open problems, because it will get their resolutions.

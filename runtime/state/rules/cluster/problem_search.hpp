@@ -1,6 +1,6 @@
 // The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts,
-// link_problems.cpp their links, disk_problems.cpp and damage_problems.cpp the disks, and
-// problems.cpp everything else.
+// link_problems.cpp their links, disk_problems.cpp and damage_problems.cpp the disks,
+// restore_problems.cpp what a restored cluster lacks, and problems.cpp everything else.
 #pragma once
 
 #include <cstdint>
@@ -93,6 +93,10 @@ class problem_search {
   void check_damage(const char* noun, const subject& about, bool differs, const pb::Vm& vm);
   void check_undo(const pb::Disk& disk, const subject& about);
   void check_images();
+  /// Returns true if the VM or disk waits for its backup, which explains its other troubles.
+  bool check_unrestored(const pb::Vm& vm, const subject& about);
+  void check_omitted_settings();
+  void check_lost_images();
   void check_authority();
   void check_backup(const pb::Cover& row);
   void check_policy(const pb::Policy& policy);

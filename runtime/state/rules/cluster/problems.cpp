@@ -91,6 +91,7 @@ problem_input::problem_input(const machine::tables& t, node_knowledge k)
       notifiers(std::get<notifier_table>(t.all)),
       open(std::get<alert_table>(t.all)),
       silences(std::get<silence_table>(t.all)),
+      settings(std::get<settings_table>(t.all)),
       full_networks(state::full_networks(t)),
       quotas(quotas_with_usage(t)),
       notify_after_seconds(state::notify_after_seconds(settings_of(t))),
@@ -116,6 +117,8 @@ problem_search::problem_search(const problem_input& in)
 
 problem_list problem_search::run() {
   check_images();
+  check_lost_images();
+  check_omitted_settings();
   check_authority();
   in_.vms.for_each([&](const vm_ptr& vm) { check_vm(*vm); });
   check_cluster();
@@ -123,6 +126,7 @@ problem_list problem_search::run() {
     const auto& disk = i.message->disk();
     const subject about{tenant_of_disk(*i.message), disk.name()};
     const auto wrapped = as_vm(*i.message);
+    if (check_unrestored(wrapped, about)) return;
     if (!has_no_file_yet(*i.message)) check_replicas("disk ", about, wrapped);
     check_loss(wrapped, about);
     check_damage("disk ", about, disk.differs(), wrapped);
@@ -207,7 +211,8 @@ void problem_search::check_vm(const pb::Vm& vm) {
                           ? named->bridge()
                           : parse_bridge_network(nic.network()).value_or(pb::Network{}).bridge();
     }
-  if (!vm.disks().empty() && can_be_replicated(vm)) check_replicas("VM ", about, vm);
+  if (!check_unrestored(vm, about) && !vm.disks().empty() && can_be_replicated(vm))
+    check_replicas("VM ", about, vm);
   check_loss(vm, about);
   if (nodes_.level >= stored_checksums_level) check_damage("VM ", about, has_known_damage(vm), vm);
   check_outage(vm, about);
@@ -293,8 +298,8 @@ void problem_search::check_replicas(const char* noun, const subject& about, cons
   }
   const auto placed = static_cast<std::uint32_t>(disk.copies_size());
   const auto wanted = configured != 0 ? configured : placed;
-  if (good >= wanted || wanted < 2) return;
-  const bool lacks_room = placed != 0 && placed < std::min(wanted, qemu_nodes_);
+  if (good >= wanted || wanted < 2 || placed == 0) return;
+  const bool lacks_room = placed < std::min(wanted, qemu_nodes_);
   const auto key = "replicas/" + about.tenant + "/" + about.name;
   if (!has_lost_one && !lacks_room &&
       !(is_known(key) && good < std::max(placed, std::min(wanted, qemu_nodes_))))
@@ -320,7 +325,7 @@ void problem_search::check_images() {
     const pb::Image& image = *i.message;
     const subject about{image.has_source() ? image.source().tenant() : image.tenant(),
                         image.name()};
-    if (image.has_source() && !image.passing() && is_suspect(image.source()))
+    if (image.has_source() && !image.passing() && is_suspect(image.source()) && !is_lost(image))
       ++suspect[about.tenant];
     if (image.has_source() && is_damaged(image))
       for (const auto& file : image.files()) damaged_files_[file.hash()] = image.name();

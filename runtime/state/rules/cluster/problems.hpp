@@ -66,6 +66,7 @@ struct problem_input {
   notifier_table notifiers;
   alert_table open;
   silence_table silences;
+  settings_table settings;
   pb::Maintenance maintenance;
   std::vector<std::string> full_networks;
   std::vector<pb::Quota> quotas;  // with their usage

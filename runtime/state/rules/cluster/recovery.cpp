@@ -27,6 +27,7 @@
 #include "runtime/state/rules/cluster/event_record.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/recovery.hpp"
+#include "runtime/state/rules/cluster/saved_state.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/survey.hpp"
@@ -210,6 +211,7 @@ class recovery_builder : command_context {
     if (how_.others_are_off || injected(recovery_bug::former_leases_forgotten)) {
       pb::Node down = *vms_and_nodes.node(id);
       down.set_state(pb::NODE_DOWN);
+      down.set_is_gone(!how_.keeps_directory);
       vms_and_nodes.put_node(std::move(down));
     }
     pb::ConfChange change;
@@ -231,6 +233,7 @@ void machine::begin_cluster(const recovery& how) {
     return first_number(known, how.unix_ms);
   };
   const auto last = t.applied;
+  record_saved_state(t, how);
   t.applied = log_index{begin(t.applied.value())};
   t.applied_term = t.applied_term.next();
   if (!injected(recovery_bug::vm_numbers_again)) t.next_vm_id = begin(t.next_vm_id);

@@ -10,6 +10,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/notifications.hpp"
+#include "runtime/state/rules/cluster/saved_state.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/data/verify.hpp"
 #include "runtime/state/tables/machine.hpp"
@@ -149,8 +150,12 @@ const rule_set& settings_rules() {
   using c = pb::Command;
   static const rule_set settings{
       .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::admin_of_all,
-                    run<&c::cluster_set, set_settings>}}};
+                    replica_effect::none, needs::admin_of_all, run<&c::cluster_set, set_settings>}},
+      .queries = {{.field = pb::Query::kSavedStateFieldNumber,
+                   .needs = needs::admin_of_all,
+                   .answer = [](const machine::tables& t, const pb::Query&, pb::Answer& out) {
+                     *out.mutable_saved_state() = saved_state_of(std::get<settings_table>(t.all));
+                   }}}};
   return settings;
 }
 

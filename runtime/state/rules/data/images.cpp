@@ -489,6 +489,13 @@ bool check_not_taken(const command_context& w, const pb::Image& image, pb::Answe
   return false;
 }
 
+bool check_not_lost(const command_context& w, const pb::Image& image, pb::Answer& answer) {
+  if (w.level() < adoption_level || !is_lost(image)) return true;
+  refuse(answer, errc::invalid_state, image_label(image) + " is lost: no node has its file",
+         image.has_source() ? "see `snapshot list`" : "add it again: see `help image add`");
+  return false;
+}
+
 bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* pending_image,
                    pb::Image& found, pb::Answer& answer) {
   if (spec.image().empty()) return true;
@@ -503,7 +510,9 @@ bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* 
     refuse_unknown_image(w.level(), spec.image(), answer);
     return false;
   }
-  if (!check_not_taken(w, *image, answer)) return false;
+  if (!check_not_taken(w, *image, answer) ||
+      (pending_image == nullptr && !check_not_lost(w, *image, answer)))
+    return false;
   if (pending_image != nullptr &&
       (pending_image->files().empty() || pending_image->files_size() > vm_disks_max))
     return reject(errc::invalid_argument,
@@ -600,15 +609,15 @@ void replace_missing_bases(const command_context& w, pb::Vm& vm) {
       own->created_index() > vm.created_index())
     own = nullptr;
   // Unlike an image, a damaged snapshot cannot be added again.
-  const auto is_lost = [&w](const pb::Image& image) {
+  const auto is_unusable = [&w](const pb::Image& image) {
     return w.level() >= rescue_level && image.has_source() && is_damaged(image);
   };
-  if (own != nullptr && is_lost(*own)) own = nullptr;
+  if (own != nullptr && is_unusable(*own)) own = nullptr;
   for (auto& disk : *vm.mutable_disks()) {
     if (disk.base().empty() || !disk.format().empty()) continue;
     bool base_exists = false;
     images(w.tables).items().for_each([&](const image_table::item& i) {
-      if (is_lost(*i.message) && !disk.has_rollback() && !disk.has_former()) return;
+      if (is_unusable(*i.message) && !disk.has_rollback() && !disk.has_former()) return;
       base_exists =
           base_exists || std::ranges::any_of(i.message->files(), [&](const pb::ImageFile& f) {
             return f.hash() == disk.base();

@@ -31,6 +31,9 @@ void warn_of_suspect_base(const machine::tables& t, const permissions& caller, p
 /// false and sets the error in `answer` if the image has that VM.
 [[nodiscard]] bool check_not_taken(const command_context& w, const pb::Image& image,
                                    pb::Answer& answer);
+/// Returns false and sets the error in `answer` if no member has the image's files.
+[[nodiscard]] bool check_not_lost(const command_context& w, const pb::Image& image,
+                                  pb::Answer& answer);
 void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer);
 
 /// Returns the snapshots on a draining node that other nodes have yet to fetch. Takes O(images).

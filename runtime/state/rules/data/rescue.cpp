@@ -141,6 +141,10 @@ pb::Rescue::Item rescued_disk(const pb::Vm& before, const pb::Vm& after, int ind
   const auto& disk = after.disks(index);
   pb::Rescue::Item out;
   out.set_name(disk.name().empty() ? after.spec().name() : disk.name());
+  if (purpose == rescue_for::backup && disk.id() != old.id() && !disk.format().empty()) {
+    out.set_source(pb::Rescue::BACKUP);
+    return out;
+  }
   if (disk.copies().empty() || disk.base() != old.base() ||
       (disk.id() != old.id() && disk.format().empty())) {
     out.set_source(disk.base().empty()             ? pb::Rescue::EMPTY
@@ -148,7 +152,9 @@ pb::Rescue::Item rescued_disk(const pb::Vm& before, const pb::Vm& after, int ind
                                                    : pb::Rescue::IMAGE);
     return out;
   }
-  out.set_node(reserved_node_of(after).value());
+  out.set_node(after.node() == 0 && after.reserves_only_disks()
+                   ? std::ranges::find_if(disk.copies(), is_in_sync)->node()
+                   : reserved_node_of(after).value());
   if (disk.format().empty() && !disk.base().empty()) {  // it awaits a rollback, or its first start
     out.set_source(pb::Rescue::IMAGE);
     return out;

@@ -26,6 +26,7 @@
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/rescue.hpp"
+#include "runtime/state/rules/data/restored_disks.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/survey.hpp"
@@ -44,13 +45,6 @@ constexpr std::uint32_t ask_agent_every_seconds = 2;
 
 const pb::Task* task_row(const command_context& w, std::uint64_t id) {
   return std::get<task_table>(w.tables.all).find(task_key(id));
-}
-
-bool nested_succeeded(const pb::Answer& nested, pb::Answer& outer) {
-  if (nested.error() == 0) return true;
-  refuse(outer, static_cast<errc>(nested.error()), nested.message(), nested.hint());
-  if (nested.has_decision()) *outer.mutable_decision() = nested.decision();
-  return false;
 }
 
 pb::Answer check_vm_with_image(const command_context& w, const pb::VmCreate& create,
@@ -129,8 +123,11 @@ bool make_test(const command_context& w, const pb::Task& task, const pb::Image& 
     if (nic.mac().size() == test_mac_bytes && test.macs_size() < test_nics_max)
       test.add_macs(nic.mac());
   *create.mutable_spec() = std::move(spec);
-  create.clear_restored();
-  *create.mutable_restored()->mutable_test() = std::move(test);
+  pb::Restored kept;
+  kept.mutable_disks()->Swap(create.mutable_restored()->mutable_disks());
+  kept.set_uses_4k_blocks(create.restored().uses_4k_blocks());
+  *kept.mutable_test() = std::move(test);
+  *create.mutable_restored() = std::move(kept);
 
   const auto unpinned = check_vm_with_image(w, create, image);
   if (!nested_succeeded(unpinned, answer)) return false;
@@ -258,35 +255,6 @@ bool give_up_lost_disks(const command_context& w, pb::Vm& vm, pb::Answer& answer
   return true;
 }
 
-bool check_replacement(const command_context& w, const pb::BackupReturn::Replacement& wanted,
-                       pb::Vm& vm, const pb::Image& image, pb::Answer& answer) {
-  if (vm.id() != wanted.vm() || (vm.generation() != wanted.generation() && !wanted.accept_loss())) {
-    refuse(answer, errc::conflict, vm_label(vm) + " was started or changed during the restore",
-           "run the command again");
-    return false;
-  }
-  if (wanted.accept_loss()) {
-    if (!give_up_lost_disks(w, vm, answer)) return false;
-    pb::Vm lost = vm;  // the backup need not have the attached disks that survive
-    auto& disks = *lost.mutable_disks();
-    const auto survives = [](const pb::Disk& d) {
-      return !d.name().empty() && !d.format().empty();
-    };
-    disks.erase(std::remove_if(disks.begin(), disks.end(), survives), disks.end());
-    return check_can_restore(w, lost, image, answer);
-  }
-  if (has_only_lost_replicas(w, vm)) {
-    refuse(answer, errc::invalid_state,
-           has_reachable_replica(w, vm)
-               ? vm_label(vm) + " has lost disks, so they cannot be kept as a snapshot"
-               : "no node that has the disks of " + vm_label(vm) +
-                     " is up, so they cannot be kept as a snapshot",
-           "--accept-loss gives them up");
-    return false;
-  }
-  return check_can_restore(w, vm, image, answer);
-}
-
 /// Has the disks that a rescue has renewed start from the backup.
 void restore_lost_disks(const command_context& w, const pb::Vm& before, const pb::Image& image,
                         pb::Vm& vm) {
@@ -310,12 +278,7 @@ void replace_disks_from_backup(const command_context& w, const pb::BackupReturn&
   if (!check_replacement(w, request.replace(), vm, image, answer)) return;
   const bool rescues = request.replace().accept_loss() && can_be_rescued(*before, w.level());
   if (request.only_check()) {
-    if (!check_image_quota(w, image, answer)) return;
-    *answer.mutable_vm() = *before;
-    if (!rescues) return;
-    restore_lost_disks(w, *before, image, vm);
-    for (int i = 0; i < vm.disks_size(); ++i)
-      *answer.mutable_rescue()->add_disks() = rescued_disk(*before, vm, i, rescue_for::backup);
+    if (check_image_quota(w, image, answer)) *answer.mutable_vm() = *before;
     return;
   }
   pb::Command c;
@@ -347,8 +310,46 @@ void replace_disks_from_backup(const command_context& w, const pb::BackupReturn&
 
 }  // namespace
 
+bool check_replacement(const command_context& w, const pb::BackupReturn::Replacement& wanted,
+                       pb::Vm& vm, const pb::Image& image, pb::Answer& answer) {
+  if (vm.id() != wanted.vm() || (vm.generation() != wanted.generation() && !wanted.accept_loss())) {
+    refuse(answer, errc::conflict, vm_label(vm) + " was started or changed during the restore",
+           "run the command again");
+    return false;
+  }
+  if (wanted.accept_loss()) {
+    if (!give_up_lost_disks(w, vm, answer)) return false;
+    pb::Vm lost = vm;  // the backup need not have the attached disks that survive
+    auto& disks = *lost.mutable_disks();
+    const auto survives = [](const pb::Disk& d) {
+      return !d.name().empty() && !d.format().empty();
+    };
+    disks.erase(std::remove_if(disks.begin(), disks.end(), survives), disks.end());
+    return check_can_restore(w, lost, image, answer);
+  }
+  if (has_only_lost_replicas(w, vm)) {
+    refuse(answer, errc::invalid_state,
+           has_reachable_replica(w, vm)
+               ? vm_label(vm) + " has lost disks, so they cannot be kept as a snapshot"
+               : "no node that has the disks of " + vm_label(vm) +
+                     " is up, so they cannot be kept as a snapshot",
+           "--accept-loss gives them up");
+    return false;
+  }
+  return check_can_restore(w, vm, image, answer);
+}
+
+bool nested_succeeded(const pb::Answer& nested, pb::Answer& outer) {
+  if (nested.error() == 0) return true;
+  refuse(outer, static_cast<errc>(nested.error()), nested.message(), nested.hint());
+  if (nested.has_decision()) *outer.mutable_decision() = nested.decision();
+  return false;
+}
+
 void authorize_backup_restore(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& create = c.backup_return().create();
+  if (c.backup_return().has_former() && t.level() >= adoption_level)
+    return j.require(pb::ROLE_ADMIN, everywhere, "--others-are-off");
   if (create.restored().has_test())
     return j.require(pb::ROLE_OPERATOR, tenant_or_default(create.spec().tenant()), "`backup test`");
   if (c.backup_return().has_replace() && t.level() >= layers_level)
@@ -361,6 +362,8 @@ void authorize_backup_restore(const machine::tables& t, const pb::Command& c, pe
 
 void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& request,
                           pb::Answer& answer) {
+  if (request.adopts() && w.level() >= adoption_level)
+    return adopt_restored_files(w, request, answer);
   pb::VmCreate create = request.create();
   const bool is_test = create.restored().has_test();
   const std::string tenant{tenant_or_default(create.spec().tenant())};

@@ -1,6 +1,7 @@
 // Creates a VM from a backup that a node has fetched from its target, either as a restore or for a
 // restore test. With `backup restore --replace`, an existing VM is rolled back to the backup
-// instead.
+// instead. From adoption_level on, only tests and the requests of released clients may still take
+// this way through a temporary image; all others take that of restored_disks.hpp.
 //
 //   task ─► BackupReturn: stores the image and the VM, or neither ─► the task is done
 //              └─ for a test, the task continues ─► BackupTested ─► task ends, VM is deleted
@@ -26,6 +27,14 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
                           pb::Answer& answer);
 void apply_test_report(const command_context& w, const pb::BackupTested& report,
                        pb::Answer& answer);
+
+/// Returns false and sets the error in `answer` unless the VM can get the image's disks. With
+/// `accept_loss`, gives up its lost disks in `vm`.
+[[nodiscard]] bool check_replacement(const command_context& w,
+                                     const pb::BackupReturn::Replacement& wanted, pb::Vm& vm,
+                                     const pb::Image& image, pb::Answer& answer);
+/// Returns false and copies the error to `outer` if a nested command has failed.
+[[nodiscard]] bool nested_succeeded(const pb::Answer& nested, pb::Answer& outer);
 
 /// Returns true if `create` is for the VM of a restore test that is in progress. Otherwise sets the
 /// error in `answer`.

@@ -318,7 +318,8 @@ bool undeletion::reserve_node(const pb::VmSpec& without_attached) {
       unplaceable(spec().name(), decision_at_level(std::move(verdict), level()), level(), answer_);
       return false;
     }
-  } else if (!check_capacity_on(reserved_node_of(vm_), needs_of(without_attached, level()))) {
+  } else if (!vm_.reserves_only_disks() &&
+             !check_capacity_on(reserved_node_of(vm_), needs_of(without_attached, level()))) {
     return false;
   }
   return std::ranges::all_of(vm_.disks(0).copies(), [&](const pb::Disk::Copy& c) {

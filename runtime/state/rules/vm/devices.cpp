@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "runtime/base/text/names.hpp"
@@ -17,6 +18,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/vm_set.hpp"
@@ -143,7 +145,8 @@ void update_cd_boot(const command_context& w, pb::VmSpec& spec) {
 
 void drop_unavailable_devices(const command_context& w, pb::VmSpec& spec) {
   for (auto& name : *spec.mutable_cdroms())
-    if (const auto* image = find_visible_cd(w, name); image == nullptr || !image->has_cd())
+    if (const auto* image = find_visible_cd(w, name);
+        image == nullptr || !image->has_cd() || (w.level() >= adoption_level && is_lost(*image)))
       name.clear();
   if (!spec.devices().empty() &&
       !some_node_has_devices(w.vms_and_nodes.inventory(), std::set<std::uint64_t>{}, spec, nullptr))
@@ -173,6 +176,7 @@ bool load_drives(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
              "a CD drive requires an image in iso format: see `image list`");
       return false;
     }
+    if (!check_not_lost(w, *image, answer)) return false;
     auto& medium = *vm.add_media();
     medium.set_image(name);
     medium.set_hash(image->files(0).hash());

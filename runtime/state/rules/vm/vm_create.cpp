@@ -6,14 +6,18 @@
 
 #include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
+#include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/placement.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
@@ -52,9 +56,7 @@ class restored_vm_resolver : command_context {
   [[nodiscard]] bool can_reuse_uuid(std::string_view tenant) const;
 
  private:
-  [[nodiscard]] bool is_required(int field) const {
-    return std::ranges::find(previous_.insists(), field) != previous_.insists().end();
-  }
+  [[nodiscard]] bool is_required(int field) const { return insists_on(previous_, field); }
   [[nodiscard]] bool is_forwarded(const pb::PortForward& port) const;
   [[nodiscard]] bool is_free(const std::string& network, std::string_view address) const;
   [[nodiscard]] const pb::Nic* nic_on(std::string_view network) const;
@@ -219,7 +221,70 @@ void record_creation(const command_context& w, pb::Vm& vm) {
   emit_event(vm, w.now(), reason::CREATED);
 }
 
+void add_disks_of_new_vm(const command_context& w, const pb::VmCreate& create,
+                         const pb::Image& image, pb::Vm& vm) {
+  const auto& spec = vm.spec();
+  set_new_vm_file_ids(w, create, vm);
+  if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
+  if (!spec.image().empty()) set_base_image(w, vm, image);
+  // A guest that has run before keeps what it has seen.
+  const bool is_new_guest = !create.has_restored() && !image.has_source() && !image.passing();
+  vm.set_has_4k_blocks(w.level() >= block_size_level && is_new_guest &&
+                       spec.backend() != pb::BACKEND_PROCESS && spec.qemu().disk_image().empty());
+  if (w.level() >= adoption_level && create.restored().uses_4k_blocks()) vm.set_has_4k_blocks(true);
+  add_firmware_disk(w, vm);
+  put_disks_into_pool(w, vm);
+}
+
+/// Has the settings for each file of a backup's image.
+using restored_disks = google::protobuf::RepeatedPtrField<pb::Disk>;
+
+/// Validates the pools of the attached disks, and counts them in the spec, for the quotas. The
+/// firmware disk stays with the VM's own.
+bool choose_pools(const command_context& w, const pb::Image& image, bool may_lack_pools,
+                  restored_disks& disks, pb::VmSpec& spec, pb::Answer& answer) {
+  if (disks.size() != image.files_size()) disks.Clear();
+  if (disks.empty()) return true;
+  for (int i = 0; auto& disk : disks) {
+    const auto& file = image.files(i);
+    const bool is_own = i++ == 0;
+    if (is_own || is_firmware(file)) disk.set_pool(spec.pool());
+    if (pb::Answer ignored; !check_pool_exists(w, disk.pool(), may_lack_pools ? ignored : answer)) {
+      if (!may_lack_pools) return false;
+      disk.clear_pool();
+    }
+    if (disk.pool().empty() || is_firmware(file)) continue;
+    auto& part = *spec.add_pool_bytes();
+    part.set_name(disk.pool());
+    part.set_bytes(is_own ? spec.disk_bytes() : file.disk_bytes());
+  }
+  return true;
+}
+
+void apply_disk_settings(const command_context& w, const restored_disks& disks,
+                         bool keeps_protection, pb::Vm& vm) {
+  for (int i = 0; i < std::min(disks.size(), vm.disks_size()); ++i) {
+    auto& disk = *vm.mutable_disks(i);
+    disk.set_pool(disks[i].pool());
+    if (is_firmware(disk)) continue;
+    copy_disk_settings(disks[i], disk);
+    if (!keeps_protection || i == 0) disk.clear_is_protected();
+    if (i != 0) record_change(w, disk);
+  }
+  if (!disks.empty()) update_pools_in_spec(vm);
+}
+
 }  // namespace
+
+bool insists_on(const pb::Restored& previous, int field) {
+  return std::ranges::count(previous.insists(), static_cast<std::uint32_t>(field)) != 0;
+}
+
+void copy_disk_settings(const pb::Disk& from, pb::Disk& to) {
+  to.set_is_protected(from.is_protected());
+  to.clear_io();
+  if (from.has_io() && check_limits(from.io())) *to.mutable_io() = from.io();
+}
 
 bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Image* pending_image,
              pb::Vm& vm, pb::Answer& answer) {
@@ -252,7 +317,12 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
     refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
     return false;
   }
-  if (!is_vm_name_free(w, spec, answer) || !choose_pool(w, spec, create.has_restored(), answer))
+  auto disks = w.level() >= adoption_level ? create.restored().disks() : restored_disks{};
+  const bool may_lack_pools =
+      create.has_restored() &&
+      (w.level() < adoption_level || !insists_on(create.restored(), pb::VmSpec::kPoolFieldNumber));
+  if (!is_vm_name_free(w, spec, answer) || !choose_pool(w, spec, may_lack_pools, answer) ||
+      !choose_pools(w, image, may_lack_pools, disks, spec, answer))
     return false;
   if (is_restored)
     drop_start_order_cycles(w.vms_and_nodes, spec);
@@ -274,15 +344,8 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   record_creation(w, vm);
   begin_job(create, w.now(), vm);
   if (w.level() == 0) return true;
-  set_new_vm_file_ids(w, create, vm);
-  if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
-  if (!spec.image().empty()) set_base_image(w, vm, image);
-  // A guest that has run before keeps what it has seen.
-  const bool is_new_guest = !create.has_restored() && !image.has_source() && !image.passing();
-  vm.set_has_4k_blocks(w.level() >= block_size_level && is_new_guest &&
-                       spec.backend() != pb::BACKEND_PROCESS && spec.qemu().disk_image().empty());
-  add_firmware_disk(w, vm);
-  put_disks_into_pool(w, vm);
+  add_disks_of_new_vm(w, create, image, vm);
+  apply_disk_settings(w, disks, !is_copy && !is_test, vm);
   if (!is_restored)
     return pending_image != nullptr ||
            plan_warm_start(w, vm, image, start_mode{create.cold()}, answer);
@@ -316,6 +379,12 @@ void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& 
       return unplaceable(vm.spec().name(), decision_at_level(std::move(verdict), w.level()),
                          w.level(), answer);
     if (w.level() >= protection_level) vm.set_node(verdict.node());  // for the upload
+  }
+  if (w.level() >= adoption_level && request.node() != 0 && can_be_replicated(vm)) {
+    // Any node has the pool "default", so that upload need not be forwarded.
+    const node_id near{vm.spec().pool_bytes().empty() ? request.node() : 0};
+    if (const auto node = node_for_first_replica(w.vms_and_nodes.inventory(), vm, near))
+      add_replica(*vm.mutable_disks(0), node.value(), pb::Disk::COPY_IN_SYNC);
   }
   *answer.mutable_vm() = std::move(vm);
 }

@@ -32,4 +32,9 @@ void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& 
 void unplaceable(const std::string& name, pb::Decision verdict, std::uint32_t level,
                  pb::Answer& answer);
 
+/// Returns true if pb::Restored.insists has that field of pb::VmSpec.
+[[nodiscard]] bool insists_on(const pb::Restored& previous, int field);
+/// Copies the protection, and the limits if they are valid.
+void copy_disk_settings(const pb::Disk& from, pb::Disk& to);
+
 }  // namespace blixard::state

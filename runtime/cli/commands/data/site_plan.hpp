@@ -1,0 +1,119 @@
+// Decides what `backup restore --all` brings back, and how (internal to the CLI). Pure.
+//
+//   a backup's VM                                  is
+//   is missing                                     created, with its networks, rules and services
+//   has lost disks                                 given those, with --replace
+//   was left behind by the former cluster          brought back (state/rules/data/former_vms.hpp)
+//   was deleted before that saved its state        skipped
+//   exists, also under another name                skipped
+//
+// The third and fourth row need the saved state, which only --replace with --others-are-off reads.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/cli/commands/data/restore_trial.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::cli {
+
+/// A VM or a detached disk to restore.
+struct site_vm : chosen_backup {
+  std::string tenant;
+  std::string name;       // in the target's catalog
+  std::string cluster;    // the prefix of the id whose backups count
+  std::string disk;       // if set, only this disk of the VM's backup
+  std::string new_name;   // of a detached disk whose name a restored VM's disk has
+  bool replaces = false;  // the VM exists, but its disks are lost
+  bool is_skipped =
+      false;  // it exists; its manifest only shows how recent the target's backups are
+  std::optional<pb::FormerObject> former;
+  std::set<std::string> disks;  // the names of the attached disks that it gets
+  bool should_run = false;
+  std::string missing_rule;  // a rule of its backup that this cluster does not get
+  pb::BackupFetch fetch;
+  std::optional<command_result> result;  // set once nothing is left to do
+
+  [[nodiscard]] bool is_disk() const { return manifest.is_disk || !disk.empty(); }
+  [[nodiscard]] std::string shown() const;
+  [[nodiscard]] std::uint32_t priority() const;
+};
+
+class site_plan {
+ public:
+  /// Precondition: the flags are valid.
+  site_plan(invocation inv, pb::BackupTarget target);
+
+  // What the cluster and the target have, in this order:
+  void set_nodes_up(std::set<std::uint64_t> nodes) { nodes_up_ = std::move(nodes); }
+  void set_saved_state(pb::SavedState saved) { saved_ = std::move(saved); }
+  void add_existing(const pb::Vm& vm);
+  /// Fills `vms`. Returns false if the target has no backup of any VM.
+  [[nodiscard]] bool add_stores(const pb::StoreReport& report);
+  [[nodiscard]] pb::StoreErrand listing_for(const site_vm* vm) const;
+  void add_manifest(site_vm& vm, const command_result& listed);
+  /// Call it when all have their manifests.
+  void select(std::int64_t now_ms);
+  void add_networks(const pb::NetworkItems& present);
+  void add_rule(const pb::Rule& rule) { rules_[rule.name()] = rule; }
+  /// Completes `settings`, and sets the `fetch` of each VM.
+  void finish();
+
+  /// Returns why a VM that was running is not started, or an empty string.
+  [[nodiscard]] std::string why_stopped(const site_vm& vm) const;
+  void add_note(const std::string& text);
+  void add_warning(const std::string& text);
+
+  std::vector<site_vm> vms;
+  std::deque<std::pair<std::string, pb::Command>> settings;  // networks, rules, services
+  std::string notes;                                         // not yet shown
+  std::vector<std::string> warnings;
+
+ private:
+  struct existing_vm {
+    std::uint64_t id = 0;
+    std::string tenant;
+    google::protobuf::RepeatedPtrField<pb::Label> labels;
+    std::set<std::string> disks;
+    bool should_run = false;
+    bool has_lost_disks = false;
+    bool is_former = false;
+    bool is_claimed = false;  // by a backup
+  };
+
+  [[nodiscard]] bool has_lost_disks(const pb::Vm& vm) const;
+  [[nodiscard]] bool is_newer(const site_vm& vm) const;
+  [[nodiscard]] bool continues_saved_state(const site_vm& vm) const;
+  [[nodiscard]] bool was_deleted(const site_vm& vm, const std::string& id) const;
+  [[nodiscard]] bool is_outdated(const site_vm& vm) const;
+  [[nodiscard]] bool may_run_elsewhere(const site_vm& vm) const;
+  [[nodiscard]] bool brings_settings(const site_vm& vm) const;
+  template <class Selector>
+  [[nodiscard]] bool selects_existing(const std::string& tenant, const Selector& selector) const;
+  void claim(site_vm& vm, existing_vm& known) const;
+  void match_existing();
+  void add_detached_disks();
+  void resolve_disk_names();
+  [[nodiscard]] bool plan_rule(const site_vm& vm, const pb::Rule& rule);
+  void plan_services();
+
+  const invocation inv_;
+  const pb::BackupTarget target_;  // empty for the cluster's own targets
+  const pb::StoreErrand::Listing choice_;
+  build::constraints labels_;
+  std::optional<pb::SavedState> saved_;
+  std::set<std::uint64_t> nodes_up_;
+  std::map<std::string, existing_vm> existing_;  // by shown name
+  std::map<std::string, std::string> names_;     // the same keys, by tenant and UUID
+  std::map<std::string, pb::Rule> rules_;        // those that exist or are being created, by name
+  std::int64_t newest_ms_ = 0;
+};
+
+}  // namespace blixard::cli

@@ -1,0 +1,444 @@
+// See restored_disks.hpp.
+#include "runtime/state/rules/data/restored_disks.hpp"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/pools.hpp"
+#include "messages/domain/restores.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/history.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replica_gate.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/access/quotas.hpp"
+#include "runtime/state/rules/cluster/revisions.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/former_vms.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/pools.hpp"
+#include "runtime/state/rules/data/rescue.hpp"
+#include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/vm_create.hpp"
+#include "runtime/state/tables/dry_run.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Changes the state even if it fails.
+class file_adoption : command_context {
+ public:
+  /// `node` has the files, and is 0 in a dry run.
+  file_adoption(const command_context& w, const pb::BackupReturn& request, node_id node,
+                pb::Answer& answer)
+      : command_context(w),
+        request_(request),
+        wanted_(request.create().spec()),
+        node_(node),
+        replica_nodes_(request.nodes().begin(), request.nodes().end()),
+        answer_(answer) {}
+
+  bool run() {
+    if (request_.as_disk()) return restore_disk();
+    const bool is_prepared = request_.has_former()    ? prepare_former()
+                             : request_.has_replace() ? prepare_replacement()
+                                                      : prepare_new();
+    if (!is_prepared || !choose_node() || !give_files()) return false;
+    store_vm();
+    if (wanted_.desired() == pb::DESIRED_RUNNING) start_vm();
+    *answer_.mutable_vm() = *vms_and_nodes.vm(vm_id{vm_.id()});
+    return true;
+  }
+
+ private:
+  [[nodiscard]] const inventory& nodes() const { return vms_and_nodes.inventory(); }
+  [[nodiscard]] bool is_dry_run() const { return request_.tried_on() != 0; }
+  [[nodiscard]] bool has_files() const { return !is_dry_run() && !request_.only_check(); }
+  [[nodiscard]] bool overrides_pool() const {
+    return insists_on(request_.create().restored(), pb::VmSpec::kPoolFieldNumber);
+  }
+  bool reject(errc code, std::string why, std::string hint = {}) {
+    refuse(answer_, code, std::move(why), std::move(hint));
+    return false;
+  }
+
+  bool prepare_new();
+  bool prepare_former();
+  bool prepare_replacement();
+  bool restore_disk();
+  void take_described_disks();
+  bool match_existing_disks(const pb::Vm& before);
+  bool delete_old_disks();
+  [[nodiscard]] node_id node_at_work() const;
+  bool choose_node();
+  bool reject_for_room();
+  bool give_files();
+  void store_vm();
+  void start_vm();
+
+  const pb::BackupReturn& request_;
+  const pb::VmSpec& wanted_;
+  node_id node_;
+  std::vector<std::uint64_t> replica_nodes_;  // in order of preference
+  pb::Answer& answer_;
+  pb::Vm vm_;
+  vm_ptr replaced_;
+  /// By the position of a disk that gets new content: its file, or null if it starts empty.
+  std::map<int, const pb::ImageFile*> files_;
+};
+
+// ---------------------------------------------------------------- which disks get which files
+
+/// For a VM that make_vm() has built, whose disks are in the order of the files.
+void file_adoption::take_described_disks() {
+  const auto& image = request_.image();
+  for (int i = 0; i < vm_.disks_size(); ++i)
+    files_[i] = i < image.files_size() ? &image.files(i) : nullptr;
+  // A lost disk would be made from this image again, so it must not be one that the caller cannot
+  // see.
+  const auto& name = wanted_.image();
+  const bool is_hidden = std::get<image_table>(tables.all).find(name) !=
+                         find_visible_image(tables, name, tables.caller_permissions);
+  if (!is_hidden && (name.empty() || is_dns_label(name) || snapshot_name::parse(name)))
+    vm_.mutable_spec()->set_image(name);
+  vm_.set_desired(pb::DESIRED_STOPPED);
+  enter_phase(vm_, now(), pb::PHASE_STOPPED);
+}
+
+/// The disks whose ids differ from those in `before` get the backup's files.
+bool file_adoption::match_existing_disks(const pb::Vm& before) {
+  resources moved;
+  for (int i = 0; i < vm_.disks_size(); ++i) {
+    auto& disk = *vm_.mutable_disks(i);
+    if (std::ranges::count(before.disks(), disk.id(), &pb::Disk::id) != 0) continue;
+    const auto* file = files_[i] = file_for(*this, request_.image(), vm_, disk);
+    if (file != nullptr && file->disk_bytes() > disk.bytes())
+      return reject(errc::invalid_state, "the backup has a larger disk than " + vm_label(vm_),
+                    "see `help disk set`");
+    if (const auto pool = stored_pool(wanted_.pool()); overrides_pool() && pool != disk.pool()) {
+      disk.set_pool(pool);
+      moved += resources::of_disk(pool, disk.bytes());
+      record_disk_change(*this, vm_, i);
+    }
+    if (!check_pool_exists(*this, disk.pool(), answer_)) return false;
+    if (!is_firmware(disk)) continue;
+    vm_.clear_keys_index();  // the UEFI variables and the TPM's state come from the backup
+    vm_.clear_variables_index();
+    vm_.mutable_spec()->clear_new_tpm();
+  }
+  update_pools_in_spec(vm_);
+  report_omitted_disks(*this, vm_, request_.image());
+  return moved == resources{} ||
+         check_quotas(*this, {.tenant = wanted_.tenant(), .takes = moved, .is_move = true},
+                      answer_);
+}
+
+bool file_adoption::prepare_new() {
+  auto create = request_.create();
+  create.mutable_spec()->set_image(request_.image().name());
+  if (!make_vm(*this, create, &request_.image(), vm_, answer_)) return false;
+  take_described_disks();
+  vm_.set_id(tables.next_vm_id++);
+  // What a dry run has accepted may have to wait, because restores end in any order.
+  const bool must_fit = is_dry_run() || (request_.only_check() && request_.nodes().empty());
+  if (!must_fit || wanted_.desired() != pb::DESIRED_RUNNING) return true;
+  return plan(nodes(), vm_.spec(), {.listed_max = 1, .rejected_max = 0}).node() != 0 ||
+         reject_for_room();
+}
+
+bool file_adoption::prepare_former() {
+  if (!prepare_former_vm(*this, request_, vm_, answer_)) return false;
+  if (!request_.former().redefines()) return match_existing_disks({});
+  take_described_disks();
+  return true;
+}
+
+/// The job has kept them as a snapshot.
+bool file_adoption::delete_old_disks() {
+  if (request_.replace().has_snapshot()) {
+    pb::Command c;
+    *c.mutable_image_add()->mutable_image() = request_.replace().snapshot();
+    c.mutable_image_add()->set_node(node_.value());
+    if (!nested_succeeded(apply_nested_command(*this, c), answer_)) return false;
+    vm_ = *vms_and_nodes.vm(vm_id{vm_.id()});
+  }
+  if (vm_.node() != 0) leave_files(vm_, false);
+  vm_.set_node(0);
+  removal_lists lists;
+  for (auto& disk : *vm_.mutable_disks()) {
+    for (const auto* each : {&std::as_const(disk), &disk.former()})
+      for (const auto& c : each->copies()) lists[node_id{c.node()}].push_back(each->id());
+    blank_disk(*this, disk);
+  }
+  request_removals(vms_and_nodes, lists);
+  return true;
+}
+
+bool file_adoption::prepare_replacement() {
+  replaced_ = vms_and_nodes.vm(wanted_.tenant(), wanted_.name());
+  if (!replaced_) {
+    no_such_vm(tables, answer_, wanted_.tenant(), wanted_.name());
+    return false;
+  }
+  vm_ = *replaced_;
+  auto how = request_.replace();
+  if (is_dry_run()) {
+    how.set_vm(vm_.id());
+    how.set_generation(vm_.generation());
+  }
+  if (!check_replacement(*this, how, vm_, request_.image(), answer_)) return false;
+  if (!how.accept_loss()) {
+    replica_nodes_ = healthy_idle_replicas(vm_, nodes());
+    if (!delete_old_disks()) return false;
+  } else if (vm_.disks(0).copies().empty()) {
+    for (auto& disk : *vm_.mutable_disks()) blank_disk(*this, disk);
+  }
+  if (!match_existing_disks(*replaced_)) return false;
+  vms_and_nodes.put_vm(vm_);  // its old replicas no longer count
+  return true;
+}
+
+bool file_adoption::restore_disk() {
+  const auto& files = request_.image().files();
+  const auto& recorded = request_.create().restored().disks();
+  if (files.size() != 1 || recorded.size() != 1)
+    return reject(errc::invalid_argument, "the backup does not have exactly one disk");
+  const auto former = request_.has_former()
+                          ? take_former_disk(*this, wanted_.tenant(), wanted_.name())
+                          : pb::NamedDisk{};
+  const bool keeps_settings = !former.key().empty() && !request_.former().redefines();
+  const auto& settings = keeps_settings ? former.disk() : recorded[0];
+  pb::Command c;
+  auto& create = *c.mutable_disk_create();
+  create.set_tenant(wanted_.tenant());
+  create.set_name(wanted_.name());
+  create.set_bytes(std::max(files[0].disk_bytes(), keeps_settings ? settings.bytes() : 0));
+  create.set_copies(keeps_settings ? former.copies() : wanted_.copies());
+  create.set_pool(overrides_pool() ? wanted_.pool() : settings.pool());
+  if (pb::Answer missing; !overrides_pool() && !request_.has_former() &&
+                          !check_pool_exists(*this, create.pool(), missing))
+    create.clear_pool();
+  if (!nested_succeeded(apply_nested_command(*this, c), answer_)) return false;
+  auto disk = *vms_and_nodes.detached_disks().find(disk_key(wanted_.tenant(), wanted_.name()));
+  copy_disk_settings(settings, *disk.mutable_disk());
+  disk.mutable_disk()->mutable_meta()->set_stack(former.disk().meta().stack());
+  vm_ = as_vm(disk);
+  files_[0] = &files[0];
+  if (!choose_node() || !give_files()) return false;
+  *disk.mutable_disk() = vm_.disks(0);
+  disk.set_generation(former.generation() + 1);
+  *answer_.mutable_disks()->add_items() = disk;
+  vms_and_nodes.put_disk(std::move(disk));
+  return true;
+}
+
+// ---------------------------------------------------------------- the node
+
+/// Returns the node that is restoring this VM already, so that a repeated command finds its job.
+node_id file_adoption::node_at_work() const {
+  node_id out;
+  std::get<task_table>(tables.all).items().for_each([&](const task_table::item& i) {
+    const pb::Task& task = *i.message;
+    if (task.kind() == pb::Task::RESTORE && task.tenant() == wanted_.tenant() &&
+        task.vm() == wanted_.name())
+      out = node_id{task.node()};
+  });
+  return out;
+}
+
+bool file_adoption::reject_for_room() {
+  if (request_.as_disk())
+    return reject(errc::unplaceable,
+                  "no node has room for disk " + quote(wanted_.name()) + " in pool " +
+                      quote(shown_pool(vm_.disks(0).pool())),
+                  "make room, or choose another pool with --pool");
+  unplaceable(vm_.spec().name(),
+              decision_at_level(plan(nodes(), vm_.spec(),
+                                     {.listed_max = 1, .rejected_max = limits::reasons_max_nodes}),
+                                level()),
+              level(), answer_);
+  return false;
+}
+
+bool file_adoption::choose_node() {
+  if (const auto& left = vm_.disks(0).copies(); !left.empty()) {  // other disks have survived there
+    if (is_dry_run()) node_ = node_id{left[0].node()};
+    if (node_ != node_id{left[0].node()})
+      return reject(
+          errc::unplaceable,
+          "the other disks of " + vm_label(vm_) + " are on node " + std::to_string(left[0].node()),
+          "run the command again");
+    return check_nodes_have_pools(*this, vm_, answer_);
+  }
+  if (has_files()) return true;
+  // The new disks take the place of the old ones, even on a node that accepts nothing new.
+  const bool stays = replaced_ && !request_.replace().accept_loss() && !overrides_pool();
+  const node_id first{replica_nodes_.empty() ? 0 : replica_nodes_.front()};
+  if (is_dry_run()) {
+    const auto busy = node_at_work();
+    node_ = stays && first ? first : node_for_first_replica(nodes(), vm_, busy ? busy : first);
+    return node_ || reject_for_room();
+  }
+  if (stays && is_in_sync_on(*replaced_, node_)) return true;
+  const bool suits = request_.nodes().empty() ? node_for_first_replica(nodes(), vm_, node_) == node_
+                                              : has_room_for_replica(nodes(), vm_, node_);
+  return suits || reject(errc::unplaceable,
+                         "node " + to_string(node_) + " has no room for " + quote(wanted_.name()),
+                         "run the command again");
+}
+
+bool file_adoption::give_files() {
+  const bool has_replicas = !vm_.disks(0).copies().empty();
+  for (const auto& [place, file] : files_) {
+    auto& disk = *vm_.mutable_disks(place);
+    set_base_image(disk, {});
+    if (!has_replicas) add_replica(disk, node_.value(), pb::Disk::COPY_IN_SYNC);
+    if (file == nullptr) continue;
+    if (file->disk_id().size() != uuid_bytes ||
+        std::ranges::count(vm_.disks(), file->disk_id(), &pb::Disk::id) != 0 ||
+        (has_files() && file->pool() != disk.pool()))
+      return reject(
+          errc::conflict,
+          "the disks or pools of " + quote(wanted_.name()) + " have changed during the restore",
+          "run the command again");
+    disk.set_id(file->disk_id());
+    disk.set_format(std::string{raw_format});
+  }
+  if (has_replicas) return true;
+  vm_.clear_disks_open();
+  vm_.clear_disks_opener();
+  vm_.clear_verified();
+  vm_.clear_verifying();
+  // A dry run counts the stopped VMs too, so that they do not all go to one node.
+  const bool had_reservation = replaced_ && reserved_node_of(*replaced_) == node_;
+  vm_.set_reserves_only_disks(!had_reservation &&
+                              !(is_dry_run() && fits(nodes(), vm_.spec(), node_)));
+  return true;
+}
+
+// ---------------------------------------------------------------- the result
+
+void file_adoption::store_vm() {
+  if (replaced_ || request_.has_former()) vm_.set_generation(vm_.generation() + 1);
+  vm_.set_copies_generation(vm_.copies_generation() + 1);
+  vm_.clear_warm();
+  if (request_.replace().accept_loss() && replaced_)
+    *answer_.mutable_rescue() = conclude_rescue(*this, *replaced_, vm_, rescue_for::backup);
+  for (const auto node : replica_nodes_) {
+    if (std::cmp_greater_equal(vm_.disks(0).copies_size(), vm_.spec().copies()) ||
+        !has_room_for_replica(nodes(), vm_, node_id{node}))
+      continue;
+    pb::CopyPlace more;
+    more.set_generation(vm_.copies_generation());
+    more.set_add(node);
+    (void)place_replica(vm_, more, time_ms, nodes());
+  }
+  add_replicas(nodes(), vm_, time_ms);
+  if (request_.taken_ms() != 0)
+    emit_event(vm_, now(),
+               make_reason(reason::CAME_FROM_BACKUP,
+                           {static_cast<std::uint64_t>(request_.taken_ms())}, {request_.of()}));
+  vms_and_nodes.put_vm(vm_);
+  if (replaced_) delete_temporary_image(*this, vm_.spec().image(), log_index{vm_.created_index()});
+}
+
+/// If that fails, a VM whose disks were replaced stays stopped, and any other waits for a node.
+void file_adoption::start_vm() {
+  pb::Command c;
+  auto& start = *c.mutable_vm_action();
+  start.set_tenant(vm_.spec().tenant());
+  start.set_name(vm_.spec().name());
+  start.set_action(pb::VM_START);
+  const auto started = apply_nested_command(*this, c);
+  if (started.error() == 0) return;
+  answer_.add_warnings("it cannot start yet: " +
+                       (started.hint().empty() ? started.message() : started.hint()));
+  if (replaced_) return;
+  auto waiting = *vms_and_nodes.vm(vm_id{vm_.id()});
+  waiting.set_desired(pb::DESIRED_RUNNING);
+  enter_phase(waiting, now(), pb::PHASE_PENDING);
+  vms_and_nodes.put_vm(std::move(waiting));
+}
+
+/// Answers with the object that has one of the files, if the command has been applied before.
+bool is_adopted(const fleet& all, const pb::Image& image, pb::Answer& answer) {
+  return std::ranges::any_of(image.files(), [&](const pb::ImageFile& file) {
+    if (file.disk_id().empty()) return false;
+    if (const auto vm = all.owner_of(file.disk_id())) *answer.mutable_vm() = *vm;
+    if (const auto* disk = all.detached_disk_of(file.disk_id()))
+      *answer.mutable_disks()->add_items() = *disk;
+    return answer.has_vm() || answer.has_disks();
+  });
+}
+
+/// Only the first file is that of the VM's own disk, and no two have one name.
+bool has_usable_files(const pb::BackupReturn& request) {
+  const auto& files = request.image().files();
+  return !files.empty() && files.size() <= vm_disks_max &&
+         (request.as_disk() || files[0].disk().empty()) &&
+         std::ranges::all_of(files, [&](const pb::ImageFile& f) {
+           return f.disk_bytes() != 0 && f.disk_bytes() <= spec_limits::disk_max &&
+                  std::ranges::count(files, f.disk(), &pb::ImageFile::disk) == 1;
+         });
+}
+
+/// Completes a request. A dry run comes from a client, so it gets new ids and no snapshot.
+pb::BackupReturn completed_request(const command_context& w, pb::BackupReturn request,
+                                   std::uint64_t node) {
+  auto& create = *request.mutable_create();
+  create.mutable_spec()->set_tenant(std::string{tenant_or_default(create.spec().tenant())});
+  auto& image = *request.mutable_image();
+  image.set_name(image_of_task(request.task()));
+  image.set_passing(true);
+  for (auto& file : *image.mutable_files()) {
+    file.add_nodes(node);
+    if (request.tried_on() != 0)
+      file.set_disk_id(derive_disk_id(w.applied, w.time_ms, "file/" + file.disk()));
+  }
+  if (request.tried_on() == 0) return request;
+  create.set_uuid(derive_disk_id(w.applied, w.time_ms, "/machine"));
+  create.set_disk_id(derive_disk_id(w.applied, w.time_ms, "/disk"));
+  if (request.has_replace()) request.mutable_replace()->clear_snapshot();
+  return request;
+}
+
+}  // namespace
+
+void adopt_restored_files(const command_context& w, const pb::BackupReturn& request,
+                          pb::Answer& answer) {
+  if (!has_usable_files(request) || request.create().restored().has_test())
+    return refuse(answer, errc::invalid_argument, "the backup has no disks, or unusable ones");
+  node_id node;
+  if (request.tried_on() == 0) {
+    if (is_adopted(w.vms_and_nodes, request.image(), answer) ||
+        !check_task_may_finish(w, request.task(), answer))
+      return;
+    const auto* task = std::get<task_table>(w.tables.all).find(task_key(request.task()));
+    if (task == nullptr || task->tenant() != tenant_or_default(request.create().spec().tenant()) ||
+        (task->kind() != pb::Task::RESTORE && task->kind() != pb::Task::IMPORT))
+      return refuse(answer, errc::invalid_argument, "no task is restoring this backup");
+    node = node_id{task->node()};
+  }
+  const auto whole = completed_request(w, request, node ? node.value() : request.tried_on());
+  const auto copy = scratch_tables(w.tables);
+  pb::Answer tried;
+  if (!file_adoption{command_context{*copy}, whole, node, tried}.run() || request.only_check()) {
+    if (tried.error() != 0) tried.clear_warnings();
+    return answer.MergeFrom(tried);
+  }
+  if (file_adoption{w, whole, node, answer}.run() && node) finish_task(w, request.task());
+}
+
+}  // namespace blixard::state
