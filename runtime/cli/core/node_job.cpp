@@ -36,6 +36,9 @@ class time_limited_procedure final : public procedure {
   task::step on_timer(task_clock now) override {
     return is_expired_ ? continue_timeout_cleanup() : forward_step(work_->on_timer(now), now);
   }
+  task::step on_confirmation(bool yes_given, task_clock now) override {
+    return forward_step(work_->on_confirmation(yes_given, now), now);
+  }
   std::vector<request> cleanup_requests() override { return work_->cleanup_requests(); }
   [[nodiscard]] std::uint64_t background_task() const override { return work_->background_task(); }
   [[nodiscard]] std::string background_hint() const override { return work_->background_hint(); }
