@@ -125,6 +125,7 @@ class jobs::backup_restorer {
   const std::string tenant_;
   backup_target target_;
   pb::StoredBackup backup_;
+  pb::StoreReport choice_;  // of the client's listing, if this node has just answered that
   archive::manifest manifest_;
   pb::BackupReturn restore_command_;
   pb::Answer plan_;  // the answer to its check

@@ -135,6 +135,7 @@ image_store::image_store(settings s)
              .view_offline_disks = std::bind_front(&image_store::view_offline_disks, this),
              .targets = settings_.targets,
              .renamed = settings_.renamed,
+             .take_choice = settings_.take_choice,
              .cluster = [this] { return cluster_.value(); },
              .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_),
              .attach = settings_.attach,

@@ -52,6 +52,7 @@ class image_store {
     logger log = {};
     targets_fn targets = {};
     renamed_fn renamed = {};
+    choice_fn take_choice = {};
     attach_fn attach = {};
     std::string version = {};  // of this program
     /// Makes replication release a local replica (vm::supervisor_options::claim_disk).

@@ -102,7 +102,12 @@ checked jobs::backup_restorer::find() {
                                      "see `task list`, and run the command again"));
   std::vector<pb::StoredBackup> all;
   std::optional<backups::failure> problem;
+  if (all_.services_.take_choice) choice_ = all_.services_.take_choice(wanted_);
   for (const auto& place : *sources) {
+    if (choice_.ended()) {
+      if (choice_.backups(0).store().url() == place.url) all.push_back(choice_.backups(0));
+      continue;
+    }
     const auto listed = backups::backups_of(
         place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }},
         all_.services_.renamed ? all_.services_.renamed() : backups::current_names{});
@@ -170,9 +175,9 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
 // ------------------------------------------------------------------ the VM to create
 
 checked jobs::backup_restorer::read_manifest() {
-  const auto text = backup_store([this](std::uint64_t) {
-                      return should_continue();
-                    }).read(backup_, backups::manifest_file(backup_));
+  const auto from = backup_store([this](std::uint64_t) { return should_continue(); });
+  const auto text =
+      choice_.ended() ? choice_.manifest() : from.read(backup_, backups::manifest_file(backup_));
   if (!text) return failed(text.error());
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
   if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);

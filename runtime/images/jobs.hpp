@@ -56,6 +56,8 @@ struct job_watcher {
 using targets_fn = std::function<std::vector<pb::BackupTarget>()>;
 /// Returns the current names of the renamed VMs (backups::current_names).
 using renamed_fn = std::function<std::map<std::string, std::string>()>;
+/// See backups::target_requests::take_choice().
+using choice_fn = std::function<pb::StoreReport(const pb::BackupFetch&)>;
 
 class jobs {
  public:
@@ -67,6 +69,7 @@ class jobs {
     offline_view_fn view_offline_disks;
     targets_fn targets = {};
     renamed_fn renamed = {};
+    choice_fn take_choice = {};
     std::function<std::uint64_t()> cluster = {};                      // returns the cluster id
     std::function<void(const std::string& hash)> mark_verified = {};  // marks a file as just hashed
     attach_fn attach = {};

@@ -77,6 +77,11 @@ tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& request
   return requests_.ask(request, caller, std::move(info));
 }
 
+pb::StoreReport service::take_choice(const pb::BackupFetch& wanted) {
+  const std::scoped_lock lock{mutex_};
+  return requests_.take_choice(wanted);
+}
+
 // ---------------------------------------------------------------- worker thread
 
 std::optional<assignment> service::next() {

@@ -64,6 +64,8 @@ class service {
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
                                                          const std::string& caller,
                                                          target_request_info info);
+  /// See target_requests::take_choice().
+  [[nodiscard]] pb::StoreReport take_choice(const pb::BackupFetch& wanted);
 
  private:
   void work();

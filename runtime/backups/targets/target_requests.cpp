@@ -344,6 +344,7 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
     return tl::unexpected(e);
   }
   auto& fresh = *(requests_[{caller, request.id()}] = std::make_unique<one>());
+  if (request.list().newest()) fresh.request = request;
   fresh.thread = std::thread{[this, &fresh, request, known = std::move(info)] {
     drop_capabilities();
     fresh.end = execute_target_request(request, known, [&] {
@@ -353,6 +354,26 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
     fresh.has_ended = true;
   }};
   return pb::StoreReport{};
+}
+
+pb::StoreReport target_requests::take_choice(const pb::BackupFetch& wanted) {
+  constexpr std::chrono::seconds age_max{2};
+  one* newest = nullptr;
+  for (const auto& [key, known] : requests_) {
+    const auto& asked = known->request;
+    if (!known->has_ended || !known->end || !asked.has_list() || asked.list().vm() != wanted.vm() ||
+        asked.list().tenant() != wanted.tenant() || asked.target().url() != wanted.from().url() ||
+        asked.target().secrets() != wanted.from().secrets())
+      continue;
+    known->request.Clear();
+    if (newest == nullptr || known->asked.load() > newest->asked.load()) newest = known.get();
+  }
+  if (newest == nullptr || clock::now() - newest->asked.load() > age_max) return {};
+  const auto& report = *newest->end;
+  const auto& chosen = report.backups(0);
+  const bool is_same = chosen.store().path() == wanted.store() && !wanted.taken().empty() &&
+                       was_taken(chosen, wanted.taken());
+  return is_same && report.notes().empty() ? report : pb::StoreReport{};
 }
 
 bool target_requests::reserve_slot() {

@@ -65,10 +65,14 @@ class target_requests {
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
                                                          const std::string& caller,
                                                          target_request_info info);
+  /// Returns the report of a listing that has just chosen this very backup, or an empty one. That
+  /// saves a restore three calls of restic. It works once, because a new tag changes a backup's id.
+  [[nodiscard]] pb::StoreReport take_choice(const pb::BackupFetch& wanted);
   void stop();
 
  private:
   struct one {
+    pb::StoreErrand request;
     std::atomic<clock::time_point> asked{clock::now()};  // time of the last poll; written by ask()
     std::atomic<bool> has_ended{false};                  // set by the request's thread, after `end`
     tl::expected<pb::StoreReport, error> end;
