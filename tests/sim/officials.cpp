@@ -80,7 +80,10 @@ pb::Command officials::fresh(node_id via) {
 void officials::set_access(pb::AccessSet& out) {
   const bool is_default_row = dice_.one_in(4);
   out.set_name(is_default_row ? "*" : people[dice_.below(people.size())]);
-  if (dice_.one_in(10)) return out.set_forget(true);
+  if (dice_.one_in(10)) {
+    out.set_offboards(out.name() == people[0]);
+    return out.set_forget(true);
+  }
   if (dice_.one_in(is_default_row ? 2 : 5)) return;  // no tenant: removes all roles of the name
   out.set_tenant(tenants[dice_.below(tenants.size())]);
   out.set_role(static_cast<pb::Role>(dice_.below(pb::ROLE_ADMIN + 1)));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/errc.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/tables/machine.hpp"
@@ -144,7 +145,7 @@ void permissions_model::check_command(const pb::Command& c, const pb::Answer& an
     fail("permissions", std::string{is_allowed ? "refused" : "executed"} + ": command " +
                             std::to_string(c.op_case()) + " of '" + c.who().name() + "'" +
                             (c.who().token().empty() ? "" : " with token " + c.who().token()));
-  if (is_allowed) carry_out(c, has);
+  if (is_allowed) carry_out(c, has, m);
 }
 
 void permissions_model::make_token(const pb::Command& c, const roles& has) {
@@ -179,7 +180,21 @@ bool permissions_model::escalates_through_token(const pb::Command& c) const {
          });
 }
 
-void permissions_model::carry_out(const pb::Command& c, const roles& has) {
+void permissions_model::remove_user(const pb::AccessSet& set, const state::machine& m) {
+  const bool had_row = rows_.erase(set.name()) != 0;
+  if (m.inventory()->level < offboarding_level) return;
+  const bool has_default_role = !roles_of("*").empty();
+  if (set.offboards() && has_default_role) rows_[set.name()];
+  if (!set.offboards() && (has_default_role || !had_row)) return;
+  std::erase_if(tokens_, [&](const auto& one) {
+    const token& t = one.second;
+    const auto host = m.node(node_id{t.host});
+    const bool has_joined = host && !t.key.empty() && host->key() == t.key;
+    return t.name == set.name() || (t.name.empty() && t.creator == set.name() && !has_joined);
+  });
+}
+
+void permissions_model::carry_out(const pb::Command& c, const roles& has, const state::machine& m) {
   if (c.has_token_create()) make_token(c, has);
   if (const auto t = tokens_.find(c.token_revoke());
       t != tokens_.end() && (may_act_for(c.who(), has, t->second.name) ||
@@ -190,7 +205,7 @@ void permissions_model::carry_out(const pb::Command& c, const roles& has) {
   if (!c.has_access_set()) return;
   const auto& set = c.access_set();
   if (set.forget())
-    rows_.erase(set.name());
+    remove_user(set, m);
   else if (set.tenant().empty())
     rows_[set.name()].clear();
   else if (set.role() != pb::ROLE_NONE)

@@ -56,7 +56,8 @@ class permissions_model {
   void check_command(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
   void make_token(const pb::Command& c, const roles& has);
   [[nodiscard]] bool escalates_through_token(const pb::Command& c) const;
-  void carry_out(const pb::Command& c, const roles& has);
+  void carry_out(const pb::Command& c, const roles& has, const state::machine& m);
+  void remove_user(const pb::AccessSet& set, const state::machine& m);
   void claim(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
   void compare_tables(const state::machine& m) const;
   [[noreturn]] void fail(const char* check, const std::string& what) const;
