@@ -77,14 +77,14 @@ class Pools(Case):
 
     def test_a_pool_is_not_removed_while_it_has_the_only_copy_of_an_imported_vm(self):
         self.start(1)
-        eventually("the feature level is 4", lambda: self.nodes.ok("cluster", "status")["level"] >= 4)
+        eventually("the feature level is 5", lambda: self.nodes.ok("cluster", "status")["level"] >= 5)
         self.nodes.ok("pool", "add", "ssd", str(self.ssd))
         (self.directory / "old.raw").write_bytes(b"the only copy" * 100_000)
         self.nodes.ok("vm", "import", str(self.directory / "old.raw"), "db", "--pool", "ssd")
-        [copy] = self.ssd.glob("*/images/*")
+        [copy] = self.ssd.glob("*/disks/*/data")
         self.assertTrue(copy.read_bytes().startswith(b"the only copy"))
-        self.assertIn("imported or restored", self.error_of("pool", "remove", "ssd"))
-        self.nodes.ok("vm", "delete", "db", "--now", "--yes")
+        self.assertIn("uses pool", self.error_of("pool", "remove", "ssd"))
+        self.nodes.ok("vm", "delete", "db", "--now", "--yes", "--wait")
         self.nodes.ok("pool", "remove", "ssd")
 
     def test_a_vm_lives_in_its_pool_and_moves_to_another(self):

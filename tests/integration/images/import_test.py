@@ -60,6 +60,10 @@ def make_tpm(volume):
 class Import(SharedCluster):
     flags = ("--backend", "qemu", "--disk", "10G", "--memory", "4G", "--vcpus", "8")
 
+    def setUp(self):
+        super().setUp()
+        eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 5)
+
     def shell(self, commands):
         subprocess.run(["sh", "-ec", commands], cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
 
@@ -72,9 +76,11 @@ class Import(SharedCluster):
         return answer["error"]["message"]
 
     def files_of(self, vm):
-        """Returns the contents of the files in the VM's base image."""
-        hashes = [file["sha256"] for file in self.nodes.ok("image", "show", vm["base_image"])["files"]]
-        return [(self.nodes[0].data / "images" / name).read_bytes() for name in hashes]
+        """Returns the files of the VM's disks, including the one for its firmware, which `vm show` omits."""
+        listed = [disk["id"] for disk in vm["disks"]]
+        owned = [record.parent for record in self.nodes[0].data.glob("disks/*/vm.json")
+                 if vm["uuid"] in record.read_text()]
+        return [directory / "data" for directory in sorted(owned, key=lambda one: one.name not in listed)]
 
     def first_number(self, name, guest):
         self.nodes.ok("vm", "start", name)
@@ -115,16 +121,16 @@ class Import(SharedCluster):
             with self.subTest(file):
                 vm = self.imported(file)
                 self.assertEqual((vm["name"], vm["desired"]), (file.split(".")[0], "stopped"))
-                self.assertEqual([sha256(data) for data in self.files_of(vm)], [sha256(disk)])
+                self.assertEqual([sha256(file.read_bytes()) for file in self.files_of(vm)], [sha256(disk)])
         self.assertIn("base.qcow2", before)
         self.assertEqual(sources(), before, "an import only reads its source")
 
-    def test_the_holes_of_a_small_disk_are_not_hashed(self):
-        eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
+    def test_the_holes_of_a_small_disk_take_no_room(self):
         (self.directory / "thin.raw").write_bytes(counting_disk.image())
         self.shell("truncate -s 64M thin.raw; qemu-img convert -f raw -O qcow2 thin.raw thin.qcow2")
-        image = self.nodes.ok("image", "show", self.imported("thin.qcow2")["base_image"])
-        self.assertEqual([file["sparse_digest"] for file in image["files"]], [True])
+        (file,) = self.files_of(self.imported("thin.qcow2"))
+        self.assertEqual(file.stat().st_size, 64 * MIB)
+        self.assertLessEqual(file.stat().st_blocks * 512, MIB)
 
     def test_a_dmg_file_is_refused_as_by_image_add(self):
         path = self.directory / "mac.dmg"
@@ -207,7 +213,7 @@ class Import(SharedCluster):
         volumes = ("--files", str(self.directory / "pve"))
         self.assertIn("host device cannot be imported", self.refused("1.conf", *volumes))
         self.assertIn("was not found next to", self.refused("1.conf", "--accept-loss"))
-        _, firmware = self.files_of(self.imported("1.conf", *volumes, "--accept-loss"))
+        _, firmware = (file.read_bytes() for file in self.files_of(self.imported("1.conf", *volumes, "--accept-loss")))
         self.assertIn(b"Microsoft Corporation UEFI CA 2011", firmware[:MIB])
         length = int.from_bytes(firmware[MIB + 16:MIB + 20], "little")
         self.assertGreater(length, 1000)
