@@ -95,6 +95,7 @@ void set_settings(const command_context& w, const pb::ClusterSettings& wanted, p
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;
   const auto highest_host = now.highest_host();
   now.MergeFrom(wanted);
+  now.clear_saved_state();
   if (w.level() >= permissions_level) now.set_highest_host(highest_host);
   now.set_name(the_cluster.data(), the_cluster.size());
   table.put(std::move(now));
