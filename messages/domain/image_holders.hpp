@@ -29,7 +29,9 @@ inline constexpr std::size_t holders_wanted = 2;
 
 /// Returns true if some file is on no member of the cluster, not even on one that is down.
 [[nodiscard]] inline bool is_lost(const pb::Image& image) {
-  return std::ranges::any_of(image.files(), [](const auto& file) { return file.nodes().empty(); });
+  return std::ranges::any_of(image.files(), [](const auto& file) {
+    return file.nodes().empty() && file.damaged_on().empty();
+  });
 }
 
 }  // namespace blixard

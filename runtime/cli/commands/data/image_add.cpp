@@ -2,6 +2,7 @@
 // For a URL or --on-node there is no upload, because the node fetches the file itself.
 #include <algorithm>
 
+#include "messages/domain/image_holders.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/data/upload.hpp"
@@ -93,11 +94,11 @@ class image_add final : public procedure {
   }
 
   task::step on_name(command_result got) {
-    if (got.ok())
+    if (got.ok() && std::ranges::none_of(got.answer->images().items(), is_lost))
       return finish_with(result_of(
           make_error(errc::already_exists, "image '" + inv_.args[0] + "' already exists",
                      "choose another name, or run `image delete " + inv_.args[0] + "` first")));
-    if (got.failure.code != errc::not_found) return finish_with(std::move(got));
+    if (!got.ok() && got.failure.code != errc::not_found) return finish_with(std::move(got));
     if (!file_) return begin_job({});
     stage_ = stage::permissions;
     request_context c;

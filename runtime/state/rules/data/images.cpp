@@ -194,7 +194,10 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
                   worded(image_label(*old) + " already exists", "there is an " + image_label(*old)),
                   "choose another name, or `image delete " + image.name() + "` first");
   if (old != nullptr) {  // a repeated command, or another one for the same files
-    *answer.mutable_images()->add_items() = *old;
+    auto& now = *answer.mutable_images()->add_items() = *old;
+    for (auto& file : *now.mutable_files())
+      if (file.nodes().empty() && level() >= adoption_level) file.add_nodes(request.node());
+    if (is_lost(*old)) table().put(now);
     return finish_task(*this, request.task());
   }
   if (!check_task_may_finish(*this, request.task(), answer) ||
