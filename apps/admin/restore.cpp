@@ -15,6 +15,7 @@
 #include "apps/admin/setup.hpp"
 #include "apps/cli/commands.hpp"
 #include "apps/node/cluster_files.hpp"
+#include "messages/domain/vm_job.hpp"
 #include "messages/generation.hpp"
 #include "runtime/base/config/flags.hpp"
 #include "runtime/base/os/directories.hpp"
@@ -24,6 +25,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/commands.hpp"
+#include "runtime/cli/core/shapes.hpp"
 #include "runtime/consensus/member/recovery.hpp"
 #include "runtime/net/tls/tls_directory.hpp"
 
@@ -174,6 +176,9 @@ int create_cluster(const restore_flags& flags, storage::file_system& fs, consens
   if (const int code = make_room(dir, former); code != 0) return code;
   const auto size = from.machine.size();
   const bool signs = had_own_authority(from.machine);
+  name_list jobs;
+  for (const auto& vm : from.machine.vms_after({}, SIZE_MAX))
+    if (is_job(vm->spec())) jobs.add(cli::shown_name(vm->spec()));
   const auto id = restore(fs, flags, std::move(from));
   if (!id) return report_error(ctl_exit::failed, id.error().message);
   if (signs)
@@ -190,6 +195,9 @@ int create_cluster(const restore_flags& flags, storage::file_system& fs, consens
       size.keys, size.vms, hex_digits(former.value()).c_str(), dir.c_str(),
       hex_digits(id->value()).c_str(), static_cast<unsigned long long>(flags.id), dir.c_str(),
       vm_start_notice(flags.others_are_off).c_str());
+  if (!jobs.empty())
+    std::printf("These had --ttl or --on-exit, but are no longer deleted automatically: %s\n",
+                jobs.text().c_str());
   if (signs)
     std::printf(
         "The cluster has a new certificate authority: joining nodes and users need new tokens.\n"

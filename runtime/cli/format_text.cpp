@@ -54,6 +54,8 @@ std::string each_text(const std::vector<command_result>& each, const invocation&
   for (const auto& r : each)
     if (is_dry_run(r, inv))
       out += dry_run_text(r, inv);
+    else if (r.ok() && inv.spec->verb == "restore" && r.answer && r.answer->has_disks())
+      out += r.about + ": a detached disk\n";
     else if (r.ok())
       out += (r.answer && r.answer->has_vm() ? vm_change_text(r.answer->vm(), inv)
                                              : r.about + ": ok\n") +

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/uuid.hpp"
@@ -176,6 +177,8 @@ tl::expected<void, error> check_file(const manifest::file& f) {
 void record_vm(pb::Vm vm, manifest& to) {
   apply_pending_settings(vm);
   to.spec = vm.spec();
+  to.was_running = vm.desired() != pb::DESIRED_STOPPED || vm.has_after_power_on();
+  to.is_disk = stands_for_disk(vm.id());
   to.had.set_uuid(vm.uuid());
   *to.had.mutable_nics() = vm.nics();
   to.had.set_uses_4k_blocks(vm.has_4k_blocks());

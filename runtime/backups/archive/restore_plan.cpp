@@ -273,7 +273,7 @@ std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
     note = describe_omissions(wanted, *planned);
     add_renamed(note, image, *planned);
     add_missing_pools(note, wanted, planned->disks());
-    add_services(note, planned->spec());
+    if (!m.spec.out_of_services()) add_services(note, planned->spec());
   }
   add_unpinned(note, m.spec);
   if (is_job(m.spec))

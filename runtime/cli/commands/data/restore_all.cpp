@@ -157,12 +157,11 @@ class site_restore final : public procedure {
     if (!got.ok()) return finish_with(got);
     can_adopt_ = got.answer->status().level() >= adoption_level;
     if (is_dry_run() && !can_adopt_) return finish_with(feature_level_error());
-    std::set<std::uint64_t> up;
     for (const auto& m : got.answer->status().members()) {
       if (m.role() != "witness" && m.state() == "ready") ready_nodes_.push_back(m.id());
-      if (is_healthy_state(m.state())) up.insert(m.id());
+      plan_->add_member(m.id(), is_healthy_state(m.state()));
     }
-    plan_->set_nodes_up(std::move(up));
+    plan_->add_problems(got.answer->status().problems());
     if (can_adopt_ && inv_.has("--replace") && inv_.has("--others-are-off"))
       return ask_for(stage::saved_state, &pb::Query::mutable_saved_state);
     stage_ = stage::vms;
@@ -235,13 +234,12 @@ class site_restore final : public procedure {
   /// No VM is restored without its rules, which could leave it open to anyone.
   task::step on_setting(command_result got, task_clock now) {
     const auto [what, command] = std::move(plan_->settings.front());
-    const bool is_service = command.has_service_create();
+    const bool may_fail = is_optional_setting(command);
     plan_->settings.pop_front();
     if (got.ok() && !command.has_rule_delete()) plan_->add_note("restored " + what);
-    if (!got.ok() && is_service)
+    if (!got.ok() && may_fail)
       plan_->add_warning(what + " is not restored: " + got.failure.message);
-    if (got.ok() || is_service || got.failure.code == errc::already_exists)
-      return next_setting(now);
+    if (got.ok() || may_fail || got.failure.code == errc::already_exists) return next_setting(now);
     got.failure.message = "cannot restore " + printable(what) + ": " + got.failure.message;
     got.failure.hint = "create it under that name, and run the command again";
     return finish_with(got.failure);
@@ -333,8 +331,8 @@ class site_restore final : public procedure {
     const auto why = plan_->why_stopped(vm);
     const auto remarks = (fetched.note().empty() ? "" : "; " + fetched.note()) +
                          (why.empty() ? "" : "; not started, because " + why);
-    const auto text =
-        vm.shown() + ": restored from the backup of " + format_utc(fetched.taken_ms()) + remarks;
+    const auto text = shown_name(vm.tenant, fetched.vm()) + ": restored from the backup of " +
+                      format_utc(fetched.taken_ms()) + remarks;
     remarks.empty() ? plan_->add_note(text) : plan_->add_warning(text);
     last_progress_.clear();
   }
@@ -357,7 +355,7 @@ class site_restore final : public procedure {
       if (!vm.result->ok()) continue;
       const auto& now = vm.result->answer->vm();
       if (!vm.is_disk() && now.phase() == pb::PHASE_PENDING && !is_dry_run()) continue;
-      settled.insert({vm.shown(), shown_name(now.spec())});
+      settled.insert({vm.shown(), vm.former_name, shown_name(now.spec())});
       for (const auto& disk : vm.disks) settled.insert(shown_name(vm.tenant, disk));
     }
     std::string out;

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/alerts.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/saved_state.hpp"
@@ -86,8 +87,8 @@ void site_plan::add_warning(const std::string& text) {
 
 bool site_plan::has_lost_disks(const pb::Vm& vm) const {
   const auto is_usable = [this](const auto& c) {
-    return holds_the_data(c) && nodes_up_.contains(c.node()) && c.file() != pb::FILE_MISSING &&
-           c.usability() != pb::Disk::POOL_UNAVAILABLE;
+    return holds_the_data(c) && is_up_.contains(c.node()) && is_up_.at(c.node()) &&
+           c.file() != pb::FILE_MISSING && c.usability() != pb::Disk::POOL_UNAVAILABLE;
   };
   const auto is_lost = [&](const pb::Disk& d) {
     return std::ranges::none_of(d.copies(), is_usable);
@@ -96,15 +97,46 @@ bool site_plan::has_lost_disks(const pb::Vm& vm) const {
          (std::ranges::any_of(vm.disks(), is_lost) || is_left_behind(vm));
 }
 
+void site_plan::add_problems(const pb::ProblemList& problems) {
+  for (const auto& one : problems.items())
+    if (one.kind() == alert_kinds::restore_unfinished.name && !one.tenant().empty())
+      unrestored_.insert(shown_name(one.tenant(), one.name()));
+}
+
+/// A VM without data has no backup whose restore would unpin it.
+void site_plan::unpin_if_host_is_gone(const pb::Vm& vm) {
+  const auto& spec = vm.spec();
+  const auto node = spec.placement().node();
+  const bool is_selected = inv_.value("--tenant").value_or(spec.tenant()) == spec.tenant() &&
+                           satisfies(spec.labels(), labels_);
+  const bool has_data = !vm.disks().empty() && !vm.disks(0).copies().empty();
+  if (!saved_ || !saved_->are_hosts_gone() || node == 0 || is_up_.contains(node) || has_data ||
+      !is_selected)
+    return;
+  pb::Command c;
+  auto& set = *c.mutable_vm_set();
+  set.set_tenant(spec.tenant());
+  set.set_name(spec.name());
+  set.add_placement(pb::Placement::kNodeFieldNumber);
+  settings.emplace_back("VM " + shown_name(spec) + " on any node (it was pinned to node " +
+                            std::to_string(node) + ")",
+                        c);
+}
+
 void site_plan::add_existing(const pb::Vm& vm) {
+  unpin_if_host_is_gone(vm);
   auto& known = existing_[shown_name(vm.spec())];
   known.id = vm.id();
+  known.shown = shown_name(vm.spec());
   known.tenant = vm.spec().tenant();
   known.labels = vm.spec().labels();
   known.should_run = vm.desired() != pb::DESIRED_STOPPED || vm.has_after_power_on();
   known.is_former = saved_ && is_left_behind(vm);
   known.has_lost_disks = known.is_former || has_lost_disks(vm);
-  for (const auto& disk : vm.disks()) known.disks.insert(disk.name());
+  for (const auto& disk : vm.disks()) {
+    known.disks.insert(disk.name());
+    if (known.is_former) unrestored_.insert(shown_name(known.tenant, disk.name()));
+  }
   if (!vm.uuid().empty()) names_[known.tenant + "/" + vm.uuid()] = shown_name(vm.spec());
 }
 
@@ -144,7 +176,9 @@ bool site_plan::add_stores(const pb::StoreReport& report) {
       vm.is_skipped = !vm.replaces;
       if (vm.is_skipped) (known->second.has_lost_disks ? lost : kept).add(name);
     }
-    if (!vm.is_skipped || ++skipped <= skipped_manifests_max) vms.push_back(std::move(vm));
+    const bool may_have_wanted_disk = saved_ && !unrestored_.empty();
+    if (!vm.is_skipped || may_have_wanted_disk || ++skipped <= skipped_manifests_max)
+      vms.push_back(std::move(vm));
   }
   if (!kept.empty()) add_note("skipped, because they exist: " + kept.text());
   if (!lost.empty())
@@ -188,6 +222,7 @@ void site_plan::claim(site_vm& vm, existing_vm& known) const {
   known.is_claimed = true;
   vm.replaces = false;
   vm.former.emplace().set_vm(known.id);
+  vm.former_name = known.shown;
   vm.former->set_redefines(is_newer(vm));
   if (is_newer(vm)) return;
   vm.should_run = known.should_run;
@@ -199,7 +234,7 @@ void site_plan::claim(site_vm& vm, existing_vm& known) const {
 void site_plan::match_existing() {
   name_list deleted;
   for (auto& vm : vms) {
-    if (vm.result) continue;
+    if (vm.result || vm.is_skipped) continue;
     const auto& uuid = vm.manifest.had.uuid();
     if (const auto same = names_.find(vm.tenant + "/" + uuid); same != names_.end()) {
       auto& known = existing_.at(same->second);
@@ -228,8 +263,9 @@ void site_plan::add_detached_disks() {
   std::vector<site_vm> more;
   for (const auto& vm : vms)
     for (const auto& file : vm.manifest.files) {
-      const bool has_left = vm.is_skipped ? was_deleted(vm, vm.manifest.had.uuid())
-                                          : vm.former && !vm.disks.contains(file.disk);
+      const bool has_left = vm.is_skipped
+                                ? saved_ && unrestored_.contains(shown_name(vm.tenant, file.disk))
+                                : vm.former && !vm.disks.contains(file.disk);
       if (!has_left || !is_dns_label(file.disk) || was_deleted(vm, vm.tenant + "/" + file.disk))
         continue;
       auto& one = more.emplace_back(vm);
@@ -265,7 +301,7 @@ void site_plan::resolve_disk_names() {
 
 void site_plan::select(std::int64_t now_ms) {
   std::erase_if(vms, [this](const site_vm& vm) {
-    return vm.is_skipped || (!vm.result && !satisfies(vm.manifest.spec.labels(), labels_));
+    return !vm.result && !satisfies(vm.manifest.spec.labels(), labels_);
   });
   std::ranges::stable_sort(vms, std::greater{},
                            [](const site_vm& vm) { return vm.backup.taken_ms(); });
@@ -395,6 +431,7 @@ void site_plan::finish() {
     options.set_no_publish(inv_.has("--no-publish"));
     options.set_replace(vm.replaces);
     options.set_accept_loss(vm.replaces);
+    if (continues_saved_state(vm) && !vm.replaces) options.mutable_former()->set_redefines(true);
     if (vm.former) *options.mutable_former() = *vm.former;
   }
 }

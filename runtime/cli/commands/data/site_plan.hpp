@@ -32,9 +32,10 @@ struct site_vm : chosen_backup {
   std::string disk;       // if set, only this disk of the VM's backup
   std::string new_name;   // of a detached disk whose name a restored VM's disk has
   bool replaces = false;  // the VM exists, but its disks are lost
-  bool is_skipped =
-      false;  // it exists; its manifest only shows how recent the target's backups are
+  /// Its manifest only shows how recent the target's backups are, and which disks it had.
+  bool is_skipped = false;
   std::optional<pb::FormerObject> former;
+  std::string former_name;      // as shown in the saved state
   std::set<std::string> disks;  // the names of the attached disks that it gets
   bool should_run = false;
   std::string missing_rule;  // a rule of its backup that this cluster does not get
@@ -46,13 +47,19 @@ struct site_vm : chosen_backup {
   [[nodiscard]] std::uint32_t priority() const;
 };
 
+/// Returns true if the VMs are restored even if this command of site_plan::settings fails.
+[[nodiscard]] inline bool is_optional_setting(const pb::Command& c) {
+  return c.has_service_create() || c.has_vm_set();
+}
+
 class site_plan {
  public:
   /// Precondition: the flags are valid.
   site_plan(invocation inv, pb::BackupTarget target);
 
   // What the cluster and the target have, in this order:
-  void set_nodes_up(std::set<std::uint64_t> nodes) { nodes_up_ = std::move(nodes); }
+  void add_member(std::uint64_t node, bool is_up) { is_up_[node] = is_up; }
+  void add_problems(const pb::ProblemList& problems);
   void set_saved_state(pb::SavedState saved) { saved_ = std::move(saved); }
   void add_existing(const pb::Vm& vm);
   /// Fills `vms`. Returns false if the target has no backup of any VM.
@@ -72,13 +79,14 @@ class site_plan {
   void add_warning(const std::string& text);
 
   std::vector<site_vm> vms;
-  std::deque<std::pair<std::string, pb::Command>> settings;  // networks, rules, services
+  std::deque<std::pair<std::string, pb::Command>> settings;  // pins, networks, rules, services
   std::string notes;                                         // not yet shown
   std::vector<std::string> warnings;
 
  private:
   struct existing_vm {
     std::uint64_t id = 0;
+    std::string shown;
     std::string tenant;
     google::protobuf::RepeatedPtrField<pb::Label> labels;
     std::set<std::string> disks;
@@ -97,6 +105,7 @@ class site_plan {
   [[nodiscard]] bool brings_settings(const site_vm& vm) const;
   template <class Selector>
   [[nodiscard]] bool selects_existing(const std::string& tenant, const Selector& selector) const;
+  void unpin_if_host_is_gone(const pb::Vm& vm);
   void claim(site_vm& vm, existing_vm& known) const;
   void match_existing();
   void add_detached_disks();
@@ -109,10 +118,11 @@ class site_plan {
   const pb::StoreErrand::Listing choice_;
   build::constraints labels_;
   std::optional<pb::SavedState> saved_;
-  std::set<std::uint64_t> nodes_up_;
+  std::map<std::uint64_t, bool> is_up_;          // for each member
   std::map<std::string, existing_vm> existing_;  // by shown name
   std::map<std::string, std::string> names_;     // the same keys, by tenant and UUID
   std::map<std::string, pb::Rule> rules_;        // those that exist or are being created, by name
+  std::set<std::string> unrestored_;  // the shown names of what the former cluster has left behind
   std::int64_t newest_ms_ = 0;
 };
 

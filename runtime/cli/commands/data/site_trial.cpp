@@ -7,11 +7,12 @@
 #include <utility>
 
 #include "messages/limits.hpp"
+#include "runtime/base/text/hash_text.hpp"
 
 namespace blixard::cli {
 namespace {
 
-constexpr int trial_orders = 3;
+constexpr int trial_orders = 16;
 /// An answer is larger than its command, and all must fit into one frame.
 constexpr std::size_t trial_bytes_max = limits::frame_max_bytes / 2;
 constexpr std::size_t trial_answer_bytes = 2 * limits::KiB;
@@ -19,14 +20,17 @@ constexpr std::size_t trial_answer_bytes = 2 * limits::KiB;
 std::uint64_t weight_of(const site_vm& vm, int order) {
   std::uint64_t bytes = 0;
   for (const auto& file : vm.manifest.files) bytes += file.disk_bytes;
-  return order == 0 ? bytes : order == 1 ? vm.manifest.spec.memory_bytes() : vm.priority();
+  if (order == 0) return bytes;
+  if (order == 1) return vm.manifest.spec.memory_bytes();
+  if (order == trial_orders - 1) return vm.priority();
+  return bytes * (1 + hash_text(std::to_string(order) + vm.shown()) % 7);
 }
 
 }  // namespace
 
 site_trial::site_trial(site_plan& plan) : plan_(plan) {
   for (const auto& [what, command] : plan.settings)
-    if (!command.has_service_create()) settings_.push_back(command);
+    if (!is_optional_setting(command)) settings_.push_back(command);
   std::size_t bytes = 0;
   for (auto& vm : plan.vms) {
     if (vm.result) continue;
@@ -45,7 +49,7 @@ site_trial::site_trial(site_plan& plan) : plan_(plan) {
 /// A stopped VM must not take the memory of one that runs, but its disks count like any others.
 request site_trial::next_request(const request_context& c) {
   std::ranges::stable_sort(items_, std::greater{}, [this](const item& one) {
-    return std::tuple{attempt_ == 0 || !one.vm->fetch.restore().stopped(),
+    return std::tuple{attempt_ % 2 == 0 || !one.vm->fetch.restore().stopped(),
                       weight_of(*one.vm, attempt_)};
   });
   auto commands = settings_;
@@ -65,6 +69,8 @@ bool site_trial::take(const pb::TrialResults& results) {
       do_all_fit = false;
     if (!vm.disks().empty() && std::cmp_less(vm.disks(0).copies_size(), vm.spec().copies()))
       ++shortfall;
+    for (const auto& disk : got.answer->disks().items())
+      if (std::cmp_less(disk.disk().copies_size(), disk.copies())) ++shortfall;
   }
   if (do_all_fit ? shortfall < best_shortfall_ : best_shortfall_ == SIZE_MAX) {
     if (do_all_fit) best_shortfall_ = shortfall;

@@ -2,8 +2,9 @@
 // whole list (internal to the CLI). Pure.
 //
 // The planner places one VM after another, so in a nearly full cluster the order decides whether
-// all fit. It tries the largest disks first, then the most memory, and then the highest priority.
-// If no order fits all VMs, the last one applies, so that the least important VMs are left out.
+// all fit. It tries the largest disks first, then the most memory, then variations of the first
+// order, and at last the highest priority. If no order fits all VMs, the last one applies, so that
+// the least important VMs are left out.
 #pragma once
 
 #include <cstddef>

@@ -16,6 +16,7 @@
 #include "runtime/state/rules/data/rescue.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/survey.hpp"
+#include "runtime/state/rules/network/host_ports.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/vm_create.hpp"
@@ -29,16 +30,16 @@ bool has_no_files_left(const fleet& all, const pb::Vm& vm) {
   return is_left_behind(vm) && (!is_surveyed(vm) || has_found_nothing(all, vm));
 }
 
-/// A disk that has never had any content loses nothing by staying.
+/// Another backup may have their content, so they must not stay as empty disks.
 void detach_missing_disks(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                           pb::Answer& answer) {
   for (int i = vm.disks_size(); i-- > 0;) {
     const auto& disk = vm.disks(i);
-    const bool is_blank = disk.format().empty() && disk.base().empty();
-    if (disk.name().empty() || is_firmware(disk) || (is_blank && !request.former().redefines()) ||
+    if (disk.name().empty() || is_firmware(disk) ||
         std::ranges::count(request.image().files(), disk.name(), &pb::ImageFile::disk) != 0)
       continue;
-    answer.add_warnings("disk " + disk.name() + " is detached, because the backup lacks it");
+    if (!request.former().redefines())  // otherwise a user has detached it
+      answer.add_warnings("disk " + disk.name() + " is detached, because the backup lacks it");
     w.vms_and_nodes.put_disk(remove_disk_from_vm(vm, i, w.time_ms));
   }
 }
@@ -109,6 +110,26 @@ void continue_record(const pb::Vm& old, pb::Vm& vm) {
   vm.set_has_emulated_cpu(old.has_emulated_cpu());
 }
 
+/// Builds the VM that a backup describes, in place of `old` unless that is 0.
+bool make_vm_of_backup(const command_context& w, pb::VmCreate create, const pb::Image& backup,
+                       vm_id old, pb::Vm& vm, pb::Answer& answer) {
+  for (const auto& file : backup.files())
+    if (!file.disk().empty() && !is_firmware(file))
+      take_former_disk(w, create.spec().tenant(), file.disk());
+  create.mutable_restored()->add_insists(pb::VmSpec::kPoolFieldNumber);
+  create.mutable_spec()->set_image(backup.name());
+  const auto without = scratch_tables(w.tables);
+  if (old) without->vms_and_nodes.remove_vm(old);
+  std::get<quota_table>(without->all) = {};  // it may have been raised since the state was saved
+  // VMs on different nodes can forward the same port.
+  if (std::ranges::none_of(create.spec().ports(), [&](const pb::PortForward& port) {
+        return port_conflict(command_context{*without}, {}, port).has_value();
+      }))
+    create.mutable_restored()->add_insists(pb::VmSpec::kPortsFieldNumber);
+  vm.Clear();
+  return make_vm(command_context{*without}, create, &backup, vm, answer);
+}
+
 bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                  pb::Answer& answer) {
   auto create = request.create();
@@ -121,21 +142,8 @@ bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::
     if (!nested_succeeded(apply_nested_command(w, c), answer)) return false;
   }
   const auto old = w.vms_and_nodes.vm(vm_id{vm.id()});
-  for (const auto& file : request.image().files())
-    if (!file.disk().empty() && !is_firmware(file)) take_former_disk(w, tenant, file.disk());
-  auto& restored = *create.mutable_restored();
-  add_unrecorded_settings(*old, request.image(), restored);
-  restored.add_insists(pb::VmSpec::kPoolFieldNumber);
-  // VMs on different nodes can forward the same port.
-  if (std::ranges::equal(create.spec().ports(), old->spec().ports(), {}, &pb::PortForward::host,
-                         &pb::PortForward::host))
-    restored.add_insists(pb::VmSpec::kPortsFieldNumber);
-  create.mutable_spec()->set_image(request.image().name());
-  const auto without = scratch_tables(w.tables);
-  without->vms_and_nodes.remove_vm(vm_id{old->id()});
-  std::get<quota_table>(without->all) = {};  // it may have been raised since the state was saved
-  vm.Clear();
-  if (!make_vm(command_context{*without}, create, &request.image(), vm, answer)) return false;
+  add_unrecorded_settings(*old, request.image(), *create.mutable_restored());
+  if (!make_vm_of_backup(w, create, request.image(), vm_id{old->id()}, vm, answer)) return false;
   continue_record(*old, vm);
   return true;
 }
@@ -144,6 +152,11 @@ bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::
 
 bool prepare_former_vm(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                        pb::Answer& answer) {
+  if (request.former().vm() == 0 && request.former().redefines()) {
+    if (!make_vm_of_backup(w, request.create(), request.image(), {}, vm, answer)) return false;
+    vm.set_id(w.tables.next_vm_id++);
+    return true;
+  }
   const auto& wanted = request.create().spec();
   const auto old = w.vms_and_nodes.vm(vm_id{request.former().vm()});
   if (!old || old->spec().tenant() != wanted.tenant()) {

@@ -4,6 +4,7 @@
 //
 //   the saved state is newer    the VM keeps its settings, as far as the new hosts allow
 //   the backup is newer         the VM gets the backup's name, settings and disks
+//   the saved state lacks it    the VM is new, but takes over the disks of these names
 //
 // A disk that the backup lacks is detached, so that its loss stays a problem. The functions change
 // the state even if they fail, and must be tried on a copy first.

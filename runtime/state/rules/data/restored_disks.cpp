@@ -85,6 +85,7 @@ class file_adoption : command_context {
   bool choose_node();
   bool reject_for_room();
   bool give_files();
+  void add_other_replicas();
   void store_vm();
   void start_vm();
 
@@ -113,6 +114,11 @@ void file_adoption::take_described_disks() {
                          find_visible_image(tables, name, tables.caller_permissions);
   if (!is_hidden && (name.empty() || is_dns_label(name) || snapshot_name::parse(name)))
     vm_.mutable_spec()->set_image(name);
+  // As in the original, whose first start has chosen the backend.
+  if (wanted_.backend() == pb::BACKEND_AUTO && request_.taken_ms() != 0 && !overrides_pool()) {
+    vm_.mutable_spec()->set_backend(pb::BACKEND_AUTO);
+    vm_.set_backend(pb::BACKEND_QEMU);
+  }
   vm_.set_desired(pb::DESIRED_STOPPED);
   enter_phase(vm_, now(), pb::PHASE_STOPPED);
 }
@@ -215,10 +221,14 @@ bool file_adoption::restore_disk() {
   const auto& recorded = request_.create().restored().disks();
   if (files.size() != 1 || recorded.size() != 1)
     return reject(errc::invalid_argument, "the backup does not have exactly one disk");
+  const auto user = vms_and_nodes.vm_with_disk(wanted_.tenant(), wanted_.name());
   const auto former = request_.has_former()
                           ? take_former_disk(*this, wanted_.tenant(), wanted_.name())
                           : pb::NamedDisk{};
   const bool keeps_settings = !former.key().empty() && !request_.former().redefines();
+  if (keeps_settings && user)
+    answer_.add_warnings("it is detached from " + vm_label(*user) +
+                         ", because the backup lacks it");
   const auto& settings = keeps_settings ? former.disk() : recorded[0];
   pb::Command c;
   auto& create = *c.mutable_disk_create();
@@ -237,8 +247,10 @@ bool file_adoption::restore_disk() {
   vm_ = as_vm(disk);
   files_[0] = &files[0];
   if (!choose_node() || !give_files()) return false;
+  vm_.set_copies_generation(former.generation() + 1);
+  add_other_replicas();
   *disk.mutable_disk() = vm_.disks(0);
-  disk.set_generation(former.generation() + 1);
+  disk.set_generation(vm_.copies_generation());
   *answer_.mutable_disks()->add_items() = disk;
   vms_and_nodes.put_disk(std::move(disk));
   return true;
@@ -330,12 +342,7 @@ bool file_adoption::give_files() {
 
 // ---------------------------------------------------------------- the result
 
-void file_adoption::store_vm() {
-  if (replaced_ || request_.has_former()) vm_.set_generation(vm_.generation() + 1);
-  vm_.set_copies_generation(vm_.copies_generation() + 1);
-  vm_.clear_warm();
-  if (request_.replace().accept_loss() && replaced_)
-    *answer_.mutable_rescue() = conclude_rescue(*this, *replaced_, vm_, rescue_for::backup);
+void file_adoption::add_other_replicas() {
   for (const auto node : replica_nodes_) {
     if (std::cmp_greater_equal(vm_.disks(0).copies_size(), vm_.spec().copies()) ||
         !has_room_for_replica(nodes(), vm_, node_id{node}))
@@ -346,6 +353,15 @@ void file_adoption::store_vm() {
     (void)place_replica(vm_, more, time_ms, nodes());
   }
   add_replicas(nodes(), vm_, time_ms);
+}
+
+void file_adoption::store_vm() {
+  if (replaced_ || request_.has_former()) vm_.set_generation(vm_.generation() + 1);
+  vm_.set_copies_generation(vm_.copies_generation() + 1);
+  vm_.clear_warm();
+  if (request_.replace().accept_loss() && replaced_)
+    *answer_.mutable_rescue() = conclude_rescue(*this, *replaced_, vm_, rescue_for::backup);
+  add_other_replicas();
   if (request_.taken_ms() != 0)
     emit_event(vm_, now(),
                make_reason(reason::CAME_FROM_BACKUP,
