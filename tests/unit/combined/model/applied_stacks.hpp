@@ -4,6 +4,7 @@
 
 #include <deque>
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -30,6 +31,7 @@ class applied_stacks : public typed_commands {
     std::size_t which = 0;
     std::string out;
     for (auto step = work.start(now_);;) {
+      if (!step.note.empty()) notes += step.note + "\n";
       if (step.result) out += step.result->ok() ? cli::render_text(*step.result, inv) : "";
       if (step.what == cli::task::step::kind::finish)
         return step.result->ok() ? out
@@ -41,7 +43,6 @@ class applied_stacks : public typed_commands {
       }
       if (step.what == cli::task::step::kind::ask) {
         if (while_asking) while_asking();
-        now_.mono_ms += 1000;
         step = work.on_confirmation(true, now_);
       } else if (answers.empty()) {
         now_.mono_ms += step.wait_ms;
@@ -95,6 +96,11 @@ class applied_stacks : public typed_commands {
   std::vector<pb::Command> sent;
   std::set<std::string> failing;                      // VMs that do not start
   std::vector<std::vector<std::string>> started{{}};  // the VMs that were starting together
+  std::string notes;  // what the commands have printed while they ran
+
+ protected:
+  /// Answers a query as a node would, or leaves that to this class.
+  virtual std::optional<pb::Answer> intercept(const pb::Query& /*query*/) { return std::nullopt; }
 
  private:
   static bool is_read(const cli::request& r) {
@@ -139,6 +145,7 @@ class applied_stacks : public typed_commands {
     }
     EXPECT_TRUE(parse(query, r.body));
     sign(query);
+    if (auto answer = intercept(query)) return *answer;
     if (query.has_whoami()) return caller(query.who());
     if (query.has_cluster_status())
       return from_text<pb::Answer>("status { level: " + std::to_string(limits::level) + " }");
@@ -149,6 +156,7 @@ class applied_stacks : public typed_commands {
     for (const auto& bytes : query.trials().commands()) {
       EXPECT_TRUE(all.emplace_back().ParseFromString(bytes));
       sign(all.back());
+      if (all.back().has_backup_return()) all.back().mutable_backup_return()->set_tried_on(1);
     }
     return f.sm.scratch_copy().dry_run(all);
   }

@@ -42,9 +42,11 @@ class typed_commands : public state::testing::named_disks {
     return out;
   }
 
-  void add_image(const std::string& name, char hash, const std::string& more) {
+  void add_image(const std::string& name, char hash, const std::string& more,
+                 std::uint64_t node = 1) {
     const auto answer = f.run(from_text<pb::Command>(
-        "image_add { node: 1 image { name: '" + name + "' files { hash: '" + std::string(32, hash) +
+        "image_add { node: " + std::to_string(node) + " image { name: '" + name +
+        "' files { hash: '" + std::string(32, hash) +
         "' bytes: 1048576 disk_bytes: 1048576 format: 'raw' } " + more + " } }"));
     EXPECT_EQ(answer.message(), "");
   }
@@ -67,7 +69,6 @@ class typed_commands : public state::testing::named_disks {
 
   /// Adds the ids that the leader would draw for a new VM.
   pb::Answer run_with_ids(pb::Command& command) {
-    const auto next_id = [this] { return std::to_string(1'000'000'000'000'000 + ++ids_); };
     if (command.has_vm_create()) {
       command.mutable_vm_create()->set_uuid(next_id());
       command.mutable_vm_create()->set_disk_id(next_id());
@@ -75,12 +76,12 @@ class typed_commands : public state::testing::named_disks {
     return f.run(command);
   }
 
- private:
-  void TestBody() override {}
+  std::string next_id() { return std::to_string(1'000'000'000'000'000 + ++ids_); }
 
-  void equip(std::uint64_t id) {
+  void equip(std::uint64_t id, std::uint64_t disk_bytes = 100 * GiB) {
     auto node = state::testing::fixture::node_of(id, 16, 32 * GiB);
-    node.set_incarnation(id * 100 + 1);
+    node.mutable_capacity()->set_disk_bytes(disk_bytes);
+    node.set_incarnation(std::max(id * 100, f.node(id).incarnation()) + 1);
     node.set_level(limits::level);
     node.set_disk(id * 100);
     node.MergeFrom(from_text<pb::Node>(
@@ -89,6 +90,9 @@ class typed_commands : public state::testing::named_disks {
         "types: 'pc-q35-7.2' address_bits: 40 }"));
     EXPECT_EQ(f.register_node(node).message(), "");
   }
+
+ private:
+  void TestBody() override {}
 
   std::uint64_t ids_ = 0;
 };

@@ -1,0 +1,134 @@
+// The flags and limits of `backup restore`, for one VM and for a site.
+#include <gmock/gmock.h>
+
+#include "runtime/base/text/units.hpp"
+#include "tests/unit/combined/model/backed_up_cluster.hpp"
+
+namespace blixard::model {
+namespace {
+
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::Not;
+
+/// The VM db has its own disk and `logs` in the default pool, and `data` in the pool `word`.
+struct restored_cluster : backed_up_cluster {
+  void SetUp() override {
+    do_all({"vm create db --disk 1G --stopped", "disk create data --size 2G --pool word",
+            "disk create logs --size 3G", "disk attach data db", "disk attach logs db",
+            "vm start db"});
+    save_state();
+    back_up();
+    backed_up = contents();
+  }
+  void do_all(const std::vector<std::string>& lines) {
+    for (const auto& line : lines) {
+      EXPECT_EQ(type(line).message(), "") << line;
+      come_to_rest();
+    }
+  }
+  std::string pools_of(const std::string& name) {
+    std::string out;
+    for (const auto vm = f.vm(name); const auto& one : vm.disks())
+      out += shown_pool(one.pool()) + " ";
+    return out;
+  }
+
+  std::map<std::string, std::string> backed_up;
+};
+
+TEST_F(restored_cluster, pools_of_a_released_backup_are_inferred_from_the_sizes) {
+  writes_old_manifests = true;
+  back_up();
+  run("backup restore --vm db --as copy");
+  EXPECT_EQ(pools_of("copy"), "default word default ");
+}
+
+TEST_F(restored_cluster, a_given_pool_takes_all_disks_and_must_exist) {
+  EXPECT_THAT(run("backup restore --vm db --as copy --pool tape"), HasSubstr("'tape'"));
+  EXPECT_EQ(restores, 0);
+  run("backup restore --vm db --as copy --pool word");
+  EXPECT_EQ(pools_of("copy"), "word word word ");
+}
+
+TEST_F(restored_cluster, one_disk_returns_detached_with_all_its_replicas) {
+  EXPECT_THAT(run("backup restore --vm db --disk dta"), HasSubstr("its disks are: db, data, logs"));
+  EXPECT_THAT(run("backup restore --vm db --disk data"), HasSubstr("--as NAME"));
+  run("backup restore --vm db --disk data --as old");
+  EXPECT_EQ(contents()["old"], backed_up["data"]);
+  EXPECT_EQ(disk("old").pool(), "word");
+  EXPECT_EQ(in_sync_nodes(disk("old")).size(), 2U);
+}
+
+TEST_F(restored_cluster, a_quota_for_a_pool_counts_the_attached_disks) {
+  do_all({"quota set default --pool word=3G"});
+  EXPECT_THAT(run("backup restore --vm db --as copy"), HasSubstr("quota"));
+  EXPECT_EQ(restores, 0);
+}
+
+TEST_F(restored_cluster, a_site_goes_back_to_an_earlier_time) {
+  const auto before = format_utc(f.clock_ms + 1000);
+  do_all({"vm create intruder --disk 1G"});
+  back_up();
+  lose_site();
+  for (const std::string bad : {"yesterday", "2026-13-01", "2026-12-2", "'2026-12-24 25:00'"})
+    EXPECT_THAT(run(restore_site + (" --before " + bad)), HasSubstr("is not a time in UTC"));
+  EXPECT_THAT(run(restore_site + (" --before '" + before + "'")), HasSubstr("skipped intruder"));
+  EXPECT_EQ(contents(), backed_up);
+}
+
+TEST_F(restored_cluster, protection_yields_only_to_an_admin_who_says_that_the_others_are_off) {
+  do_all({"vm set db --protection on", "access grant ann admin --tenant default"});
+  save_state();
+  lose_site();
+  EXPECT_THAT(run("backup restore --all --replace --accept-loss"), HasSubstr("is protected"));
+  EXPECT_THAT(run("backup restore --all --others-are-off"), HasSubstr("--replace --accept-loss"));
+  user = "ann";
+  EXPECT_THAT(run(restore_site), HasSubstr("is protected"));
+  EXPECT_THAT(contents(), IsEmpty());
+  user.clear();
+  run(restore_site);
+  EXPECT_EQ(contents(), backed_up);
+  EXPECT_TRUE(f.vm("db").spec().is_protected());
+}
+
+TEST_F(restored_cluster, protection_holds_for_disks_that_this_cluster_has_lost) {
+  do_all({"vm set db --protection on"});
+  save_state();
+  lose_site();
+  run(restore_site);
+  for (const auto node : in_sync_nodes(disk("db"))) f.node_down(node, f.node(node).incarnation());
+  EXPECT_THAT(run(restore_site), HasSubstr("is protected"));
+  EXPECT_EQ(restores, 1);
+}
+
+TEST_F(restored_cluster, a_vm_of_a_site_waits_for_its_pool) {
+  pool_bytes.erase("word");
+  lose_site();
+  EXPECT_THAT(run(restore_site), HasSubstr("help pool add"));
+  EXPECT_TRUE(problems().all.contains("restore/disks/default/db"));
+  add_pool();
+  EXPECT_THAT(run(restore_site), Not(HasSubstr("former cluster")));
+  EXPECT_FALSE(problems().all.contains("restore/disks/default/db"));
+  EXPECT_EQ(pools_of("db"), "default word default ");
+}
+
+TEST_F(restored_cluster, a_lost_image_is_a_problem_and_gives_no_vm_until_it_is_added_again) {
+  lose_site();
+  EXPECT_THAT(run(restore_site), HasSubstr("image base is on no node"));
+  EXPECT_THAT(type("vm create web --image base").message(), HasSubstr("is lost"));
+  add_image("base", 'a', "", nodes[0]);
+  EXPECT_FALSE(problems().all.contains("image/base/lost"));
+  do_all({"vm create web --image base"});
+}
+
+TEST_F(restored_cluster, a_vm_that_was_deleted_before_the_state_was_saved_stays_deleted) {
+  do_all({"vm delete db --now", "disk delete logs"});
+  save_state();
+  lose_site();
+  EXPECT_THAT(run(restore_site), HasSubstr("had been deleted when the state was saved: db"));
+  EXPECT_EQ(contents(), (decltype(backed_up){{"data", backed_up["data"]}}));
+}
+
+}  // namespace
+}  // namespace blixard::model
