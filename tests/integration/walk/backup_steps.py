@@ -9,11 +9,27 @@ from expected import SLOTS, Copy, Disk, Vm
 from rig import Mismatch
 from snapshot_steps import check_copy, roll_back
 from step import Refused
-from steps import a_disk, operation, power_off, restart, revive_all, undelete_to
+from steps import POOLS, a_disk, operation, power_off, restart, revive_all, undelete_to
 
 
 def backup_file(s):
     return s.rig.directory / f"{s.slot.key}.qcow2"
+
+
+def new_backup(s):
+    return dataclasses.replace(Copy.made_of(s.vm), pools={disk["name"]: disk["pool"] for disk in s.shown()["disks"]})
+
+
+def choose_pools(s, backup):
+    """Returns `--pool` or no flags, and the pool that each disk must then get."""
+    pool, pools = s.random.choice((None, None, *POOLS)), backup.pools if backup else {}
+    return (("--pool", pool), dict.fromkeys(pools, pool)) if pool else ((), pools)
+
+
+def check_restore(s, backup, *words):
+    revive_all(s)
+    flags, pools = choose_pools(s, backup)
+    check_copy(s, backup, "backup", "restore", *words, *flags, pools=pools)
 
 
 @operation
@@ -23,15 +39,14 @@ def backup_create(s):
             old.unlink()
     s.hurry_guest()
     s.act("backup create", str(backup_file(s)))
-    copy = s.world.files[s.slot] = Copy.made_of(s.vm)
+    copy = s.world.files[s.slot] = new_backup(s)
     paths = {name: next(s.rig.directory.glob(f"{s.slot.key}.{name}.*.qcow2")) for name in s.vm.attached}
     checks.require_equal(checks.of_copy("the backup", copy, {"": backup_file(s), **paths}))
 
 
 @operation
 def backup_restore(s):
-    revive_all(s)
-    check_copy(s, s.world.files.get(s.slot), "backup", "restore", str(backup_file(s)), "clone")
+    check_restore(s, s.world.files.get(s.slot), str(backup_file(s)), "clone")
 
 
 @operation
@@ -51,7 +66,7 @@ def backup_run(s):
     # troubleshooting.md: "a disk has nothing to back up before its first guest starts"
     (run,) = s.act("backup run", *s.random.choice(((), (), (), ("--full",), ("--full-check",))),
                    may=[s.vm and not s.vm.system.markers and "has not used its disk"])["runs"]
-    copy = s.world.backups[s.slot] = Copy.made_of(s.vm)
+    copy = s.world.backups[s.slot] = new_backup(s)
     with restic.unpacked(s.rig.directory / "target" / run["path"]) as directory:
         paths = {name: directory / (f"disk-{name}.raw" if name else "disk.raw") for name in copy.disks}
         checks.require_equal(checks.of_copy("the backup", copy, paths))
@@ -98,8 +113,24 @@ def undelete_renamed(s):
 
 @operation
 def backup_restore_from_target(s):
+    check_restore(s, s.world.backups.get(s.slot), "--vm", s.slot.name, "--as", "clone")
+
+
+@operation
+def backup_restore_disk(s):
+    """Restores one disk as a detached one, compares its replicas, and deletes it."""
     revive_all(s)
-    check_copy(s, s.world.backups.get(s.slot), "backup", "restore", "--vm", s.slot.name, "--as", "clone")
+    if not (backup := s.world.backups.get(s.slot)):
+        raise Refused
+    name = s.random.choice(sorted(backup.disks))
+    flags, pools = choose_pools(s, backup)
+    shown = s.attempt("backup", "restore", "--vm", *s.slot.words, "--disk", name or s.slot.name, "--as", "part", *flags)
+    if shown["pool"] != pools[name]:
+        raise Mismatch("a copy is in the wrong pools", f"{shown} instead of {pools[name]}")
+    s.world.detached["part"] = dataclasses.replace(backup.disks[name][1], replicas=0)
+    s.settle()
+    s.rig.ok("disk", "delete", "part", *s.slot.of_tenant)
+    del s.world.detached["part"]
 
 
 def own_backup(s):

@@ -84,6 +84,7 @@ class Copy:
     of: Vm
     disks: dict  # (Disk, its content and size at that time) by name
     memory: object = None
+    pools: dict = dataclasses.field(default_factory=dict)  # by disk name; only for backups
 
     @classmethod
     def made_of(cls, vm, memory=None):

@@ -61,8 +61,8 @@ def snapshot_restore(s):
     roll_back(s, snapshot)
 
 
-def check_copy(s, copy, *command):
-    """Creates a temporary VM from a snapshot or backup, compares its disks, and deletes it."""
+def check_copy(s, copy, *command, pools=None):
+    """Creates a temporary VM from a snapshot or backup, compares its disks and their pools, and deletes it."""
     clone = Slot("clone", "clone", s.slot.tenant, ())
     names = [disk["name"] for disk in s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
                                                 may=[copy and copy.of.network == "lab" and "network 'lab'",
@@ -71,6 +71,8 @@ def check_copy(s, copy, *command):
         raise Mismatch("a copy has the wrong disks", f"{names} instead of {sorted(copy.disks)}")
     disks = {name: dataclasses.replace(copy.disks[name.split("-")[0]][1]) for name in names}
     shown = s.shown(clone)
+    if pools and pools != {disk["name"].split("-")[0]: disk["pool"] for disk in shown["disks"]}:
+        raise Mismatch("a copy is in the wrong pools", f"{shown['disks']} instead of {pools}")
     s.world.vms[clone] = Vm("running", disks.pop(""), shown["copies"], shown["placement"]["anti_affinity"] or "",
                             attached=disks, memory=UNKNOWN)
     if shown["desired"] == "stopped":
