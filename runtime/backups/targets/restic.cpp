@@ -274,7 +274,7 @@ class child {
     if (options_.should_continue && !options_.should_continue()) return diagnosis{problem::stopped};
     if (const auto why = check_output()) return why;
     const auto found = diagnose(errors_);
-    if (is_final(found.cause)) return found;
+    if (is_final(found.cause) || found.is_lasting) return found;
     if (steady::now() - last_progress_ < call_.timeout) return std::nullopt;
     return found.cause == problem::other ? diagnosis{problem::stalled} : found;
   }

@@ -2,12 +2,17 @@
 
 #include <algorithm>
 #include <array>
+#include <span>
 #include <utility>
+
+#include "runtime/base/text/units.hpp"
 
 namespace blixard::backups {
 namespace {
 
 constexpr std::size_t quoted_max_bytes = 200;
+/// restic doubles the delay between its attempts, so it reaches this one after about a minute.
+constexpr std::uint64_t long_delay_seconds = 30;
 constexpr std::string_view failed_on = "restic failed on ";
 
 struct error_pattern {
@@ -43,7 +48,6 @@ constexpr auto error_patterns = std::to_array<error_pattern>({
     {"unable to start the sftp session", problem::unreachable},
     {"stale NFS file handle", problem::unreachable},
     {"stale file handle", problem::unreachable},
-    {"input/output error", problem::refused},
     {"wrong password or no key found", problem::wrong_passphrase},
     {"repository is already locked", problem::locked},
     {"repository contains errors", problem::damaged},
@@ -66,26 +70,60 @@ std::string_view line_around(std::string_view text, std::size_t at) {
 /// What a failed read says if the file is missing, too short or wrong.
 constexpr auto signs_of_damage = std::to_array<std::string_view>(
     {"no such file", "not exist", "not found", "EOF", "too short", "not satisfiable",
-     "verification failed", "invalid data", "does not match", "decompress", "context canceled"});
+     "verification failed", "invalid data", "does not match", "decompress"});
 
-/// Returns the reason for the first request that has failed for good or is still being retried,
-/// unless that reason is damage. restic prints "Load(<data/ID>, ...) returned error, retrying after
-/// 1s: REASON".
-std::string_view refusal_in(std::string_view output) {
-  for (const std::string_view request : {"Load(<", "Remove(<"})
+/// What a server says if it is busy or restarting.
+constexpr auto signs_of_overload =
+    std::to_array<std::string_view>({"try again", "request rate", "Too Many Requests",
+                                     "Service Unavailable", "Gateway", "timeout"});
+/// Go's HTTP client quotes the URL if there was no answer: `Get "https://...": EOF`.
+constexpr std::string_view sign_of_no_answer = " \"http";
+
+bool has(std::string_view text, std::string_view words) {
+  return text.find(words) != std::string_view::npos;
+}
+
+bool has_any(std::string_view text, std::span<const std::string_view> signs) {
+  return std::ranges::any_of(signs, [text](std::string_view words) { return has(text, words); });
+}
+
+/// Takes "... retrying after 1m2.5s". Other forms of the delay are "552.3ms" and "31.2s".
+bool announces_long_delay(std::string_view attempt) {
+  const auto delay = attempt.substr(attempt.rfind(' ') + 1);
+  if (!has(attempt, "retrying after ") || delay.ends_with("ms")) return false;
+  return has(delay, "m") ||
+         parse_unsigned(delay.substr(0, delay.find_first_of(".s"))).value_or(0) >=
+             long_delay_seconds;
+}
+
+struct refusal {
+  std::string_view reason = {};  // empty if there is none
+  bool is_lasting = false;
+};
+
+/// Finds a request that has failed for good or is still being retried, unless its reason is damage.
+/// restic prints "Load(<data/ID>, ...) returned error, retrying after 1s: REASON".
+refusal refusal_in(std::string_view output) {
+  refusal first;
+  for (const std::string_view request : {"Load(<", "List(", "Save(<", "Remove(<"})
     for (auto at = output.find(request); at != std::string_view::npos;
          at = output.find(request, at + 1)) {
       const auto line = output.substr(at, output.find('\n', at) - at);
       const auto colon = line.find(": ");
-      const auto is_said = [line](std::string_view words) {
-        return line.find(words) != std::string_view::npos;
-      };
-      if (colon == std::string_view::npos || std::ranges::any_of(signs_of_damage, is_said))
+      if (colon == std::string_view::npos) continue;
+      const auto reason = line.substr(colon + 2);
+      const bool is_answer = !has(reason, sign_of_no_answer);
+      if (has(reason, "context canceled") || (is_answer && has_any(reason, signs_of_damage)))
         continue;
+      const bool is_lasting = is_answer && announces_long_delay(line.substr(0, colon)) &&
+                              !has_any(reason, signs_of_overload);
+      if (!is_lasting && !first.reason.empty()) continue;
       const auto success = std::string{line.substr(0, line.find(')'))} + ") operation successful";
-      if (output.find(success, at) == std::string_view::npos) return line.substr(colon + 2);
+      if (has(output.substr(at), success)) continue;
+      if (is_lasting) return {reason, true};
+      first.reason = reason;
     }
-  return {};
+  return first;
 }
 
 std::string sanitize(std::string_view output, const backup_target& target) {
@@ -141,7 +179,8 @@ error error_of(problem cause, const backup_target& target, const std::string& st
                         "the user that accesses the target must own its directory");
     case problem::refused:
       return make_error(
-          errc::invalid_state, subject + " answers with an error: " + output,
+          errc::invalid_state,
+          subject + " answers with an error: " + output.substr(0, output.find_last_not_of('.') + 1),
           target.type == backup_target::kind::s3
               ? "check the key's permissions, and the bucket's storage classes and limits"
               : "check its drives and its file server");
@@ -167,25 +206,22 @@ diagnosis diagnose(std::string_view output, int exit_code) {
   if (exit_code == 10) return {problem::no_store};
   if (exit_code == 11) return {problem::locked};
   if (exit_code == 12) return {problem::wrong_passphrase};
-  const auto refusal = refusal_in(output);
+  const auto refused = refusal_in(output);
   for (const auto& one : error_patterns) {
     const bool is_explained = one.cause == problem::damaged || one.words == "Access Denied";
     if (const auto at = output.find(one.words);
-        at != std::string_view::npos && !(is_explained && !refusal.empty()))
+        at != std::string_view::npos && !(is_explained && !refused.reason.empty()))
       return {one.cause, line_around(output, at)};
   }
-  if (!refusal.empty()) return {problem::refused, refusal};
+  if (!refused.reason.empty()) return {problem::refused, refused.reason, refused.is_lasting};
   const auto fatal = output.rfind("Fatal: ");
   const auto at = fatal != std::string_view::npos ? fatal : output.find_last_not_of(" \r\n");
   return {problem::other, at == std::string_view::npos ? "" : line_around(output, at)};
 }
 
 std::optional<diagnosis> diagnose_success(std::string_view output) {
-  const auto has = [output](std::string_view words) {
-    return output.find(words) != std::string_view::npos;
-  };
-  if (has("unable to remove ") ||
-      ((has("Ignoring ") || has("could not load snapshot")) && !refusal_in(output).empty()))
+  const bool omits_snapshot = has(output, "Ignoring ") || has(output, "could not load snapshot");
+  if (has(output, "unable to remove ") || (omits_snapshot && !refusal_in(output).reason.empty()))
     return diagnose(output);
   return std::nullopt;
 }
@@ -200,7 +236,7 @@ bool blames_backup(const failure& f) {
   // `error_patterns`.
   constexpr auto losses = std::to_array<std::string_view>(
       {"not found in snapshot", "no such file or directory", "does not exist", "packs failed",
-       "output is larger than expected"});
+       "file is too short", "output is larger than expected"});
   const auto is_mentioned = [&](std::string_view words) {
     return f.message.find(words) != std::string::npos;
   };

@@ -40,6 +40,7 @@ struct failure : error {
 struct diagnosis {
   problem cause = problem::other;
   std::string_view line = {};  // the line that shows the cause, or else the last line
+  bool is_lasting = false;     // the target has refused the same request for about a minute
 };
 /// Diagnoses restic's exit code, and the standard error output of restic and its `ssh`.
 [[nodiscard]] diagnosis diagnose(std::string_view output, int exit_code = 1);
