@@ -259,8 +259,6 @@ class backup_run {
     about.frozen = backup_.frozen();
     about.stopped = backup_.stopped();
     about.provenance = backup_.provenance();
-    about.was_running = vm.desired() != pb::DESIRED_STOPPED || vm.has_after_power_on();
-    about.is_disk = stands_for_disk(vm.id());
     about.networks = work_.networks;
     about.rules = work_.rules;
     about.services = work_.services;
@@ -456,8 +454,13 @@ class backup_run {
 
   /// A repository may have been abandoned for a fault of its server that has been repaired since.
   void check_abandoned_stores() const {
-    for (int number = 1; number < first_store_number_; ++number)
-      if (const auto old = store_at(number); old.check(1, 1)) (void)old.clear_damage(true);
+    for (int number = 1; number < first_store_number_; ++number) {
+      const auto old = store_at(number);
+      if (const auto passed = old.check(1, 1))
+        (void)old.clear_damage(true);
+      else if (passed.error().cause == problem::damaged)
+        (void)old.withdraw_clearance();
+    }
   }
 
   store::done clear_doubt(const store& in) {

@@ -338,6 +338,10 @@ store::done store::clear_damage(bool is_abandoned) const {
   return change(call);
 }
 
+store::done store::withdraw_clearance() const {
+  return change({{"tag", "--remove", "cleared", "--tag", "cleared"}});
+}
+
 /// Deletes by id, because one mistake in restic's own retention flags could delete all backups.
 store::done store::forget(const std::vector<std::string>& ids) const {
   if (ids.empty()) return {};

@@ -124,6 +124,8 @@ class store {
   [[nodiscard]] done mark_damaged(const pb::StoredBackup& backup) const;
   /// Precondition: the whole repository has just passed a check.
   [[nodiscard]] done clear_damage(bool is_abandoned) const;
+  /// Makes the backups of an abandoned repository count as damaged again.
+  [[nodiscard]] done withdraw_clearance() const;
   /// Fails unless the backups are seen to be gone.
   [[nodiscard]] done forget(const std::vector<std::string>& ids) const;
   /// Frees data that no backup uses. If `may_repack` is false, nothing is repacked.

@@ -227,13 +227,14 @@ class Backups(Damage):
         cluster.ok("backup", "restore", "--vm", "web", "--as", "copy", "--stopped")
 
     @full
-    def test_a_full_check_that_passes_clears_the_other_backups(self):
+    def test_a_full_check_that_passes_clears_the_marks(self):
         cluster, pack, first = self.start_with_two_backups()
         damage(pack)
         self.refusal(cluster, "backup", "test", "web", "--taken", first)
         damage(pack)  # the target had only failed to deliver the file
         self.assertIn("could not be restored", self.back_up(cluster)["why_full"])
-        self.assertEqual(self.states(cluster), [(False, False), (True, False), (True, False)])
+        self.assertEqual(self.states(cluster), [(True, False)] * 3)
+        cluster.ok("backup", "restore", "--vm", "web", "--as", "copy", "--taken", first, "--stopped")
         self.assertEqual(self.back_up(cluster)["why_full"], "")
 
     @full
@@ -247,6 +248,12 @@ class Backups(Damage):
         self.assertEqual(self.states(cluster), [(True, False)] * 4, "nothing has read the damaged file yet")
         cluster.ok("backup", "run", "web", "--full-check")
         self.assertEqual(self.states(cluster), [(False, False)] * 5 + [(True, True)])
+
+        # The abandoned repository is repaired, and then damaged again. Its last backup stays unchecked.
+        for is_sound in (True, False):
+            damage(pack)
+            cluster.ok("backup", "run", "web", "--full-check")
+            self.assertEqual(self.states(cluster)[:6], [(is_sound, False)] * 4 + [(False, False), (True, True)])
 
 
 if __name__ == "__main__":
