@@ -2,11 +2,9 @@
 // here; tests/integration/stores uses the real program.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <sys/stat.h>
 
 #include <atomic>
 #include <chrono>
-#include <cstdlib>
 #include <filesystem>
 #include <string>
 #include <thread>
@@ -16,11 +14,10 @@
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/service.hpp"
 #include "runtime/backups/targets/store.hpp"
-#include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
-#include "tests/unit/base/temporary_directory.hpp"
+#include "tests/unit/backups/targets/fake_restic.hpp"
 
 namespace blixard::backups {
 namespace {
@@ -45,86 +42,10 @@ pb::BackupTest failed_test(std::int64_t taken_ms) {
   return test;
 }
 
-class runs : public testing::Test {
- protected:
-  runs() {
-    // NOLINTBEGIN(concurrency-mt-unsafe): there is no other thread yet
-    path_ = ::getenv("PATH");
-    ::setenv("PATH", (directory.path() + ":" + path_).c_str(), 1);
-    // NOLINTEND(concurrency-mt-unsafe)
-    work.run.set_id(5);
-    work.run.set_policy("nightly");
-    work.run.set_date(20261226);
-    work.run.set_attempt(1);
-    work.run.set_is_owed(true);
-    work.run.set_url("/b");
-    work.run.mutable_keep()->set_days(2);
-    work.target.set_url("/b");
-    work.target.set_secrets("RESTIC_PASSWORD=hush");
-    work.save_state = [](const std::string& path, const auto&) {
-      return write_file(path, "state", false);
-    };
-    here.data_dir = directory.path();
-    restic("");
-  }
-  ~runs() override { ::setenv("PATH", path_.c_str(), 1); }  // NOLINT(concurrency-mt-unsafe)
-
-  /// Installs the fake restic. `cases` are shell `case` branches that match "REPOSITORY ARGUMENTS".
-  /// They take precedence over the default branches, which simulate a healthy repository.
-  void restic(const std::string& cases) const {
-    const auto script = "#!/bin/sh\ncd " + directory.path() + R"(
-store=${3##*/}; store=${store#0000000000000000}; shift 5
-fail() { echo "Fatal: $1" >&2; exit ${2:-1}; }
-hang() { echo $$ >>pids; exec sleep 600; }
-echo "$store $*" >>calls
-[ -e tagged ] && cat tagged && exec rm tagged  # the call after `tag` lists the snapshots
-case "$store $*" in
-)" + cases + R"(
-"-"?" snapshots"*) fail "config: no such file or directory" ;;
-*" snapshots"*) cat listed 2>/dev/null || echo '[]' ;;
-*" backup"*) echo '{"message_type":"summary","data_added":3,"snapshot_id":"ee"}' ;;
-*" tag"*) echo '[{"id":"ff","original":"'$4'00","tags":["good"]}]' >tagged ;;
-esac
-)";
-    ASSERT_TRUE(write_file(directory / "restic", script, false));
-    ::chmod((directory / "restic").c_str(), 0700);
-    std::filesystem::remove(directory / "calls");
-  }
-
-  void has_old_backups() const {
-    const auto one = [](const char* id, const std::string& tags) {
-      return std::string{R"({"id":")"} + id + R"(","tags":[)" + tags + "]}";
-    };
-    const std::string own = R"("good","policy=nightly",)";
-    ASSERT_TRUE(write_file(directory / "listed",
-                           "[" + one("a1", own + R"("taken=1","date=20261224")") + "," +
-                               one("a2", own + R"("taken=2","date=20261225")") + "," +
-                               one("b1", R"("policy=nightly","taken=3","date=20261225")") + "," +
-                               one("c1", R"("good","policy=other","taken=4","date=20200101")") +
-                               "," + one("d1", R"("by hand")") + "]",
-                           false));
-  }
-
-  [[nodiscard]] pb::RunEnd run() const {
-    return execute_run(
-        work, here, [](auto...) { return true; }, [] { return true; });
-  }
-  [[nodiscard]] std::string calls() const { return read_file(directory / "calls").value_or(""); }
-  [[nodiscard]] std::string pids() const { return read_file(directory / "pids").value_or(""); }
-  [[nodiscard]] bool hangs() const {
-    return pids().ends_with('\n') && process_start_time(std::stoi(pids())).has_value();
-  }
-  [[nodiscard]] backup_target target() const {
-    return parse_target("/b", work.target.secrets()).value();
-  }
-
-  test::temporary_directory directory;
-  assignment work;
-  run_environment here;
-
- private:
-  std::string path_;
-};
+/// A listing confirms each deletion.
+auto ends_by_forgetting(const std::string& ids) {
+  return testing::ContainsRegex(" forget " + ids + "\n[^ ]* snapshots --json --no-lock\n$");
+}
 
 TEST_F(runs, forget_expired_and_unchecked_backups_of_their_policy_by_id) {
   has_old_backups();
@@ -133,10 +54,10 @@ TEST_F(runs, forget_expired_and_unchecked_backups_of_their_policy_by_id) {
   const auto end = run();
   EXPECT_EQ(end.said(), "");
   EXPECT_THAT(calls(),
-              testing::EndsWith(
-                  ",run=5,policy=nightly,date=20261226,bytes=5 .\n"
-                  " check --read-data-subset=7/30\n"
-                  " tag --add good ee\n snapshots --json --no-lock\n forget b1 a1\n prune\n"));
+              testing::EndsWith(",run=5,policy=nightly,date=20261226,bytes=5 .\n"
+                                " check --read-data-subset=7/30\n"
+                                " tag --add good ee\n snapshots --json --no-lock\n forget b1 a1\n"
+                                " snapshots --json --no-lock\n prune\n"));
   EXPECT_EQ(end.expired().ShortDebugString(), "count: 1 taken_ms: 1");
   EXPECT_TRUE(end.pruned());
   EXPECT_EQ(end.added_bytes(), 3U);
@@ -147,7 +68,7 @@ TEST_F(runs, a_manual_run_does_not_expire_scheduled_backups) {
   has_old_backups();
   work.run.set_is_owed(false);
   EXPECT_EQ(run().said(), "");
-  EXPECT_THAT(calls(), testing::AllOf(HasSubstr(",asked .\n"), testing::EndsWith(" forget b1\n")));
+  EXPECT_THAT(calls(), testing::AllOf(HasSubstr(",asked .\n"), ends_by_forgetting("b1")));
 }
 
 TEST_F(runs, forget_nothing_unless_the_new_backup_is_good) {
@@ -190,20 +111,22 @@ TEST_F(runs, on_a_full_target_prune_and_retry_once_but_keep_what_the_rules_keep)
             "the target /b is full; free space on the target, or keep fewer backups: "
             "`policy set nightly --keep 1`, then `policy run nightly`");
   EXPECT_FALSE(end.has_expired());
-  EXPECT_THAT(calls(), testing::ContainsRegex(" \\.\n forget b1\n prune --max-repack-size=0\n "
-                                              "backup [^\n]*\n prune --max-repack-size=0\n$"));
+  EXPECT_THAT(calls(), testing::ContainsRegex(
+                           " \\.\n forget b1\n snapshots [^\n]*\n prune --max-repack-size=0\n "
+                           "backup [^\n]*\n prune --max-repack-size=0\n$"));
 }
 
 TEST_F(runs, on_a_full_target_keeping_fewer_backups_makes_room) {
   has_old_backups();
   work.run.mutable_keep()->Clear();
   work.run.mutable_keep()->set_last(1);
-  restic(R"(" forget"*a1) touch room ;; " backup"*) [ -e room ] || fail "no space left on device"
+  restic(R"(" forget"*a1) touch room; echo '[]' >tagged ;;
+            " backup"*) [ -e room ] || fail "no space left on device"
             echo '{"message_type":"summary","snapshot_id":"ee"}' ;;)");
   const auto end = run();
   EXPECT_EQ(end.said(), "");
-  EXPECT_THAT(calls(),
-              testing::EndsWith(" tag --add good ee\n snapshots --json --no-lock\n forget a2\n"));
+  EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n snapshots --json --no-lock\n forget "
+                                         "a2\n snapshots --json --no-lock\n"));
   EXPECT_THAT(end.expired().taken_ms(), testing::ElementsAre(1, 2));
 }
 
@@ -384,7 +307,7 @@ TEST_F(runs, deleting_the_only_backup_prunes_the_repository_only_if_the_vm_is_de
   // Finds the backup although the catalog marks the repository as emptied.
   ASSERT_TRUE(execute_target_request(request, info, {}));
   EXPECT_EQ(deleted, 1U);
-  EXPECT_THAT(calls(), testing::EndsWith(" forget a1\n"));
+  EXPECT_THAT(calls(), ends_by_forgetting("a1"));
 
   info.vm_id = 8;  // a new VM has the name
   EXPECT_THAT(execute_target_request(request, info, {}).error().message,
@@ -464,7 +387,7 @@ TEST_F(runs, a_protected_backup_neither_expires_nor_counts_for_the_rules) {
                              "," + one("4", is_protected) + "]",
                          false));
   EXPECT_EQ(run().said(), "");
-  EXPECT_THAT(calls(), testing::EndsWith(" forget a2\n"));
+  EXPECT_THAT(calls(), ends_by_forgetting("a2"));
 }
 
 // ---------------------------------------------------------------- the disks of a VM
@@ -589,8 +512,7 @@ TEST_F(vm_runs, check_the_free_space_first_and_store_one_batch_at_a_time) {
   free_bytes = 200 * limits::KiB;
   EXPECT_EQ(run().said(), "");
   EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 0D\n[^ ]* 00D\n"));
-  EXPECT_THAT(calls(),
-              testing::AllOf(HasSubstr(" --parent b1 "), testing::EndsWith(" forget b1\n")));
+  EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" --parent b1 "), ends_by_forgetting("b1")));
 }
 
 TEST_F(vm_runs, store_everything_again_if_restic_may_have_read_a_placeholder) {
@@ -600,9 +522,10 @@ TEST_F(vm_runs, store_everything_again_if_restic_may_have_read_a_placeholder) {
     restic_with(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
     EXPECT_EQ(run().why_full(), "the repository lacks a part of the previous backup");
     EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 0\n[^ ]* D\n"));
-    EXPECT_THAT(calls(),
-                testing::EndsWith(" tag --add good ee\n" + vm_store +
-                                  " snapshots --json --no-lock\n" + vm_store + " forget dd\n"));
+    EXPECT_THAT(
+        calls(),
+        testing::EndsWith(" tag --add good ee\n" + vm_store + " snapshots --json --no-lock\n" +
+                          vm_store + " forget dd\n" + vm_store + " snapshots --json --no-lock\n"));
   }
 }
 

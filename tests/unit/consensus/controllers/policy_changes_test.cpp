@@ -218,6 +218,46 @@ TEST_F(policy_changes, a_test_with_a_future_date_does_not_exempt_its_vm_from_tes
   EXPECT_THAT(finish_runs(), ::testing::Contains("test a"));
 }
 
+struct check_shares : policies {
+  check_shares() { level = 5; }
+  /// Returns the part that each of three nights reads.
+  std::string parts_read(const std::string& setting) {
+    vm("db", 1);
+    nightly(setting);
+    std::string out;
+    for (int night = 1; night <= 3; ++night) {
+      at(night * day + 2 * hour);
+      const auto run = run_on(1);
+      out += std::to_string(run.subset()) + "/" + std::to_string(run.check_parts()) + " ";
+      end(run, "");
+    }
+    return out;
+  }
+};
+
+TEST_F(check_shares, the_parts_take_turns) {
+  EXPECT_EQ(parts_read("check_parts: 2"), "1/2 2/2 1/2 ");
+}
+
+TEST_F(check_shares, none_reads_no_part) {
+  EXPECT_EQ(parts_read("check_parts: 0"), "0/0 0/0 0/0 ");
+}
+
+TEST_F(check_shares, are_limited_and_only_for_backups) {
+  for (const std::string setting :
+       {"url: '/t' check_parts: 257", "action: SNAPSHOT check_parts: 2"})
+    EXPECT_THAT(create("p", "keep { days: 7 } " + setting, "").message(),
+                ::testing::HasSubstr("--check-share"));
+}
+
+struct check_shares_at_level_4 : check_shares {
+  check_shares_at_level_4() { level = 4; }
+};
+
+TEST_F(check_shares_at_level_4, are_ignored) {
+  EXPECT_EQ(parts_read("check_parts: 2"), "1/0 2/0 3/0 ");
+}
+
 struct intervals : policies {
   intervals() { level = 3; }
 };
