@@ -288,6 +288,8 @@ const resource& access_resource() {
                    return page_json("names", rows.items(), access_json, rows.truncated(),
                                     rows.next());
                  }},
+                plain_view<&pb::Answer::offboarding, offboarding_text, offboarding_json>(
+                    pb::Answer::kOffboardingFieldNumber),
                 plain_view<&pb::Answer::caller, caller_text, caller_json>(
                     pb::Answer::kCallerFieldNumber)}};
   return all;

@@ -8,6 +8,7 @@
 #include "messages/schema/access.pb.h"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/resource.hpp"
 
 namespace blixard::cli {
 
@@ -49,6 +50,10 @@ class permissions_procedure : public procedure {
 /// resources.
 [[nodiscard]] command_spec node_invite_command();
 [[nodiscard]] command_spec cluster_rekey_command();
+
+/// The result of `access offboard` consists of tokens, so token.cpp formats it.
+[[nodiscard]] std::string offboarding_text(const pb::Offboarding& done);
+[[nodiscard]] json offboarding_json(const pb::Offboarding& done);
 
 /// Returns the role as `access grant` takes it.
 [[nodiscard]] std::string role_name(const pb::Access::Grant& grant);

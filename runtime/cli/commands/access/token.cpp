@@ -289,33 +289,6 @@ json token_json(const pb::Token& t) {
           {"groups", std::vector(t.identity().groups().begin(), t.identity().groups().end())}};
 }
 
-std::string offboarding_text(const pb::Offboarding& done) {
-  const auto name = printable(done.name());
-  auto out =
-      name + (is_sso_user(name)
-                  ? ": signed out; disable the account at the provider, or it can sign in again\n"
-                  : ": has no access any more\n");
-  for (const auto& t : done.revoked())
-    out += std::string{"revoked "} +
-           (t.name().empty() ? "invitation "
-            : t.is_session() ? "session "
-                             : "token ") +
-           t.id() + "\n";
-  if (done.for_others().empty()) return out;
-  text_table table({"ID", "FOR", "EXPIRES", "LAST USED"});
-  for (const auto& t : done.for_others())
-    table.add({t.id(), printable(t.name()), format_utc(t.ends_ms()), format_utc(t.used_ms())});
-  return out + "\n" + name + " created these tokens for others, and may have kept them:\n" +
-         table.str() + "replace each, then run `token revoke ID`\n";
-}
-
-json offboarding_json(const pb::Offboarding& done) {
-  json out{{"name", done.name()}};
-  out.update(list_json("revoked", done.revoked(), token_json));
-  out.update(list_json("for_others", done.for_others(), token_json));
-  return out;
-}
-
 json tokens_json(const command_result& r, const invocation* inv) {
   const auto& tokens = r.answer->tokens();
   if (inv == nullptr || inv->spec->verb == "list" || tokens.items().empty())
@@ -359,6 +332,33 @@ command_spec cluster_rekey_command() {
           make_steps<rekeying>};
 }
 
+std::string offboarding_text(const pb::Offboarding& done) {
+  const auto name = printable(done.name());
+  auto out =
+      name + (is_sso_user(name)
+                  ? ": signed out; disable the account at the provider, or it can sign in again\n"
+                  : ": has no access any more\n");
+  for (const auto& t : done.revoked())
+    out += std::string{"revoked "} +
+           (t.name().empty() ? "invitation "
+            : t.is_session() ? "session "
+                             : "token ") +
+           t.id() + "\n";
+  if (done.for_others().empty()) return out;
+  text_table table({"ID", "FOR", "EXPIRES", "LAST USED"});
+  for (const auto& t : done.for_others())
+    table.add({t.id(), printable(t.name()), format_utc(t.ends_ms()), format_utc(t.used_ms())});
+  return out + "\n" + name + " created these tokens for others, and may have kept them:\n" +
+         table.str() + "replace each, then run `token revoke ID`\n";
+}
+
+json offboarding_json(const pb::Offboarding& done) {
+  json out{{"name", done.name()}};
+  out.update(list_json("revoked", done.revoked(), token_json));
+  out.update(list_json("for_others", done.for_others(), token_json));
+  return out;
+}
+
 const resource& token_resource() {
   static const resource all{
       .commands = {{"token", "create", owner_arg, token_flags, "create an access token for a user",
@@ -371,9 +371,7 @@ const resource& token_resource() {
                     "revoke a token or a session by ID, or all of a user", "token revoke 7f3a9c",
                     contract::log_entry().needs(level_of_revocation), action::request,
                     revoke_token}},
-      .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json},
-                plain_view<&pb::Answer::offboarding, offboarding_text, offboarding_json>(
-                    pb::Answer::kOffboardingFieldNumber)}};
+      .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;
 }
 

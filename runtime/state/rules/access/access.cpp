@@ -85,7 +85,8 @@ pb::Access row_after(const command_context& w, const pb::AccessSet& wanted) {
 /// first row also removes the roles inherited from "*", and deleting the row restores them.
 void authorize_access_set(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& wanted = c.access_set();
-  const std::string_view what = wanted.offboards()               ? "`access offboard`"
+  const bool offboards = wanted.offboards() && t.level() >= offboarding_level;
+  const std::string_view what = offboards                        ? "`access offboard`"
                                 : wanted.forget()                ? "`access delete`"
                                 : wanted.role() == pb::ROLE_NONE ? "`access revoke`"
                                                                  : "`access grant`";

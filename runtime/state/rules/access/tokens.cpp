@@ -194,7 +194,7 @@ bool revoke_tokens_of_user(const command_context& w, const std::string& name, pb
       gone.push_back(i.message->id());
   });
   for (const auto& id : gone) std::get<token_table>(w.tables.all).erase(id);
-  answer.mutable_done();
+  if (!gone.empty()) answer.mutable_done();
   return !gone.empty();
 }
 

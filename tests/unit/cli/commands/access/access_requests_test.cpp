@@ -17,6 +17,7 @@ using ::testing::HasSubstr;
 struct permissions_requests : ::testing::Test {
   pb::Caller caller;
   pb::AccessItems rows;
+  pb::Offboarding offboarding;
   std::uint32_t level = 2;
   int unsupported = 0;                // number of commands to reject as unsupported
   errc refusal = errc::ok;            // error code for all later commands
@@ -52,6 +53,7 @@ struct permissions_requests : ::testing::Test {
     if (a.error() != 0) return a;
     auto& c = commands.emplace_back();
     EXPECT_TRUE(c.ParseFromArray(r.body.data(), size));
+    if (c.access_set().offboards()) *a.mutable_offboarding() = offboarding;
     if (!c.has_token_create()) return a;
     auto& token = *a.mutable_tokens()->add_items();
     token.set_id("id" + std::to_string(commands.size()));
@@ -91,9 +93,43 @@ TEST_F(permissions_requests, sends_a_grant_and_the_three_kinds_of_revocation) {
   EXPECT_EQ(sent("access delete alice"), R"(name: "alice" forget: true)");
 }
 
+TEST_F(permissions_requests, commands_for_a_whole_user_need_level_5) {
+  for (const std::string name : {"eve", "sso:Eve@example.com:01"}) {
+    level = 4;
+    commands.clear();
+    EXPECT_FALSE(run("access offboard " + name).ok());
+    EXPECT_FALSE(run("token revoke " + name).ok());
+    EXPECT_TRUE(commands.empty());
+    level = 5;
+    ASSERT_TRUE(run("access offboard " + name).ok());
+    EXPECT_EQ(commands.back().access_set().ShortDebugString(),
+              "name: \"" + name + "\" forget: true offboards: true");
+    ASSERT_TRUE(run("token revoke " + name).ok());
+    EXPECT_EQ(commands.back().token_revoke(), name);
+  }
+}
+
+TEST_F(permissions_requests, offboarding_says_what_has_ended_and_what_is_left) {
+  level = 5;
+  offboarding.set_name("eve");
+  offboarding.add_revoked()->set_id("aaaaaa");
+  EXPECT_EQ(text_of("access offboard eve"),
+            "eve: has no access any more\nrevoked invitation aaaaaa\n");
+  auto& kept = *offboarding.add_for_others();
+  kept.set_id("bbbbbb");
+  kept.set_name("ci");
+  EXPECT_THAT(text_of("access offboard eve"),
+              ::testing::ContainsRegex("may have kept.*bbbbbb +ci "));
+  EXPECT_THAT(text_of("access offboard eve"), ::testing::Not(HasSubstr("1970")));
+  offboarding.set_name("sso:eve:01");
+  EXPECT_THAT(text_of("access offboard sso:eve:01"),
+              HasSubstr("disable the account at the provider"));
+}
+
 TEST_F(permissions_requests, invalid_input_is_not_sent) {
   for (const auto* line :
        {"access grant alice admin", "access revoke alice --tenant ''", "access delete a/b",
+        "access offboard '*'", "access offboard group:ops", "token revoke BLX1AEB7K2M",
         "token create '*'", "token create alice --days 0", "token create alice --days 3651",
         "token create alice --days nan", "token revoke blx1aeb7k2m", "node invite --count 101",
         "node invite --count 2 --id 3", "node invite --id 0", "network set lab --tenant a_b",

@@ -19,6 +19,7 @@ using testing::code_of;
 class enrollment : public ::testing::Test, public testing::fixture {
  protected:
   static constexpr std::int64_t hour_ms = 3'600'000;
+  pb::Who inviter = testing::from_text<pb::Who>("node: 1");
 
   void SetUp() override {
     clock_ms = 1'800'000'000'000;  // 2027-01-15 08:00:00Z
@@ -54,7 +55,7 @@ class enrollment : public ::testing::Test, public testing::fixture {
   /// Creates a join token, or an access token if `name` is given. Returns the token's ID.
   std::string invite(std::uint64_t host = 0, const std::string& name = {}) {
     pb::Command c;
-    c.mutable_who()->set_node(1);
+    *c.mutable_who() = inviter;
     c.mutable_token_create()->set_hash(key(++last_hash_));
     c.mutable_token_create()->set_lasts_seconds(3600);
     c.mutable_token_create()->set_host(host);
@@ -260,6 +261,24 @@ TEST_F(enrollment, a_recovered_cluster_keeps_its_ca_and_the_key_of_the_surviving
   EXPECT_EQ(sm.for_authenticator().authorities.size(), 1);
   EXPECT_EQ(recorded_key(1), key('1'));
   EXPECT_EQ(recorded_key(2), "");
+}
+
+TEST_F(enrollment, offboarding_stops_a_host_that_is_still_joining_but_no_member) {
+  const auto as_root = [this](const std::string& command) {
+    return run(testing::from_text<pb::Command>(command + " who { node: 1 }"));
+  };
+  ASSERT_EQ(run(testing::from_text<pb::Command>("cluster_level { level: 5 }")).message(), "");
+  as_root("access_set { name: 'eve' tenant: '*' role: ROLE_ADMIN }");
+  inviter = testing::from_text<pb::Who>("name: 'eve'");
+  add_second();
+  const auto joining = invite();
+  ASSERT_EQ(id_of(claim(joining, '3')), 3);
+  const auto done =
+      as_root("access_set { name: 'eve' forget: true offboards: true }").offboarding();
+  ASSERT_EQ(done.revoked_size(), 1);
+  EXPECT_EQ(done.revoked(0).id(), joining);
+  EXPECT_EQ(recorded_key(2), key('2'));
+  EXPECT_NE(recorded_key(3), key('3'));
 }
 
 }  // namespace

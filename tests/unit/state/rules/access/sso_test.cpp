@@ -80,6 +80,15 @@ TEST_F(with_provider, a_session_has_the_current_roles_of_its_groups_and_never_th
   EXPECT_EQ(role_of(from_text<pb::Who>("name: 'bob'"), "shop"), pb::ROLE_ADMIN);
 }
 
+TEST_F(with_provider, all_sessions_of_a_user_end_with_one_command) {
+  for (const auto* command : {"access_set { name: 'sso:ann:01' forget: true offboards: true }",
+                              "token_revoke: 'sso:ann:01'"}) {
+    const std::vector sessions{sign_in(), sign_in()};
+    run_ok(command);
+    for (const auto& ann : sessions) EXPECT_EQ(role_of(ann, "shop"), pb::ROLE_NONE) << command;
+  }
+}
+
 TEST_F(with_provider, a_certificate_or_local_token_cannot_pose_as_a_user_or_group_of_the_provider) {
   sign_in();
   for (const std::string name : {"sso:ann:01", "group:all"}) {
@@ -187,6 +196,18 @@ TEST_F(with_provider, events_have_no_secrets_and_no_long_values) {
   EXPECT_LT(changes.at(0).size(), 2 * changed_value_max_bytes);
   for (const auto* query : {"event_list {}", "sso_show {}"})
     EXPECT_THAT(ask_as({}, query).DebugString(), Not(HasSubstr("hunter")));
+}
+
+TEST_F(with_provider, the_saved_state_is_for_admins_of_all_tenants_and_not_even_for_auditors) {
+  const auto may_read = [this](const std::string& grant) {
+    run_ok("access_set { name: 'bob' " + grant + " }");
+    return !f.sm.refusal_of(from_text<pb::Query>("saved_state {} who { name: 'bob' }"));
+  };
+  EXPECT_FALSE(may_read(""));
+  EXPECT_FALSE(may_read("tenant: 'shop' role: ROLE_ADMIN"));
+  EXPECT_FALSE(may_read("tenant: '*' role: ROLE_VIEWER audits: true"));
+  EXPECT_FALSE(may_read("tenant: '*' role: ROLE_OPERATOR"));
+  EXPECT_TRUE(may_read("tenant: '*' role: ROLE_ADMIN"));
 }
 
 }  // namespace

@@ -70,6 +70,16 @@ TEST_F(vm_search, a_full_node_name_state_or_label_does_not_match_longer_ones) {
   EXPECT_THAT(names("terms: 'running'"), ElementsAre("web-2"));
 }
 
+TEST_F(vm_search, a_term_with_an_at_sign_matches_the_comments_of_ssh_keys) {
+  add("name: 'jump' backend: BACKEND_QEMU first_boot { ssh_keys: ['ssh-ed25519 AAAAC3', "
+      "'sk-ssh-ed25519@openssh.com AAAAGn Eve@laptop'] }",
+      1);
+  EXPECT_THAT(names("terms: 'eve@laptop'"), ElementsAre("jump"));
+  EXPECT_THAT(names("terms: ['eve@', 'jump']"), ElementsAre("jump"));
+  for (const std::string term : {"laptop", "bob@laptop", "@openssh"})
+    EXPECT_THAT(names("terms: '" + term + "'"), IsEmpty()) << term;
+}
+
 TEST_F(vm_search, sorts_by_a_property_and_then_by_tenant_and_name) {
   EXPECT_THAT(names(""), ElementsAre("web-2", "web-10", "db"));
   EXPECT_THAT(names("reverse: true"), ElementsAre("db", "web-10", "web-2"));
