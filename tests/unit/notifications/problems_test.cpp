@@ -56,6 +56,20 @@ TEST_F(problems, memory_that_huge_pages_and_zfs_may_take_from_vms_is_listed) {
   }
 }
 
+TEST_F(problems, a_ca_is_listed_30_days_before_it_expires_in_place_of_its_certificates) {
+  constexpr std::int64_t day_seconds = 86'400;
+  const auto now = f.clock_ms / 1000;
+  known.ca_ends = now + 30 * day_seconds;
+  EXPECT_THAT(kinds(), IsEmpty());
+  --known.ca_ends;
+  EXPECT_THAT(kinds(), ElementsAre("cluster.ca_expiring"));
+  join_node(1, new_host + " certificate_ends: " + std::to_string(now + day_seconds));
+  EXPECT_THAT(kinds(),
+              ::testing::UnorderedElementsAre("cluster.ca_expiring", "node.certificate_expiring"));
+  known.ca_ends = now + day_seconds;
+  EXPECT_THAT(kinds(), ElementsAre("cluster.ca_expiring"));
+}
+
 TEST_F(problems, a_failover_is_one_message_even_if_the_node_is_back_at_once) {
   create_target("ops");
   create_running("web", 1);

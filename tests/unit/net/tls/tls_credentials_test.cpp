@@ -95,6 +95,21 @@ TEST(tls_credentials, a_file_with_two_authorities_trusts_both) {
   }
 }
 
+TEST(tls_credentials, a_certificate_expires_with_its_own_ca_at_the_latest) {
+  const test_authority old_one{{.uris = {}, .to_s = 2 * day_s}, "old"};
+  const test_authority new_one{{.uris = {}, .to_s = 900 * day_s}, "new"};
+  const files f;
+  for (const auto* ca : {&old_one, &new_one}) {
+    const auto own = ca->issue({.uris = {"blixard://node/2"}, .to_s = 365 * day_s});
+    const auto where = f.put(*ca, own);
+    f.write("ca.pem", old_one.pem() + new_one.pem());
+    const auto got = tls_credentials::load(where, node_id{2}).value();
+    EXPECT_EQ(got->ca_not_after(), expiry_of(ca->certificate()));
+    EXPECT_EQ(got->not_after(),
+              expiry_of(ca == &old_one ? ca->certificate() : own.certificate.get()));
+  }
+}
+
 TEST(tls_credentials, an_intermediate_ca_is_trusted_without_its_root) {
   const test_authority root;
   const test_authority issuing{&root};
