@@ -237,6 +237,10 @@ def of_problems(rig, world, shown):
     # problems.md: "VMs would find no room if their node failed"
     if sum(bool(vm["placement"]["anti_affinity"]) for vm in shown.values()) >= 3:
         may.add(("cluster.no_reserve", "", 0))
+    # replication.md: "A replica can become misplaced later, for example through `vm set`, a migration or a new VM."
+    if any(vm["placement"]["anti_affinity"] and rig.read("vm", "show", name, "--tenant", tenant)["misplaced_replicas"]
+           for (tenant, name), vm in shown.items()):
+        may.add(("cluster.no_reserve", "", 0))
     listed = {(p["kind"], p["name"], 0 if p["name"] else p["node"]): p["text"]
               for p in rig.read("problem", "list")["problems"] if p["kind"] not in world.excused}
     if missing := must - set(listed):
