@@ -38,20 +38,33 @@ def mount(case, size, *options):
     return path
 
 
-def mount_image(case, file_system, size_mib):
+def mount_image(case, file_system, size_mib, name=None, options=()):
     """Mounts a new file system, such as "xfs", below the test's directory. Skips the test if that is not possible."""
-    path = case.directory / f"{file_system}{size_mib}"
+    path = case.directory / (name or f"{file_system}{size_mib}")
     path.mkdir()
     with open(f"{path}.img", "wb") as file:
         file.truncate(size_mib << 20)
     if shutil.which(f"mkfs.{file_system}") is None:
         case.skipTest(f"there is no mkfs.{file_system}")
-    subprocess.run([f"mkfs.{file_system}", "-q", f"{path}.img"], check=True)
+    subprocess.run([f"mkfs.{file_system}", "-q", *options, f"{path}.img"], check=True)
     done = subprocess.run(["mount", "-o", "loop", f"{path}.img", path], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         case.skipTest(f"mounting is not permitted here: {done.stderr.strip()}")
     case.addCleanup(subprocess.run, ["umount", "--lazy", path], check=True)
     return path
+
+
+def mount_ext4(case, name, size_mib):
+    """Mounts an ext4 file system with little overhead, and without blocks that only root can use."""
+    return mount_image(case, "ext4", size_mib, name, ("-m0", "-b4096", "-N1024", "-Jsize=4", "-O^resize_inode"))
+
+
+def leave_room(path, free_bytes=None):
+    """Lets a file take all but that much of the free space. None gives all of it back."""
+    with open(path / "ballast", "wb") as file:
+        subprocess.run(["sync", "--file-system", path], check=True)
+        if free_bytes is not None and (excess := shutil.disk_usage(path).free - free_bytes) > 0:
+            os.posix_fallocate(file.fileno(), 0, excess)
 
 
 def fill(path):
