@@ -160,7 +160,7 @@ class Incremental(ModelledVm):
         self.assertIn("is running", self.refusal(self.nodes, *replace))
         self.stop()
         self.assertIn("are not lost", self.refusal(self.nodes, *replace, "--accept-loss"))
-        self.nodes.ok("quota", "set", "default", "--disk", f"{self.disk_mib + 36}M")  # not for both versions
+        self.nodes.ok("quota", "set", "default", "--disk", f"{self.disk_mib + 12}M")  # not for both versions
         self.assertIn("may have", self.refusal(self.nodes, *replace))
         eventually("the failed restore leaves no snapshot", lambda: not self.nodes.ok("snapshot", "list")["snapshots"])
         self.nodes.ok("quota", "delete", "default")
@@ -171,12 +171,12 @@ class Incremental(ModelledVm):
         (snapshot,) = self.nodes.ok("snapshot", "list")["snapshots"]
         self.assert_content(self.snapshot_files(snapshot["name"])[1], self.model, "the snapshot of the old disk")
         self.nodes.ok("backup", "unprotect", "web", *taken)
+        self.assertEqual(self.back_up(self.nodes)["why_full"], "its disk is new")
         self.assertLess(self.share_read(), 0.1)
         (only,) = self.backups()
         self.assert_backup(only, backed_up)
         self.nodes.ok("backup", "restore", "--vm", "web", "--as", "copy", "--stopped")
-        image = self.nodes.ok("image", "list")["images"][-1]["name"]
-        self.assertIn("disk of a restored VM", self.refusal(self.nodes, "vm", "create", "other", "--image", image))
+        self.assertEqual(self.nodes.ok("image", "list")["images"], [])
 
     @full
     def test_an_attached_backup_gives_way_to_a_migration_and_to_a_stop(self):

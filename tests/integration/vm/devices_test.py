@@ -143,7 +143,7 @@ class Devices(Case):
         code, _, err = run("ctl", "--connect", self.nodes[0].address, "backup", "restore", self.directory / "pc.qcow2",
                            "twin")
         self.assertEqual(code, 0, err)
-        self.assertIn("without its CD tools: there is no such image; without its device dongle: not free", err)
+        self.assertIn("without its CD tools: no node has that image; without its device dongle: not free", err)
         self.nodes.ok("wait", "vm", "twin")
 
 
