@@ -28,11 +28,12 @@ HALTS = b"\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa"  # a boot sector
 ELSEWHERE = {
     "unit/notifications/problems_test.cpp": {"node.recovering", "token.expiring", "backup.late", "backup.test_failed",
                                              "image.damaged", "snapshot.suspect", "policy.broken",
-                                             "node.memory_held"},
+                                             "node.memory_held", "cluster.ca_expiring"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
     "integration/cluster/half_broken_test.py": {"node.drive_slow"},
     "integration/cluster/links_test.py": {"node.link_bad", "cluster.path_bad", "cluster.two_voters"},
     "integration/disks/rescue_test.py": {"disk.lost", "disk.copy_kept"},
+    "integration/stores/site_test.py": {"image.lost", "restore.unfinished"},
     "integration/compat/rolling_test.py": {"vm.old_guard"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.

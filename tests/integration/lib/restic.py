@@ -22,6 +22,7 @@ PROGRAM = shutil.which("restic")
 
 SCRIPT = """#!/bin/sh
 for step; do case $step in init|snapshots|backup|check|tag|forget|prune|dump) break ;; esac; done
+case "$step $*" in *.json) ;; dump*) [ -e {directory}/hold-download ] && step=download; esac
 case $3 in */clusters/*) ;; *)
   [ -e {directory}/hold-$step ] && echo $$ >{directory}/held
   while [ -e {directory}/hold-$step ]; do sleep 0.05; done
@@ -105,7 +106,9 @@ class Restic:
         (self.directory / "download-kib").write_text(str(megabits * 10 ** 6 // 8 // 1024))
 
     def hold(self, step):
-        """Blocks restic before it runs `step` on a VM's store, until `release` is called."""
+        """Blocks restic before it runs `step` on a VM's store, until `release` is called. The step "download" is
+        a `dump` of anything but a manifest.
+        """
         (self.directory / "held").write_text("")
         (self.directory / f"hold-{step}").touch()
 
