@@ -67,6 +67,18 @@ std::optional<std::vector<mapped_range>> ranges_of(const block_node& node,
   return std::ranges::adjacent_find(out, overlaps) == out.end() ? std::optional{out} : std::nullopt;
 }
 
+/// QEMU looks for the footer at the end of the descriptor's file instead of the extent's, so the
+/// upload gets its true header in front.
+checked copy_footer_to_front(const std::string& path) {
+  const unique_fd file{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
+  if (!file) return tl::unexpected(system_error("cannot open " + path));
+  std::string footer(formats::sector_bytes, '\0');
+  const auto bytes = std::as_writable_bytes(std::span{footer});
+  return read_at(file.get(), size_of(path) - 2 * footer.size(), bytes).and_then([&] {
+    return write_at(file.get(), 0, footer, "the uploaded disk");
+  });
+}
+
 class raw_converter {
  public:
   raw_converter(const std::vector<foreign_upload>& uploads, const std::string& target,
@@ -153,6 +165,9 @@ class raw_converter {
       return invalid_disk(file.shown + " does not match the uploaded backing files");
     auto node = node_of(format == "vhd" ? "vpc" : format, file.path);
     if (format == "vhd") node["force_size_calc"] = "current_size";
+    if (header->has_footer)
+      if (auto copied = copy_footer_to_front(file.path); !copied)
+        return tl::unexpected(copied.error());
     if (format == "vmdk") {
       const auto text = describe_vmdk(file.path, header->bytes);
       if (!text) return tl::unexpected(text.error());

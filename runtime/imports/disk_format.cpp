@@ -35,6 +35,9 @@ tl::unexpected<error> snapshot_delta() {
       "contains only the changes since a snapshot",
       "delete the VM's snapshots in the source hypervisor to merge them, or export the VM");
 }
+tl::unexpected<error> large_sectors() {
+  return unusable("has 4,096-byte sectors, but only 512-byte sectors are supported");
+}
 tl::unexpected<error> encrypted() {
   return unusable("is encrypted", "decrypt it in the source hypervisor");
 }
@@ -64,9 +67,21 @@ tl::expected<void, error> check_self_contained(std::string_view text) {
     if ((key == "parentcid" && value != "ffffffff") ||
         (key == "parentfilenamehint" && !value.empty()))
       return snapshot_delta();
+    if (key == "ddb.logicalsectorsize" && value == "4096") return large_sectors();
     if (key.starts_with("encryption.")) return encrypted();
   }
   return {};
+}
+
+/// Applies QEMU's limits, so that `--check` finds what the conversion would refuse.
+bool is_readable_vmdk_header(std::string_view header, std::uint64_t file_bytes) {
+  const auto is_within = [header](std::uint64_t at, unsigned bytes, std::uint64_t most) {
+    return little(header, at, bytes) != 0 && little(header, at, bytes) <= most;
+  };
+  return has_at(header, 0, "KDMV") && is_within(4, 4, 3) &&  // the version
+         is_within(20, 8, 0x200000) &&                       // sectors in a grain
+         is_within(44, 4, 512) &&                            // grains in a table
+         is_within(56, 8, (file_bytes - 1) / sector_bytes);  // the directory's sector
 }
 
 header_or_error parse_vmdk(const readable& file, std::string_view head) {
@@ -83,11 +98,10 @@ header_or_error parse_vmdk(const readable& file, std::string_view head) {
         !self_contained)
       return tl::unexpected(self_contained.error());
   }
-  // A stream-optimised vmdk has its real header in the second to last sector.
-  if (little(head, 56, 8) == UINT64_MAX &&
-      !has_at(file.read(file.size - 2 * sector_bytes, 4), 0, "KDMV"))
-    return damaged();
-  return disk_header{.bytes = sectors * sector_bytes};
+  const bool has_footer = little(head, 56, 8) == UINT64_MAX;
+  const auto real = file.read(has_footer ? file.size - 2 * sector_bytes : 0, sector_bytes);
+  if (!is_readable_vmdk_header(real, file.size) || little(real, 12, 8) != sectors) return damaged();
+  return disk_header{.bytes = sectors * sector_bytes, .has_footer = has_footer};
 }
 
 /// The vhdx tables identify their entries by GUID. The first four bytes suffice to distinguish
@@ -112,8 +126,7 @@ header_or_error parse_vhdx(const readable& file) {
   };
   constexpr std::uint64_t has_parent = 2;
   if ((little(item(0xCAA16737), 4, 4) & has_parent) != 0) return snapshot_delta();
-  if (little(item(0x8141BF1D), 0, 4) != sector_bytes)
-    return unusable("has 4,096-byte sectors, but only 512-byte sectors are supported");
+  if (little(item(0x8141BF1D), 0, 4) != sector_bytes) return large_sectors();
   return disk_header{.bytes = little(item(0x2FA54224), 0, 8)};
 }
 

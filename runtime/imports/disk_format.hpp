@@ -32,6 +32,7 @@ struct disk_header {
   std::uint64_t bytes = 0;  // disk size, rounded up to whole sectors
   bool is_plain = false;    // the file starts with the raw disk content
   std::uint64_t snapshots = 0;
+  bool has_footer = false;  // a vmdk stream, whose true header is its second to last sector
   // The backing file of a qcow2 image. A node never opens a file by this name.
   std::string backing;
   std::string backing_format;

@@ -7,7 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "runtime/imports/source.hpp"
 #include "tests/unit/imports/disks.hpp"
+#include "tests/unit/imports/vmdk_stream.hpp"
 
 namespace blixard::images {
 namespace {
@@ -79,6 +81,30 @@ TEST_F(foreign_disk, a_qcow2_uses_only_the_uploaded_backing_file) {
   expect_leak_with_qemu_img("far");
   EXPECT_THAT(convert({"far"}, "qcow2"), HasSubstr("in another file"));
   EXPECT_THAT(convert({"top"}, "json"), HasSubstr("has the unsupported format"));
+}
+
+TEST_F(foreign_disk, a_stream_with_a_footer_gives_its_data) {
+  auto data = zeroes;
+  for (std::size_t i = 70'000; i < data.size(); i += i < 200'000 ? 1 : 300'007)
+    data[i] = static_cast<char>(i % 251);
+  put("stream", imports::vmdk_stream_of(data));
+  put("expected", data);
+  shell("qemu-img compare -f vmdk -F raw stream expected");
+  EXPECT_TRUE(convert({"stream"}, "vmdk") == data);
+}
+
+TEST_F(foreign_disk, a_stream_with_an_unusable_footer_is_refused_before_its_upload) {
+  const auto good = imports::vmdk_stream_of(std::string(bytes, 'd'));
+  const auto problems_of = [this](const std::string& stream) {
+    return imports::open_source(put("a.vmdk", stream), {}).value().vm.problems.size();
+  };
+  EXPECT_EQ(problems_of(good), 0U);
+  EXPECT_EQ(problems_of(good.substr(0, good.size() - 512)), 1U);
+  // The magic, version, capacity, grain size, table size and directory.
+  for (const std::size_t field : {0, 4, 12, 20, 44, 56})
+    for (const char byte : {'\0', '\x7f'})
+      EXPECT_EQ(problems_of(std::string{good}.replace(good.size() - 1024 + field, 4, 4, byte)), 1U)
+          << field;
 }
 
 TEST_F(foreign_disk, a_truncated_image_is_not_padded_with_zeroes) {
