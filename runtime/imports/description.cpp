@@ -144,6 +144,11 @@ void description::lose_transient_disk(std::string_view disk) {
   report_dropped("non-persistent", disk, "the imported disk keeps its changes");
 }
 
+void description::refuse_large_sectors(std::string_view disk) {
+  stop(std::string{disk} + " has 4,096-byte sectors, but only 512-byte sectors are supported",
+       "in the source, copy its files to a disk with 512-byte sectors");
+}
+
 void description::lose_cd(std::string_view was) {
   report_dropped("CD drive", was, "see --cdrom in `help vm set`");
 }
@@ -188,7 +193,7 @@ void description::set_vmware_uuid(std::string_view text, std::uint64_t hardware_
 
 bool is_descriptor(std::string_view bytes) { return syntax_of(decoded(bytes)) != syntax::none; }
 
-tl::expected<description, error> describe(std::string_view bytes) {
+tl::expected<description, error> describe(std::string_view bytes, std::string_view vm) {
   if (bytes.size() > descriptor_max_bytes)
     return tl::unexpected(make_error(errc::invalid_argument, "is too large for a descriptor"));
   const auto text = decoded(bytes);
@@ -199,7 +204,7 @@ tl::expected<description, error> describe(std::string_view bytes) {
   };
   switch (syntax_of(text)) {
     case syntax::xml:
-      return read_xml(text).and_then(finish);
+      return read_xml(text, vm).and_then(finish);
     case syntax::vmx:
       return finish(read_vmx(text));
     case syntax::proxmox:

@@ -109,6 +109,8 @@ struct description {
   void lose_network_boot();
   /// For a disk whose changes the source discards when the VM stops.
   void lose_transient_disk(std::string_view disk);
+  /// Partition tables and file systems count in sectors, so the guest could not read such a disk.
+  void refuse_large_sectors(std::string_view disk);
   void lose_host_device(std::string_view was);
   /// Parses the value of the descriptor's `key`. An invalid number adds a problem and yields 0.
   [[nodiscard]] std::uint64_t number(std::string_view key, std::string_view text,
@@ -125,11 +127,13 @@ struct description {
 /// Returns true if `bytes`, a file or its beginning, looks like a descriptor.
 [[nodiscard]] bool is_descriptor(std::string_view bytes);
 /// Parses a descriptor. Errors: invalid_argument, unsupported. The caller prefixes the message with
-/// the file name.
-[[nodiscard]] tl::expected<description, error> describe(std::string_view bytes);
+/// the file name. `vm` selects by name, and may be empty if the descriptor has only one VM.
+[[nodiscard]] tl::expected<description, error> describe(std::string_view bytes,
+                                                        std::string_view vm = {});
 
 // INTERNAL: one parser per descriptor syntax. Each takes the result of decoded().
-[[nodiscard]] tl::expected<description, error> read_xml(const std::string& text);
+[[nodiscard]] tl::expected<description, error> read_xml(const std::string& text,
+                                                        std::string_view vm);
 [[nodiscard]] description read_vmx(std::string_view text);
 [[nodiscard]] tl::expected<description, error> read_proxmox(std::string_view text);
 

@@ -183,7 +183,21 @@ class libvirt_reader {
       out_.warn("other VMs also write to " + name, "the imported disk will not be shared");
     disk.iops = limit_in(child(device, "iotune"), "_iops_sec");
     disk.bandwidth = limit_in(child(device, "iotune"), "_bytes_sec");
+    if (attribute(child(device, "blockio"), "logical_block_size") == "4096")
+      out_.refuse_large_sectors(name);
+    report_children(disk.slot, device,
+                    "backingStore encryption readonly transient shareable iotune");
     out_.disks.push_back(std::move(disk));
+  }
+
+  /// Reports the settings of a disk or NIC that are not in `known`.
+  void report_children(const std::string& title, pugi::xml_node device, std::string_view known) {
+    for (const auto part : device.children())
+      if (const auto kind = name_of(part);
+          !kind.empty() && !is_one_of(kind, known) &&
+          !is_one_of(kind, "source target driver address alias boot"))
+        out_.report_dropped(std::string{kind} + " of " + title,
+                            values_of(part) + part.child_value());
   }
 
   /// Returns the combined read and write limit, or 0 if either direction is unlimited.
@@ -208,6 +222,10 @@ class libvirt_reader {
     out_.add_nic(attribute(child(device, "mac"), "address"),
                  attribute(child(device, "model"), "type"), network,
                  attribute(child(device, "link"), "state") != "down");
+    const auto vlan = child(device, "vlan");
+    const bool is_trunk = attribute(vlan, "trunk") == "yes" || all_below(vlan, "tag").size() > 1;
+    report_children("NIC " + std::to_string(out_.cards.size()), device,
+                    is_trunk ? "mac model link" : "mac model link vlan");
   }
 
   void read_tpm(pugi::xml_node backend) {

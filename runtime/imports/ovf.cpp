@@ -2,10 +2,12 @@
 // boot order, UUID and TPM.
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "runtime/base/text/names.hpp"
 #include "runtime/imports/text.hpp"
 #include "runtime/imports/xml.hpp"
 
@@ -58,6 +60,10 @@ std::string_view instance_of(pugi::xml_node item) {
   return text_in(item, child(item, "InstanceID") ? "InstanceID" : "InstanceId");
 }
 
+std::string_view name_of_system(pugi::xml_node system) {
+  return child(system, "Name") ? text_in(system, "Name") : attribute(system, "id");
+}
+
 class ovf_reader {
  public:
   ovf_reader(pugi::xml_node envelope, pugi::xml_node system) : system_(system) {
@@ -72,7 +78,7 @@ class ovf_reader {
 
   description read() {
     out_.kind = "ovf";
-    out_.name = child(system_, "Name") ? text_in(system_, "Name") : attribute(system_, "id");
+    out_.name = name_of_system(system_);
     out_.notes = text_in(child(system_, "AnnotationSection"), "Annotation");
     read_guest(child(system_, "OperatingSystemSection"));
     if (!configuration_.empty())
@@ -84,6 +90,9 @@ class ovf_reader {
         items.push_back(item);
     name_controllers(items);
     for (const auto item : items) read_item(item);
+    for (const auto& [id, file] : files_)
+      if (!used_files_.contains(id))
+        out_.report_dropped("file", attribute(file, "href"), "it is not a disk of this VM");
     read_vmware(hardware);
     read_boot_order();
     read_virtualbox(child(system_, "Machine"));
@@ -159,6 +168,11 @@ class ovf_reader {
     const auto kind = text_in(item, "ResourceSubType");
     const auto title = text_in(item, child(item, "ElementName") ? "ElementName" : "Caption");
     const auto quantity = text_in(item, "VirtualQuantity");
+    if (kind == "vmware.nvdimm.device")
+      return out_.warn("the data in " + std::string{title} + " cannot be imported",
+                       "in the source, copy it from the NVDIMM to a disk");
+    for (const auto setting : all_below(item, "Config"))
+      if (attribute(setting, "value") == "native_4k") out_.refuse_large_sectors(title);
     switch (static_cast<resource>(amount(text_in(item, "ResourceType")).value_or(0))) {
       case resource::processor:
         out_.vcpus = out_.number("the number of processors", quantity);
@@ -221,6 +235,7 @@ class ovf_reader {
       return out_.stop(
           disk.slot + " refers to '" + as_utf8(link) + "', which is not defined in the descriptor",
           "export the VM again");
+    used_files_.insert(file_id);
     disk.file = file_of(file->second);
     out_.disks.push_back(std::move(disk));
   }
@@ -293,6 +308,7 @@ class ovf_reader {
 
   const pugi::xml_node system_;
   std::map<std::string_view, pugi::xml_node> files_;  // by id
+  std::set<std::string_view> used_files_;
   std::map<std::string_view, pugi::xml_node> disks_;
   std::map<std::string_view, std::string> controllers_;  // their names, by instance
   std::map<std::string_view, std::string> addresses_;    // of the disks, by instance
@@ -304,7 +320,7 @@ class ovf_reader {
 
 }  // namespace
 
-tl::expected<description, error> read_ovf(pugi::xml_node envelope) {
+tl::expected<description, error> read_ovf(pugi::xml_node envelope, std::string_view vm) {
   // OVF 0.9 writes <Section xsi:type="ovf:DiskSection_Type"> for <DiskSection>, and so on.
   for (auto generic : all_below(envelope, "Section Content")) {
     auto type = attribute(generic, "type");
@@ -314,9 +330,19 @@ tl::expected<description, error> read_ovf(pugi::xml_node envelope) {
   }
   const auto systems = all_below(envelope, "VirtualSystem");
   if (systems.size() == 1) return ovf_reader{envelope, systems.front()}.read();
+  name_list names;
+  std::vector<pugi::xml_node> selected;
+  for (const auto system : systems) {
+    names.add(as_utf8(name_of_system(system)));
+    if (!vm.empty() && name_of_system(system) == vm) selected.push_back(system);
+  }
+  if (selected.size() == 1) return ovf_reader{envelope, selected.front()}.read();
   return tl::unexpected(make_error(errc::unsupported,
-                                   "describes " + std::to_string(systems.size()) + " VMs",
-                                   "export each VM separately"));
+                                   "describes " + std::to_string(systems.size()) + " VMs" +
+                                       (systems.empty() ? "" : ": " + names.text()),
+                                   systems.empty() || !selected.empty()
+                                       ? "export each VM separately"
+                                       : "select one with --vm NAME"));
 }
 
 }  // namespace blixard::imports

@@ -188,6 +188,21 @@ class proxmox_reader {
     disk.iops = static_cast<std::uint64_t>(limit_of(value, "iops"));
     disk.bandwidth = static_cast<std::uint64_t>(std::round(limit_of(value, "mbps") * (1 << 20)));
     out_.disks.push_back(std::move(disk));
+    report_options(slot, value,
+                   "file volume size format media ro backup snapshot iops iops_rd iops_wr mbps "
+                   "mbps_rd mbps_wr");
+  }
+
+  /// Reports the options of a device that are not in `known`.
+  void report_options(const std::string& device, std::string_view value, std::string_view known) {
+    for (const auto part : split(value, ',')) {
+      const auto key = part.substr(0, part.find('='));
+      if (is_one_of(key,
+                    "cache aio discard iothread ssd detect_zeroes queues replicate werror rerror"))
+        out_.translate("option of " + device, part, "Blixard's default");
+      else if (key != part && !is_one_of(key, known))
+        out_.report_dropped("option of " + device, part);
+    }
   }
 
   /// Returns the combined read and write limit, or 0 if either direction is unlimited.
@@ -233,6 +248,8 @@ class proxmox_reader {
       out_.report_dropped("NIC limit", std::string{rate} + " MB/s");
     if (option_of(value, "firewall") == "1")
       out_.report_dropped("firewall", network, "see `help rule`");
+    report_options("NIC " + std::to_string(out_.cards.size()), value,
+                   "model macaddr bridge tag link_down rate firewall " + std::string{model});
   }
 
   std::map<std::string, std::string_view> keys_;

@@ -264,8 +264,9 @@ class source_builder {
   bool is_running_ = false;
 };
 
-tl::expected<source, error> open_descriptor(const file_range& descriptor, allowed_files files) {
-  auto vm = describe(open_range(descriptor).read(0, descriptor_max_bytes + 1));
+tl::expected<source, error> open_descriptor(const file_range& descriptor, allowed_files files,
+                                            std::string_view selected) {
+  auto vm = describe(open_range(descriptor).read(0, descriptor_max_bytes + 1), selected);
   if (!vm) return tl::unexpected(with_file_name(descriptor, vm.error()));
   if (vm->name.empty()) vm->name = stem_of(descriptor.name);
   const bool is_ovf = vm->kind == "ovf";
@@ -275,7 +276,7 @@ tl::expected<source, error> open_descriptor(const file_range& descriptor, allowe
   return all.build();
 }
 
-tl::expected<source, error> open_ova(const file_range& archive) {
+tl::expected<source, error> open_ova(const file_range& archive, std::string_view vm) {
   const auto members = members_of(open_range(archive));
   if (!members) return tl::unexpected(with_file_name(archive, members.error()));
   // Skip the "._" files that macOS adds to archives.
@@ -287,7 +288,7 @@ tl::expected<source, error> open_ova(const file_range& archive) {
                           "unpack it, and import the directory");
   return open_descriptor(
       {as_utf8(base_name(first->name)), archive.path, first->offset, first->bytes},
-      allowed_files{archive.path, *members});
+      allowed_files{archive.path, *members}, vm);
 }
 
 source source_from_disks(const std::vector<file_range>& files, const std::string& name,
@@ -356,7 +357,8 @@ void check_for_snapshots(source& found, const std::string& disk) {
 
 /// Opens a directory. Hyper-V's descriptor is binary, so only the disks of its exports are read.
 tl::expected<source, error> open_directory(const std::string& directory,
-                                           const std::vector<std::string>& directories) {
+                                           const std::vector<std::string>& directories,
+                                           std::string_view vm) {
   const auto exported = fs::path{directory} / "Virtual Hard Disks";
   std::vector<std::string> descriptors;
   std::vector<file_range> disks;
@@ -373,7 +375,7 @@ tl::expected<source, error> open_directory(const std::string& directory,
     else if (!describes)
       disks.push_back(*file);
   }
-  if (descriptors.size() == 1) return open_source(descriptors.front(), directories);
+  if (descriptors.size() == 1) return open_source(descriptors.front(), directories, vm);
   if (!descriptors.empty())
     return invalid_source(as_utf8(directory) +
                               " contains several VMs: " + as_utf8(base_name(descriptors[0])) +
@@ -399,7 +401,8 @@ std::uint64_t source_disk::bytes() const noexcept {
 }
 
 tl::expected<source, error> open_source(const std::string& path,
-                                        const std::vector<std::string>& directories) {
+                                        const std::vector<std::string>& directories,
+                                        std::string_view vm) {
   std::error_code ignored;
   for (const auto& directory : directories) {
     if (!fs::is_directory(directory, ignored))
@@ -410,14 +413,14 @@ tl::expected<source, error> open_source(const std::string& path,
           "machine",
           "specify the directories that contain the disks");
   }
-  if (fs::is_directory(path, ignored)) return open_directory(path, directories);
+  if (fs::is_directory(path, ignored)) return open_directory(path, directories, vm);
   const auto file = whole_file(path);
   if (!file) return tl::unexpected(file.error());
   // Never probe a disk's content, because a guest could make it look like a descriptor or archive.
   if (!is_one_of(suffix_of(path), ".raw .img .vmdk .qcow2 .vhd .vhdx .vdi")) {
-    if (is_tar(open_range(*file))) return open_ova(*file);
+    if (is_tar(open_range(*file))) return open_ova(*file, vm);
     if (is_one_of(suffix_of(path), ".ovf .vmx .conf .xml") || starts_as_descriptor(*file))
-      return open_descriptor(*file, allowed_files{directory_of(path), directories});
+      return open_descriptor(*file, allowed_files{directory_of(path), directories}, vm);
   }
   auto out = source_from_disks({*file}, stem_of(path), directories);
   check_for_snapshots(out, path);

@@ -42,8 +42,9 @@ struct source {
 };
 
 /// `directories` lists further places to search for files (allowed_files.hpp). Fails only if no
-/// description can be produced.
+/// description can be produced. `vm` selects one of several VMs in an OVF.
 [[nodiscard]] tl::expected<source, error> open_source(const std::string& path,
-                                                      const std::vector<std::string>& directories);
+                                                      const std::vector<std::string>& directories,
+                                                      std::string_view vm = {});
 
 }  // namespace blixard::imports

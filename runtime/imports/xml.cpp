@@ -38,7 +38,7 @@ std::vector<pugi::xml_node> all_below(pugi::xml_node node, std::string_view name
   return out;
 }
 
-tl::expected<description, error> read_xml(const std::string& text) {
+tl::expected<description, error> read_xml(const std::string& text, std::string_view vm) {
   const auto fail = [](std::string why, std::string hint = {}) {
     return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
   };
@@ -55,7 +55,7 @@ tl::expected<description, error> read_xml(const std::string& text) {
     return fail("has a DOCTYPE, which is not allowed because it can refer to other files",
                 "hypervisors do not write a DOCTYPE: remove it and the entities that it declares");
   const auto root = document.document_element();
-  if (name_of(root) == "Envelope") return read_ovf(root);
+  if (name_of(root) == "Envelope") return read_ovf(root, vm);
   if (name_of(root) == "domain") return read_libvirt(root);
   return fail("is XML, but neither an OVF descriptor nor a libvirt domain");
 }

@@ -22,7 +22,8 @@ namespace blixard::imports {
 /// Returns the matching descendants in document order. `names` is a space-separated list.
 [[nodiscard]] std::vector<pugi::xml_node> all_below(pugi::xml_node node, std::string_view names);
 
-[[nodiscard]] tl::expected<description, error> read_ovf(pugi::xml_node envelope);
+[[nodiscard]] tl::expected<description, error> read_ovf(pugi::xml_node envelope,
+                                                        std::string_view vm);
 [[nodiscard]] description read_libvirt(pugi::xml_node domain);
 
 }  // namespace blixard::imports

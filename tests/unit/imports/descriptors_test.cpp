@@ -58,6 +58,44 @@ std::string all_of(const description& d) {
   return out;
 }
 
+TEST(descriptors, options_of_disks_and_nics_are_reported) {
+  EXPECT_THAT(lost(*describe("scsi0: local:a,size=1G,ssd=1,serial=DATA01\n"
+                             "net0: virtio=BC:24:11:00:00:01,bridge=br0,trunks=10;20,mtu=9000\n")),
+              ElementsAre("option of NIC 1: trunks=10;20", "option of NIC 1: mtu=9000",
+                          "option of scsi0: serial=DATA01"));
+  const std::string domain = R"(<domain><devices>
+    <disk><source file='a'/><target dev='vda'/><serial>DATA01</serial></disk>
+    <interface><vlan><tag id='10'/><tag id='20'/></vlan></interface></devices></domain>)";
+  EXPECT_THAT(lost(*describe(domain)),
+              ElementsAre("serial of vda: DATA01", "vlan of NIC 1: 10 20"));
+  const auto large =
+      describe(replaced(domain, "</disk>", "<blockio logical_block_size='4096'/></disk>"));
+  EXPECT_THAT(large->problems.at(0).message, HasSubstr("4,096-byte sectors"));
+  EXPECT_FALSE(large->problems.at(0).is_acceptable);
+}
+
+TEST(descriptors, one_vm_of_several_is_selected_and_the_files_of_the_others_are_reported) {
+  const std::string system = R"(<VirtualSystem id="NAME"><VirtualHardwareSection><Item>
+    <HostResource>ovf:/file/NAME</HostResource><ResourceType>17</ResourceType>
+    </Item></VirtualHardwareSection></VirtualSystem>)";
+  const auto ovf = R"(<Envelope><References><File id="web" href="web.vmdk"/>
+    <File id="db" href="db.vmdk"/></References><VirtualSystemCollection>)" +
+                   replaced(system, "NAME", "web") + replaced(system, "NAME", "db") +
+                   "</VirtualSystemCollection></Envelope>";
+  for (const auto* name : {"", "mail"})
+    EXPECT_EQ(describe(ovf, name).error().message, "describes 2 VMs: web, db");
+  const auto db = describe(ovf, "db").value();
+  EXPECT_EQ(db.disks.at(0).file.names.at(0), "db.vmdk");
+  EXPECT_THAT(lost(db), ElementsAre("file: web.vmdk"));
+  const auto problem_with = [&](const std::string& more) {
+    return describe(replaced(ovf, "</Item>", more + "</Item>"), "db")->problems.at(0);
+  };
+  EXPECT_THAT(problem_with("<Config key='virtualDiskFormat' value='native_4k'/>").message,
+              HasSubstr("4,096"));
+  EXPECT_THAT(problem_with("<ResourceSubType>vmware.nvdimm.device</ResourceSubType>").hint,
+              HasSubstr("NVDIMM"));
+}
+
 TEST(descriptors, a_vmware_ovf_is_read_in_its_default_configuration) {
   const auto d = describe(samples::ovf).value();
   EXPECT_EQ(d.name, "Büro € 1");

@@ -75,6 +75,7 @@ class import_planner {
     report_machine(described);
     import_identity();
     import_nics();
+    report_device_names();
     import_disks();
     import_limits();
     for (const auto& r : source_vm_.remarks)
@@ -209,6 +210,16 @@ class import_planner {
                          nic.mac().empty() ? "generated" : hex_encode(nic.mac(), ":"));
       for (const auto& text : card.addresses) import_address(text, n - 1, nic);
     }
+  }
+
+  /// Linux names its devices after the hardware, which changes.
+  void report_device_names() {
+    if (spec_.os() == pb::OS_WINDOWS) return;
+    if (!source_vm_.cards.empty())
+      add_row(report_row::TRANSLATED, "interface names", "",
+              "others: configure the guest's NICs by MAC address");
+    add_row(report_row::TRANSLATED, "/dev/disk/by-id", "",
+            "other names: mount by UUID in the guest");
   }
 
   void import_address(const std::string& text, int place, const pb::NicSpec& nic) {

@@ -51,6 +51,9 @@ std::span<const flag_spec> import_flags() {
   static const auto all = [] {
     std::vector<flag_spec> out{
         {.name = "--check", .help = "only report which settings would be kept, translated or lost"},
+        {.name = "--vm",
+         .value = "NAME",
+         .help = "the VM to import from an OVA or OVF that has several"},
         {.name = "--files",
          .value = "DIR",
          .help = "additional local directory to search for the VM's disk files",
@@ -151,8 +154,14 @@ class vm_import final : public vm_from_files {
     std::vector<std::string> directories;
     for (const auto& directory : inv().values("--files"))
       directories.push_back(expand_home(directory, home_directory()));
-    auto planned = imports::open_source(expand_home(inv().args[0], home_directory()), directories)
-                       .and_then([&](const auto& from) { return plan_import(inv(), from); });
+    auto planned = imports::open_source(expand_home(inv().args[0], home_directory()), directories,
+                                        inv().value("--vm").value_or(""))
+                       .and_then([&](const auto& from) -> decltype(plan_import(inv(), from)) {
+                         if (inv().value("--vm").value_or(from.vm.name) == from.vm.name)
+                           return plan_import(inv(), from);
+                         return build::refuse("--vm: the source has only the VM " +
+                                              build::quoted(from.vm.name));
+                       });
     if (!planned) return finish_with(planned.error());
     plan_ = std::move(*planned);
     if (!plan_.report.problems().empty())
