@@ -1,14 +1,12 @@
 #include "runtime/images/jobs.hpp"
 
 #include <fcntl.h>
-#include <strings.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <condition_variable>
 #include <cstdlib>
-#include <fstream>
 #include <optional>
 
 #include "messages/domain/levels.hpp"
@@ -54,19 +52,6 @@ const char* step_name(pb::Task::Step step) {
   if (step == pb::Task::DOWNLOADING) return "downloading";
   if (step == pb::Task::BOOTING) return "booting";
   return step == pb::Task::COPYING ? "copying" : "checking";
-}
-
-/// Returns the Content-Length of the last response in curl's header dump, or 0 if there is none.
-std::uint64_t announced_bytes(const std::string& headers) {
-  constexpr std::string_view length = "content-length:";
-  std::ifstream in{headers};
-  std::uint64_t bytes = 0;
-  for (std::string line; std::getline(in, line);) {
-    if (line.starts_with("HTTP/")) bytes = 0;
-    if (::strncasecmp(line.c_str(), length.data(), length.size()) == 0)
-      bytes = std::strtoull(line.c_str() + length.size(), nullptr, 10);
-  }
-  return bytes;
 }
 
 }  // namespace
@@ -447,60 +432,6 @@ checked jobs::fetch_checksum(job& j, const std::string& name, incoming_file& fil
   if (!sum) return tl::unexpected(make_error(errc::not_found, url + " " + sum.error().message));
   file.hash = *sum;
   return {};
-}
-
-/// A `max_bytes` of 0 means no limit.
-checked jobs::download(job& j, const std::string& url, const std::string& path,
-                       std::uint64_t max_bytes) const {
-  const auto directory = path.substr(0, path.rfind('/'));
-  const auto headers = path + "-headers";
-  std::optional<std::uint64_t> total;  // known once the response body arrives
-  const auto keep_going = [&] {
-    const auto received_bytes = size_of(path);
-    if (max_bytes != 0 && received_bytes > max_bytes) return false;
-    if (received_bytes != 0 && !total) total = announced_bytes(headers);
-    return progress_of(j, pb::Task::DOWNLOADING, total.value_or(0))(received_bytes);
-  };
-  auto done = run_program({"curl",
-                           "--disable",
-                           "--silent",
-                           "--show-error",
-                           "--fail",
-                           "--location",
-                           "--globoff",
-                           "--proto",
-                           "=http,https",
-                           "--proto-redir",
-                           "=http,https",
-                           "--connect-timeout",
-                           "20",
-                           "--speed-limit",
-                           "1",
-                           "--speed-time",
-                           "60",
-                           "--output",
-                           path,
-                           "--dump-header",
-                           headers,
-                           "--url",
-                           url},
-                          keep_going);
-  const bool has_answered = size_of(headers) != 0;
-  ::unlink(headers.c_str());
-  if (max_bytes != 0 && size_of(path) > max_bytes)
-    return tl::unexpected(
-        make_error(errc::too_large, url + " is too large for a list of checksums"));
-  if (done) return done;
-  if (auto space = check_free_space(directory, 0); !space) return space;
-  auto why = done.error();
-  why.message = url + ": " + why.message;
-  if (why.code != errc::internal) return tl::unexpected(why);
-  why.code = errc::unavailable;
-  if (!has_answered)
-    why.hint =
-        "the node cannot reach that server: add a local file with `image add NAME FILE`, or try "
-        "`vm create web`, which needs no image";
-  return tl::unexpected(why);
 }
 
 /// Detects the firmware that the image needs. If the first sectors are compressed, qemu-img unpacks
