@@ -31,6 +31,8 @@ std::string advice_step_text(const pb::Advice::Step& step, const namer& names) {
     case pb::Advice::REPLACE_DRIVE:
       return "replace the drive of " + pool;
     case pb::Advice::MAKE_ROOM:
+      if (step.node() == 0 && !step.pool().empty())
+        return "add pool " + step.pool() + " on another node (`help pool add`)";
       return step.node() == 0 ? "make room for a replica on another node" : "free space in " + pool;
     case pb::Advice::WAIT:
       return "wait for the cluster to repair it";

@@ -11,6 +11,7 @@
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -70,6 +71,21 @@ bool may_see(const permissions& caller, const pb::Alert& problem) {
   if (kind == alert_kinds::token_expiring.name || kind == alert_kinds::access_open.name)
     return caller.audits();
   return caller.sees(problem.tenant().empty() ? everywhere : std::string_view{problem.tenant()});
+}
+
+/// Returns a pool of the VM that only the nodes of its replicas have, or an empty string.
+std::string scarce_pool_of(const inventory& in, const pb::Vm& vm) {
+  for (const auto& disk : vm.disks()) {
+    bool is_elsewhere = disk.pool().empty();
+    in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
+      is_elsewhere =
+          is_elsewhere || (!n.info->removed() && pool_on(*n.info, disk.pool()) != nullptr &&
+                           replica_on(disk.copies(), n.id) == nullptr);
+      return !is_elsewhere;
+    });
+    if (!is_elsewhere) return disk.pool();
+  }
+  return {};
 }
 
 }  // namespace
@@ -306,7 +322,7 @@ void problem_search::check_replicas(const char* noun, const subject& about, cons
     return;
   auto ways = ways_back(vm, false);
   if (lacks_room)
-    ways.push_back(advice_of({manual_step(pb::Advice::MAKE_ROOM)}));
+    ways.push_back(advice_of({manual_step(pb::Advice::MAKE_ROOM, 0, scarce_pool_of(nodes_, vm))}));
   else if (good == 0)  // the loss is a problem of its own
     ways.push_back(advice_of({inspect_step({"disk", "list"})}));
   else if (vm.phase() == pb::PHASE_FAILED || must_start_to_replicate(vm, nodes_.level))

@@ -34,6 +34,9 @@
 namespace blixard::state {
 namespace {
 
+/// Growth needs room in the pool that a disk is leaving, too.
+constexpr std::uint32_t unmoved_growth_level = 5;
+
 using replica_field = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 
 constexpr std::size_t detached_disks_max = 100'000;
@@ -390,6 +393,11 @@ void disk_commands::set_size_and_limits(const pb::DiskSet& request, pb::Answer& 
                       ": it can only grow, to " + size_text(spec_limits::disk_max, level()) +
                       " at most");
   const auto more = request.bytes() - old.bytes();
+  for (const auto& replica : old.copies())  // it grows where it is, until it has moved
+    if (replica.has_move() && level() >= unmoved_growth_level &&
+        !check_disk_space(*this, {&replica, &replica + 1}, replica.move().from(), more, answer))
+      return answer.set_hint("the disk has yet to leave that pool: see `disk show " +
+                             request.name() + "`");
   if (!check_disk_space(*this, old.copies(), old.pool(), more, answer) ||
       !check_quotas(*this, {tenant, 0, resources::of_disk(old.pool(), more)}, answer))
     return;

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "messages/domain/vm_replicas.hpp"
+#include "runtime/state/rules/cluster/problems.hpp"
 #include "tests/unit/combined/model/typed_commands.hpp"
 
 namespace blixard::model {
@@ -58,6 +59,28 @@ TEST_F(storage_pools, a_vm_and_its_replicas_go_only_to_nodes_with_the_pool) {
   EXPECT_THAT(error_of("vm create pinned --disk 1G --pool ssd --node 1"), HasSubstr("no node can"));
   EXPECT_THAT(error_of("disk set db --size 11G"), HasSubstr("has 4G left in pool 'ssd'"));
   EXPECT_EQ(error_of("vm create plain --disk 50G"), "");
+}
+
+TEST_F(storage_pools, the_advice_for_a_missing_replica_names_a_pool_that_other_nodes_lack) {
+  ASSERT_EQ(error_of("vm create db --disk 6G --pool ssd --replicas 3"), "");
+  const auto advice = [this] {
+    return state::find_problems({c.f.sm.contents(), {}}).all["replicas/default/db"].fix();
+  };
+  EXPECT_THAT(advice(), HasSubstr("add pool ssd on another node"));
+  ASSERT_EQ(error_of("pool add ssd /mnt/ssd --node 1"), "");
+  c.report_pool(1, "ssd", GiB);
+  EXPECT_THAT(advice(), HasSubstr("make room"));
+}
+
+TEST_F(storage_pools, a_disk_cannot_outgrow_the_pool_that_it_has_yet_to_leave) {
+  ASSERT_EQ(error_of("vm create db --disk 4G --pool ssd"), "");
+  ASSERT_EQ(error_of("disk move db --pool default"), "");
+  EXPECT_EQ(error_of("disk set db --size 10G"), "");
+  for (const std::uint64_t node : {2, 3}) {
+    EXPECT_THAT(error_of("disk set db --size 11G"), HasSubstr("has yet to leave that pool"));
+    report_moved(node, "db", "");
+  }
+  EXPECT_EQ(error_of("disk set db --size 11G"), "");
 }
 
 TEST_F(storage_pools, a_vm_needs_the_pools_of_all_of_its_disks) {
