@@ -197,9 +197,10 @@ result list_rules(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- answers
 
-/// Returns "team=shop tier=web", prefixed with the tenant unless that is the default tenant.
+/// Returns "team=shop tier=web", prefixed with the tenant unless that is the default tenant. A bare
+/// "all" would seem to mean any source, so it always gets the prefix.
 std::string selected_vms_text(const std::string& tenant_name, const selector& labels) {
-  return (tenant_name == default_tenant ? "" : tenant_name + ": ") +
+  return (tenant_name == default_tenant && !labels.empty() ? "" : tenant_name + ": ") +
          (labels.empty() ? "all" : selector_text(labels));
 }
 
