@@ -45,8 +45,8 @@ class jobs::backup_restorer {
                     .and_then([&] { return download_disks(); })
                     .and_then([&] { return make_vm(); });
     // After any other error, the proposal may have been applied.
-    if (!done && (!job_.is_proposed || done.error().code == errc::conflict ||
-                  done.error().code == errc::quota_exceeded))
+    const auto code = done || restore_command_.adopts() ? errc::ok : done.error().code;
+    if (!done && (!job_.is_proposed || code == errc::conflict || code == errc::quota_exceeded))
       discard_snapshot();
     done = record_damage(done);
     return wanted_.has_test() ? record_verdict(done.and_then([&] { return watch_boot(); })) : done;

@@ -103,10 +103,19 @@ tl::expected<pb::Answer, error> jobs::adopt_files(job& j, const pb::BackupReturn
     if (done) done = move_into_disk(files_.data_dir(), path, disk, owner);
   if (done && !should_continue(j)) done = tl::unexpected(cancellation_error(j));
   j.is_proposed = done.has_value();
-  auto answer = done.and_then([&] { return propose_for(j, std::move(c)); });
+  if (j.who.via() != 0) *c.mutable_who() = j.who;
+  int attempts = 0;
+  auto answer = done.and_then([&] {
+    return request_with_retries(j, [&](auto on_answer) {
+      ++attempts;
+      services_.propose(c, std::move(on_answer));
+    });
+  });
   if (done && !answer) {
     const auto code = answer.error().code;
-    if (!should_continue(j) || may_work_later(code) || outcome_of(code) == outcome::info)
+    // A refusal says nothing about an earlier attempt, whose answer may have been lost.
+    if (attempts > 1 || !should_continue(j) || may_work_later(code) ||
+        outcome_of(code) == outcome::info)
       return answer;
     j.is_proposed = false;
   }
