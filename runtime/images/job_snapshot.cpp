@@ -70,11 +70,12 @@ bool is_unchanged_on(node_id here, const pb::Vm& before, const pb::Vm& after) {
          local_replica(after) == local_replica(before);
 }
 
-/// A backup reads all its data anyway. A snapshot that shares the disk's blocks reads none.
-void check_blocks(const disks::mender_fn& mender, bool is_backup, disks::vm_view& view) {
+/// A backup reads all its data anyway. A snapshot that shares the disk's blocks reads none, unless
+/// a restore is about to delete the other replicas.
+void check_blocks(const disks::mender_fn& mender, bool reads_all, disks::vm_view& view) {
   for (auto& disk : view.disks) {
     auto mend = disk.file.ends_with(disk.id + "/data") ? mender(disk.id) : nullptr;
-    disk.checks_clones = is_backup;
+    disk.checks_clones = reads_all;
     if (!mend) continue;
     disk.mend = [mend = std::move(mend), has_damage = view.has_damage](const auto& block) {
       const bool is_mended = mend(block);
@@ -82,6 +83,24 @@ void check_blocks(const disks::mender_fn& mender, bool is_backup, disks::vm_view
       return is_mended;
     };
   }
+}
+
+/// A hard link cannot get the blocks that another replica has intact, as a copy would.
+checked check_needs_no_other_replica(disks::view_source disk, const progress_fn& progress) {
+  if (!disk.mend) return {};
+  bool is_better_elsewhere = false;
+  disk.mend = [&is_better_elsewhere, mend = disk.mend](const auto& block) {
+    return is_better_elsewhere = mend(block) || is_better_elsewhere;
+  };
+  auto view = disks::disk_view::open(std::move(disk), [&progress] { return progress(0); });
+  if (!view) return tl::unexpected(view.error());
+  for (auto left = view->data_ranges(); !left.empty() && !is_better_elsewhere;)
+    if (const auto read = view->read(left.take_first(disks::disk_view::read_max_ranges)); !read)
+      return tl::unexpected(read.error());
+  if (!is_better_elsewhere) return {};
+  return tl::unexpected(make_error(
+      errc::invalid_state, "the old disks have damage on this node that another replica lacks",
+      "run `disk verify VM --repair`, and restore the VM again"));
 }
 
 void mark_stopped_disks(const std::string& data_dir, const disks::mark_request& mark,
@@ -198,7 +217,8 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
   if (!info) return info;
   info->view.blixard_version = services_.version;
   *info->view.has_damage = replicas_differ;
-  if (services_.mender) check_blocks(services_.mender, what.name().empty(), info->view);
+  if (services_.mender)
+    check_blocks(services_.mender, what.name().empty() || j.wanted.has_restore(), info->view);
   if (info->view.is_stopped) mark_stopped_disks(files_.data_dir(), mark, info->view);
   return info;
 }
@@ -277,7 +297,7 @@ checked jobs::copy_disk(job& j, const disks::view_source& disk, disk_copy& to) c
   to.file.set_disk(disk.name);
   to.is_clone = j.links_disks && disk.file.ends_with(disk.id + "/data") &&
                 size_of(disk.file) == disk.bytes && ::link(disk.file.c_str(), to.path.c_str()) == 0;
-  if (to.is_clone) return {};
+  if (to.is_clone) return check_needs_no_other_replica(disk, progress_of(j, pb::Task::CHECKING, 0));
   const auto directory = to.path.substr(0, to.path.rfind('/'));
   const auto needed = disks::has_reflinks(directory) ? 0 : allocated_bytes_of(disk.file);
   bool has_space = true;

@@ -17,7 +17,7 @@ set(environment BLIXARD_BIN=$<TARGET_FILE:blixard> BLIXARD_FAILING_DISK=$<TARGET
 set(full cluster/kill_test disks/sqlite_test disks/storm_test host/kernel_test host/kvm_test host/maintenance_test
   package/distribution_test package/first_vm_test package/month_test page/operations_test stores/released_test
   stores/site_test stores/suspect_test vm/away_test vm/cloud_init_test vm/identity_test vm/lan_test vm/service_test
-  vm/soak_test vm/takeover_test vm/warm_cluster_test host/bond_test)
+  vm/soak_test vm/takeover_test vm/warm_cluster_test host/bond_test stores/replace_test)
 blixard_claim(files */*_test.py)
 foreach(file IN LISTS files)
   string(REGEX MATCH "([^/]+)/[^/]+_test.py$" name "${file}")

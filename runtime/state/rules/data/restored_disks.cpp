@@ -171,7 +171,8 @@ bool file_adoption::prepare_former() {
   return true;
 }
 
-/// The job has kept them as a snapshot.
+/// The job has read this node's replica, and kept it as a snapshot. A file that may have something
+/// which that lacks stays as a leftover.
 bool file_adoption::delete_old_disks() {
   if (request_.replace().has_snapshot()) {
     pb::Command c;
@@ -184,8 +185,14 @@ bool file_adoption::delete_old_disks() {
   vm_.set_node(0);
   removal_lists lists;
   for (auto& disk : *vm_.mutable_disks()) {
-    for (const auto* each : {&std::as_const(disk), &disk.former()})
-      for (const auto& c : each->copies()) lists[node_id{c.node()}].push_back(each->id());
+    for (const auto& c : disk.copies()) {
+      const node_id on{c.node()};
+      const auto why = on == node_ ? hindrance::none : hindrance_to_drop(nodes(), *replaced_, on);
+      if (why == hindrance::none || why == hindrance::not_replaced) lists[on].push_back(disk.id());
+    }
+    if (hindrance_to_drop_former(disk) == hindrance::none)
+      for (const auto& c : disk.former().copies())
+        lists[node_id{c.node()}].push_back(disk.former().id());
     blank_disk(*this, disk);
   }
   request_removals(vms_and_nodes, lists);
@@ -431,6 +438,13 @@ pb::BackupReturn completed_request(const command_context& w, pb::BackupReturn re
 }
 
 }  // namespace
+
+void show_node_for_files(const inventory& in, node_id client, pb::Vm& planned) {
+  // Any node has the pool "default", so that upload need not be forwarded.
+  const auto near = planned.spec().pool_bytes().empty() ? client : node_id{};
+  if (const auto node = node_for_first_replica(in, planned, near))
+    add_replica(*planned.mutable_disks(0), node.value(), pb::Disk::COPY_IN_SYNC);
+}
 
 void adopt_restored_files(const command_context& w, const pb::BackupReturn& request,
                           pb::Answer& answer) {

@@ -11,17 +11,16 @@
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
-#include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/placement.hpp"
-#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/pools.hpp"
+#include "runtime/state/rules/data/restored_disks.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/network/host_ports.hpp"
@@ -380,12 +379,8 @@ void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& 
                          w.level(), answer);
     if (w.level() >= protection_level) vm.set_node(verdict.node());  // for the upload
   }
-  if (w.level() >= adoption_level && request.node() != 0 && can_be_replicated(vm)) {
-    // Any node has the pool "default", so that upload need not be forwarded.
-    const node_id near{vm.spec().pool_bytes().empty() ? request.node() : 0};
-    if (const auto node = node_for_first_replica(w.vms_and_nodes.inventory(), vm, near))
-      add_replica(*vm.mutable_disks(0), node.value(), pb::Disk::COPY_IN_SYNC);
-  }
+  if (w.level() >= adoption_level && request.node() != 0 && can_be_replicated(vm))
+    show_node_for_files(w.vms_and_nodes.inventory(), node_id{request.node()}, vm);
   *answer.mutable_vm() = std::move(vm);
 }
 
