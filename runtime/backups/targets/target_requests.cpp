@@ -184,6 +184,12 @@ class request_runner {
     std::erase_if(matching, [&](const auto& one) {
       return !is_within(one, wanted.before_ms(), wanted.cluster());
     });
+    const auto cluster_of = [](const pb::StoredBackup& one) { return one.store().cluster(); };
+    if (!wanted.cluster().empty() &&
+        std::ranges::adjacent_find(matching, std::not_equal_to{}, cluster_of) != matching.end())
+      return tl::unexpected(make_error(errc::invalid_argument,
+                                       "--cluster: the ids of several clusters begin like that",
+                                       "give the whole id: see `backup list`"));
     const auto chosen = choose_backup(
         std::move(matching), request_.has_protect() ? request_.protect().taken() : wanted.taken(),
         info_.cluster, info_.vm_id);

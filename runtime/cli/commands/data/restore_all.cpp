@@ -389,6 +389,8 @@ class site_restore final : public procedure {
       has_foreign = has_foreign || (vm.result->ok() && !vm.backup.store().is_ours());
       all.emplace_back(std::move(*vm.result)).about = vm.shown();
     }
+    if (!is_dry_run() && !std::ranges::all_of(all, &command_result::ok))
+      footer += "\nSome restores have failed: run the command again when the cause is gone.\n";
     if (has_foreign)
       footer +=
           "\nThis cluster has another id, so its first backups are full, and go into new "

@@ -9,6 +9,7 @@
 #include "messages/domain/saved_state.hpp"
 #include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/generation.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -203,6 +204,19 @@ void site_plan::add_manifest(site_vm& vm, const command_result& listed) {
   newest_ms_ = std::max(newest_ms_, vm.backup.taken_ms());
 }
 
+/// --others-are-off speaks only for the hosts of the saved state. Its VMs and disks may also have
+/// their last backup from an earlier cluster, or from a standby.
+bool site_plan::is_of_another_site(const site_vm& vm) const {
+  const auto cluster = vm.backup.store().cluster();
+  if (!saved_ || !saved_->are_hosts_gone() || saved_->cluster() == 0 ||
+      cluster == saved_->cluster() || vm.result || vm.backup.store().is_ours() ||
+      !choice_.cluster().empty())
+    return false;
+  if (!vm.is_disk()) return !names_.contains(vm.tenant + "/" + vm.manifest.had.uuid());
+  return !unrestored_.contains(vm.shown()) ||
+         !are_related_clusters(cluster_id{cluster}, cluster_id{saved_->cluster()});
+}
+
 bool site_plan::is_newer(const site_vm& vm) const {
   return saved_ && is_newer_than(*saved_, vm.backup);
 }
@@ -249,8 +263,8 @@ void site_plan::match_existing() {
   for (auto& vm : vms) {
     if (vm.result || vm.is_skipped || !vm.replaces) continue;
     if (auto& known = existing_.at(vm.shown()); known.is_claimed)
-      vm.replaces = false;  // it gets the name once the other VM has been renamed
-    else if (known.is_former && !vm.is_disk())
+      vm.replaces = false;  // the other VM gives up the name
+    else if (known.is_former && !vm.is_disk() && vm.backup.store().cluster() == saved_->cluster())
       claim(vm, known);
   }
   if (!deleted.empty())
@@ -300,6 +314,14 @@ void site_plan::resolve_disk_names() {
 }
 
 void site_plan::select(std::int64_t now_ms) {
+  name_list foreign;
+  std::erase_if(vms, [&](const site_vm& vm) {
+    if (is_of_another_site(vm) && !vm.is_skipped) foreign.add(vm.shown());
+    return is_of_another_site(vm);
+  });
+  if (!foreign.empty())
+    add_warning("skipped, because their backups are of another cluster: " + foreign.text() +
+                "; --cluster ID selects one");
   std::erase_if(vms, [this](const site_vm& vm) {
     return !vm.result && !satisfies(vm.manifest.spec.labels(), labels_);
   });

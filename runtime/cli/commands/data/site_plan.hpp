@@ -5,9 +5,10 @@
 //   has lost disks                                 given those, with --replace
 //   was left behind by the former cluster          brought back (state/rules/data/former_vms.hpp)
 //   was deleted before that saved its state        skipped
+//   is of another site on the same target          skipped, unless --cluster names that
 //   exists, also under another name                skipped
 //
-// The third and fourth row need the saved state, which only --replace with --others-are-off reads.
+// The third to fifth row need the saved state, which only --replace with --others-are-off reads.
 #pragma once
 
 #include <cstdint>
@@ -97,6 +98,7 @@ class site_plan {
   };
 
   [[nodiscard]] bool has_lost_disks(const pb::Vm& vm) const;
+  [[nodiscard]] bool is_of_another_site(const site_vm& vm) const;
   [[nodiscard]] bool is_newer(const site_vm& vm) const;
   [[nodiscard]] bool continues_saved_state(const site_vm& vm) const;
   [[nodiscard]] bool was_deleted(const site_vm& vm, const std::string& id) const;

@@ -82,7 +82,7 @@ bool site_trial::take(const pb::TrialResults& results) {
 void site_trial::conclude(bool is_dry_run) {
   for (auto& [vm, trial, best] : items_) {
     // An interrupted run of this command may have finished it just now.
-    vm->is_skipped = best.failure.code == errc::already_exists && (vm->is_disk() || vm->former);
+    vm->is_skipped = best.failure.code == errc::already_exists;
     if (vm->is_skipped) plan_.add_note("skipped " + vm->shown() + ": " + best.failure.message);
     if (best.ok()) vm->fetch = trial.fetch_for(best);
     if (const auto why = plan_.why_stopped(*vm); best.ok() && is_dry_run && !why.empty())

@@ -8,6 +8,7 @@
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/saved_state.hpp"
 #include "messages/domain/vm_pending.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/state/core/history.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -19,6 +20,7 @@
 #include "runtime/state/rules/network/host_ports.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/rename.hpp"
 #include "runtime/state/rules/vm/vm_create.hpp"
 #include "runtime/state/tables/dry_run.hpp"
 
@@ -110,6 +112,17 @@ void continue_record(const pb::Vm& old, pb::Vm& vm) {
   vm.set_has_emulated_cpu(old.has_emulated_cpu());
 }
 
+/// The VM that has the name in the saved state was renamed or deleted later. If it was renamed, its
+/// own backup gives it the right name.
+bool free_name(const command_context& w, const pb::VmSpec& wanted, pb::Answer& answer) {
+  const auto other = w.vms_and_nodes.vm(wanted.tenant(), wanted.name());
+  if (!other || !has_no_files_left(w.vms_and_nodes, *other)) return true;
+  const auto name = derived_name(wanted.name(), "former");
+  answer.add_warnings("the VM that had this name before is called " + name +
+                      " until it is restored");
+  return rename_former_vm(w, *other, name, answer);
+}
+
 /// Builds the VM that a backup describes, in place of `old` unless that is 0.
 bool make_vm_of_backup(const command_context& w, pb::VmCreate create, const pb::Image& backup,
                        vm_id old, pb::Vm& vm, pb::Answer& answer) {
@@ -133,14 +146,11 @@ bool make_vm_of_backup(const command_context& w, pb::VmCreate create, const pb::
 bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                  pb::Answer& answer) {
   auto create = request.create();
-  const auto tenant = vm.spec().tenant();
-  if (create.spec().name() != vm.spec().name()) {
-    pb::Command c;
-    c.mutable_vm_rename()->set_tenant(tenant);
-    c.mutable_vm_rename()->set_name(vm.spec().name());
-    c.mutable_vm_rename()->set_new_name(create.spec().name());
-    if (!nested_succeeded(apply_nested_command(w, c), answer)) return false;
-  }
+  if (const auto& name = create.spec().name();
+      name != vm.spec().name() &&
+      !(free_name(w, create.spec(), answer) &&
+        rename_former_vm(w, *w.vms_and_nodes.vm(vm_id{vm.id()}), name, answer)))
+    return false;
   const auto old = w.vms_and_nodes.vm(vm_id{vm.id()});
   add_unrecorded_settings(*old, request.image(), *create.mutable_restored());
   if (!make_vm_of_backup(w, create, request.image(), vm_id{old->id()}, vm, answer)) return false;
@@ -153,7 +163,9 @@ bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::
 bool prepare_former_vm(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                        pb::Answer& answer) {
   if (request.former().vm() == 0 && request.former().redefines()) {
-    if (!make_vm_of_backup(w, request.create(), request.image(), {}, vm, answer)) return false;
+    if (!free_name(w, request.create().spec(), answer) ||
+        !make_vm_of_backup(w, request.create(), request.image(), {}, vm, answer))
+      return false;
     vm.set_id(w.tables.next_vm_id++);
     return true;
   }

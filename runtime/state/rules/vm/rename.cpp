@@ -115,6 +115,15 @@ void rename_in_policies(const command_context& w, const pb::Vm& old, const std::
   });
 }
 
+pb::Vm store_renamed(const command_context& w, const pb::Vm& old, pb::Vm next) {
+  record_change(w, next);
+  emit_event(next, w.now(), make_reason(reason::RENAMED, {}, {old.spec().name()}));
+  w.vms_and_nodes.put_vm(next);
+  rename_in_vms_and_disks(w, old.spec(), next.spec().name());
+  rename_in_policies(w, old, next.spec().name());
+  return next;
+}
+
 }  // namespace
 
 void change_name(const command_context& w, pb::Vm& vm, const std::string& name) {
@@ -133,12 +142,16 @@ void rename_vm(const command_context& w, const pb::VmRename& request, pb::Answer
       !check_not_test_vm(*old, answer) || !check_new_vm_name(w, *old, next.spec(), answer) ||
       !check_no_task(w, *old, answer) || !check_not_named_for_all(w, *old, answer))
     return;
-  record_change(w, next);
-  emit_event(next, w.now(), make_reason(reason::RENAMED, {}, {request.name()}));
-  *answer.mutable_vm() = next;
-  w.vms_and_nodes.put_vm(std::move(next));
-  rename_in_vms_and_disks(w, old->spec(), request.new_name());
-  rename_in_policies(w, *old, request.new_name());
+  *answer.mutable_vm() = store_renamed(w, *old, std::move(next));
+}
+
+bool rename_former_vm(const command_context& w, const pb::Vm& old, const std::string& name,
+                      pb::Answer& answer) {
+  pb::Vm next = old;
+  change_name(w, next, name);
+  if (!check_new_vm_name(w, old, next.spec(), answer)) return false;
+  store_renamed(w, old, std::move(next));
+  return true;
 }
 
 }  // namespace blixard::state

@@ -87,6 +87,18 @@ class backed_up_cluster : public applied_stacks {
     }
   }
 
+  /// Adds backups of all VMs as if they were other VMs, of another cluster.
+  void back_up_as_another_site() {
+    const auto first = target_.size();
+    back_up();
+    for (auto& one : std::span{target_}.subspan(first)) {
+      auto m = *archive::parse_manifest(one.manifest, {});
+      m.had.set_uuid(next_id());
+      one.manifest = archive::text_of(m);
+      one.backup.mutable_store()->set_cluster(~cluster_);
+    }
+  }
+
   void save_state() {
     f.clock_ms += 60'000;
     state_ = f.sm.view().encode({.cluster = cluster_id{cluster_}, .is_backup = true});

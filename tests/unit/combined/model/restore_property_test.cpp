@@ -309,10 +309,9 @@ TEST(restore_property, a_site_returns_as_its_newer_backups_describe_it) {
     s.change(10);
     s.c.back_up();
     s.expect_as_now();
-    for (const auto& vm : s.c.subjects())  // only the state describes a disk that was never used
-      if (const auto name = "disks/" + vm.spec().name();
-          stands_for_disk(vm.id()) && !backed_up_cluster::has_data(vm))
-        s.expected[name] = saved[name];
+    for (auto& [object, keys] : s.expected)  // only the state describes a disk without a backup
+      if (object.starts_with("disks/") && !s.contents.contains(object.substr(object.find('/') + 1)))
+        keys = saved[object];
     lose_and_restore_site(s);
   });
 }

@@ -102,6 +102,29 @@ TEST_F(restored_cluster, protection_holds_for_disks_that_this_cluster_has_lost) 
   EXPECT_EQ(restores, 1);
 }
 
+TEST_F(restored_cluster, another_site_on_the_target_neither_replaces_a_vm_nor_adds_one) {
+  do_all({"vm create web --disk 1G"});
+  save_state();
+  do_all({"vm create theirs --disk 1G"});
+  back_up_as_another_site();
+  lose_site();
+  EXPECT_THAT(run(restore_site), HasSubstr("of another cluster: theirs, web"));
+  EXPECT_EQ(contents(), backed_up);
+  EXPECT_TRUE(problems().all.contains("restore/disks/default/web"));
+}
+
+TEST_F(restored_cluster, vms_that_have_exchanged_or_passed_on_their_names_return_at_once) {
+  do_all({"vm create web --disk 1G", "vm create mail --disk 1G"});
+  save_state();
+  do_all({"vm rename db spare", "vm rename web db", "vm rename spare web", "vm rename mail old",
+          "vm create mail --disk 9G"});
+  back_up();
+  const auto expected = contents();
+  lose_site();
+  EXPECT_THAT(run(restore_site), Not(HasSubstr("former cluster")));
+  EXPECT_EQ(contents(), expected);
+}
+
 TEST_F(restored_cluster, a_vm_of_a_site_waits_for_its_pool) {
   pool_bytes.erase("word");
   lose_site();
