@@ -124,6 +124,9 @@ class backup_fetch final : public procedure {
   enum class stage : std::uint8_t { level, listing, trial, job, show };
 
   [[nodiscard]] bool is_dry_run() const { return inv_.has("--dry-run"); }
+  [[nodiscard]] bool job_finds_the_same() const {
+    return !is_dry_run() && !inv_.has("--before") && !inv_.has("--cluster");
+  }
   [[nodiscard]] const pb::BackupFetched& fetched() const {
     return job_.end().answer->job().fetched();
   }
@@ -149,9 +152,7 @@ class backup_fetch final : public procedure {
   task::step on_listing(const command_result& got) {
     const auto chosen = chosen_backup::of(got);
     // The job ends with the errors that scripts know, and records any damage on the target.
-    const bool job_finds_the_same =
-        !is_dry_run() && !inv_.has("--before") && !inv_.has("--cluster");
-    if (!chosen) return job_finds_the_same ? start_job() : finish_with(chosen.error());
+    if (!chosen) return job_finds_the_same() ? start_job() : finish_with(chosen.error());
     newer_ = chosen->newer;
     auto wanted = fetch_;
     wanted.mutable_restore()->set_is_single(true);
@@ -166,6 +167,8 @@ class backup_fetch final : public procedure {
     if (!got.ok()) return finish_with(got);
     auto planned = trial_->result_of(got.answer->trials().items().at(0));
     if (!newer_.empty()) planned.warnings.push_back(newer_);
+    // Released scripts get a task, and learn of the refusal from that.
+    if (!planned.ok() && inv_.has("--no-wait") && job_finds_the_same()) return start_job();
     if (!planned.ok() || is_dry_run()) return finish_with(std::move(planned));
     fetch_ = trial_->fetch_for(planned);
     if (newer_.empty()) return start_job();
