@@ -453,13 +453,13 @@ class backup_run {
   }
 
   /// A repository may have been abandoned for a fault of its server that has been repaired since.
-  void check_abandoned_stores() const {
+  void check_abandoned_stores() {
     for (int number = 1; number < first_store_number_; ++number) {
       const auto old = store_at(number);
-      if (const auto passed = old.check(1, 1))
-        (void)old.clear_damage(true);
-      else if (passed.error().cause == problem::damaged)
-        (void)old.withdraw_clearance();
+      auto done = old.check(1, 1).and_then([&old] { return old.clear_damage(true); });
+      if (!done && done.error().cause == problem::damaged) done = old.withdraw_clearance();
+      if (!done && done.error().cause == problem::refused && result_.warning().empty())
+        result_.set_warning("an earlier repository was not checked: " + done.error().message);
     }
   }
 
