@@ -349,7 +349,7 @@ std::string offboarding_text(const pb::Offboarding& done) {
   for (const auto& t : done.for_others())
     table.add({t.id(), printable(t.name()), format_utc(t.ends_ms()), format_utc(t.used_ms())});
   return out + "\n" + name + " created these tokens for others, and may have kept them:\n" +
-         table.str() + "replace each, then run `token revoke ID`\n";
+         table.str() + "run `token revoke USER` for each of these users, and issue new ones\n";
 }
 
 json offboarding_json(const pb::Offboarding& done) {
