@@ -350,6 +350,8 @@ bool file_adoption::give_files() {
 // ---------------------------------------------------------------- the result
 
 void file_adoption::add_other_replicas() {
+  // In a dry run, a new VM's nodes are only a preference for its files.
+  if (is_dry_run() && (!replaced_ || request_.replace().accept_loss())) replica_nodes_.clear();
   for (const auto node : replica_nodes_) {
     if (std::cmp_greater_equal(vm_.disks(0).copies_size(), vm_.spec().copies()) ||
         !has_room_for_replica(nodes(), vm_, node_id{node}))

@@ -60,6 +60,14 @@ TEST_F(restored_cluster, one_disk_returns_detached_with_all_its_replicas) {
   EXPECT_EQ(in_sync_nodes(disk("old")).size(), 2U);
 }
 
+TEST_F(restored_cluster,
+       the_node_that_listed_the_backup_gets_no_replica_if_the_vm_cannot_run_there) {
+  do_all({"vm create web --disk 1G --anti-affinity pair --node 1"});
+  back_up();
+  run("backup restore --vm web --as copy");
+  EXPECT_THAT(in_sync_nodes(disk("copy")), ::testing::ElementsAre(2, 3));
+}
+
 TEST_F(restored_cluster, a_quota_for_a_pool_counts_the_attached_disks) {
   do_all({"quota set default --pool word=3G"});
   EXPECT_THAT(run("backup restore --vm db --as copy"), HasSubstr("quota"));
