@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/images/program.hpp"

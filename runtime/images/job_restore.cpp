@@ -25,6 +25,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
+#include "messages/uuid.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
 #include "runtime/backups/restore/layer_reader.hpp"
 #include "runtime/backups/targets/catalog.hpp"

@@ -14,6 +14,7 @@
 #include "runtime/base/os/input_file.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/base64.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"

@@ -10,6 +10,7 @@
 #include "messages/domain/pools.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/history.hpp"
 #include "runtime/state/core/reasons.hpp"
