@@ -109,16 +109,23 @@ advice_list problem_search::pool_advice(const pb::Node& node, const pb::Pool& po
   return {advice_of({mount}), lossy_advice_of(replace, "if its drive is lost")};
 }
 
+/// Returns the commands that switch the protection of the VM and of its disks, where it is on now.
+advice_steps problem_search::protection_steps(const pb::Vm& vm, const subject& about,
+                                              const char* to) {
+  advice_steps out;
+  if (vm.spec().is_protected())
+    out.push_back(run_step({"vm", "set", about.text(), "--protection", to}));
+  for (const auto& disk : vm.disks())
+    if (disk.is_protected())
+      out.push_back(
+          run_step({"disk", "set", subject{about.tenant, disk.name()}.text(), "--protection", to}));
+  return out;
+}
+
 /// Returns what must happen before --accept-loss can succeed.
 advice_steps problem_search::before_rescue(const pb::Vm& vm, const subject& about,
                                            const rescue_plan& plan, bool must_stop) const {
-  advice_steps out;
-  if (vm.spec().is_protected())
-    out.push_back(run_step({"vm", "set", about.text(), "--protection", "off"}));
-  for (const auto& disk : vm.disks())
-    if (disk.is_protected())
-      out.push_back(run_step(
-          {"disk", "set", subject{about.tenant, disk.name()}.text(), "--protection", "off"}));
+  auto out = protection_steps(vm, about, "off");
   if (is_active_on_node(vm) || vm.has_suspension() ||
       (must_stop && vm.desired() != pb::DESIRED_STOPPED))
     out.push_back(run_step({"vm", "stop", about.text(), "--force", "--wait"}));
@@ -148,10 +155,12 @@ advice_list problem_search::rescue_advice(const pb::Vm& vm, const subject& about
         plan.is_older && plan.lost.empty() ? replica_on(vm, plan.node)->since_ms() : 0, newer);
   if (const auto restore = plan_rescue(nodes_, vm, rescue_for::backup);
       newer.backup_ms() != 0 && !restore.lost.empty())
-    out.push_back(lossy_advice_of(
-        followed_by(before_rescue(vm, about, restore, true),
-                    {run_step({"backup", "restore", "--vm", name, "--replace", "--accept-loss"})}),
-        "to use the backup of " + format_utc(newer.backup_ms())));
+    out.push_back(
+        lossy_advice_of(followed_by(before_rescue(vm, about, restore, true),
+                                    followed_by({run_step({"backup", "restore", "--vm", name,
+                                                           "--replace", "--accept-loss"})},
+                                                protection_steps(vm, about, "on"))),
+                        "to use the backup of " + format_utc(newer.backup_ms())));
   out.push_back(lossy_advice_of(accept, rescue_purpose(plan)));
   // A rollback keeps nothing, so --accept-loss keeps what is lost, and a snapshot the rest.
   const auto kept = "before-rollback-" + std::to_string(vm.copies_generation());

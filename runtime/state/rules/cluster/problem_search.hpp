@@ -68,6 +68,8 @@ class problem_search {
 
   [[nodiscard]] advice_list ways_back(const pb::Vm& vm, bool only_in_sync) const;
   [[nodiscard]] advice_list pool_advice(const pb::Node& node, const pb::Pool& pool) const;
+  [[nodiscard]] static advice_steps protection_steps(const pb::Vm& vm, const subject& about,
+                                                     const char* to);
   [[nodiscard]] advice_steps before_rescue(const pb::Vm& vm, const subject& about,
                                            const rescue_plan& plan, bool must_stop) const;
   [[nodiscard]] advice_list rescue_advice(const pb::Vm& vm, const subject& about,
