@@ -179,10 +179,12 @@ class restore_scenario {
 
   /// Returns true if the manual allows the key to differ, and the command has said that it does.
   [[nodiscard]] bool is_excused(const std::string& object, const std::string& key) const {
-    static const std::map<std::string, std::string> reported_as{{"node", "was pinned"},
-                                                                {"cdrom", "without its CD"},
-                                                                {"ttl", "--ttl"},
-                                                                {"on_exit", "--on-exit"}};
+    static const std::map<std::string, std::string> reported_as{
+        {"node", "was pinned"},
+        {"port", "without its forwarded port"},
+        {"cdrom", "without its CD"},
+        {"ttl", "--ttl"},
+        {"on_exit", "--on-exit"}};
     static const auto manual = listed_differences();
     const auto name = object.substr(object.find('/') + 1);
     const auto is_reported = [&](const std::string& words) {
