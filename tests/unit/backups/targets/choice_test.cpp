@@ -30,8 +30,7 @@ TEST_F(runs, a_listing_serves_one_restore_of_the_same_backup_with_the_same_secre
   request.mutable_list()->set_newest(true);
   const auto choice_for = [&](const pb::BackupFetch& wanted) {
     request.set_id(request.id() + 1);
-    while (!all.ask(request, "alice", {}).value().ended())
-      std::this_thread::sleep_for(std::chrono::milliseconds{1});
+    EXPECT_TRUE(eventually([&] { return all.ask(request, "alice", {}).value().ended(); }));
     return all.take_choice(wanted);
   };
   for (const auto& other : others) EXPECT_FALSE(choice_for(other).ended()) << other.DebugString();

@@ -4,9 +4,11 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
+#include <chrono>
 #include <cstdlib>
 #include <filesystem>
 #include <string>
+#include <thread>
 
 #include "runtime/backups/targets/run.hpp"
 #include "runtime/base/os/process.hpp"
@@ -15,6 +17,14 @@
 #include "tests/unit/base/temporary_directory.hpp"
 
 namespace blixard::backups {
+
+template <class F>
+bool eventually(F holds) {
+  using namespace std::chrono_literals;
+  const auto until = std::chrono::steady_clock::now() + 60s;
+  while (!holds() && std::chrono::steady_clock::now() < until) std::this_thread::sleep_for(5ms);
+  return holds();
+}
 
 class runs : public testing::Test {
  protected:

@@ -25,14 +25,6 @@ namespace {
 using testing::HasSubstr;
 using testing::Not;
 
-template <class F>
-bool eventually(F holds) {
-  using namespace std::chrono_literals;
-  const auto until = std::chrono::steady_clock::now() + 60s;
-  while (!holds() && std::chrono::steady_clock::now() < until) std::this_thread::sleep_for(5ms);
-  return holds();
-}
-
 pb::BackupTest failed_test(std::int64_t taken_ms) {
   pb::BackupTest test;
   test.set_verdict(pb::BackupTest::FAILED);
