@@ -102,7 +102,7 @@ class Firmware(RealGuest):
         self.ok("vm", "start", "web", "--wait")
         self.wait_for_login()
         self.assertEqual([line for line in self.ssh(IDENTITY).splitlines() if line in before],
-                         [before[0], "eth0", "lo"], "the host keys and the generated MAC address are new")
+                         [before[0], *before[-3:]], "the UUID and the NIC are kept, and the host keys are new")
 
     def test_uefi(self):
         self.boot("uefi")
