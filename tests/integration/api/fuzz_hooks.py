@@ -20,3 +20,5 @@ def before_call(_context, case, **_):
         part.pop("fields", None)  # it removes required keys
         if "timeout" in part or "wait" in part or "/wait/" in case.path:
             part["timeout"] = "1"
+        if "wait" in part and case.path.endswith("event/list"):
+            part["wait"] = "1s"

@@ -268,7 +268,7 @@ command_spec disk_recover_command() {
           recover_flags,
           "list disks that the cluster does not know, or recreate a VM from them",
           "disk recover --all",
-          contract::log_entry("Vm|Disk|FoundDisks").needs(survey_level),
+          contract::log_entry("Vm|Disk|FoundDisks|EachVm").needs(survey_level),
           action::request,
           disk_recover,
           make_disk_recovery};
