@@ -170,7 +170,8 @@ checked put_pairs(const invocation& i, std::string_view flag, label_pairs& to) {
   for (const auto& text : i.values(flag)) {
     const auto equals = text.find('=');
     if (equals == std::string::npos || equals == 0)
-      return invalid_value(flag, text, "KEY=VALUE", "such as tier=web");
+      return invalid_value(flag, equals == 0 && flag == "--env" ? "=..." : text, "KEY=VALUE",
+                           "such as tier=web");
     const auto key = std::string_view(text).substr(0, equals);
     if (!seen.insert(key).second)
       return refuse(std::string(flag) + ": " + excerpt(key) + " is given twice",
