@@ -76,6 +76,8 @@ def add_host(case, number, binary=BIN):
     case.addCleanup(sh, "ip", "netns", "del", name)
     sh("ip", "-batch", "-", input=f"link add p{number} type veth peer name eth0 netns {name}\n"
        f"link set p{number} master lan up\n")
+    # The kernel removes the link of a deleted namespace only later, when the next test may want its name.
+    case.addCleanup(subprocess.run, ["ip", "link", "del", f"p{number}"], capture_output=True, check=False)
     sh("ip", "-n", name, "-batch", "-", input="link set lo up\nlink set eth0 up\n"
        f"addr add {PREFIX}{number}/24 dev eth0\nroute add default via {TEST}\n")
     program = case.directory / f"blixard{number}"
