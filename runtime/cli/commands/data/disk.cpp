@@ -87,7 +87,7 @@ constexpr std::array disk_delete_flags{flag_spec{.name = "--node",
                                                  .help = "delete leftover files only on this node",
                                                  .kind = completes::node,
                                                  .by_default = "all nodes"},
-                                       tenant};
+                                       tenant, yes};
 
 template <class Message>
 checked fill_disk_name(const invocation& i, Message& message) {
@@ -326,6 +326,10 @@ result disk_delete(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
+std::unique_ptr<procedure> confirm_disk_deletion(const procedure_plan& plan) {
+  return make_confirmation(plan, "Delete disk " + std::string{plan.inv.arg(0)} + "?");
+}
+
 // ---------------------------------------------------------------- output
 
 json disk_row_json(const disk_row& row) {
@@ -513,7 +517,8 @@ const resource& disk_resource() {
            disk_recover_command(),
            command_spec{"disk", "delete", disk_arg, disk_delete_flags,
                         "delete a detached disk by name, or leftover files by id",
-                        "disk delete data", contract::log_entry(), action::request, disk_delete}},
+                        "disk delete data", contract::log_entry(), action::request, disk_delete,
+                        confirm_disk_deletion}},
       .views = {{pb::Answer::kDisksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& disks = r.answer->disks();

@@ -200,8 +200,10 @@ result restore(const invocation& i, const request_context& c) {
 
 std::unique_ptr<procedure> make_snapshot_restore(const procedure_plan& plan) {
   const auto wanted = rollback_of(plan.inv);
-  if (!wanted || (!plan.inv.has("--restart") && !plan.inv.has("--save-as"))) return nullptr;
-  return make_rollback(plan, *wanted);
+  if (!wanted) return nullptr;
+  if (plan.inv.has("--restart") || plan.inv.has("--save-as")) return make_rollback(plan, *wanted);
+  return make_confirmation(
+      plan, "Roll back " + wanted->vm() + ", and lose what it has written since the snapshot?");
 }
 
 result delete_snapshot(const invocation& i, const request_context& c) {

@@ -42,36 +42,8 @@ result trash_delete(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-/// Asks the user for confirmation, because a deletion from the trash cannot be undone.
-class trash_deletion final : public procedure {
- public:
-  explicit trash_deletion(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
-
-  task::step start(task_clock /*now*/) override {
-    if (const auto validated = trash_delete(inv_, {}); !validated)
-      return finish_with(validated.error());
-    return {.what = task::step::kind::ask,
-            .question = "Delete " + inv_.args[0] + " permanently, with its disks?"};
-  }
-  task::step on_confirmation(bool is_wanted, task_clock now) override {
-    if (!is_wanted) return finish_with(make_error(errc::cancelled, "nothing was done"));
-    return send_one(trash_delete(
-        inv_,
-        {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_}));
-  }
-  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
-    return finish_with(result_of(r));
-  }
-
- private:
-  const invocation inv_;
-  const std::uint32_t timeout_ms_;
-  const operation_id op_;
-};
-
 std::unique_ptr<procedure> make_trash_deletion(const procedure_plan& plan) {
-  return needs_confirmation(plan.inv, plan.who) ? std::make_unique<trash_deletion>(plan) : nullptr;
+  return make_confirmation(plan, "Delete " + plan.inv.args[0] + " permanently, with its disks?");
 }
 
 result trash_list(const invocation& i, const request_context& c) {

@@ -23,6 +23,16 @@ TEST(trash_delete, prompts_an_interactive_user_unless_yes_is_given) {
             1U);
 }
 
+TEST(confirmation, deleting_a_disk_and_rolling_back_ask_a_person) {
+  for (const std::string line : {"disk delete data", "snapshot restore web before"}) {
+    task asked(test::command(line), {}, 1000);
+    EXPECT_THAT(asked.start({}).question, HasSubstr("?")) << line;
+    EXPECT_TRUE(asked.on_confirmation(false, {}).send.empty());
+    EXPECT_EQ(task(test::command(line + " --yes"), {}, 1000).start({}).send.size(), 1U);
+    EXPECT_EQ(task(test::command(line), {}, 1000, caller::program).start({}).send.size(), 1U);
+  }
+}
+
 TEST(disk_verify, reports_the_date_of_a_difference_found_by_an_earlier_run) {
   pb::NamedDisk disk;
   disk.mutable_verified()->set_node(1);
