@@ -218,6 +218,7 @@ tl::expected<std::string, error> help_text(std::span<const std::string> topic) {
   if (topic.size() == 1)
     if (auto rows = group_help(topic[0]); !rows.empty()) return rows;
   auto hint = did_you_mean(wanted, names);
+  if (const auto typed = parse_command(topic); hint.empty() && !typed) hint = typed.error().hint;
   return tl::unexpected(make_error(errc::invalid_argument, "unknown command " + wanted,
                                    hint.empty() ? "try help" : std::move(hint)));
 }

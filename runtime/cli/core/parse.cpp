@@ -69,6 +69,9 @@ std::string lower_case(std::string word) {
 /// Shortens a word so that it fits in an error message.
 std::string shortened(const std::string& word) { return abridged(word, word_max); }
 
+constexpr std::string_view failover_hint =
+    "VMs fail over by themselves when their node dies; `cluster plan --fail NODE` shows where to";
+
 /// Commands that users know from other tools, with what to use instead.
 constexpr auto guessed_commands = std::to_array<std::pair<std::string_view, std::string_view>>({
     {"vm destroy",
@@ -82,6 +85,10 @@ constexpr auto guessed_commands = std::to_array<std::pair<std::string_view, std:
     {"disk resize", "`disk set NAME --size SIZE` enlarges a disk to that size"},
     {"node remove", "`cluster remove NODE` drains a node and removes it"},
     {"node delete", "`cluster remove NODE` drains a node and removes it"},
+    {"node stop",
+     "`node drain NODE` moves its VMs away; `systemctl stop blixard` on its host stops the node"},
+    {"failover", failover_hint},
+    {"demo", failover_hint},
     {"version",
      "`node list --wide` shows the nodes' versions, and `blixard --version` this program's"},
 });

@@ -59,7 +59,10 @@ tl::expected<void, error> resolve_tenant_names(invocation& inv) {
       if (!own.empty() && own != tenant)
         return build::refuse(build::quoted(word) + " belongs to tenant " + own +
                                  ", but the command applies to tenant " + build::quoted(tenant),
-                             "all names must belong to one tenant, which --tenant selects");
+                             inv.spec->verb == "rename"
+                                 ? "to move a VM, run `backup create VM FILE` and then "
+                                   "`backup restore FILE --tenant T`"
+                                 : "all names must belong to one tenant, which --tenant selects");
       if (is_qualified) word.erase(0, own.size() + 1);
     }
   if (is_implied) inv.flags["--tenant"] = {tenant};

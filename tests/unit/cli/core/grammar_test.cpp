@@ -176,6 +176,8 @@ TEST(parse, errors_suggest_the_closest_valid_word) {
       {"create web", "unknown command create", "did you mean vm create?"},
       {"destroy web", "unknown command destroy", "`vm stop NAME --force` powers a VM off"},
       {"vm destroy web", "unknown command vm destroy", "`vm delete NAME` deletes a VM"},
+      {"node stop 1", "unknown command node stop", "`node drain NODE` moves its VMs away"},
+      {"failover", "unknown command failover", "`cluster plan --fail NODE`"},
       {"bye", "unknown command bye", "did you mean quit?"},
       {"xyzzyxyzzy", "unknown command xyzzyxyzzy", "try help"},
       {"vm", "vm needs a verb", "create | start"},
