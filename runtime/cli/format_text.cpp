@@ -1,5 +1,7 @@
 // Renders a command's result as text: short, aligned, with units, and with problems easy to spot.
 // Each resource defines the format of its own answers (resource.hpp).
+#include <set>
+
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
@@ -49,6 +51,18 @@ bool is_dry_run(const command_result& r, const invocation& inv) {
          inv.has("--dry-run");
 }
 
+/// A warning that several VMs share is shown once, below the first of them.
+std::string without_repeated_warnings(std::string_view text) {
+  std::set<std::string_view> seen;
+  std::string out;
+  while (!text.empty()) {
+    const auto line = text.substr(0, std::min(text.find('\n'), text.size() - 1) + 1);
+    if (!line.starts_with("warning: ") || seen.insert(line).second) out += line;
+    text.remove_prefix(line.size());
+  }
+  return out;
+}
+
 /// Lists the VMs for which a command on several VMs succeeded.
 std::string each_text(const std::vector<command_result>& each, const invocation& inv) {
   std::string out;
@@ -61,6 +75,7 @@ std::string each_text(const std::vector<command_result>& each, const invocation&
       out += (r.answer && r.answer->has_vm() ? vm_change_text(r.answer->vm(), inv)
                                              : r.about + ": ok\n") +
              node_warnings_text(r);
+  if (inv.spec->verb == "create") out = without_repeated_warnings(out);
   return out.empty() && each.empty() ? "no VM has these labels\n" : out;
 }
 

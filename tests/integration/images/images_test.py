@@ -199,6 +199,9 @@ class Images(Case):
 
         self.assertIn("nobody can log in", cluster.ctl(
             "vm", "create", "closed", "--image", "debian13", "--stopped")[1]["warnings"][0])
+        several = run("ctl", "--connect", cluster[0].address, "vm", "create", "c1", "c2", "--image", "debian13",
+                      "--stopped")[1]
+        self.assertEqual(several.count("nobody can log in"), 1, several)
         self.file("key.pub", b"ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + bytes(32)))
         with socket.create_server(("127.0.0.1", 0)) as unused:
             port = unused.getsockname()[1]
