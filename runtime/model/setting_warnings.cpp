@@ -13,6 +13,8 @@
 namespace blixard::model {
 namespace {
 
+constexpr std::uint32_t qemu_vcpus_max = 255;
+
 /// These are the only models below x86-64-v3 that nodes offer
 /// (runtime/vm/qemu/qemu_capabilities.cpp).
 bool is_below_x86_64_v3(std::string_view model) {
@@ -57,6 +59,9 @@ std::vector<std::string> setting_warnings(pb::Vm vm) {
   if (spec.os() == pb::OS_WINDOWS &&
       !std::ranges::all_of(spec.nics(), &std::string::empty, &pb::NicSpec::name))
     out.emplace_back("--nic-name has no effect, because Windows names its NICs itself");
+  if (spec.vcpus() > qemu_vcpus_max && (has_disk || has_kernel))
+    out.push_back("QEMU cannot start a VM with more than " + std::to_string(qemu_vcpus_max) +
+                  " --vcpus");
   if (spec.not_preemptible())
     out.emplace_back("--no-preempt has no effect, because VMs are never preempted");
   add_image_warnings(vm, out);

@@ -9,10 +9,14 @@ namespace blixard {
 namespace {
 
 /// Returns true for C0, DEL and C1 characters (C1 takes two bytes in UTF-8), which a terminal may
-/// interpret as commands.
+/// interpret as commands, and for those that reverse the direction of the text that follows.
 bool is_control(std::string_view character) {
   const auto first = static_cast<unsigned char>(character[0]);
   if (first < 0x20 || first == 0x7F) return true;
+  if (character.size() == 3)  // U+202A to U+202E, and U+2066 to U+2069
+    return (character.starts_with("\xE2\x80") && character[2] >= '\xAA' &&
+            character[2] <= '\xAE') ||
+           (character.starts_with("\xE2\x81") && character[2] >= '\xA6' && character[2] <= '\xA9');
   return first == 0xC2 && static_cast<unsigned char>(character[1]) < 0xA0;
 }
 

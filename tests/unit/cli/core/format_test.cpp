@@ -507,6 +507,13 @@ TEST(text, a_filter_that_matches_no_metric_is_reported) {
   EXPECT_EQ(text_of(a, "vm logs web"), "");
 }
 
+TEST(text, more_vcpus_than_qemu_supports_get_a_warning) {
+  auto a = good();
+  a.mutable_vm()->mutable_spec()->set_disk_bytes(limits::GiB);
+  a.mutable_vm()->mutable_spec()->set_vcpus(256);
+  EXPECT_THAT(text_of(a, "vm show web"), HasSubstr("more than 255 --vcpus"));
+}
+
 TEST(text, control_characters_in_values_are_escaped) {
   EXPECT_EQ(printable("a\x1b[2J\nb\tc\x7f"), "a\\x1b[2J\\nb\\tc\\x7f");
   EXPECT_EQ(printable("\xc2\x9b"
@@ -517,6 +524,8 @@ TEST(text, control_characters_in_values_are_escaped) {
                       "a\xc3"),
             "\\xffa\\xc3")
       << "invalid UTF-8";
+  EXPECT_EQ(printable(std::string{'\xe2', '\x80', '\xae'} + "– …"), "\\xe2\\x80\\xae– …")
+      << "U+202E would reverse the text";
   EXPECT_EQ(printable("größe 東京 🙂"), "größe 東京 🙂");
   EXPECT_EQ(for_terminal("a\n\tb\x1b]0;x\x07\n"), "a\n\tb\\x1b]0;x\\x07\n");
   auto a = good();
