@@ -71,10 +71,12 @@ bool router::is_from_member(const received_frame& a) {
     refuse(origin_of(a), *why);
     return false;
   }
+  const auto self = members_.find(info_.self);
   refuse(origin_of(a),
          make_error(errc::unavailable,
                     "node " + to_string(a.peer) + " is a witness and cannot check permissions",
-                    "ask another node"));
+                    "ask another node" +
+                        (self == members_.end() ? "" : ", such as --connect " + self->second)));
   return false;
 }
 

@@ -144,12 +144,15 @@ or_error<void> first_host::start(bool has_changed) {
 void first_host::print_first_steps() const {
   if (::access("/dev/kvm", F_OK) != 0)
     std::puts("warning: this host has no /dev/kvm, so its VMs are emulated, and slow");
-  if (config_.http.address)
+  auto web_ui = config_.http.address;
+  if (web_ui && (web_ui->host == "0.0.0.0" || web_ui->host == "::"))
+    web_ui->host = config_.advertise.value_or(config_.bind).host;
+  if (web_ui)
     std::printf(
         "the web UI is at https://%s; to sign in:  `sudo blixard access grant NAME admin --tenant "
         "'*'`, "
         "then `sudo blixard token create NAME`\n",
-        to_string(*config_.http.address).c_str());
+        to_string(*web_ui).c_str());
   std::printf(
       "VM traffic between hosts is encrypted only with WireGuard: see `sudo blixard node show "
       "%s`\n",

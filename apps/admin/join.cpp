@@ -289,6 +289,10 @@ or_error<void> new_host::wait_and_report() const {
     std::printf("node %s has joined: %td of %td nodes are ready\n", id.c_str(),
                 std::ranges::count_if(got->status().members(), is_ready),
                 std::ranges::count_if(got->status().members(), is_member));
+    if (std::ranges::count_if(got->status().members(), is_member) == 2)
+      std::puts(
+          "warning: with two hosts, all VMs freeze if either fails: add a third, or any small "
+          "machine with `blixard join TOKEN --witness`");
     return {};
   }
   return state_error("node " + id + " is running, but is not ready after a minute; it keeps trying",
