@@ -26,6 +26,8 @@
 
 namespace blixard::storage {
 
+inline constexpr std::size_t append_block_bytes = 4096;
+
 /// An open file. The destructor closes it without syncing.
 class file {
  public:
@@ -37,6 +39,11 @@ class file {
   /// error, any part may have been written.
   [[nodiscard]] virtual result<void> pwritev(std::span<const iovec> buffers,
                                              std::uint64_t offset) = 0;
+  /// Like pwritev, but may bypass the page cache, and then also writes zeros up to the next
+  /// multiple of append_block_bytes. It is fastest if it continues the previous call.
+  [[nodiscard]] virtual result<void> append(std::span<const iovec> buffers, std::uint64_t offset) {
+    return pwritev(buffers, offset);
+  }
   /// Makes data and size durable (fdatasync).
   [[nodiscard]] virtual result<void> sync() = 0;
   [[nodiscard]] virtual result<void> truncate(std::uint64_t size) = 0;

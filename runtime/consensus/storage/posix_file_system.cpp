@@ -13,6 +13,7 @@
 #include <chrono>
 #include <climits>
 #include <condition_variable>
+#include <cstring>
 #include <mutex>
 #include <random>
 #include <span>
@@ -30,6 +31,7 @@ namespace blixard::storage {
 namespace {
 
 constexpr std::uint64_t fill_chunk_bytes = 1 << 20;
+constexpr std::size_t staged_blocks = 256;  // the most that one direct write takes
 constexpr std::uint64_t fill_max_bytes = 64 * fill_chunk_bytes;  // per call, which blocks
 
 /// How long to wait for the lock. A forked child of a killed node holds the lock until it calls
@@ -46,6 +48,7 @@ class posix_file final : public file {
   posix_file(unique_fd fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
 
   result<std::size_t> pread(std::span<std::byte> into, std::uint64_t offset) override {
+    (void)set_direct(false);
     std::size_t done = 0;
     while (done < into.size()) {
       const ssize_t n = ::pread(fd_.get(), into.data() + done, into.size() - done,
@@ -59,26 +62,24 @@ class posix_file final : public file {
   }
 
   result<void> pwritev(std::span<const iovec> buffers, std::uint64_t offset) override {
-    std::size_t skip = 0;  // bytes of the first buffer that are already written
-    while (!buffers.empty()) {
-      if (skip == buffers.front().iov_len) {
-        buffers = buffers.subspan(1);
-        skip = 0;
-        continue;
-      }
-      const ssize_t n = skip > 0 ? write_rest(buffers.front(), skip, offset)
-                                 : ::pwritev(fd_.get(), buffers.data(), batch(buffers.size()),
-                                             static_cast<off_t>(offset));
-      if (n < 0 && errno == EINTR) continue;
-      if (n < 0) return fail_sys("write", path_);
-      offset += static_cast<std::uint64_t>(n);
-      skip += static_cast<std::size_t>(n);
-      while (!buffers.empty() && skip >= buffers.front().iov_len) {
-        skip -= buffers.front().iov_len;
-        buffers = buffers.subspan(1);
-      }
+    (void)set_direct(false);
+    tail_end_ = 0;
+    return write_all(buffers, offset) ? result<void>{} : fail_sys("write", path_);
+  }
+
+  /// A file system refuses direct I/O with EINVAL, either as a whole or for this alignment.
+  result<void> append(std::span<const iovec> buffers, std::uint64_t offset) override {
+    if (refuses_direct_) return pwritev(buffers, offset);
+    if (const auto head = offset % append_block_bytes; head != 0 && offset != tail_end_) {
+      tail_end_ = 0;
+      tail_.fill({});
+      if (auto got = pread(std::span{tail_}.first(head), offset - head); !got)
+        return tl::unexpected(got.error());
     }
-    return {};
+    if (set_direct(true) && write_blocks(buffers, offset)) return {};
+    tail_end_ = 0;
+    refuses_direct_ = errno == EINVAL;
+    return refuses_direct_ ? pwritev(buffers, offset) : fail_sys("write", path_);
   }
 
   result<void> sync() override {
@@ -87,6 +88,7 @@ class posix_file final : public file {
     return {};
   }
   result<void> truncate(std::uint64_t size) override {
+    tail_end_ = 0;
     if (::ftruncate(fd_.get(), static_cast<off_t>(size)) != 0) return fail_sys("resize", path_);
     return {};
   }
@@ -120,6 +122,71 @@ class posix_file final : public file {
   file_identity identity() override { return identity_of(fd_.get()); }
 
  private:
+  struct alignas(append_block_bytes) block {
+    std::array<std::byte, append_block_bytes> bytes;
+  };
+
+  // These three return false and set errno if they fail.
+
+  bool set_direct(bool wanted) {
+    if (wanted != is_direct_ && ::fcntl(fd_.get(), F_SETFL, wanted ? O_DIRECT : 0) != 0)
+      return false;
+    is_direct_ = wanted;
+    return true;
+  }
+
+  bool write_all(std::span<const iovec> buffers, std::uint64_t offset) {
+    std::size_t skip = 0;  // bytes of the first buffer that are already written
+    while (!buffers.empty()) {
+      if (skip == buffers.front().iov_len) {
+        buffers = buffers.subspan(1);
+        skip = 0;
+        continue;
+      }
+      const ssize_t n = skip > 0 ? write_rest(buffers.front(), skip, offset)
+                                 : ::pwritev(fd_.get(), buffers.data(), batch(buffers.size()),
+                                             static_cast<off_t>(offset));
+      if (n < 0 && errno == EINTR) continue;
+      if (n < 0) return false;
+      offset += static_cast<std::uint64_t>(n);
+      skip += static_cast<std::size_t>(n);
+      while (!buffers.empty() && skip >= buffers.front().iov_len) {
+        skip -= buffers.front().iov_len;
+        buffers = buffers.subspan(1);
+      }
+    }
+    return true;
+  }
+
+  /// Copies the buffers into aligned memory, which replaces the copy into the page cache.
+  /// Precondition: `tail_` has the bytes of the first block that lie before `offset`.
+  bool write_blocks(std::span<const iovec> buffers, std::uint64_t offset) {
+    if (!staged_) staged_ = std::make_unique_for_overwrite<block[]>(staged_blocks);
+    const auto staged = std::as_writable_bytes(std::span{staged_.get(), staged_blocks});
+    std::size_t used = offset % append_block_bytes;
+    std::uint64_t at = offset - used;
+    std::copy_n(tail_.begin(), used, staged.begin());
+    for (const iovec& buffer : buffers)
+      for (std::span rest{static_cast<const std::byte*>(buffer.iov_base), buffer.iov_len};
+           !rest.empty();) {
+        const auto size = std::min(rest.size(), staged.size() - used);
+        std::memcpy(staged.data() + used, rest.data(), size);
+        rest = rest.subspan(size);
+        if ((used += size) < staged.size()) continue;
+        if (!write_all(std::array{iovec{staged.data(), used}}, at)) return false;
+        at += std::exchange(used, 0);
+      }
+    const auto partial = used % append_block_bytes;
+    const auto padding = partial == 0 ? 0 : append_block_bytes - partial;
+    std::memset(staged.data() + used, 0, padding);
+    if (offset < tail_end_) tail_end_ = 0;
+    if (partial != 0) {
+      std::memcpy(tail_.data(), staged.data() + used - partial, partial);
+      tail_end_ = at + used;
+    }
+    return write_all(std::array{iovec{staged.data(), used + padding}}, at);
+  }
+
   static int batch(std::size_t buffers) {
     return static_cast<int>(std::min<std::size_t>(buffers, IOV_MAX));
   }
@@ -145,6 +212,12 @@ class posix_file final : public file {
 
   unique_fd fd_;
   std::string path_;
+  bool is_direct_ = false;
+  bool refuses_direct_ = false;
+  std::unique_ptr<block[]> staged_;  // only the pages that have been used take memory
+  /// The start of the block in which an append has ended, at `tail_end_`. That is 0 if unknown.
+  std::array<std::byte, append_block_bytes> tail_{};
+  std::uint64_t tail_end_ = 0;
 };
 
 class posix_lock final : public file_lock {

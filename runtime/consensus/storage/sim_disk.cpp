@@ -274,6 +274,15 @@ class sim_file final : public file {
     return {};
   }
 
+  result<void> append(std::span<const iovec> buffers, std::uint64_t offset) override {
+    static std::array<std::byte, append_block_bytes> zeros{};
+    std::vector<iovec> padded(buffers.begin(), buffers.end());
+    auto end = offset;
+    for (const iovec& range : buffers) end += range.iov_len;
+    if (disk_->faults.pads_appends) padded.push_back({zeros.data(), (0 - end) % zeros.size()});
+    return pwritev(padded, offset);
+  }
+
   result<void> sync() override {
     if (incarnation_ != disk_->incarnation) return tl::unexpected(dead_handle());
     if (const int sys = disk_->sync_fault(); sys != 0) {

@@ -31,6 +31,7 @@ struct disk_faults {
   /// A failed file sync drops the data that it could not write. Reads still see the data, but later
   /// syncs succeed without writing it, as with the Linux page cache (Rebello et al. 2020).
   bool failed_sync_forgets = false;
+  bool pads_appends = true;                 // false is a file system that refuses direct I/O
   std::uint32_t write_error_ppm = 0;        // pwritev fails with EIO after a partial write
   std::uint32_t lost_write_ppm = 0;         // a sector write is acknowledged but lost
   std::uint32_t misdirected_write_ppm = 0;  // a sector is written elsewhere in the same file

@@ -15,6 +15,10 @@ namespace {
 /// Bytes that are zero-filled at the first start, before anything is written.
 constexpr std::uint64_t first_fill_bytes = 1 * limits::MiB;
 constexpr std::uint64_t slice_bytes = 256 * limits::KiB;
+/// A write of this size costs more than a sync of the file's size does, so writing zeros first
+/// would not pay. Zero-filling pauses until this many smaller writes have followed it.
+constexpr std::uint64_t large_write_bytes = 32 * limits::KiB;
+constexpr int writes_after_large = 16;
 /// Maximum number of recycled files to keep; others are removed.
 constexpr std::uint64_t spares_max = 2;
 /// Space for a record's header plus the previous record's padding.
@@ -189,7 +193,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
   // Even a partial write can store the new segment's header, so the log must continue in that
   // segment.
   if (new_segment && !injected(bug::refused_segment_forgotten)) rotate_ = true;
-  if (auto done = f.pwritev(iovecs_, new_segment ? 0 : end_.offset); !done) return done;
+  if (auto done = f.append(iovecs_, new_segment ? 0 : end_.offset); !done) return done;
   if (const auto fault = BLIXARD_FAULT("wal.after_write"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "write", path(sequence)));
   return {};
@@ -233,7 +237,8 @@ void wal::commit_pending(bool new_segment) {
   filled_ = std::max(filled_, end_.offset);
   live_.back().file_bytes = filled_;
   previous_ = next_previous_;
-  last_write_bytes_ = total;
+  writes_until_filling_ =
+      total >= large_write_bytes ? writes_after_large : std::max(writes_until_filling_ - 1, 0);
   counters_.bytes += total;
   ++counters_.writes;
 }
@@ -286,7 +291,7 @@ result<void> wal::fill(file& f, std::uint64_t& filled, std::uint64_t to) {
   for (std::uint64_t at = from; at < to; at += zeros.size())
     iovecs_.push_back(make_iovec(
         zeros.data(), static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), to - at))));
-  if (auto done = f.pwritev(iovecs_, from); !done) return done;
+  if (auto done = f.append(iovecs_, from); !done) return done;
   f.start_writeback(from, to - from);
   filled = to;
   return {};
@@ -297,23 +302,27 @@ result<bool> wal::prepare() {
   // The next write starts the next segment, which may already hold a header and records. Do not
   // zero them: a power failure could bring them back. They stay until new records overwrite them.
   if (rotate_) return false;
-  const std::uint64_t slice = std::max(slice_bytes, 2 * last_write_bytes_);
+  if (writes_until_filling_ > 0) return false;
   const std::uint64_t size = options_.segment_bytes;
   // Fill the whole segment right away, one slice per sync. Once the file stops growing, a sync has
   // no inode to write. Recycled segments already have their full size.
   if (current_ && filled_ < size) {
-    if (auto done = fill(*current_, filled_, std::min(size, filled_ + slice)); !done)
+    if (auto done = fill(*current_, filled_, std::min(size, filled_ + slice_bytes)); !done)
       return tl::unexpected(done.error());
     live_.back().file_bytes = filled_;
     return true;
   }
-  if (!current_ || end_.offset < size / 2) return false;
+  // Fill the next segment in step with this one, from an eighth to seven eighths of it. A burst
+  // would take the drive's time from the log.
+  if (!current_ || end_.offset < size / 8) return false;
   if (spares_.empty())
     if (auto done = make_spare(); !done) return tl::unexpected(done.error());
   spare& next = spares_.front();
-  if (next.ready) return false;
+  if (next.ready || (next.filled < size && next.filled > (end_.offset - size / 8) / 3 * 4))
+    return false;
   if (next.filled < size) {
-    if (auto done = fill(*next.handle, next.filled, std::min(size, next.filled + slice)); !done)
+    if (auto done = fill(*next.handle, next.filled, std::min(size, next.filled + slice_bytes));
+        !done)
       return tl::unexpected(done.error());
     return true;
   }

@@ -108,7 +108,7 @@ class wal {
   bool rotate_ = false;          // a torn tail follows the end, so start a new segment
   bool names_unsynced_ = false;  // files were created, renamed or removed since sync_dir
   bool failed_ = false;
-  std::uint64_t last_write_bytes_ = 0;
+  int writes_until_filling_ = 0;
 
   // Buffers that are reused across writes.
   std::vector<pending> pending_;

@@ -48,6 +48,18 @@ class Disk(Case):
             file.unlink()
         eventually("the node has free space again", lambda: self.state_of(node, node) == "ready")
 
+    def test_the_log_works_on_a_file_system_that_refuses_direct_io(self):
+        path = mount(self, "256m", kind="ramfs")
+        with self.assertRaises(OSError):
+            os.open(path / "probe", os.O_CREAT | os.O_RDWR | os.O_DIRECT)
+        (path / "data").mkdir()
+        (self.directory / "node1").symlink_to(path / "data")
+        node = self.cluster(1, *FLAGS)[0]
+        node.ok("kv", "put", "color", "red")
+        node.kill()
+        node.start()
+        eventually("the value is back", lambda: node.ctl("kv", "get", "color")[0] == 0)
+
     def state_of(self, node, asked):
         nodes = asked.ok("node", "list")["nodes"]
         return next(n["state"] for n in nodes if n["id"] == node.number)

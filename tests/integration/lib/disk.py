@@ -21,12 +21,12 @@ def bytes_sent_by(pid):
     return sum(map(int, re.findall(rf"pid={pid},.* bytes_sent:(\d+)", sockets)))
 
 
-def mount(case, size, *options):
+def mount(case, size, *options, kind="tmpfs"):
     """Mounts a tmpfs below the test's directory. Skips the test if mounting is not permitted."""
     path = case.directory / f"mount{size}"
     path.mkdir()
     done = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", ",".join([f"size={size}", *options]), "tmpfs", path],
+        ["mount", "-t", kind, "-o", ",".join([f"size={size}", *options]), "tmpfs", path],
         capture_output=True,
         text=True,
         check=False,

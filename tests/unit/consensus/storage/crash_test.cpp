@@ -227,7 +227,10 @@ TEST(crash, a_crash_right_after_recovery_recovers_the_same_state) {
 /// of space, and ends with a crash at a random point.
 class random_incarnations {
  public:
-  explicit random_incarnations(std::uint64_t seed) : disk_(seed), random_(seed * 77 + 1) {}
+  explicit random_incarnations(std::uint64_t seed)
+      : disk_(seed), random_(seed * 77 + 1), is_direct_(seed % 2 == 0) {
+    disk_.set_faults({.pads_appends = is_direct_});
+  }
 
   std::string run(int incarnations) {
     state known;
@@ -271,9 +274,9 @@ class random_incarnations {
     // this one, the remainder would become valid log again.
     const auto entries = make_entries(first, first + below(12), term, 901 + below(900));
     const persist_batch batch{persist_seq{1}, nullptr, entries, {}, true};
-    disk_.set_faults({.capacity_bytes = disk_.used() + below(2000)});
+    disk_.set_faults({.pads_appends = is_direct_, .capacity_bytes = disk_.used() + below(2000)});
     const auto written = store.write({&batch, 1});
-    disk_.set_faults({});
+    disk_.set_faults({.pads_appends = is_direct_});
     if (written) expected_.note(batch);
     if (!written) expected_.note_refused(entries);
     return written || is_retryable(written.error().code);
@@ -322,6 +325,7 @@ class random_incarnations {
   sim_disk disk_;
   model expected_;
   std::uint64_t random_;
+  const bool is_direct_;
 };
 
 TEST(crash, random_crashes_keep_everything_that_was_synced) {

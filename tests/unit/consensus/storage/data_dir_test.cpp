@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 #include <future>
+#include <random>
 #include <thread>
 
 #include "runtime/consensus/storage/wal_command.hpp"
@@ -42,6 +43,34 @@ class real_disk : public testing::Test {
   std::filesystem::path root_;
   std::filesystem::path path_;
 };
+
+TEST_F(real_disk, an_append_keeps_what_lies_before_it_and_adds_at_most_zeros) {
+  const auto name = (root_ / "file").string();
+  const auto file = fs_.open(name, open_mode::create_new).value();
+  std::mt19937_64 random{1};
+  std::vector<std::byte> expected;
+  for (int step = 0; step < 200; ++step) {
+    constexpr std::array<std::size_t, 6> sizes{1, 300, 4095, 4096, 9000, limits::MiB};
+    std::vector<std::byte> bytes(sizes[random() % (step % 40 == 0 ? 6 : 5)] * (1 + random() % 2),
+                                 static_cast<std::byte>(1 + step));
+    if (random() % 5 == 0)
+      expected.resize(expected.size() - random() % (expected.size() + 1) % 6000);
+    const auto half = bytes.size() / 2;
+    const std::array parts{iovec{bytes.data(), half}, iovec{&bytes[half], bytes.size() - half}};
+    ASSERT_TRUE(random() % 8 == 0 ? file->pwritev(parts, expected.size())
+                                  : file->append(parts, expected.size()));
+    expected.insert(expected.end(), bytes.begin(), bytes.end());
+    auto found = read_file(fs_, name).value();
+    ASSERT_GE(found.size(), expected.size());
+    found.resize(expected.size());
+    ASSERT_TRUE(found == expected) << "step " << step;
+  }
+  const auto fresh = fs_.open(name, open_mode::create_new).value();
+  ASSERT_TRUE(fresh->append(std::array{iovec{expected.data(), 5000}}, 0));
+  ASSERT_TRUE(fresh->append(std::array{iovec{expected.data(), 10}}, 5000));
+  const auto found = read_file(fs_, name).value();
+  EXPECT_EQ(std::count(found.begin() + 5010, found.end(), std::byte{}), std::ssize(found) - 5010);
+}
 
 TEST_F(real_disk, synced_data_is_recovered) {
   const auto entries = make_entries(1, 3000, 2, 301);  // more buffers than one system call accepts

@@ -96,7 +96,7 @@ TEST(log, the_number_of_files_stays_bounded_over_time) {
     ASSERT_TRUE(store->compact(log_index{i + 1}));
     ASSERT_LE(wal_files(disk), 12U);
   }
-  EXPECT_GT(store->stats().recycled, 30U);
+  EXPECT_GE(store->stats().recycled, 29U) << "one for each snapshot but the first";
   EXPECT_EQ(disk.list(std::string{dir} + "/snap")->size(), 2U);
   disk.crash_keeping_first(0);
   EXPECT_EQ(store::examine(disk, dir)->last_index, log_index{3000});

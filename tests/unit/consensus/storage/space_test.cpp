@@ -270,11 +270,12 @@ TEST(space, a_stored_snapshot_needs_no_space_when_its_write_is_retried) {
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
     sim_disk disk{seed};
     const auto set_used_by_others = [&disk](std::uint64_t bytes) {
-      disk.set_faults({.capacity_bytes = capacity, .taken_bytes = bytes});
+      // Padding would leave room for the record.
+      disk.set_faults({.pads_appends = false, .capacity_bytes = capacity, .taken_bytes = bytes});
     };
     set_used_by_others(0);
     auto [store, found] = open(disk, with_reserve());
-    ASSERT_TRUE(write(*store, 1));
+    persist(*store, make_entries(1, 1, 1, 500), hard(1, 0, 0));  // prepares no further segment
     set_used_by_others(capacity - disk.used());
     const auto many = make_entries(2, 9, 1, 500);  // more than fits in this segment
     const persist_batch refused{persist_seq{2}, nullptr, many, {}, true};
