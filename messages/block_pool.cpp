@@ -129,6 +129,7 @@ void* allocate(std::size_t bytes) {
   if (s.free == nullptr) return refill(c);
   block* b = s.free;
   s.free = b->next;
+  __builtin_prefetch(s.free, 1);  // a batch takes many blocks that have left the cache
   --s.count;
   return b;
 }

@@ -103,6 +103,7 @@ node_state::behavior_type node_state::make_behavior() {
 
 void node_state::apply(committed& batch) {
   const auto started = net::monotonic_ns();
+  answers_.list.reserve(batch.origins.size());
   replica_.apply(std::move(batch));
   metrics_.applied.add(std::exchange(applied_, 0));
   metrics_.apply_duration.observe(net::monotonic_ns() - started);

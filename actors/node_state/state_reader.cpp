@@ -10,7 +10,6 @@
 #include "actors/host/remote_console.hpp"
 #include "actors/node_state/backup_runs.hpp"
 #include "actors/node_state/explanation.hpp"
-#include "actors/node_state/series_reader.hpp"
 #include "actors/node_state/status.hpp"
 #include "actors/post.hpp"
 #include "messages/domain/levels.hpp"
@@ -108,6 +107,7 @@ void state_reader::refuse(const origin& to, const error& e) {
 
 void state_reader::read(const ready_reads& r) {
   answers out;
+  out.list.reserve(r.list.size());
   for (const auto& one : r.list) serve(one.from, one.query, out);
   if (!out.list.empty()) post(to_.router, std::move(out));
 }
@@ -136,7 +136,23 @@ void state_reader::wait(const origin& from, const frame_ptr& query, bool is_list
   refuse(from, e);
 }
 
+/// The fast path for the usual get, whose key exists and whose value is small. Returns false for
+/// every other query.
+bool state_reader::answer_get(const origin& from, const frame& query, answers& out) {
+  const auto get = info_.witness ? std::nullopt : state::view_kv_get(query.body());
+  const auto* item = get ? machine_.contents().kv.find(get->key) : nullptr;
+  if (item == nullptr || item->stored_bytes() > peer_answer_max_bytes / 2) return false;
+  if (get->is_stale) metrics_.stale_reads.add();
+  auto body =
+      state::encode_answer(*item, machine_.applied_index(), info_.flags->term(), info_.self);
+  reads_.spend(per_read_bytes + body.size());
+  out.list.push_back(
+      {from, frame::make({.kind = frame_kind::answer, .request = from.request}, std::move(body))});
+  return true;
+}
+
 void state_reader::evaluate(const origin& from, const frame_ptr& query, answers& out) {
+  if (answer_get(from, *query, out)) return;
   pb::Query q;
   if (!parse(q, query->body())) {
     refuse(from, make_error(errc::invalid_argument, "not a query"));
@@ -667,14 +683,6 @@ void state_reader::answer_store_query(const origin& from, const pb::Query& q,
   auto a = answer_store_request(machine_, info_, to_, q);
   complete_header(a);
   answer(from, a);
-}
-
-void state_reader::metrics_text(const origin& from, const pb::Query& q,
-                                const frame_ptr& /*frame*/) {
-  pb::Answer head;
-  complete_header(head);
-  head.set_index(machine_.applied_index().value());
-  system_.spawn<series_reader>(to_, *info_.registry, from, std::move(head), q.metrics().filter());
 }
 
 void state_reader::expire(std::uint64_t now_ns) {

@@ -83,6 +83,7 @@ class state_reader {
   void audit_read(const origin& from, const pb::Query& q, const frame_ptr& frame, errc refusal);
 
   void serve(const origin& from, const frame_ptr& query, answers& out);
+  [[nodiscard]] bool answer_get(const origin& from, const frame& query, answers& out);
   void evaluate(const origin& from, const frame_ptr& query, answers& out);
   void begin_list(list_read r, answers& out);
   void wait(const origin& from, const frame_ptr& query, bool is_list);

@@ -1,5 +1,5 @@
-// The method of state_reader that answers with this node's part of `cluster report`: facts about
-// its host, and its recent log lines.
+// The methods of state_reader with which this node reports on itself: its metrics, and for
+// `cluster report`, facts about its host and its recent log lines.
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "actors/node_state/series_reader.hpp"
 #include "actors/node_state/state_reader.hpp"
 #include "runtime/base/os/log.hpp"
 #include "runtime/base/os/system.hpp"
@@ -44,6 +45,14 @@ void state_reader::node_report(const origin& from, const pb::Query& /*q*/,
   add("");
   for (const auto& line : recent_log_lines()) add(line.substr(0, line.size() - 1));
   answer(from, a);
+}
+
+void state_reader::metrics_text(const origin& from, const pb::Query& q,
+                                const frame_ptr& /*frame*/) {
+  pb::Answer head;
+  complete_header(head);
+  head.set_index(machine_.applied_index().value());
+  system_.spawn<series_reader>(to_, *info_.registry, from, std::move(head), q.metrics().filter());
 }
 
 }  // namespace blixard::actors

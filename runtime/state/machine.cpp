@@ -60,9 +60,12 @@ void sort_unique(Ids& ids) {
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
 }
 
-void reset(applied_result& r) {
+/// `is_put` keeps the memory of an earlier put's result. A put always overwrites or drops it.
+void reset(applied_result& r, bool is_put) {
   if (!r.answer) r.answer = std::make_unique<pb::Answer>();
+  auto* const kept = is_put ? r.answer->release_kv() : nullptr;
   r.answer->Clear();
+  if (kept != nullptr) r.answer->set_allocated_kv(kept);
   r.changed = {};
   r.duplicate = false;
 }
@@ -140,7 +143,8 @@ void refuse(pb::Answer& answer, errc code, std::string message, std::string hint
 
 void machine::tables::apply(const entry& e, applied_result& out) {
   CHECK_EQ(e.index, applied.next());
-  reset(out);
+  const auto put = e.kind == entry_kind::normal ? view_kv_put(e.data) : std::nullopt;
+  reset(out, put && put->client.empty());
   applied = e.index;
   applied_term = e.term;
   if (applied.value() % entries_per_heap_tidy == 0) sort_freed_chunks();
@@ -157,6 +161,10 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     out.answer->mutable_done();
   } else if (e.data.empty()) {
     out.answer->mutable_done();
+  } else if (put) {
+    execute_once(put->client, put->seq, 0, e, out,
+                 [&](pb::Answer&) { put_key(command_context{*this}, *put, out); });
+    if (out.duplicate) add_derived_text(vms_and_nodes, *out.answer);
   } else {
     execute(e, out);
     add_derived_text(vms_and_nodes, *out.answer);
@@ -223,11 +231,6 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
 }
 
 void machine::tables::execute(const entry& e, applied_result& out) {
-  if (const auto one = view_kv_put(e.data)) {
-    execute_once(one->client, one->seq, 0, e, out,
-                 [&](pb::Answer&) { put_key(command_context{*this}, *one, out); });
-    return;
-  }
   if (!scratch.ParseFromArray(e.data.data(), static_cast<int>(e.data.size()))) {
     refuse(*out.answer, errc::internal, "the entry is not a command");
     return;

@@ -26,6 +26,7 @@ class waiting_commands {
   // higher index: another leader truncated it, but its outcome is open until an entry is committed
   // there.
   void add(const pending_command& c) {
+    if (all_.empty() || all_.back().index <= c.index) return all_.push_back(c);
     all_.insert(std::ranges::upper_bound(all_, c.index, {}, &pending_command::index), c);
   }
 

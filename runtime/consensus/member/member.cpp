@@ -382,6 +382,7 @@ void member::dispatch_committed(raft::output& out) {
   committed batch;
   const auto now = ctx_.env.now_ns();
   snapshots_.dispatched(out.committed);
+  batch.origins.reserve(std::min(out.committed.size(), ctx_.commands.size()));
   for (const auto& e : out.committed) {
     if (e.kind == entry_kind::conf) ctx_.conf_dispatched = e.index;
     ctx_.commands.settle(

@@ -8,6 +8,7 @@
 namespace blixard::consensus {
 
 void read_rounds::submit(reads& list) {
+  if (next_.queries.empty()) next_.queries.reserve(list.list.size());
   for (auto& r : list.list) {
     if (waiting_ >= limits::reads_max) {
       auto e = make_error(errc::overloaded, "this node has more waiting reads than it can queue");

@@ -35,10 +35,14 @@ std::size_t size_of_varint(int field, std::uint64_t value) noexcept {
          CodedOutputStream::VarintSize64(value);
 }
 
-std::uint8_t* write_bytes(int field, std::string_view bytes, std::uint8_t* to) noexcept {
+std::uint8_t* write_length(int field, std::size_t size, std::uint8_t* to) noexcept {
   to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(field), to);
-  to = CodedOutputStream::WriteVarint64ToArray(bytes.size(), to);
-  return std::copy(bytes.begin(), bytes.end(), to);
+  return CodedOutputStream::WriteVarint64ToArray(size, to);
+}
+
+std::uint8_t* write_bytes(int field, std::string_view bytes, std::uint8_t* to) noexcept {
+  return std::copy_n(reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size(),
+                     write_length(field, bytes.size(), to));
 }
 
 std::uint8_t* write_varint(int field, std::uint64_t value, std::uint8_t* to) noexcept {
@@ -51,9 +55,7 @@ std::size_t page_size_for(std::uint32_t limit) noexcept {
 }
 
 std::uint8_t* field_writer::add(int field, std::size_t size) {
-  auto* to = reserve(size_of_bytes(field, size));
-  to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(field), to);
-  return CodedOutputStream::WriteVarint64ToArray(size, to);
+  return write_length(field, size, reserve(size_of_bytes(field, size)));
 }
 
 void field_writer::add_varint(int field, std::uint64_t value) {
@@ -90,9 +92,7 @@ std::vector<slice> chunked_listing::take(const pb::Answer& head) {
   const auto size = out_.size();
   auto b = buffer::make(fields + size_of_bytes(result_, 0) + 10);
   auto* const from = reinterpret_cast<std::uint8_t*>(b->data());
-  auto* to = head.SerializeWithCachedSizesToArray(from);
-  to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(result_), to);
-  to = CodedOutputStream::WriteVarint64ToArray(size, to);
+  auto* const to = write_length(result_, size, head.SerializeWithCachedSizesToArray(from));
   const auto* const at = b->data();
   return out_.take(slice{std::move(b), at, static_cast<std::size_t>(to - from)});
 }

@@ -26,6 +26,7 @@ inline constexpr std::size_t bytes_per_unit = 64;
 [[nodiscard]] std::size_t size_of_bytes(int field, std::size_t size) noexcept;
 [[nodiscard]] std::size_t size_of_varint(int field, std::uint64_t value) noexcept;
 std::uint8_t* write_bytes(int field, std::string_view bytes, std::uint8_t* to) noexcept;
+std::uint8_t* write_length(int field, std::size_t size, std::uint8_t* to) noexcept;
 std::uint8_t* write_varint(int field, std::uint64_t value, std::uint8_t* to) noexcept;
 
 /// Appends encoded fields to a chain of buffers. Bytes that are already written never move.

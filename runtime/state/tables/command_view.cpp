@@ -24,6 +24,10 @@ class reader {
   [[nodiscard]] bool more() const noexcept { return ok_ && at_ < data_.size(); }
 
   std::uint64_t number() noexcept {
+    const bool is_short = at_ < data_.size() && static_cast<std::uint8_t>(data_[at_]) < 0x80;
+    return is_short ? static_cast<std::uint8_t>(data_[at_++]) : long_number();
+  }
+  std::uint64_t long_number() noexcept {
     std::uint64_t out = 0;
     for (unsigned shift = 0; shift < 64; shift += 7) {
       if (at_ == data_.size()) return fail();
@@ -137,6 +141,21 @@ std::optional<kv_put_view> view_kv_put(const slice& command) {
     out.value = command.sub(offset, put->value.size());
   }
   return out;
+}
+
+std::optional<kv_get_view> view_kv_get(const slice& query) noexcept {
+  kv_get_view out;
+  reader r{query.text()};
+  auto t = r.next_tag();
+  if (t == tag(pb::Query::kStaleFieldNumber, varint)) {
+    out.is_stale = r.number() != 0;
+    t = r.next_tag();
+  }
+  if (t != tag(pb::Query::kKvGetFieldNumber, bytes)) return std::nullopt;
+  reader get{r.text()};
+  if (get.next_tag() != tag(pb::KvGet::kKeyFieldNumber, bytes)) return std::nullopt;
+  out.key = get.text();
+  return r.ok() && get.ok() && !r.more() && !get.more() ? std::optional{out} : std::nullopt;
 }
 
 // If a command has several operations, Protobuf uses the last one, so each must be allowed.

@@ -3,7 +3,7 @@
 // `view_kv_put` decodes a kv_put, the hottest command, into views of the entry's bytes. It returns
 // nullopt for anything unusual: another operation, unknown or repeated fields, or text that
 // Protobuf would have to validate. The caller then parses the command with Protobuf. Both ways give
-// the same result.
+// the same result. `view_kv_get` does the same for the hottest query.
 //
 // The other functions classify a request by its outermost tags, to decide who may send it.
 #pragma once
@@ -28,6 +28,13 @@ struct kv_put_view {
 };
 
 [[nodiscard]] std::optional<kv_put_view> view_kv_put(const slice& command);
+
+struct kv_get_view {
+  std::string_view key;
+  bool is_stale = false;
+};
+
+[[nodiscard]] std::optional<kv_get_view> view_kv_get(const slice& query) noexcept;
 
 /// Checks whether a client may send this command in a frame of that kind (command or planned).
 /// Returns ok, or:

@@ -142,7 +142,7 @@ void no_such_key(std::string_view key, pb::Answer& answer) {
 /// Answers a write with the key's new version. The value is omitted, because the client has it.
 void answer_with_version(std::string_view key, std::uint64_t version, pb::Answer& answer) {
   auto* kv = answer.mutable_kv();
-  kv->set_key(key.data(), key.size());
+  kv->mutable_key()->assign(key);
   kv->set_version(version);
 }
 
@@ -210,17 +210,25 @@ void key_commands::remove(const pb::KvDelete& del, pb::Answer& answer, changes& 
 
 // ---------------------------------------------------------------- queries
 
-void write_item(const kv_item& item, pb::KvItem& out) {
-  out.set_key(item.key().data(), item.key().size());
-  out.set_value(item.value().data(), item.value().size());
-  out.set_version(item.version());
+/// Returns the size of the item as a pb::KvItem.
+std::size_t size_of_item(const kv_item& item) noexcept {
+  return size_of_bytes(pb::KvItem::kKeyFieldNumber, item.key().size()) +
+         size_of_bytes(pb::KvItem::kValueFieldNumber, item.value().size()) +
+         size_of_varint(pb::KvItem::kVersionFieldNumber, item.version());
+}
+
+std::uint8_t* write_item(const kv_item& item, std::uint8_t* to) noexcept {
+  to = write_bytes(pb::KvItem::kKeyFieldNumber, item.key(), to);
+  to = write_bytes(pb::KvItem::kValueFieldNumber, item.value(), to);
+  return write_varint(pb::KvItem::kVersionFieldNumber, item.version(), to);
 }
 
 void get(const machine::tables& tables, const pb::KvGet& q, pb::Answer& out) {
   const kv_item* const item = tables.kv.find(q.key());
   if (item == nullptr)
     return refuse(out, errc::not_found, "key " + quote(q.key()) + " does not exist");
-  write_item(*item, *out.mutable_kv());
+  answer_with_version(item->key(), item->version(), out);
+  out.mutable_kv()->mutable_value()->assign(item->value());
 }
 
 class kv_listing final : public chunked_listing {
@@ -248,20 +256,13 @@ class kv_listing final : public chunked_listing {
 
  private:
   bool add(const kv_item& i) {
-    using item = pb::KvItem;
-    const auto value = i.value();
-    const auto bytes = size_of_bytes(item::kKeyFieldNumber, i.key().size()) +
-                       size_of_bytes(item::kValueFieldNumber, value.size()) +
-                       size_of_varint(item::kVersionFieldNumber, i.version());
+    const auto bytes = size_of_item(i);
     if (!has_capacity(bytes)) {
       out().add_varint(pb::KvItems::kTruncatedFieldNumber, 1);
       out().add(pb::KvItems::kNextFieldNumber, last_->key());
       return false;
     }
-    auto* to = add_item(bytes);
-    to = write_bytes(item::kKeyFieldNumber, i.key(), to);
-    to = write_bytes(item::kValueFieldNumber, value, to);
-    write_varint(item::kVersionFieldNumber, i.version(), to);
+    write_item(i, add_item(bytes));
     last_ = &i;
     return true;
   }
@@ -301,6 +302,20 @@ class key_names final : public name_listing {
 };
 
 }  // namespace
+
+slice encode_answer(const kv_item& item, log_index index, term current, node_id node) {
+  using answer = pb::Answer;
+  constexpr std::size_t head_max_bytes = 40;  // three numbers, and the item's tag and length
+  auto memory = buffer::make_pooled(head_max_bytes + item.stored_bytes());
+  const auto* const begin = memory->data();
+  auto* to = reinterpret_cast<std::uint8_t*>(memory->data());
+  to = write_varint(answer::kIndexFieldNumber, index.value(), to);
+  to = write_varint(answer::kTermFieldNumber, current.value(), to);
+  to = write_varint(answer::kNodeFieldNumber, node.value(), to);
+  to = write_length(answer::kKvFieldNumber, size_of_item(item), to);
+  const auto size = reinterpret_cast<std::byte*>(write_item(item, to)) - begin;
+  return {std::move(memory), begin, static_cast<std::size_t>(size)};
+}
 
 void put_key(const command_context& w, const kv_put_view& put, applied_result& out) {
   key_commands{w}.put(put, *out.answer, out.changed);

@@ -92,6 +92,9 @@ class kv_item {
 };
 static_assert(sizeof(kv_item) == 40 && alignof(kv_item) >= alignof(slice));
 
+/// Encodes the pb::Answer to a get that has found `item`, without a Protobuf object.
+[[nodiscard]] slice encode_answer(const kv_item& item, log_index index, term current, node_id node);
+
 struct kv_order {
   using key_type = std::string;
   static std::string_view key_of(const ref<const kv_item>& i) noexcept { return i->key(); }

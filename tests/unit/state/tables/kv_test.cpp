@@ -225,6 +225,62 @@ TEST(put_view, leaves_everything_unusual_to_protobuf) {
   for (const auto& row : rows) EXPECT_FALSE(view_kv_put(slice::copy_of(row.bytes))) << row.what;
 }
 
+TEST(get_view, agrees_with_protobuf_or_declines_after_any_flipped_bit) {
+  pb::Query q;
+  q.set_stale(true);
+  q.mutable_kv_get()->set_key(std::string(200, 'k'));
+  const auto good = q.SerializeAsString();
+  EXPECT_FALSE(view_kv_get(slice::copy_of(good + good)));
+  for (std::size_t size = 0; size <= good.size(); ++size)
+    EXPECT_EQ(view_kv_get(slice::copy_of(good.substr(0, size))).has_value(), size == good.size());
+  for (std::size_t bit = 0; bit < 8 * good.size(); ++bit) {
+    auto bad = good;
+    bad[bit / 8] = static_cast<char>(bad[bit / 8] ^ (1 << bit % 8));
+    const auto bytes = slice::copy_of(bad);
+    const auto view = view_kv_get(bytes);
+    if (!view) continue;
+    ASSERT_TRUE(q.ParseFromString(bad) && q.has_kv_get() && !q.has_who()) << bit;
+    EXPECT_EQ(q.kv_get().key(), view->key);
+    EXPECT_EQ(q.stale(), view->is_stale);
+  }
+}
+
+TEST(get_view, its_answer_is_that_of_protobuf) {
+  constexpr auto most = UINT64_MAX;
+  for (const std::size_t size : {0, 1, 127, 128, 20'000}) {
+    const std::string value(size, 'v');
+    pb::Answer expected;
+    expected.set_index(most);
+    expected.set_term(most);
+    expected.set_node(most);
+    expected.mutable_kv()->set_key("k");
+    expected.mutable_kv()->set_value(value);
+    expected.mutable_kv()->set_version(most);
+    const auto bytes = encode_answer(*kv_item::make("k", slice::copy_of(value), most),
+                                     log_index{most}, term{most}, node_id{most});
+    pb::Answer got;
+    ASSERT_TRUE(got.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
+    EXPECT_EQ(got.SerializeAsString(), expected.SerializeAsString());
+  }
+}
+
+TEST(kv, a_reused_result_keeps_nothing_of_the_previous_entry) {
+  fixture reusing;
+  fixture fresh;
+  applied_result result;
+  auto repeatable = fixture::put_command("r", "v");
+  repeatable.set_client("c");
+  repeatable.set_seq(1);
+  const auto put = fixture::put_command("key", "v");
+  for (const auto& c : {put, fixture::put_command("k", ""), fixture::put_command("", "refused"),
+                        put, repeatable, put, repeatable, pb::Command{}, put}) {
+    const entry e{term{1}, fresh.sm.applied_index().next(), entry_kind::normal,
+                  slice::copy_of(c.SerializeAsString())};
+    reusing.sm.apply(e, result);
+    EXPECT_EQ(result.answer->SerializeAsString(), fresh.sm.apply(e).answer->SerializeAsString());
+  }
+}
+
 TEST(client_command_check, a_client_cannot_send_commands_reserved_for_nodes) {
   using enum frame_kind;
   const auto validated = [](auto fill, frame_kind kind = command) {
