@@ -1,6 +1,8 @@
 #include "apps/cli/load.hpp"
 
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <chrono>
 #include <cstring>
 #include <random>
@@ -22,11 +24,19 @@ constexpr std::uint64_t pause_after_error_ns = 10 * ns_per_ms;
 constexpr std::uint64_t drain_ns = 1'000 * ns_per_ms;  // to wait for the last replies
 constexpr std::size_t open_outstanding_max = 4096;
 
-std::string key_name(std::size_t i) { return "bench/" + std::to_string(i); }
+void set_key(std::string& key, std::size_t number) {
+  constexpr std::string_view prefix = "bench/";
+  std::array<char, 32> text{};
+  auto* const digits = std::ranges::copy(prefix, text.data()).out;
+  key.assign(text.data(),
+             std::to_chars(digits, text.data() + text.size(), number).ptr - text.data());
+}
 
-/// Returns the error code of a reply. `scratch` is reused for decoding.
+/// Returns the error code of a reply. `scratch` is reused for decoding. An answer without an error
+/// starts with its index, and is not decoded.
 errc code_of(const client::reply& r, pb::Answer& scratch) {
   if (!r) return r.error().code;
+  if (!r->empty() && r->front() == std::byte{pb::Answer::kIndexFieldNumber << 3}) return errc::ok;
   if (!scratch.ParseFromArray(r->data(), static_cast<int>(r->size()))) return errc::internal;
   const auto number = scratch.error();
   return number < static_cast<std::uint32_t>(errc_count) ? static_cast<errc>(number)
@@ -77,16 +87,16 @@ class load {
   /// Builds each request when it is due. Building ten thousand in advance is slower, because they
   /// would no longer be in the CPU cache when they are sent.
   client::request make_request(bool read) {
-    const auto key = key_name(random_() % options_.keys);
+    const auto key = random_() % options_.keys;
     if (read) {
-      get_.mutable_kv_get()->set_key(key);
+      set_key(*get_.mutable_kv_get()->mutable_key(), key);
       return {.kind = options_.stale ? frame_kind::local : frame_kind::query,
               .body = encode(get_),
               .target = {},
               .timeout_ms = options_.timeout_ms};
     }
     auto& put = *put_.mutable_kv_put();
-    put.set_key(key);
+    set_key(*put.mutable_key(), key);
     auto& value = *put.mutable_value();
     ++puts_;
     std::memcpy(value.data(), &puts_, std::min(value.size(), sizeof puts_));

@@ -121,14 +121,15 @@ class client::impl {
     s.request = r;
     s.done = std::move(done);
     s.lane = lane % routes_.size();
-    s.deadline_ns = monotonic_ns() + r.timeout_ms * ns_per_ms;
+    const auto now = monotonic_ns();
+    s.deadline_ns = now + r.timeout_ms * ns_per_ms;
     s.appended = false;
     s.refusals = 0;
     s.paused_until_ns = 0;
     next_deadline_ns_ = std::min(next_deadline_ns_, s.deadline_ns);
     ++outstanding_;
     if (lane_of(s.lane).state() == lane_state::ready && routes_[s.lane].waiting.empty())
-      append(s);
+      append(s, now);
     else
       routes_[s.lane].waiting.push_back(s.id);
     return s.id;
@@ -227,8 +228,7 @@ class client::impl {
     if (s.request.in_order) --in_order_count_;
   }
 
-  void append(slot& s) {
-    const auto now = monotonic_ns();
+  void append(slot& s, std::uint64_t now) {
     const auto left = s.deadline_ns > now ? (s.deadline_ns - now) / ns_per_ms : 0;
     s.link = link_for(s, now);
     if (s.request.in_order) {
@@ -428,7 +428,7 @@ class client::impl {
       forget_failures(r);
       r.deadline_ns = never;
       for (const auto id : std::exchange(r.waiting, {}))
-        if (auto* s = find(id)) append(*s);
+        if (auto* s = find(id)) append(*s, monotonic_ns());
       if (lane.wants_flush())
         if (auto ok = lane.flush(); !ok) on_connection_lost(r.link, ok.error());
     }
