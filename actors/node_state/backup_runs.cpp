@@ -2,6 +2,7 @@
 
 #include <fstream>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -18,7 +19,9 @@
 #include "runtime/consensus/storage/snapshots.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/permissions.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/policy_view.hpp"
+#include "runtime/state/rules/standby/standby.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -65,11 +68,72 @@ pb::Event deletion_note(const std::vector<pb::StoredBackup>& deleted, const pb::
   return note;
 }
 
+/// Until this process has registered, its state may lack copies whose files exist.
+bool is_registered(const state::machine& machine, const shared_info& info) {
+  return info.registered.load(std::memory_order_relaxed) && machine.node(info.self);
+}
+
+void sync_copies(const state::machine& machine, const shared_info& info) {
+  blixard::backups::service::copy_list local;
+  std::get<state::copy_table>(machine.policies().tables().all).items().for_each([&](const auto& i) {
+    if (i.message->backup().copy().node() == info.self.value()) local.push_back(i.message);
+  });
+  info.backup_service->set_copies(std::move(local));
+}
+
+void add_followed_vms(const state::machine::tables& t, const shared_info& info,
+                      blixard::backups::assignment& to) {
+  const auto& run = to.run;
+  const auto* policy = std::get<state::policy_table>(t.all).find(run.policy());
+  if (policy == nullptr || !is_following(*policy)) return;
+  to.policy = *policy;
+  if (run.kind() == pb::Run::PLACE) {
+    to.followed = state::rows_to_place(t, run.policy());
+    return;
+  }
+  const auto key = state::cover_key(run.policy(), run.vm_id());
+  if (const auto* row = std::get<state::coverage_table>(t.all).find(key)) to.followed = {*row};
+  for (const auto* copy : state::copies_below(t, key)) to.copies.push_back(*copy);
+  to.tested.set_is_selected(true);
+  if (!to.copies.empty())
+    to.tested = state::selected_backup(t, to.copies.back(), info.cluster.value()).copy();
+}
+
+/// Returns the answer if the copies alone give it. Otherwise adds what they have to `known`.
+std::optional<tl::expected<pb::StoreReport, error>> consult_copies(
+    const state::machine& machine, const shared_info& info, const pb::Query& q,
+    blixard::backups::target_request_info& known) {
+  const auto& request = q.store_errand();
+  const auto& wanted = request.list();
+  const auto& t = machine.policies().tables();
+  if (!request.has_list() || request.again() ||
+      machine.permissions_of(q.who()).in(state::everywhere) < pb::ROLE_ADMIN)
+    return std::nullopt;
+  auto listed =
+      request.has_target() ? std::nullopt : state::list_copies(t, wanted, info.cluster.value());
+  if (listed && (!*listed || !wanted.checks_target() || !wanted.newest())) return listed;
+  if (listed) {
+    known.from_copies = std::move(**listed);
+    const auto& key = known.from_copies.backups(0).copy().key();
+    const auto& policy = *std::get<state::policy_table>(t.all).find(key.substr(0, key.find('/')));
+    const auto* secrets = state::target_of_policy(std::get<state::target_table>(t.all), policy);
+    if (secrets != nullptr) known.followed = *secrets;
+    known.followed.set_url(policy.url());
+  } else if (wanted.newest()) {
+    for (const auto* copy : state::copies_below(t, {}))
+      if (const auto& backup = copy->backup();
+          backup.store().vm() == wanted.vm() && !backup.damaged())
+        known.copies.push_back(backup);
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 void sync_backup_targets(const state::machine& machine, const shared_info& info) {
   if (info.backup_service == nullptr) return;
   info.backup_service->set_targets(machine.policies().targets());
+  if (is_registered(machine, info)) sync_copies(machine, info);
   blixard::backups::current_names renamed;
   for (const auto& vm : machine.policies().renamed_vms())
     renamed.emplace(blixard::backups::path_of_vm(info.cluster.value(), *vm), vm->spec().name());
@@ -81,13 +145,19 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
   auto* service = info.backup_service;
   if (service == nullptr || info.witness) return;
   const auto policies = machine.policies();
-  if (std::exchange(sent_stamp, policies.targets_stamp()) != sent_stamp)
+  auto stamp = policies.targets_stamp();
+  stamp += state::hash128{1, 1};  // so that empty tables are sent too
+  stamp += std::get<state::copy_table>(policies.tables().all).sum();
+  const bool is_current = sent_stamp != state::hash128{} || is_registered(machine, info);
+  if (is_current && std::exchange(sent_stamp, stamp) != stamp) {
     service->set_targets(policies.targets());
+    sync_copies(machine, info);
+  }
   // Until this process has registered, the run in the state may belong to a previous incarnation.
   const auto self = machine.node(info.self);
   const auto* run = policies.run_on(info.self);
-  if (run != nullptr && !(info.registered.load(std::memory_order_relaxed) && self &&
-                          self->incarnation() == run->incarnation()))
+  if (run != nullptr &&
+      !(is_registered(machine, info) && self->incarnation() == run->incarnation()))
     run = nullptr;
   if (run == nullptr) return (void)service->set_current_run(0, false);
   if (!service->set_current_run(run->id(), policies.is_cancelled(*run))) return;
@@ -99,7 +169,8 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
     work.has_other_versions = !n.info->removed() && !version.empty() && version != self->version();
     return !work.has_other_versions;
   });
-  if (const auto* target = policies.target(run->url())) work.target = *target;
+  if (const auto* target = policies.target(*run)) work.target = *target;
+  add_followed_vms(policies.tables(), info, work);
   if (const auto vm = policies.subject(*run)) {
     work.vm = *vm;
     work.networks = policies.networks_of(*vm);
@@ -107,7 +178,7 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
     work.services = policies.services_of(*vm);
     work.test = policies.last_test(vm->id(), run->url());
   }
-  if (run->vm_id() == 0)
+  if (run->vm_id() == 0 && run->kind() == pb::Run::BACKUP)
     work.save_state = [view = std::make_shared<state::snapshot_view>(machine.view()), &info](
                           const std::string& path, const std::function<bool()>& should_continue) {
       return save_state(std::move(*view), info, path, should_continue);
@@ -138,8 +209,10 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
     for (const auto& target : machine.policies().targets())
       known.tests[target.url()] = machine.policies().last_test(vm->id(), target.url());
   }
+  auto from_copies = consult_copies(machine, info, q, known);
   auto report =
-      info.backup_service == nullptr
+      from_copies ? std::move(*from_copies)
+      : info.backup_service == nullptr
           ? tl::unexpected(make_error(errc::unsupported, "this node does not run backups"))
           : info.backup_service->ask(request, state::name_of(q.who()), std::move(known));
   pb::Answer a;

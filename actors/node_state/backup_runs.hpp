@@ -9,8 +9,8 @@
 
 namespace blixard::actors {
 
-/// Passes this node's current backup run to the service. Also passes the targets if their stamp
-/// differs from `sent_stamp`.
+/// Passes this node's current backup run to the service. Also passes the targets and copies if
+/// their stamp differs from `sent_stamp`.
 void sync_backup_runs(const state::machine& machine, const shared_info& info,
                       state::hash128& sent_stamp);
 

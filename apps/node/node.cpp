@@ -339,6 +339,7 @@ start_result<void> node::start_vms() {
        .targets = [this] { return backups_->targets(); },
        .renamed = [this] { return backups_->renamed(); },
        .take_choice = [this](const auto& wanted) { return backups_->take_choice(wanted); },
+       .copy = [this](const auto& key) { return backups_->copy(key); },
        .attach = [this](auto request) { supervisor_->attach_backup(std::move(request)); },
        .claim_disk = options.claim_disk,
        .mender = mender_of(detached_)});

@@ -4,8 +4,10 @@
 #include <caf/send.hpp>
 #include <chrono>
 #include <filesystem>
+#include <future>
 #include <utility>
 
+#include "actors/host/images.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/images/files.hpp"
 #include "runtime/net/io/loop.hpp"
@@ -27,6 +29,19 @@ std::unique_ptr<backups::service> make_backup_service(const node_config& config,
                                     const std::function<bool()>& should_continue) {
     return image_store.open_view(what, mark, {watch, should_continue});
   };
+  s.here.look_up = [&to](const pb::Query& q, const std::function<bool()>& should_continue) {
+    using namespace std::chrono_literals;
+    const auto answer = std::make_shared<std::promise<pb::Answer>>();
+    auto result = answer->get_future();
+    actors::look_up(to, q, [answer](const pb::Answer& a) { answer->set_value(a); });
+    for (auto left = 60'000ms; left > 0ms && should_continue(); left -= 100ms)
+      if (result.wait_for(100ms) == std::future_status::ready) return result.get();
+    pb::Answer late;
+    late.set_error(static_cast<std::uint32_t>(errc::timeout));
+    late.set_message("the leader has not answered");
+    return late;
+  };
+  s.here.rivals = std::make_shared<backups::rival_search>();
   s.here.free_bytes = images::usable_bytes_in;
   s.propose = [&to](pb::Command c) {
     caf::anon_send(to.images, actors::image_command{

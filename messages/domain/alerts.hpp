@@ -79,6 +79,9 @@ inline constexpr alert_kind image_lost{"image.lost", pb::SEVERITY_WARNING};
 inline constexpr alert_kind restore_unfinished{"restore.unfinished", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_missing{"backup.missing", pb::SEVERITY_INFO};
 inline constexpr alert_kind policy_paused{"policy.paused", pb::SEVERITY_INFO};
+inline constexpr alert_kind standby_late{"standby.late", pb::SEVERITY_WARNING};
+inline constexpr alert_kind standby_misfit{"standby.does_not_fit", pb::SEVERITY_WARNING};
+inline constexpr alert_kind split_brain{"standby.split_brain", pb::SEVERITY_CRITICAL};
 /// In the order of the label of the metric blixard_problems.
 inline constexpr std::array all{
     no_majority,     maintenance_failed, node_down,      node_disk_full,   certificate_expiring,
@@ -90,7 +93,8 @@ inline constexpr std::array all{
     service_down,    network_full,       rule_idle,      notify_failing,   quota_reached,
     token_expiring,  access_open,        drive_slow,     old_guard,        disk_lost,
     copy_kept,       link_bad,           path_bad,       two_voters,       ca_expiring,
-    image_lost,      restore_unfinished, backup_missing, policy_paused};
+    image_lost,      restore_unfinished, backup_missing, policy_paused,    standby_late,
+    standby_misfit,  split_brain};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

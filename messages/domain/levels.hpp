@@ -219,5 +219,7 @@ inline constexpr std::uint32_t live_move_level = 5;
 /// Nodes report lost files and drives. --accept-loss replaces only the lost disks and keeps what it
 /// gives up, and a rollback deletes nothing before its snapshot has been read.
 inline constexpr std::uint32_t rescue_level = 5;
+/// A policy can follow a cluster's backups, and VMs can be restored from its copies.
+inline constexpr std::uint32_t standby_level = 5;
 
 }  // namespace blixard

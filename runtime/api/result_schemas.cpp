@@ -329,8 +329,19 @@ void result_schemas::add_unsampled_keys() {
       object_with({{"node", integer()}, {"blocks", integer()}, {"time_ms", integer()}}, 3));
   members_at(named_["TrashList"], {"vms"})["kept_until_ms"] = or_null(integer());
   for (auto* policy :
-       {&members_at(named_["Policy"]), &members_at(named_["PolicyList"], {"policies"})})
+       {&members_at(named_["Policy"]), &members_at(named_["PolicyList"], {"policies"})}) {
     (*policy)["cluster_state"] = or_null((*policy)["covers"]["items"]);
+    (*policy)["standby"] = or_null(object_with({{"from", text},
+                                                {"cluster", text},
+                                                {"pool", text},
+                                                {"map_pool", array_of(text)},
+                                                {"map_network", array_of(text)},
+                                                {"late_after_seconds", integer()},
+                                                {"fits", of_type("boolean")},
+                                                {"listed_ms", integer()},
+                                                {"trouble", text}},
+                                               9));
+  }
   for (const auto* name : {"ClusterStatus", "ProblemList"})
     members_at(named_[name], {"problems"})["silence"]["nullable"] = true;
   auto& event = members_at(named_["EventList"], {"events"});

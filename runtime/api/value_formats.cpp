@@ -52,6 +52,7 @@ constexpr auto format_rows = std::to_array<format_row>({
     {"RATE", {"100M", size_pattern}},
     {"SIZES", {"16,64G,1T"}},
     {"POOL=SIZE", {"ssd=100G", "^[^=]+=.+$"}},
+    {"OLD=NEW", {"fast=ssd", "^([^=]+=.+|none)?$"}},
     {"SHARE", {"10%"}},
     {"S", {"30", duration_pattern}},
     {"TIME", {"1h", duration_pattern}},

@@ -101,6 +101,8 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kPolicyDelete, 0, {"policy.delete", "deleted", "delete it"}},
     {cmd::kPolicyRun, 0, {"policy.run", "told to run now", "run it"}},
     {cmd::kPolicyRun, 1, {"backup.run", "backup requested", "back it up"}},
+    {cmd::kPolicyClear, 0, {"policy.clear", "deleted its copies", "delete its copies"}},
+    {cmd::kPolicyClear, 1, {"policy.clear", "deleted its copies of $", "delete its copies of $"}},
     {cmd::kPolicyForget, 0, {"policy.forget", "forgot the secrets of $", "forget a target"}},
     {cmd::kNotifyCreate, 0, {"notify.create", "created", "create it"}},
     {cmd::kNotifyDelete, 0, {"notify.delete", "deleted", "delete it"}},

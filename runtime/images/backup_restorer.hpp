@@ -8,6 +8,7 @@
 #include <chrono>
 #include <future>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -37,7 +38,7 @@ class jobs::backup_restorer {
   [[nodiscard]] checked run() {
     const auto found =
         check_request().and_then([&] { return all_.wait_for_task(job_); }).and_then([&] {
-          return find();
+          return wanted_.copy().is_selected() ? find_copy() : find();
         });
     if (wanted_.has_attach()) return record_damage(found.and_then([&] { return attach(); }));
     if (wanted_.browse()) return record_damage(found.and_then([&] { return browse(); }));
@@ -61,6 +62,10 @@ class jobs::backup_restorer {
   [[nodiscard]] checked check_request() const;
   [[nodiscard]] tl::expected<std::vector<backup_target>, error> targets() const;
   [[nodiscard]] checked find();
+  [[nodiscard]] checked find_copy();
+  [[nodiscard]] checked fill_from_copy(const std::string& disk, std::uint64_t bytes);
+  [[nodiscard]] checked fill_from_target(const archive::manifest::file& entry,
+                                         std::uint64_t bytes_before);
   [[nodiscard]] tl::expected<std::uint64_t, error> id_of_existing_vm() const;
   [[nodiscard]] checked choose_backup(std::vector<pb::StoredBackup> all);
   [[nodiscard]] checked read_manifest();
@@ -131,6 +136,7 @@ class jobs::backup_restorer {
   backup_target target_;
   pb::StoredBackup backup_;
   pb::StoreReport choice_;  // of the client's listing, if this node has just answered that
+  std::shared_ptr<const pb::StandbyCopy> copy_;  // of `backup_`, if this node has one to use
   archive::manifest manifest_;
   pb::BackupReturn restore_command_;
   pb::Answer plan_;  // the answer to its check

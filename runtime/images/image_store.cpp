@@ -17,6 +17,7 @@
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
+#include "messages/domain/standby.hpp"
 #include "messages/proto.hpp"
 #include "messages/unique_fd.hpp"
 #include "messages/uuid.hpp"
@@ -136,6 +137,7 @@ image_store::image_store(settings s)
              .targets = settings_.targets,
              .renamed = settings_.renamed,
              .take_choice = settings_.take_choice,
+             .copy = settings_.copy,
              .cluster = [this] { return cluster_.value(); },
              .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_),
              .attach = settings_.attach,
@@ -274,7 +276,8 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
     // A temporary image that outlasts its first check is the only copy of a VM that has not
     // started.
     const std::chrono::milliseconds age{std::abs(unix_time_ms() - image.created_ms())};
-    const bool is_short_lived = image.passing() && age < 2 * settings_.temporary_check_delay;
+    const bool is_short_lived = image.passing() && (age < 2 * settings_.temporary_check_delay ||
+                                                    image.tenant() == standby_test_tenant);
     for (int i = 0; i < image.files_size() + image.memory_files_size(); ++i) {
       const bool is_memory = i >= image.files_size();
       const auto& file = is_memory ? image.memory_files(i - image.files_size()) : image.files(i);

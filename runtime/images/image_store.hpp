@@ -53,6 +53,7 @@ class image_store {
     targets_fn targets = {};
     renamed_fn renamed = {};
     choice_fn take_choice = {};
+    copy_fn copy = {};
     attach_fn attach = {};
     std::string version = {};  // of this program
     /// Makes replication release a local replica (vm::supervisor_options::claim_disk).

@@ -4,6 +4,8 @@
 //     ─► download the disks ─► make them the VM's in one log entry (job_adoption.cpp)
 //     ─► for a test: watch the boot, record the verdict
 //
+// If the node has a copy of the backup (pb::StandbyCopy), a reflink replaces the download.
+//
 // Foreseeable errors are reported before the first disk is downloaded. Nothing in a repository is
 // trusted: the state machine validates the manifest's VM like any other
 // (runtime/state/rules/data/restores.hpp), and the disks are checked like any image. Until the log
@@ -25,8 +27,10 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
+#include "messages/domain/standby.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
+#include "runtime/backups/layers/copy_files.hpp"
 #include "runtime/backups/restore/layer_reader.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/store.hpp"
@@ -123,7 +127,23 @@ checked jobs::backup_restorer::find() {
   if (problem) add_note("there may be a newer backup: " + problem->message);
   return choose_backup(std::move(all)).map([&] {
     target_ = *std::ranges::find(*sources, backup_.store().url(), &backup_target::url);
+    if (wanted_.has_copy() && all_.services_.copy)
+      copy_ = all_.services_.copy(wanted_.copy().key());
+    if (copy_ && (copy_->backup().damaged() || !is_same_backup(copy_->backup(), backup_)))
+      copy_.reset();
   });
+}
+
+checked jobs::backup_restorer::find_copy() {
+  if (all_.services_.copy) copy_ = all_.services_.copy(wanted_.copy().key());
+  if (!copy_ || task() == 0 || !(wanted_.has_restore() || wanted_.has_test()))
+    return tl::unexpected(make_error(errc::conflict, "this node cannot use the copy at the moment",
+                                     "it may just have expired: run the command again"));
+  backup_ = copy_->backup();
+  out_.set_taken_ms(backup_.taken_ms());
+  if (is_suspect(backup_)) add_note(suspect_warning("the backup", backup_.provenance()));
+  if (backup_.damaged()) add_note("some blocks of this copy are damaged");
+  return {};
 }
 
 /// Returns the id of the existing VM with this name, or else of the unattached disk if a policy
@@ -177,12 +197,14 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
 
 checked jobs::backup_restorer::read_manifest() {
   const auto from = backup_store([this](std::uint64_t) { return should_continue(); });
-  const auto text =
-      choice_.ended() ? choice_.manifest() : from.read(backup_, backups::manifest_file(backup_));
+  const auto text = copy_             ? copy_->manifest()
+                    : choice_.ended() ? choice_.manifest()
+                                      : from.read(backup_, backups::manifest_file(backup_));
   if (!text) return failed(text.error());
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
   if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
+  if (wanted_.copy().is_selected()) archive::apply_mapping(wanted_.copy().mapping(), manifest_);
   const auto& spec = manifest_.spec;
   const bool is_of_level_4 =
       manifest_.is_disk || spec.tracks_changes() || spec.out_of_services() || spec.is_protected();
@@ -255,7 +277,7 @@ std::map<std::string, std::uint64_t> jobs::backup_restorer::bytes_by_directory()
   std::map<std::string, std::uint64_t> out;
   for (int i = 0; const auto& file : manifest_.files)
     if (const auto pool = pool_of_file(i++))
-      out[all_.files_.directory_in(*pool)] += std::min(file.bytes, file.disk_bytes);
+      out[all_.files_.directory_in(*pool)] += copy_ ? 0 : std::min(file.bytes, file.disk_bytes);
   return out;
 }
 
@@ -278,8 +300,21 @@ checked jobs::backup_restorer::download_disks() {
   return done;
 }
 
-checked jobs::backup_restorer::fetch_layers(int place, std::uint64_t bytes_before) {
-  const auto& entry = manifest_.files[static_cast<std::size_t>(place)];
+/// This is a reflink, unless the disk goes into another pool.
+checked jobs::backup_restorer::fill_from_copy(const std::string& disk, std::uint64_t bytes) {
+  const auto files = archive::parse_manifest(copy_->manifest(), {})->files;
+  const auto place = std::ranges::find(files, disk, &archive::manifest::file::disk) - files.begin();
+  const auto directory =
+      backups::directory_of_copy(all_.files_.data_dir(), *copy_, static_cast<int>(place));
+  auto done = copy_sparse_file(directory + "/" + backups::disk_directory(disk), paths_.back(),
+                               all_.progress_of(job_, pb::Task::COPYING, bytes));
+  if (done && size_of(paths_.back()) != bytes)
+    return backup_error("a file of the copy is incomplete");
+  return done;
+}
+
+checked jobs::backup_restorer::fill_from_target(const archive::manifest::file& entry,
+                                                std::uint64_t bytes_before) {
   const auto& path = paths_.back();
   if (auto made = make_empty(path, entry.disk_bytes); !made) return made;
   const unique_fd fd{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
@@ -293,6 +328,16 @@ checked jobs::backup_restorer::fetch_layers(int place, std::uint64_t bytes_befor
   if (!fetched) return failed(fetched.error());
   if (received - bytes_before < entry.bytes)
     return backup_error("the backup is damaged: it lacks layers");
+  return {};
+}
+
+checked jobs::backup_restorer::fetch_layers(int place, std::uint64_t bytes_before) {
+  const auto& entry = manifest_.files[static_cast<std::size_t>(place)];
+  const auto& path = paths_.back();
+  if (auto filled = copy_ ? fill_from_copy(entry.disk, entry.disk_bytes)
+                          : fill_from_target(entry, bytes_before);
+      !filled)
+    return filled;
   auto& file = *restore_command_.mutable_image()->mutable_files(place);
   file.set_hash(file_id_of(random_id(), file_kind::restored));
   file.set_bytes(entry.disk_bytes);
@@ -413,7 +458,7 @@ backups::store::done jobs::backup_restorer::mark_damaged() const {
 }
 
 checked jobs::backup_restorer::record_damage(checked done) const {
-  if (done || !is_backup_at_fault_ || backup_.id().empty()) return done;
+  if (done || !is_backup_at_fault_ || backup_.id().empty() || copy_) return done;
   if (const auto marked = mark_damaged(); !marked)
     done.error().hint += "; it is still listed as good: " + marked.error().message;
   return done;

@@ -60,6 +60,8 @@ using targets_fn = std::function<std::vector<pb::BackupTarget>()>;
 using renamed_fn = std::function<std::map<std::string, std::string>()>;
 /// See backups::target_requests::take_choice().
 using choice_fn = std::function<pb::StoreReport(const pb::BackupFetch&)>;
+/// See backups::service::copy().
+using copy_fn = std::function<std::shared_ptr<const pb::StandbyCopy>(const std::string& key)>;
 
 class jobs {
  public:
@@ -72,6 +74,7 @@ class jobs {
     targets_fn targets = {};
     renamed_fn renamed = {};
     choice_fn take_choice = {};
+    copy_fn copy = {};
     std::function<std::uint64_t()> cluster = {};                      // returns the cluster id
     std::function<void(const std::string& hash)> mark_verified = {};  // marks a file as just hashed
     attach_fn attach = {};

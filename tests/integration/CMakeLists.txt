@@ -19,7 +19,7 @@ set(full api/fuzz_test api/operations_test page/add_host_test page/backups_test
   package/distribution_test package/first_vm_test package/month_test page/operations_test stores/released_test
   stores/site_test stores/suspect_test vm/away_test vm/cloud_init_test vm/identity_test vm/lan_test vm/service_test
   vm/soak_test vm/takeover_test vm/warm_cluster_test host/bond_test stores/replace_test images/real_guest_test
-  terraform/keys_test)
+  terraform/keys_test stores/standby_sqlite_test)
 blixard_claim(files */*_test.py)
 foreach(file IN LISTS files)
   string(REGEX MATCH "([^/]+)/[^/]+_test.py$" name "${file}")
@@ -61,7 +61,7 @@ set_tests_properties(readme/demo_test readme/readme_test package/package_test pa
 set_tests_properties(host/bond_test host/kernel_test host/kvm_test host/maintenance_test package/month_test
   images/real_guest_test PROPERTIES TIMEOUT 14400 COST 2000)
 set_tests_properties(cluster/links_test package/first_vm_test stores/incremental_test vm/lan_test terraform/keys_test
-  PROPERTIES TIMEOUT 3600)
+  stores/standby_sqlite_test PROPERTIES TIMEOUT 3600)
 # Start the longest tests first, so that the run does not end by waiting for one of them.
 set_tests_properties(vm/cloud_init_test vm/guest_test vm/lan_test package/package_test PROPERTIES COST 1000)
 set_tests_properties(page/page_test page/screens_test readme/readme_test vm/firmware_test vm/nat_test vm/network_test

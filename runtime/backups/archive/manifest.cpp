@@ -179,6 +179,7 @@ void record_vm(pb::Vm vm, manifest& to) {
   apply_pending_settings(vm);
   to.spec = vm.spec();
   to.was_running = vm.desired() != pb::DESIRED_STOPPED || vm.has_after_power_on();
+  to.restored_ms = vm.restored_ms();
   to.is_disk = stands_for_disk(vm.id());
   to.had.set_uuid(vm.uuid());
   *to.had.mutable_nics() = vm.nics();
@@ -226,6 +227,7 @@ std::string text_of(const manifest& m) {
   if (m.had.has_layout()) out["pci_layout"] = message_json(m.had.layout());
   if (!m.had.stack().empty()) out["stack"] = m.had.stack();
   if (!m.was_running) out["running"] = false;
+  if (m.restored_ms != 0) out["restored_ms"] = m.restored_ms;
   if (m.is_disk) out["unattached"] = true;
   for (const auto& network : m.networks) out["networks"].push_back(message_json(network));
   for (const auto& rule : m.rules) out["rules"].push_back(message_json(rule));
@@ -254,6 +256,7 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   out.taken_ms = parse_utc(text_at(j, "taken")).value_or(0);
   out.has_layers = number_at(j, "backup") == 2;
   out.was_running = !j.contains("running") || j["running"] != false;
+  out.restored_ms = static_cast<std::int64_t>(number_at(j, "restored_ms"));
   out.is_disk = j.contains("unattached") && j["unattached"] == true;
   out.stopped = j.contains("stopped") && j["stopped"] == true;
   out.provenance.set_blixard(text_at(j, "blixard"));

@@ -38,6 +38,7 @@ struct manifest {
   // For a backup on a target. With layers, each file is a directory (layers/layer.hpp).
   bool has_layers = false;
   bool was_running = true;
+  std::int64_t restored_ms = 0;       // as in pb::Vm
   bool is_disk = false;               // an unattached disk (messages/domain/disk_as_vm.hpp)
   std::vector<pb::Network> networks;  // those of the VM and of its services
   std::vector<pb::Rule> rules;        // those of its tenant, on these networks

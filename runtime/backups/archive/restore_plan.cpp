@@ -6,6 +6,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/restores.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -194,8 +195,8 @@ std::string describe_omissions(const pb::VmCreate& wanted, const pb::Vm& planned
   // Backups from older releases have the addresses only in the spec.
   if (!insists && wanted.restored().nics().empty()) add_moved(spec.nics());
   if (!moved.empty())
-    out += std::string{out.empty() ? "" : "; "} + "another VM now has its " + moved.text() +
-           ": it gets a new one";
+    out += std::string{out.empty() ? "" : "; "} + "it cannot keep its " + moved.text() +
+           ", and gets a new one";
   if (!spec.first_boot().user_data().empty() && planned.spec().first_boot().user_data().empty())
     out += std::string{out.empty() ? "" : "; "} +
            "the restored VM is a new machine, separate from the original, " +
@@ -310,8 +311,61 @@ tl::expected<pb::BackupReturn, error> restore_command_of(manifest& m,
     out.set_taken_ms(m.taken_ms);
     if (options.has_former()) *out.mutable_former() = options.former();
     if (options.replace()) out.mutable_replace()->set_accept_loss(options.accept_loss());
+    if (options.replace() && options.redefines()) out.mutable_replace()->set_redefines(true);
+    if (wanted.copy().is_selected()) *out.mutable_copy() = wanted.copy();
+    out.set_accepts_host(options.accepts_host());
     return out;
   });
+}
+
+void apply_mapping(const pb::NameMapping& names, manifest& m) {
+  const auto mapped = [](const auto& pairs, const std::string& name, const std::string& otherwise) {
+    const auto found = std::ranges::find(pairs, name, &pb::NameMapping::Pair::from);
+    return found == pairs.end() ? otherwise : found->to();
+  };
+  const auto pool_for = [&](const std::string& pool) {
+    return stored_pool(
+        mapped(names.pools(), shown_pool(pool), names.pool().empty() ? pool : names.pool()));
+  };
+  m.had = restored_of(m);
+  for (auto& disk : *m.had.mutable_disks()) disk.set_pool(pool_for(disk.pool()));
+  m.spec.set_pool(pool_for(m.spec.pool()));
+  m.spec.clear_pool_bytes();
+  for (auto& disk : *m.had.mutable_disks())
+    if (disk.name() == firmware_disk_name) disk.set_pool(m.spec.pool());
+
+  const auto rename = [&](auto& user) {
+    const auto name = user.network().empty() ? std::string{default_network} : user.network();
+    user.set_network(mapped(names.networks(), name, user.network()));
+  };
+  if (m.spec.nics().empty() && !m.is_disk) m.spec.add_nics();
+  std::ranges::for_each(*m.spec.mutable_nics(), rename);
+  std::ranges::for_each(*m.had.mutable_nics(), rename);
+  std::ranges::for_each(m.services, rename);
+  for (auto& rule : m.rules)
+    if (!rule.network().empty()) rename(rule);
+  std::erase_if(m.networks, [&](const pb::Network& network) {
+    return !mapped(names.networks(), network.name(), {}).empty();
+  });
+}
+
+pb::Command network_command_of(pb::Network network) {
+  pb::Command out;
+  if (network.name() == default_network) {
+    using N = pb::Network;
+    for (const std::uint32_t field : {N::kSubnetFieldNumber, N::kDnsFieldNumber, N::kNatFieldNumber,
+                                      N::kReservedFieldNumber, N::kTenantsFieldNumber})
+      out.mutable_network_set()->add_fields(field);
+    if (network.inbound() != pb::TRAFFIC_DEFAULT || network.outbound() != pb::TRAFFIC_DEFAULT)
+      for (const auto field : {N::kInboundFieldNumber, N::kOutboundFieldNumber})
+        out.mutable_network_set()->add_fields(field);
+    *out.mutable_network_set()->mutable_network() = std::move(network);
+    return out;
+  }
+  if (network.vlan() != 0)
+    network.set_bridge(network.bridge() + "/" + std::to_string(network.vlan()));
+  *out.mutable_network_create() = std::move(network);
+  return out;
 }
 
 google::protobuf::RepeatedPtrField<pb::Disk> disks_in(const pb::Answer& answer) {
@@ -327,7 +381,7 @@ std::string describe_restore(const manifest& m, const pb::BackupReturn& command,
   const bool uses_manifest = !command.has_former() || command.former().redefines();
   if (uses_manifest && command.as_disk())
     add_missing_pools(note, command.create(), disks_in(answer));
-  else if (command.has_replace())
+  else if (command.has_replace() && !command.replace().redefines())
     add_unattached(note, m, answer.vm());
   else if (uses_manifest)
     note = describe_differences(m, command.create(), command.image(), &answer.vm());

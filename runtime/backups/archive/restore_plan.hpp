@@ -29,6 +29,11 @@ namespace blixard::archive {
 /// it also loses its other files. Errors: invalid_argument, not_found.
 [[nodiscard]] tl::expected<pb::BackupReturn, error> restore_command_of(
     manifest& m, const pb::BackupFetch& wanted);
+/// Gives the pools and networks their names in this cluster, and a pool to each file in
+/// `had.disks`. A mapped network is expected to exist, so the manifest loses its description.
+void apply_mapping(const pb::NameMapping& names, manifest& m);
+/// Returns the command that restores a network. The default one always exists, so it is changed.
+[[nodiscard]] pb::Command network_command_of(pb::Network network);
 /// Returns the disks of the VM, or the detached disk, in the answer to that command.
 [[nodiscard]] google::protobuf::RepeatedPtrField<pb::Disk> disks_in(const pb::Answer& answer);
 /// Like describe_differences(), for that command and its answer.

@@ -16,6 +16,7 @@
 #include <string>
 #include <string_view>
 
+#include "messages/limits.hpp"
 #include "messages/schema/backup_stores.pb.h"
 #include "runtime/disks/replication/relay.hpp"
 
@@ -33,6 +34,7 @@ inline constexpr char data_range = 'D';
 inline constexpr char zero_range = 'Z';
 
 inline constexpr const char* index_file = "index";
+inline constexpr std::uint64_t index_max_bytes = 256 * limits::MiB;  // that of a huge disk
 inline constexpr const char* layers_manifest_file = "manifest.json";
 inline constexpr const char* unpack_file = "unpack.py";
 [[nodiscard]] std::string_view unpack_script();

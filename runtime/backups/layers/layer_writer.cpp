@@ -9,6 +9,7 @@
 #include <span>
 #include <utility>
 
+#include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
@@ -46,6 +47,19 @@ std::vector<disks::disk_view::placement> placements_of(const std::string& header
   return out;
 }
 
+/// The parent's generations keep their ids, or get one if 0.9.0 has written or dropped them.
+void identify_generations(const pb::BackupIndex::Disk* parent, std::uint32_t newest,
+                          pb::BackupIndex::Disk& disk) {
+  auto& ids = *disk.mutable_generation_ids();
+  for (const auto& piece : disk.pieces())
+    for (const auto generation : piece.generations()) {
+      if (ids.contains(generation)) continue;
+      const bool is_known = generation != newest && parent != nullptr &&
+                            parent->generation_ids().contains(generation);
+      ids[generation] = is_known ? parent->generation_ids().at(generation) : random_bits();
+    }
+}
+
 }  // namespace
 
 layer_writer::result layer_writer::begin(const pb::BackupIndex& parent) {
@@ -55,6 +69,7 @@ layer_writer::result layer_writer::begin(const pb::BackupIndex& parent) {
         source, [this] { return !view_.lease->is_revoked && settings_.should_continue(); });
     if (!view) return tl::unexpected(view.error());
     auto plan = plan_layers(*view, view_.is_stopped, parent);
+    identify_generations(find_disk(parent, source.name), index_.generation(), plan.disk);
     if (why_full_.empty()) why_full_ = plan.why_full;
     if (auto made = prepare_directory(*index_.add_disks() = plan.disk); !made) return made;
     pending_.push_back({std::move(*view), std::move(plan)});

@@ -53,11 +53,6 @@ std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target
   return out;
 }
 
-/// Returns the path without the number N of VM.ID-N.
-std::string stem_of(const std::string& path) {
-  return path.substr(0, path.find('-', path.find('.')));
-}
-
 /// A run abandons a damaged repository, VM.ID or VM.ID-N, for one with a higher number.
 bool is_abandoned(const pb::BackupStore& which, const std::vector<pb::BackupStore>& all) {
   const auto& path = which.path();

@@ -23,6 +23,11 @@ namespace blixard::backups {
 /// The current names of this cluster's renamed VMs, by path_of_vm(). They override the catalog.
 using current_names = std::map<std::string, std::string>;
 
+/// Returns a repository's path without the number N of VM.ID-N.
+[[nodiscard]] inline std::string stem_of(const std::string& path) {
+  return path.substr(0, path.find('-', path.find('.')));
+}
+
 /// Checks that the target is writable with its secrets. Returns true if the catalog was created by
 /// this call.
 [[nodiscard]] tl::expected<bool, failure> contact(const backup_target& target, bool may_create,

@@ -10,10 +10,12 @@
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/retention.hpp"
+#include "messages/domain/standby.hpp"
 #include "messages/domain/verification.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/layers/layer_writer.hpp"
 #include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/follow.hpp"
 #include "runtime/backups/targets/packing.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/os/system.hpp"
@@ -97,6 +99,10 @@ class backup_run {
     result_.set_store(store_at(store_number_).path());
     if (const auto retained = apply_retention(); !retained)
       result_.set_warning("older backups were not deleted: " + retained.error().message);
+    if (environment_.rivals && !work_.vm.uuid().empty())
+      if (const auto rival =
+              environment_.rivals->find(target_, work_.vm, environment_.cluster, options_))
+        *result_.mutable_rival() = *rival;
     if (run_.options().full_check()) check_abandoned_stores();
     if (backup_.provenance().replicas_differed())
       result_.set_warning(suspect_warning("this backup", backup_.provenance()) +
@@ -240,7 +246,8 @@ class backup_run {
       return tl::unexpected(make_error(errc::conflict, "the VM's name now belongs to another VM"));
     backup_.set_taken_ms(unix_time_ms());
     backup_.set_frozen(view->is_frozen);
-    backup_.set_stopped(view->is_stopped);
+    // A suspended guest has writes in its memory that its disks lack.
+    backup_.set_stopped(view->is_stopped && !work_.vm.has_suspension());
     backup_.mutable_provenance()->set_blixard(view->blixard_version);
     backup_.mutable_provenance()->set_qemu(view->qemu_version);
     has_damage_ = view->has_damage;
@@ -507,7 +514,8 @@ class backup_run {
   pb::RunEnd result_;
 };
 
-pb::JobStart job_of(const pb::Run& run) {
+pb::JobStart job_of(const assignment& work) {
+  const auto& run = work.run;
   pb::JobStart job;
   job.set_id(run.id());
   if (run.kind() == pb::Run::SNAPSHOT) {
@@ -518,6 +526,10 @@ pb::JobStart job_of(const pb::Run& run) {
     fetch.set_vm(run.vm());
     fetch.mutable_from()->set_url(run.url());
     fetch.mutable_test()->set_expect(run.expect());
+    if (is_following(work.policy)) {
+      fetch.set_tenant(std::string{standby_test_tenant});
+      *fetch.mutable_copy() = work.tested;
+    }
   }
   return job;
 }
@@ -534,14 +546,22 @@ void remove_run_files(const std::string& data_dir) {
 
 pb::RunEnd execute_run(const assignment& work, const run_environment& here, const watcher& watch,
                        const std::function<bool()>& should_continue) {
-  if (work.run.kind() != pb::Run::BACKUP) {
+  if (work.run.kind() == pb::Run::SNAPSHOT || work.run.kind() == pb::Run::TEST) {
     pb::RunEnd end;
     end.set_taken_ms(unix_time_ms());
     return with_outcome(
-        here.do_job(job_of(work.run), watch, should_continue).map([](const pb::Image&) {}), end);
+        here.do_job(job_of(work), watch, should_continue).map([](const pb::Image&) {}), end);
   }
   auto target = parse_target(work.run.url(), work.target.secrets());
   if (!target) return with_outcome(tl::unexpected(target.error()), {});
+  if (work.run.kind() != pb::Run::BACKUP) {
+    pb::RunEnd end;
+    const restic_options options{.should_continue = should_continue,
+                                 .temporary_directory = here.data_dir};
+    const follow_context c{work, here, *target, options, end};
+    const auto done = work.run.kind() == pb::Run::PLACE ? place_followed_vms(c) : refresh_copy(c);
+    return with_outcome(as_checked(done), std::move(end));
+  }
   auto end = backup_run{work, here, std::move(*target), watch, should_continue}.execute();
   remove_run_files(here.data_dir);
   return end;

@@ -15,12 +15,14 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <tl/expected.hpp>
 #include <vector>
 
 #include "messages/errc.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/backups/targets/rivals.hpp"
 #include "runtime/disks/files/disk_view.hpp"
 
 namespace blixard::backups {
@@ -41,6 +43,11 @@ struct assignment {
   std::vector<pb::Service> services;  // those that select the VM
   pb::BackupTest test;                // the VM's last restore test on this target
   bool has_other_versions = false;    // some node runs another version of Blixard
+  // For a policy that follows:
+  pb::Policy policy;
+  std::vector<pb::Cover> followed;      // the run's row; for PLACE, those of all VMs
+  std::vector<pb::StandbyCopy> copies;  // of the run's VM, oldest first
+  pb::CopyRef tested;
   /// For a run without a VM: writes the same file as `cluster backup`.
   std::function<checked(const std::string& path, const std::function<bool()>& should_continue)>
       save_state;
@@ -60,6 +67,9 @@ struct run_environment {
       const pb::SnapshotTake&, const disks::mark_request&, const watcher& watch,
       const std::function<bool()>& should_continue)>
       open_view;
+  /// Sends a query to the leader, and waits for the answer while `should_continue` holds.
+  std::function<pb::Answer(const pb::Query&, const std::function<bool()>& should_continue)> look_up;
+  std::shared_ptr<rival_search> rivals = {};  // optional
   /// Returns how much may be written to the directory's file system.
   std::function<std::uint64_t(const std::string& directory)> free_bytes;
   /// Returns the remaining lease time, or 0 if the node has no lease. Thread-safe.

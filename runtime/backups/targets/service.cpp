@@ -1,8 +1,16 @@
 #include "runtime/backups/targets/service.hpp"
 
+#include <algorithm>
+
 #include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/standby.hpp"
+#include "runtime/backups/layers/copy_files.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/capabilities.hpp"
+#include "runtime/base/os/directories.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::backups {
 namespace {
@@ -11,8 +19,9 @@ constexpr std::chrono::milliseconds lease_poll_interval{100};
 
 std::string subject_of(const pb::Run& run) {
   return "policy " + run.policy() + ", " +
-         (run.vm_id() == 0 ? "the cluster's state"
-                           : noun_of_vm(run.vm_id()) + " " + run.tenant() + "/" + run.vm());
+         (run.kind() == pb::Run::PLACE ? "the followed VMs"
+          : run.vm_id() == 0           ? "the cluster's state"
+                             : noun_of_vm(run.vm_id()) + " " + run.tenant() + "/" + run.vm());
 }
 
 }  // namespace
@@ -56,6 +65,20 @@ std::vector<pb::BackupTarget> service::targets() const {
   return targets_;
 }
 
+void service::set_copies(copy_list all) {
+  const std::scoped_lock lock{mutex_};
+  if (std::exchange(copies_, std::move(all)) == copies_) return;
+  may_have_unlisted_ = true;
+  changed_.notify_all();
+}
+
+std::shared_ptr<const pb::StandbyCopy> service::copy(const std::string& key) const {
+  const std::scoped_lock lock{mutex_};
+  if (!copies_) return nullptr;
+  const auto found = std::ranges::find(*copies_, key, [](const auto& one) { return one->key(); });
+  return found == copies_->end() ? nullptr : *found;
+}
+
 void service::set_renamed(current_names all) {
   const std::scoped_lock lock{mutex_};
   renamed_ = std::move(all);
@@ -86,8 +109,36 @@ pb::StoreReport service::take_choice(const pb::BackupFetch& wanted) {
 
 std::optional<assignment> service::next() {
   std::unique_lock lock{mutex_};
-  changed_.wait(lock, [this] { return stopping_ || next_; });
-  return stopping_ ? std::nullopt : std::exchange(next_, std::nullopt);
+  for (;;) {
+    changed_.wait(lock, [this] { return stopping_ || next_ || may_have_unlisted_; });
+    if (stopping_) return std::nullopt;
+    if (!std::exchange(may_have_unlisted_, false)) return std::exchange(next_, std::nullopt);
+    lock.unlock();
+    delete_unlisted_copies();
+    lock.lock();
+  }
+}
+
+/// A state that was restored from a backup lacks the newest copies of its former cluster. They may
+/// be all that is left of a site, so they are kept.
+void service::delete_unlisted_copies() {
+  std::set<std::string> listed;
+  {
+    const std::scoped_lock lock{mutex_};
+    if (!copies_) return;
+    for (const auto& one : *copies_) listed.insert(one->directory());
+  }
+  if (!listed.insert(proposed_directory_).second) proposed_directory_.clear();
+  const auto& data_dir = settings_.here.data_dir;
+  auto pools = disks::linked_pools(data_dir);
+  pools.emplace_back();
+  background pace;
+  for (const auto& pool : pools)
+    for (const auto& name : names_in(copies_directory(data_dir, pool)))
+      if (!listed.contains(name) &&
+          (name.starts_with(hex_digits(settings_.here.cluster)) || own_directories_.contains(name)))
+        remove_tree(copies_directory(data_dir, pool) + "/" + name, stopping_, pace);
+  own_directories_ = std::move(listed);
 }
 
 bool service::is_assigned(const pb::Run& run) const { return !stopping_ && run_ == run.id(); }
@@ -106,17 +157,20 @@ void service::work() {
     while (!has_lease() && wait_while_assigned(run, lease_poll_interval)) {
     }
     const auto log = settings_.log.about(subject_of(run));
-    log.info("starting task " + std::to_string(run.id()));
+    if (!is_following(taken->policy)) log.info("starting task " + std::to_string(run.id()));
     pb::Command c;
     auto& end = *c.mutable_run_end();
     end = attempt(*taken);
+    proposed_directory_ = end.copy().directory();
     end.set_id(run.id());
     end.set_node(run.node());
     if (const auto& text = end.error() != 0 ? end.said() : end.warning(); !text.empty())
       log.warn(text);
+    if (end.has_copy()) log.info("fetched " + format_size(end.read_bytes()) + " for a new copy");
     for (bool again = is_assigned(run); again;
          again = wait_while_assigned(run, settings_.report_interval))
       settings_.propose(c);
+    if (run.kind() == pb::Run::REFRESH && !stopping_) delete_unlisted_copies();
   }
 }
 

@@ -13,8 +13,10 @@
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
@@ -59,6 +61,13 @@ class service {
   void set_renamed(current_names all);
   [[nodiscard]] current_names renamed() const;
 
+  using copy_list = std::vector<std::shared_ptr<const pb::StandbyCopy>>;
+  /// Passes in all copies on this node. The files of any others are deleted between runs, so the
+  /// state must be current, and this call must precede set_current_run().
+  void set_copies(copy_list all);
+  /// Returns null if this node does not have the copy.
+  [[nodiscard]] std::shared_ptr<const pb::StandbyCopy> copy(const std::string& key) const;
+
   /// Starts a client's request on a target, or returns its status (target_requests.hpp). Fills in
   /// the members of `info` that the service knows.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
@@ -70,6 +79,7 @@ class service {
  private:
   void work();
   [[nodiscard]] std::optional<assignment> next();
+  void delete_unlisted_copies();
   [[nodiscard]] pb::RunEnd attempt(const assignment& work);
   [[nodiscard]] bool has_lease() const { return settings_.here.lease_left().count() > 0; }
   [[nodiscard]] bool is_assigned(const pb::Run& run) const;
@@ -78,6 +88,9 @@ class service {
 
   settings settings_;
   std::thread thread_;
+  // Directories of copies, only for that thread:
+  std::set<std::string> own_directories_;
+  std::string proposed_directory_;  // the state may yet list it, until the next run begins
   // Written under `mutex_`.
   std::atomic<bool> stopping_{false};
   std::atomic<std::uint64_t> run_{0};
@@ -87,6 +100,8 @@ class service {
   std::condition_variable changed_;
   std::optional<assignment> next_;
   std::vector<pb::BackupTarget> targets_;
+  std::optional<copy_list> copies_;  // unset until the state is known
+  bool may_have_unlisted_ = false;
   current_names renamed_;
   target_requests requests_;
 };

@@ -7,10 +7,10 @@
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <thread>
 
 #include "messages/unique_fd.hpp"
-#include "runtime/backups/layers/layer.hpp"
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -35,6 +35,18 @@ constexpr std::size_t id_bytes = 4;
 std::string text_in(const json& j, const char* key) {
   const auto it = j.find(key);
   return it != j.end() && it->is_string() ? it->get<std::string>() : std::string{};
+}
+
+/// Takes a line of `restic ls`. The owner must be able to read and delete what it describes.
+bool is_plain_entry(const json& entry) {
+  constexpr std::uint64_t go_setuid_bit = 1U << 23U;
+  const auto type = text_in(entry, "type");
+  if (!text_in(entry, "path").starts_with('/') || (type != "dir" && type != "file") ||
+      !entry.value("mode", json{}).is_number_unsigned())
+    return false;
+  const auto mode = entry["mode"].get<std::uint64_t>();
+  const std::uint64_t needed = type == "dir" ? 0700 : 0400;
+  return (mode & (needed | go_setuid_bit)) == needed;
 }
 
 pb::StoredBackup backup_of(const tagged& snapshot) {
@@ -178,14 +190,14 @@ tl::expected<std::vector<pb::StoredBackup>, failure> store::list() const {
 }
 
 tl::expected<std::string, failure> store::read(const pb::StoredBackup& backup,
-                                               const std::string& file) const {
-  constexpr std::uint64_t small_file_max_bytes = 256 * limits::MiB;  // the index of a huge disk
+                                               const std::string& file,
+                                               std::uint64_t max_bytes) const {
   std::string out;
   const auto append = [&out](std::string_view bytes) {
     out += bytes;
     return true;
   };
-  return stream(backup, file, append, small_file_max_bytes).map([&] { return std::move(out); });
+  return stream(backup, file, append, max_bytes).map([&] { return std::move(out); });
 }
 
 /// `backup protect` may have changed the backup's id meanwhile. It is then found by its tags, for
@@ -229,6 +241,48 @@ store::done store::dump(const pb::StoredBackup& backup, const std::string& file,
   if (!written) dumped = tl::unexpected(failure{written.error()});
   if (!dumped) ::unlink(to.c_str());
   return dumped;
+}
+
+store::done store::check_files(const pb::StoredBackup& backup,
+                               const std::map<std::string, std::uint64_t>& files) const {
+  std::set<std::string> found;
+  std::string line;
+  bool is_valid = true;
+  const auto take = [&](std::string_view bytes) {
+    for (const char c : bytes) {
+      if (c != '\n') {
+        line += c;
+        continue;
+      }
+      const auto entry = json::parse(std::exchange(line, {}), nullptr, false);
+      if (entry.is_object() && entry.contains("tree")) continue;  // the snapshot itself
+      is_valid = is_valid && is_plain_entry(entry);
+      const auto wanted = is_valid ? files.find(text_in(entry, "path").substr(1)) : files.end();
+      if (wanted != files.end())
+        is_valid = entry["type"] == "file" && entry.value("size", json{}) == wanted->second &&
+                   found.insert(wanted->first).second;
+    }
+    return is_valid = is_valid && line.size() < limits::MiB;
+  };
+  const auto listed = run_restic(target_, path_,
+                                 {.words = {"ls", "--json", "--no-lock", backup.id()},
+                                  .timeout = long_timeout,
+                                  .sink = take,
+                                  .output_max_bytes = 4 * limits::GiB},
+                                 options_);
+  if (is_valid && !listed) return tl::unexpected(listed.error());
+  if (is_valid && found.size() == files.size()) return {};
+  return tl::unexpected(failure{
+      make_error(errc::invalid_state, "the backup is damaged: its files do not match its index"),
+      problem::damaged});
+}
+
+store::done store::extract(const pb::StoredBackup& backup, const std::vector<std::string>& files,
+                           const std::string& to) const {
+  restic_call call{{"restore", "--no-lock", "--verify", "--target", to, backup.id()}, long_timeout};
+  call.cpus = cpus_for_backup(std::thread::hardware_concurrency());
+  for (const auto& file : files) call.words.push_back("--include=/" + file);
+  return run_restic(target_, path_, call, options_).map([](const std::string&) {});
 }
 
 // ---------------------------------------------------------------- writing

@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -20,6 +21,7 @@
 
 #include "messages/schema/backup_stores.pb.h"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/backups/layers/layer.hpp"
 #include "runtime/backups/targets/restic.hpp"
 
 namespace blixard::backups {
@@ -83,8 +85,9 @@ class store {
   /// Returns the backups, oldest first. Only url and path are set in their `store` field.
   [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> list() const;
   /// Returns the content of a small file in a backup.
-  [[nodiscard]] tl::expected<std::string, failure> read(const pb::StoredBackup& backup,
-                                                        const std::string& file) const;
+  [[nodiscard]] tl::expected<std::string, failure> read(
+      const pb::StoredBackup& backup, const std::string& file,
+      std::uint64_t max_bytes = index_max_bytes) const;
   /// Passes a file's content, or a directory as a tar archive, to `sink` until that returns false.
   [[nodiscard]] done stream(const pb::StoredBackup& backup, const std::string& path,
                             std::function<bool(std::string_view)> sink,
@@ -92,6 +95,13 @@ class store {
   /// Restores a file to the new file `to`, without syncing it. Removes `to` on failure.
   [[nodiscard]] done dump(const pb::StoredBackup& backup, const std::string& file,
                           const std::string& to, std::uint64_t max_bytes = UINT64_MAX) const;
+  /// Fails unless the backup has these files with these sizes, and only plain files and
+  /// directories. Without that, extract() would create whatever the repository holds.
+  [[nodiscard]] done check_files(const pb::StoredBackup& backup,
+                                 const std::map<std::string, std::uint64_t>& files) const;
+  /// Restores checked files, with their paths, below the directory `to`.
+  [[nodiscard]] done extract(const pb::StoredBackup& backup, const std::vector<std::string>& files,
+                             const std::string& to) const;
 
   [[nodiscard]] done create() const;
   struct added {

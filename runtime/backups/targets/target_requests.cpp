@@ -7,6 +7,7 @@
 
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
+#include "messages/domain/standby.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/base/os/capabilities.hpp"
@@ -30,6 +31,7 @@ class request_runner {
 
   /// A listing skips a target that fails, and reports the failure in a note.
   tl::expected<pb::StoreReport, error> execute() {
+    if (info_.from_copies.ended()) return compare_copy();
     const auto targets =
         request_.has_target() ? std::vector{with_secrets(request_.target())} : info_.targets;
     std::optional<error> failed;
@@ -61,6 +63,25 @@ class request_runner {
   }
 
  private:
+  /// Looks on the target for a backup that is newer than the chosen copy.
+  tl::expected<pb::StoreReport, error> compare_copy() const {
+    auto out = info_.from_copies;
+    const auto& copy = out.backups(0);
+    const auto as_error = [](const error& why) {
+      return make_error(errc::invalid_state,
+                        "cannot tell whether the copy is the newest backup: " + why.message,
+                        "--before TIME takes it without asking the target");
+    };
+    const auto target = parse_target(info_.followed.url(), info_.followed.secrets());
+    if (!target) return tl::unexpected(as_error(target.error()));
+    const auto all = backups_of(*target, copy.store().tenant(), copy.store().vm(), options_);
+    if (!all) return tl::unexpected(as_error(all.error()));
+    for (const auto& one : *all)
+      if (one.good() && one.store().cluster() == copy.store().cluster()) *out.mutable_newer() = one;
+    if (is_same_backup(out.newer(), copy)) out.clear_newer();
+    return out;
+  }
+
   /// Adds the stored secrets if the request names one of the cluster's targets without any.
   [[nodiscard]] pb::BackupTarget with_secrets(const pb::BackupTarget& named) const {
     const auto known = std::ranges::find(info_.targets, named.url(), &pb::BackupTarget::url);
@@ -123,13 +144,15 @@ class request_runner {
     if (!wanted.vm().empty())
       return backups_with_verdict(target, wanted.tenant(), wanted.vm())
           .map([this](const std::vector<pb::StoredBackup>& all) {
-            for (const auto& one : all) add(one);
+            for (const auto& one : all)
+              if (is_within(one, 0, request_.list().cluster())) add(one);
             explain(all);
           });
     auto stores = list_stores(target, options_, info_.renamed);
     if (!stores) return tl::unexpected(stores.error());
     for (auto& one : *stores) {
-      if (!info_.sees(one.tenant())) continue;
+      if (!info_.sees(one.tenant()) || !hex_digits(one.cluster()).starts_with(wanted.cluster()))
+        continue;
       if (!wanted.tenant().empty() && wanted.tenant() != one.tenant()) continue;
       one.set_is_ours(one.cluster() == info_.cluster);
       *report_.add_stores() = std::move(one);
@@ -202,6 +225,8 @@ class request_runner {
     };
     if (!request_.has_protect()) {
       add(*chosen);
+      for (const auto& one : info_.copies)
+        if (is_same_backup(one, *chosen)) *report_.mutable_backups(0)->mutable_copy() = one.copy();
       return in.read(*chosen, manifest_file(*chosen))
           .map_error(as_error)
           .map([&](std::string text) {

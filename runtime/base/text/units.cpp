@@ -247,6 +247,13 @@ std::optional<std::int64_t> parse_utc(const std::string& text) {
   return std::int64_t{::timegm(&parts)} * 1000;
 }
 
+std::string format_age(std::uint64_t ms) {
+  const auto s = ms / 1000;
+  if (s < 120) return std::to_string(s) + "s";
+  if (s < 7200) return std::to_string(s / 60) + "m";
+  return s < 172'800 ? std::to_string(s / 3600) + "h" : std::to_string(s / 86'400) + "d";
+}
+
 std::string format_utc(std::int64_t unix_ms) {
   constexpr std::int64_t year_9999_ms = 253'402'300'799'999;
   if (unix_ms <= 0 || unix_ms > year_9999_ms) return "-";

@@ -34,6 +34,8 @@ namespace blixard {
 [[nodiscard]] std::string format_duration_ms(std::uint64_t ms);
 /// Formats nanoseconds with three significant digits: "850us", "12.3ms", "1.2s", "3m05s".
 [[nodiscard]] std::string format_duration_ns(std::uint64_t ns);
+/// Returns "40s", "6m", "3h" or "2d".
+[[nodiscard]] std::string format_age(std::uint64_t ms);
 
 /// Returns a warning if `text` is a number without a unit that may have been meant in another unit,
 /// and otherwise an empty string. `name` is the flag or setting. `placeholder` is the name of its

@@ -9,6 +9,7 @@
 //   ROOT/moving/  the disk that is being copied into the pool
 //   ROOT/images/  snapshots of the pool's disks (runtime/images/files.hpp)
 //   ROOT/backup/  the files of a backup in progress
+//   ROOT/copies/  the copies of a standby (runtime/backups/layers/copy_files.hpp)
 //
 // All other code reaches a disk through DATA/disks/UUID. If a mount is missing, that link dangles,
 // so nothing can be written to the file system below the mount point. The links can be rebuilt from

@@ -76,6 +76,7 @@ void coverage_table::count(const pb::Cover& row, bool is_added) {
   n.set_failing(changed(n.failing(), standing == pb::Cover::FAILING));
   n.set_late(changed(n.late(), standing == pb::Cover::LATE));
   n.set_failed_tests(changed(n.failed_tests(), row.test().verdict() == pb::BackupTest::FAILED));
+  n.set_misfits(changed(n.misfits(), !row.followed().misfit().empty()));
   n.set_owed(changed(n.owed(), wants_run));
   if (has_problem(row)) update_set(problem_rows, row.key());
   if (n.never() + n.good() + n.failing() + n.late() == 0) tallies_.erase(row.policy());

@@ -27,6 +27,7 @@ const rule_set& task_rules();
 const rule_set& policy_rules();
 const rule_set& target_rules();
 const rule_set& run_rules();
+const rule_set& copy_rules();
 const rule_set& maintenance_rules();
 const rule_set& notifier_rules();
 const rule_set& notification_rules();
@@ -47,6 +48,7 @@ using task_table = named_table<pb::Task, &pb::Task::key, task_rules>;
 using policy_table = named_table<pb::Policy, &pb::Policy::name, policy_rules>;
 using target_table = named_table<pb::BackupTarget, &pb::BackupTarget::url, target_rules>;
 using run_table = named_table<pb::Run, &pb::Run::key, run_rules>;
+using copy_table = named_table<pb::StandbyCopy, &pb::StandbyCopy::key, copy_rules>;
 using trash_table = named_table<pb::DeletedVm, &pb::DeletedVm::key, trash_rules>;
 using maintenance_table = named_table<pb::Maintenance, &pb::Maintenance::name, maintenance_rules>;
 using notifier_table = named_table<pb::Notifier, &pb::Notifier::name, notifier_rules>;
@@ -81,6 +83,7 @@ using all_tables = std::tuple<  //
     alert_table,                //
     silence_table,              //
     sso_table,                  //
+    copy_table,                 //
     authority_table>;
 
 /// The tables that backups omit: those with secrets, and what makes no sense without them.

@@ -1,5 +1,5 @@
 // Microsoft Corporation publishes these certificates for firmware vendors. They were copied from
-// Debian's package python3-virt-firmware 26.9-1. apps/manual/how-to/firmware.md lists their
+// Debian's package python3-virt-firmware 26.9-1. runtime/vm/README.md lists their
 // fingerprints, and a test compares them.
 #include "runtime/vm/qemu/secure_boot_keys.hpp"
 

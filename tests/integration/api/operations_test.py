@@ -14,6 +14,7 @@ import counting_disk  # noqa: E402
 import guests  # noqa: E402
 import restic  # noqa: E402
 from api import Api, Console, Events, with_query  # noqa: E402
+from disk import mount_image  # noqa: E402
 from harness import Case, Cluster, eventually, free_port, main  # noqa: E402
 from import_test import body_of  # noqa: E402
 from join_test import Host  # noqa: E402
@@ -222,7 +223,14 @@ class EveryOperation(Case):
         ok("backup/run", vm="web")  # the newest backup cannot be deleted
         ok("backup/delete", vm="web", taken=taken)
         ok("policy/run", name="nightly")
-        ok("policy/delete", name="nightly")
+        ok("pool/add", pool="xfs", dir=str(mount_image(self, "xfs", 400)))
+        ok("policy/create", name="near", do="follow", pool="xfs", test="off", **{"from": str(target)})
+        ok("policy/run", name="near", wait=True)
+        self.assertEqual(ok("policy/show", name="near")["covers"][0]["standby"]["copies"], 1)
+        ok("policy/set", name="near", pause=True)
+        ok("policy/clear", name="near")
+        for name in ("near", "nightly"):
+            ok("policy/delete", name=name)
         self.soon("policy/forget", target=str(target))
 
     def networks(self):

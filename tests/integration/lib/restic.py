@@ -21,7 +21,7 @@ PASSPHRASE = "correct-horse-battery"
 PROGRAM = shutil.which("restic")
 
 SCRIPT = """#!/bin/sh
-for step; do case $step in init|snapshots|backup|check|tag|forget|prune|dump) break ;; esac; done
+for step; do case $step in init|snapshots|backup|check|tag|forget|prune|dump|restore) break ;; esac; done
 case "$step $*" in *.json) ;; dump*) [ -e {directory}/hold-download ] && step=download; esac
 case $3 in */clusters/*) ;; *)
   [ -e {directory}/hold-$step ] && echo $$ >{directory}/held

@@ -9,6 +9,7 @@ import tarfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
+import disk  # noqa: E402
 import guests  # noqa: E402
 import restic  # noqa: E402
 import target_servers  # noqa: E402
@@ -148,6 +149,25 @@ class BackedUpNode(OneNode):
         (self.served / "nas").mkdir()
         self.shell(f"blixard policy create nightly --all --tenant * --to {self.served}/nas --secrets {fast.secrets} "
                    "--test off --cluster-state off")
+
+
+class Standby(TaskCase):
+    cluster_class = BackedUpNode
+
+    def test_the_tab_shows_each_copy_and_tests_it(self):
+        self.blixard(f"pool add copies {disk.mount_image(self, 'xfs', 400)}")
+        self.create("web")
+        self.blixard("backup run web")
+        self.blixard(f"policy create near --do follow --from {self.demo.served}/nas --pool copies --expect done "
+                     "--test off")
+        self.blixard("policy run near --wait")
+        self.open("backups")
+        self.b.click("Standby")
+        self.b.sees("1 copy on", "[data-title='Newest copy']")
+        self.b.click("Test the failover")
+        self.submit("Test the failover")
+        self.b.sees("passed", "[data-title='Boot test']")
+        self.look("standby")
 
 
 class Restore(TaskCase):

@@ -15,8 +15,10 @@ PAGES = pathlib.Path(__file__).resolve().parents[3] / "apps/manual/how-to"
 HALTS = b"\xfa\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa"  # a boot sector
 
 
-def blocks_of(page):
-    return re.findall(r"(?s)```sh\n(.*?)```", (PAGES / page).read_text())
+def blocks_of(page, heading=None):
+    """Returns the page's shell blocks, or those from a heading on."""
+    text = (PAGES / page).read_text()
+    return re.findall(r"(?s)```sh\n(.*?)```", text[text.index(f"## {heading}\n"):] if heading else text)
 
 
 class Host(join_test.Host):

@@ -16,6 +16,7 @@ import threading
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import disk  # noqa: E402
 import small_cd  # noqa: E402
 from api import Api, tls_context  # noqa: E402
 from certificates import Certificates, make_server_certificate  # noqa: E402
@@ -32,6 +33,7 @@ EXCEPTIONS = {
     "vm.password_hash": ("export warning", HIDDEN + "; the trash erases it, so its drift is ignored"),
     "vm.user_data": ("export warning", HIDDEN + "; the trash erases it, so its drift is ignored"),
     "policy.secrets": ("export drift", "the cluster can neither show nor compare it"),
+    "policy.cluster": ("create", "it needs the backups of another cluster"),
     "image.url": ("export drift", "the checksum identifies an image, so the key matters only when it is added"),
     "image.pool": ("export drift", "it matters only when the image is added"),
     "image.timeout": ("export drift", "it limits the download, and is not stored"),
@@ -49,6 +51,7 @@ PAIRS, SIZES, TENANTS = ({"a": "1"}, {"a": "2", "b": "x=y"}), ("8M", "16M"), ("s
 GROUP, HEALTH, PROCESS = {"anti_affinity": "g"}, {"health": "tcp:22"}, {"image": None, "command": "sleep 600"}
 LAN = {"bridge": "br@N", "subnet": "10.@N.0.0/24", "subnet6": "2001:db8:@N::/64"}
 ON_LAN, BACKUP = {"network": ["lan"]}, {"do": "backup", "to": "@DIR/target", "secrets": "RESTIC_PASSWORD=one\n"}
+FOLLOW = {"do": "follow", "from": "@DIR/target", "label": None}
 # What every object of a kind has. @N is the number of the object, @DIR the test's directory, and @URL its server.
 BASES = {"vm": {"state": "stopped", "image": "one", "memory": "32M"}, "disk": {"size": "8M", "delete_data": True},
          "image": {"url": "@URL/one", "sha256": SHA256[0]}, "network": {"subnet": "10.@N.0.0/24"}, "rule": {},
@@ -113,6 +116,9 @@ VALUES = {
                "secrets": (BACKUP["secrets"], BACKUP["secrets"] + "AWS_DEFAULT_REGION=x\n", BACKUP),
                "limit_upload": (*SIZES, BACKUP), "time_limit": ("2h", "3h"), "freeze_timeout": ("20s", "30s"),
                "check_share": ("1/10", "1/20", BACKUP), "expect": ("ready", "up", BACKUP), "tenant": TENANTS,
+               "from": ("@DIR/target", "@DIR/target2", FOLLOW), "pool": ("fast", "slow", FOLLOW),
+               "map_pool": (["a=fast"], ["a=slow", "b=fast"], FOLLOW), "late_after": ("2h", "3h", FOLLOW),
+               "map_network": (["a=lan"], ["a=lan2", "b=lan"], FOLLOW),
                **dict.fromkeys(("test", "unattached_disks", "cluster_state"), (..., ..., BACKUP))},
 }
 # What the objects refer to.
@@ -190,10 +196,14 @@ class EveryKey(Case):
         for name, data in {**CONTENTS, "cd": small_cd.image("cd", small_cd.boot_image(self.directory))}.items():
             (self.directory / name).write_bytes(data)
             nodes.ok("image", "add", name, str(self.directory / name))
-        for name in ("fast", "slow", "target", "target2"):
-            (self.directory / name).mkdir()
         for name in ("fast", "slow"):
-            nodes.ok("pool", "add", name, str(self.directory / name))
+            nodes.ok("pool", "add", name, str(disk.mount_image(self, "xfs", 2000, name)))
+        (self.directory / "secrets").write_text(BACKUP["secrets"])
+        for name in ("target", "target2"):  # so that a policy can follow this cluster's backups there
+            (self.directory / name).mkdir()
+            nodes.ok("policy", "create", name, "--label", "none=1", "--to", str(self.directory / name), "--secrets",
+                     str(self.directory / "secrets"), timeout=120)
+            nodes.ok("policy", "delete", name)
         nodes.ok("access", "grant", "ann", "admin", "--tenant", "*")
         token = nodes.ok("token", "create", "ann")["token"]
         self.api = Api(nodes[0].url, token, tls_context(ca))

@@ -38,8 +38,11 @@ pb::Command policy_at(const std::string& name, std::uint32_t minute) {
 /// Returns the owner's next command, or an empty command if there is none.
 pb::Command next_owner_command(const state::machine& m, dice& chance) {
   pb::Command c;
-  if (m.policies().target("/near") == nullptr) return policy_at("near", 120);
-  if (m.policies().target("/far") == nullptr) return policy_at("far", 180);
+  const auto lacks = [targets = m.policies().targets()](const char* url) {
+    return std::ranges::count(targets, url, &pb::BackupTarget::url) == 0;
+  };
+  if (lacks("/near")) return policy_at("near", 120);
+  if (lacks("/far")) return policy_at("far", 180);
   const auto vm = m.vm("default", "db" + std::to_string(chance.below(2)));
   if (!vm) return c;
   if (!vm->spec().labels().empty() && !chance.one_in(8)) {

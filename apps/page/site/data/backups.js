@@ -6,15 +6,22 @@ import { fullName, vmParams } from './cluster.js';
 import { cachedQuery } from './query.js';
 import { searchVms } from './vm_search.js';
 
+/** Returns the status of each of the policy's VMs and disks. */
+export async function readCovers(name) {
+  const covers = [];
+  for (let page = { truncated: true, next: '', covers: [] }; page.truncated;) {
+    page = await read('policy show', { name, after: page.next || null });
+    covers.push(...page.covers);
+  }
+  return covers;
+}
+
 async function readCoverage() {
   const byVm = new Map();
   for (const { name } of (await read('policy list')).policies.filter(policy => policy.do === 'backup')) {
-    for (let page = { truncated: true, next: '', covers: [] }; page.truncated;) {
-      page = await read('policy show', { name, after: page.next || null });
-      for (const cover of page.covers.filter(({ is_disk }) => !is_disk)) {
-        const vm = fullName({ tenant: cover.tenant, name: cover.vm });
-        byVm.set(vm, [...byVm.get(vm) ?? [], cover]);
-      }
+    for (const cover of (await readCovers(name)).filter(({ is_disk }) => !is_disk)) {
+      const vm = fullName({ tenant: cover.tenant, name: cover.vm });
+      byVm.set(vm, [...byVm.get(vm) ?? [], cover]);
     }
   }
   return byVm;

@@ -11,7 +11,7 @@ const GROUP_THRESHOLD = 4;  // this many problems of one kind are shown as one l
 /** The screen for each kind, or prefix of kinds, whose subject has no screen of its own. */
 const SCREENS = {
   storage: ['pool', 'disk', 'image', 'snapshot'],
-  backups: ['backup', 'policy'],
+  backups: ['backup', 'policy', 'standby'],
   networks: ['service', 'network', 'rule', 'node.network', 'node.bridge'],
   notifications: ['notify'],
   access: ['access', 'token', 'quota'],

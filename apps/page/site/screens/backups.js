@@ -18,6 +18,7 @@ import { CLUSTER_ADMIN, hasRole, homeTenant } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { plural, shortList, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
+import { standbyTab } from './standby.js';
 import { testStatus } from './vm_backups.js';
 
 const TASK_KINDS = ['backup', 'restore', 'cluster-backup', 'backup-test', 'attach', 'browse'];
@@ -27,10 +28,12 @@ const POLICY_FORM = {
     Schedule: ['every', 'on', 'zone'],
     Limits: ['limit_upload', 'time_limit', 'freeze_timeout'],
     'Restore tests': ['test', 'expect'],
+    Standby: ['from', 'cluster', 'pool', 'map_pool', 'map_network', 'late_after'],
   },
 };
 /** Only an admin of all tenants may choose a backup target. */
-const deniedFields = () => hasRole('admin', '*') ? [] : ['to', 'secrets', 'init', 'cluster_state'];
+const deniedFields = () => hasRole('admin', '*') ? [] : ['to', 'secrets', 'init', 'cluster_state',
+  ...POLICY_FORM.groups.Standby];
 const NO_POLICY = { state: 'unprotected', name: 'No VM is backed up', text: 'an admin can set up backups' };
 
 export function backupsScreen() {
@@ -46,7 +49,7 @@ export function backupsScreen() {
         actionButton(setUpBackupsAction(), ''), actionButton(uploadBackup(), '')),
       issueCard(issues),
       taskCard(tasks()?.filter(task => TASK_KINDS.includes(task.kind))),
-      tabs({ VMs: () => lastBackups(coverage), Policies: policyTable, Targets: stores }),
+      tabs({ VMs: () => lastBackups(coverage), Policies: policyTable, Targets: stores, ...standbyTab() }),
     ],
   };
 }
@@ -103,7 +106,7 @@ const policyTable = () => listCard({
     Policy: policy => withNote(h('b', policy.name), `${policy.do}, tenant ${policy.tenant}`),
     VMs: ({ labels, vms }) => labels.length || vms.length ? tags([...labels, ...vms]) : 'all',
     Schedule: policy => withNote(scheduleText(policy), policy.keep && `keeps ${retentionText(policy.keep)}`),
-    Target: policy => h('code', policy.to),
+    Target: policy => h('code', policy.standby?.from ?? policy.to),
     Status: policyStatus,
   },
   nameOf: policy => policy.name,

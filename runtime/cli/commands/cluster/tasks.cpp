@@ -113,14 +113,7 @@ std::string enum_name_in(const Names& names, int number) {
   return std::string{position < names.size() ? names[position] : "unknown"};
 }
 
-/// Returns "40s", "6m", "3h" or "2d".
-std::string task_age(const pb::Task& t) {
-  if (!t.has_age_ms()) return "-";
-  const auto s = t.age_ms() / 1000;
-  if (s < 120) return std::to_string(s) + "s";
-  if (s < 7200) return std::to_string(s / 60) + "m";
-  return s < 172'800 ? std::to_string(s / 3600) + "h" : std::to_string(s / 86'400) + "d";
-}
+std::string task_age(const pb::Task& t) { return t.has_age_ms() ? format_age(t.age_ms()) : "-"; }
 
 /// Returns "12 of 17 VMs", "80 %" or "downloading, 43 % of 2.1G".
 std::string task_progress_text(const pb::Task& t) {

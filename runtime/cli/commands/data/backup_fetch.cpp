@@ -9,6 +9,7 @@
 
 #include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
+#include "messages/domain/standby.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/restore_trial.hpp"
@@ -80,7 +81,7 @@ class backup_fetch final : public procedure {
     auto wanted = fetch_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     fetch_ = std::move(*wanted);
-    if (!fetch_.has_restore()) return start_job();
+    if (!fetch_.has_restore() && !inv_.has("--cluster")) return start_job();
     if (const auto valid = backup_choice_of(inv_); !valid) return finish_with(valid.error());
     pb::Query q;
     q.mutable_cluster_status();
@@ -154,6 +155,7 @@ class backup_fetch final : public procedure {
     // The job ends with the errors that scripts know, and records any damage on the target.
     if (!chosen) return job_finds_the_same() ? start_job() : finish_with(chosen.error());
     newer_ = chosen->newer;
+    if (fetch_.has_test()) return start_test(chosen->backup);
     auto wanted = fetch_;
     wanted.mutable_restore()->set_is_single(true);
     wanted.mutable_restore()->add_nodes(got.node.value());  // it is known to reach the target
@@ -161,6 +163,16 @@ class backup_fetch final : public procedure {
     return send_one(trial_.emplace(std::move(wanted), *chosen).command().map([this](const auto& c) {
       return dry_run_request({c}, {.timeout_ms = timeout_ms_});
     }));
+  }
+
+  task::step start_test(const pb::StoredBackup& backup) {
+    if (backup.copy().is_selected()) {
+      fetch_.set_tenant(std::string{standby_test_tenant});
+      *fetch_.mutable_copy() = backup.copy();
+    } else {
+      fetch_.set_store(backup.store().path());
+    }
+    return start_job();
   }
 
   task::step on_trial(const command_result& got) {
@@ -207,7 +219,8 @@ class backup_fetch final : public procedure {
     pb::JobStart what;
     *what.mutable_restore() = fetch_;
     what.set_lasts(true);
-    auto first = job_.start(std::move(what), node_id{nodes.empty() ? 0 : nodes[0]});
+    auto first =
+        job_.start(std::move(what), node_id{nodes.empty() ? fetch_.copy().node() : nodes[0]});
     first.note = secrets_warning(fetch_.from());
     return first;
   }

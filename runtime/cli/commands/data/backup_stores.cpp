@@ -35,6 +35,10 @@ constexpr std::array any_vm_arg{arg_spec{.name = "VM", .kind = completes::vm, .o
 constexpr std::array one_vm_arg{arg_spec{.name = "VM", .kind = completes::vm}};
 constexpr std::array backup_list_flags{
     from_flag, secrets_flag,
+    flag_spec{.name = "--cluster",
+              .value = "ID",
+              .help = "list the copies that a policy keeps of this cluster's backups",
+              .level = standby_level},
     flag_spec{.name = "--tenant",
               .value = "T",
               .help = "tenant whose backups to list",
@@ -75,7 +79,10 @@ tl::expected<pb::StoreErrand, error> store_request_of(const invocation& i) {
   if (i.spec->verb == "list") {
     out.mutable_list()->set_tenant(i.value("--tenant").value_or(""));
     out.mutable_list()->set_vm(std::string{i.arg(0)});
-    return out;
+    return backup_choice_of(i).map([&](const pb::StoreErrand::Listing& choice) {
+      out.mutable_list()->set_cluster(choice.cluster());
+      return out;
+    });
   }
   const auto taken = i.value("--taken");
   if (i.spec->verb != "delete") {
@@ -322,7 +329,8 @@ std::vector<std::string> notes_of(const pb::StoreReport& report, const invocatio
             report.backups_size() == 1 ? "the backup" : "each marked backup", one.provenance());
         is_only_suspect(one) && std::ranges::count(out, text) == 0)
       out.push_back(std::move(text));
-  if (std::ranges::any_of(report.backups(), &pb::StoredBackup::damaged))
+  if (std::ranges::any_of(report.backups(),
+                          [](const auto& b) { return b.damaged() && !b.has_copy(); }))
     out.emplace_back(
         "a check, a test or a restore has found damage in the repository of the damaged backups, "
         "so they may "
@@ -339,6 +347,14 @@ std::string backups_text(const pb::StoreReport& report) {
   return table.str();
 }
 
+std::string standby_copies_text(const pb::StoreReport& report, const node_names& names) {
+  text_table table({"TAKEN", "ARRIVED", "STATE", ">SIZE", "CONSISTENCY", "NODE"});
+  for (const auto& b : report.backups())
+    table.add({format_utc(b.taken_ms()), format_utc(b.copy().arrived_ms()), backup_state_of(b),
+               format_size(b.bytes()), consistency_of(b), names.of(b.copy().node())});
+  return table.str();
+}
+
 std::string store_report_text(const command_result& r, const invocation& inv,
                               std::size_t /*columns*/) {
   const auto& report = r.answer->store_report();
@@ -351,7 +367,8 @@ std::string store_report_text(const command_result& r, const invocation& inv,
           (report.backups(0).is_protected() ? " is protected: it is kept until `backup unprotect`\n"
                                             : " is not protected\n");
   else if (!report.backups().empty())
-    out = backups_text(report);
+    out = report.backups(0).has_copy() ? standby_copies_text(report, inv.names())
+                                       : backups_text(report);
   else
     out = report.stores().empty() ? "no backups\n" : stores_text(report);
   for (const auto& note : notes_of(report, &inv)) out += printable(note) + "\n";
@@ -379,7 +396,9 @@ json stored_backup_json(const pb::StoredBackup& b) {
                           {"consistency", consistency_of(b)},
                           {"protected", b.is_protected()},
                           {"incremental", b.has_layers()},
-                          {"damaged", b.damaged()}},
+                          {"damaged", b.damaged()},
+                          {"copy_node", b.copy().node()},
+                          {"copy_arrived_ms", b.copy().arrived_ms()}},
                          b);
 }
 

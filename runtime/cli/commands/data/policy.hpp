@@ -1,5 +1,5 @@
 // The `policy` commands (internal to the CLI). policy.cpp defines the commands and builds their
-// requests, and policy_show.cpp formats their output.
+// requests, policy_flags.cpp parses their flags, and policy_show.cpp formats their output.
 #pragma once
 
 #include <string>
@@ -8,10 +8,14 @@
 #include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/text_table.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
 
 namespace blixard::cli {
+
+/// Parses the flags of `policy create` or `policy set`. Given values replace those in `to`.
+[[nodiscard]] build::checked read_policy_flags(const invocation& i, pb::PolicySet& to);
 
 [[nodiscard]] view policies_view();
 /// Adds the lines of `vm show` about the VM's scheduled backups, snapshots, starts and stops.

@@ -12,6 +12,7 @@
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/run_limit.hpp"
+#include "messages/domain/standby.hpp"
 #include "runtime/base/text/calendar.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -35,12 +36,12 @@ std::string name_at(const std::array<std::string_view, N>& words, int position) 
   return std::string{at < N ? words[at] : "unknown"};
 }
 std::string policy_action_name(P::Action a) {
-  return name_at<4>({"backup", "snapshot", "start", "stop"}, a);
+  return name_at<5>({"backup", "snapshot", "start", "stop", "follow"}, a);
 }
 std::string vm_status_name(const pb::Cover& c) {
   return name_at<4>({"never", "good", "failing", "late"}, c.standing());
 }
-bool has_retention(P::Action a) { return a == P::BACKUP || a == P::SNAPSHOT; }
+bool has_retention(P::Action a) { return a != P::START && a != P::STOP; }
 
 void append(std::string& to, std::string_view between, const std::string& more) {
   if (!to.empty() && !more.empty()) to += between;
@@ -84,6 +85,18 @@ std::string keep_text(const pb::KeepRules& keep) {
   return out;
 }
 
+std::string followed_cluster_text(const P& p) {
+  return p.followed_cluster() == 0 ? "this" : hex_digits(p.followed_cluster());
+}
+
+std::vector<std::string> pair_texts(
+    const google::protobuf::RepeatedPtrField<pb::NameMapping::Pair>& all) {
+  std::vector<std::string> out;
+  for (const auto& pair : all) out.push_back(pair.from() + "=" + pair.to());
+  std::ranges::sort(out);
+  return out;
+}
+
 // ---------------------------------------------------------------- text
 
 /// Describes the selected VMs, such as "web, db of tenant shop" or "all VMs of all tenants".
@@ -92,6 +105,9 @@ std::string selection_text(const P& p) {
   for (const auto& vm : p.vms()) append(out, ", ", vm);
   for (const auto& label : selector_texts(p)) append(out, " ", printable(label));
   if (out.empty()) out = "all VMs";
+  if (is_following(p))
+    return out + " of " +
+           (p.followed_cluster() == 0 ? "this cluster" : "cluster " + followed_cluster_text(p));
   return out + (p.tenant() == "*" ? " of all tenants" : " of tenant " + p.tenant());
 }
 
@@ -121,19 +137,34 @@ std::string counts_text(const P& p) {
   add(p.counts().failing(), " failing");
   add(p.counts().late(), " late");
   add(p.counts().failed_tests(), " failed the test");
+  add(p.counts().misfits(), " would not fit");
   add(p.counts().owed(), " pending");
   return out.empty() ? "none" : out;
 }
 
 std::string subject_of(const pb::Cover& c) {
-  if (c.vm_id() == 0) return "cluster state";
-  return (stands_for_disk(c.vm_id()) ? "disk " : "") + shown_name(c.tenant(), c.vm());
+  if (c.vm_id() == 0) return c.has_followed() ? "list of VMs" : "cluster state";
+  return (stands_for_disk(c.vm_id()) || c.followed().is_disk() ? "disk " : "") +
+         shown_name(c.tenant(), c.vm());
+}
+
+/// One full refresh follows each full backup, so only a series of them is worth a note.
+bool is_always_full(const pb::Cover& c) { return c.followed().full_refreshes() >= 2; }
+
+std::string standby_note(const pb::Cover& c) {
+  std::string out = c.followed().misfit();
+  if (c.followed().is_outdated())
+    append(out, "; ",
+           "probably deleted: its last backup is from " + format_utc(c.followed().seen_ms()));
+  if (is_always_full(c)) append(out, "; ", "always fetched in full: " + c.why_full());
+  return out;
 }
 
 /// Describes the VM's problem or warning, and its running or next attempt. Empty if there is
 /// nothing to report.
 std::string vm_status_note(const pb::Cover& c, const node_names& names) {
   std::string out = printable(c.trouble().empty() ? c.warning() : c.trouble());
+  append(out, "; ", printable(standby_note(c)));
   if (c.has_running())
     append(out, "; ",
            (c.running().kind() == pb::Run::TEST ? "being tested on node " : "running on node ") +
@@ -177,7 +208,7 @@ std::string unmatched_warning(const P& p) {
   for (const auto& name : p.unmatched_vms()) append(names, ", ", name);
   if (!names.empty()) return p.name() + " names VMs that it does not match: " + names + rule;
   // The node does not search a large cluster, but the counts are complete after the sweep.
-  if (!has_retention(p.action()) || p.has_sweep()) return {};
+  if (!has_retention(p.action()) || p.has_sweep() || is_following(p)) return {};
   const auto& n = p.counts();
   const auto matched = n.never() + n.good() + n.failing() + n.late();
   const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
@@ -222,6 +253,11 @@ std::string idle_settings_warning(const P& p) {
   if (p.every_minutes() != 0 && p.keep().last() == 0)
     out += p.name() + " keeps only the last run of each day: add a number to --keep, such as 24," +
            keep_text(p.keep()) + "\n";
+  if (const auto& k = p.keep();
+      is_following(p) && k.days() < 2 && k.weeks() + k.months() + k.years() == 0)
+    out += p.name() +
+           " keeps no earlier days, so an intruder's backups would replace all copies: add 7d to "
+           "--keep\n";
   if (!p.expect().empty() && !p.tests())
     out += p.name() + ": --expect has no effect with --test off\n";
   if (!p.clashes_with().empty())
@@ -254,6 +290,37 @@ std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
   return (table.empty() ? "no policies\n" : table.str()) + (below.empty() ? "" : "\n" + below);
 }
 
+std::string copies_text(const pb::PolicyItems& page, const node_names& names) {
+  auto rows = page.items(0).covers();
+  std::ranges::sort(rows, natural_less, subject_of);
+  text_table table({"VM", "STATE", ">AGE", ">COPIES", "NODE", "LAST BOOT TEST", "NOTE"});
+  for (const auto& c : rows)
+    table.add(
+        {subject_of(c), vm_status_name(c),
+         dash_if(c.good_ms() == 0, format_age(static_cast<std::uint64_t>(
+                                       std::max<std::int64_t>(page.time_ms() - c.good_ms(), 0)))),
+         std::to_string(c.followed().copies()),
+         dash_if(c.followed().node() == 0, names.of(c.followed().node())),
+         dash_if(test_text(c).empty(), test_text(c)),
+         follows_name(page.items(0), c.vm()) ? vm_status_note(c, names) : "no longer followed"});
+  return table.empty() ? "" : "\n" + table.str();
+}
+
+void add_standby_fields(const P& p, const node_names& names, text_fields& f) {
+  std::string pools;
+  std::string networks;
+  for (const auto& pair : pair_texts(p.pools())) append(pools, ", ", pair);
+  for (const auto& pair : pair_texts(p.networks())) append(networks, ", ", pair);
+  append(pools, ", otherwise ", p.pool());
+  f.add("pools", pools);
+  f.add("networks", networks);
+  f.add("late after", run_limit::text_of(late_seconds_of(p)));
+  f.add("target read", vm_status_text(p.state(), names));
+  if (p.followed_cluster() != 0 && p.state().good_id() != 0)
+    f.add("failover",
+          p.counts().misfits() == 0 ? "all VMs would fit here" : "NOT ALL VMs would fit here");
+}
+
 std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
   const auto& p = page.items(0);
   text_fields f;
@@ -272,14 +339,17 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
   if (has_retention(p.action()))
     f.add("time limit", run_limit::text_of(run_limit::seconds_of(p)) + " for each VM");
   if (p.freeze_seconds() != 0) f.add("freeze timeout", run_limit::text_of(p.freeze_seconds()));
-  if (p.action() == P::BACKUP) {
+  if (!p.url().empty()) {
     const std::string tested = p.every_minutes() == 0 ? "one VM per run" : "one VM per day";
     f.add("test", !p.tests()           ? "off"
                   : p.expect().empty() ? tested
                                        : tested + ", expecting " + printable(p.expect()));
     if (p.has_check_parts()) f.add("check share", check_share_text(p));
     if (p.unattached_disks()) f.add("unattached disks", "on");
-    f.add("cluster state", p.has_state() ? vm_status_text(p.state(), names) : "off");
+    if (is_following(p))
+      add_standby_fields(p, names, f);
+    else
+      f.add("cluster state", p.has_state() ? vm_status_text(p.state(), names) : "off");
   }
   f.add("VMs", counts_text(p));
   text_table table({"VM", "STATE", "LAST GOOD", "TEST", "NOTE"});
@@ -289,11 +359,16 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
                : c.test().verdict() == pb::BackupTest::PASSED ? "passed"
                                                               : "failed",
                vm_status_note(c, names)});
-  return f.str() + warnings_of(p) + (table.empty() ? "" : "\n" + table.str()) +
+  return f.str() + warnings_of(p) +
+         (is_following(p) ? copies_text(page, names)
+          : table.empty() ? ""
+                          : "\n" + table.str()) +
          truncation_note(page.truncated(), page.next());
 }
 
 std::string changed_text(const P& p, const invocation& inv) {
+  if (inv.spec->verb == "run" && inv.has("--wait") && inv.has("--test"))
+    return "all VMs of " + p.name() + " have booted from their copies\n";
   if (inv.spec->verb == "run" && inv.has("--wait"))
     return p.name() +
            (has_retention(p.action())
@@ -304,9 +379,10 @@ std::string changed_text(const P& p, const invocation& inv) {
     return p.name() + " has started: " +
            (has_retention(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
            " shows the progress\n" + unmatched_warning(p);
-  std::string out = p.name() + ": " + policy_action_name(p.action()) + " of " + selection_text(p) +
-                    ", " + (p.weekdays() == 0 && p.every_minutes() == 0 ? "daily " : "") +
-                    when_text(p);
+  std::string out = p.name() + ": " +
+                    (is_following(p) ? "copies" : policy_action_name(p.action())) + " of " +
+                    selection_text(p) + ", " +
+                    (p.weekdays() == 0 && p.every_minutes() == 0 ? "daily " : "") + when_text(p);
   if (has_retention(p.action())) out += ", keeps " + keep_text(p.keep());
   out += p.paused() ? "; paused\n" : "\n";
   out += idle_settings_warning(p);
@@ -315,6 +391,8 @@ std::string changed_text(const P& p, const invocation& inv) {
         "The backups cannot be read without the passphrase: keep a copy outside the "
         "cluster.\n`policy run " +
         p.name() + "` takes the first backups now.\n";
+  if (inv.spec->verb == "create" && is_following(p))
+    out += "`policy run " + p.name() + "` fetches the first copies now.\n";
   return out;
 }
 
@@ -325,6 +403,17 @@ json test_json(const pb::BackupTest& t) {
           {"time_ms", t.time_ms()},
           {"taken_ms", t.taken_ms()},
           {"reason", t.reason()}};
+}
+
+json followed_json(const pb::Cover& c) {
+  const auto& followed = c.followed();
+  return {{"copies", followed.copies()},
+          {"node", followed.node()},
+          {"fits", followed.misfit().empty()},
+          {"fetched_bytes", c.read_bytes()},
+          {"always_full", is_always_full(c)},
+          {"outdated", followed.is_outdated()},
+          {"note", standby_note(c)}};
 }
 
 json vm_status_json(const pb::Cover& c) {
@@ -343,7 +432,8 @@ json vm_status_json(const pb::Cover& c) {
           {"bytes", c.bytes()},
           {"test", c.has_test() ? test_json(c.test()) : json(nullptr)},
           {"later_test", c.has_untried() ? test_json(c.untried()) : json(nullptr)},
-          {"is_disk", stands_for_disk(c.vm_id())}};
+          {"is_disk", stands_for_disk(c.vm_id()) || c.followed().is_disk()},
+          {"standby", c.has_followed() ? followed_json(c) : json(nullptr)}};
 }
 
 json vm_statuses_json(const google::protobuf::RepeatedPtrField<pb::Cover>& covers) {
@@ -359,6 +449,18 @@ json warnings_json(const std::string& text) {
   return out;
 }
 
+json following_json(const P& p) {
+  return {{"from", p.url()},
+          {"cluster", followed_cluster_text(p)},
+          {"pool", p.pool()},
+          {"map_pool", pair_texts(p.pools())},
+          {"map_network", pair_texts(p.networks())},
+          {"late_after_seconds", late_seconds_of(p)},
+          {"fits", p.counts().misfits() == 0},
+          {"listed_ms", p.state().good_ms()},
+          {"trouble", p.state().trouble()}};
+}
+
 json policy_json(const P& p) {
   const auto& n = p.counts();
   return with_meta(
@@ -372,12 +474,12 @@ json policy_json(const P& p) {
        {"on", days_text(p)},
        {"zone", p.zone()},
        {"keep", keep_text(p.keep())},
-       {"to", p.url()},
+       {"to", is_following(p) ? "" : p.url()},
        {"limit_upload_bytes", std::uint64_t{p.upload_kib()} * 1024},
        {"time_limit_seconds", has_retention(p.action()) ? run_limit::seconds_of(p) : 0U},
        {"freeze_timeout_seconds",
         has_retention(p.action()) ? freeze_limit::seconds_of(p.freeze_seconds()) : 0U},
-       {"check_share", p.action() == P::BACKUP ? check_share_text(p) : ""},
+       {"check_share", p.url().empty() ? "" : check_share_text(p)},
        {"tests", p.tests()},
        {"expect", p.expect()},
        {"paused", p.paused()},
@@ -393,9 +495,11 @@ json policy_json(const P& p) {
          {"failed_tests", n.failed_tests()},
          {"owed", n.owed()}}},
        {"with_cluster_state", p.with_state()},
-       {"cluster_state", p.has_state() ? vm_status_json(p.state()) : json(nullptr)},
+       {"cluster_state",
+        p.has_state() && !is_following(p) ? vm_status_json(p.state()) : json(nullptr)},
        {"covers", vm_statuses_json(p.covers())},
-       {"unattached_disks", p.unattached_disks()}},
+       {"unattached_disks", p.unattached_disks()},
+       {"standby", is_following(p) ? following_json(p) : json(nullptr)}},
       p.meta());
 }
 
@@ -434,7 +538,7 @@ settings settings_of(const pb::Policy& p) {
                {"on", {days_text(p)}},
                {"zone", {p.zone()}},
                {"keep", {keep_text(p.keep())}},
-               {"to", {p.url()}},
+               {is_following(p) ? "from" : "to", {p.url()}},
                {"expect", {p.expect()}}};
   std::ranges::sort(out["label"]);
   std::ranges::sort(out["vm"]);
@@ -445,9 +549,18 @@ settings settings_of(const pb::Policy& p) {
     out["limit_upload"] = {size_setting(std::uint64_t{p.upload_kib()} * 1024)};
   out["time_limit"] = {seconds_setting(run_limit::seconds_of(p))};
   out["freeze_timeout"] = {seconds_setting(freeze_limit::seconds_of(p.freeze_seconds()))};
-  if (p.action() == P::BACKUP) {
+  if (!p.url().empty()) {
     out["check_share"] = {check_share_text(p)};
     out["test"] = {p.tests() ? "on" : "off"};
+  }
+  if (is_following(p)) {
+    out["cluster"] = {followed_cluster_text(p)};
+    out["pool"] = {p.pool()};
+    out["map_pool"] = pair_texts(p.pools());
+    out["map_network"] = pair_texts(p.networks());
+    out["late_after"] = {seconds_setting(late_seconds_of(p))};
+  }
+  if (p.action() == P::BACKUP) {
     out["cluster_state"] = {p.with_state() ? "on" : "off"};
     out["unattached_disks"] = {p.unattached_disks() ? "on" : "off"};
   }

@@ -160,13 +160,14 @@ class site_restore final : public procedure {
   task::step on_status(const command_result& got, task_clock now) {
     if (!got.ok()) return finish_with(got);
     can_adopt_ = got.answer->status().level() >= adoption_level;
-    if (is_dry_run() && !can_adopt_) return finish_with(feature_level_error());
+    if ((is_dry_run() || plan_->is_failback()) && !can_adopt_)
+      return finish_with(feature_level_error());
     for (const auto& m : got.answer->status().members()) {
       if (m.role() != "witness" && m.state() == "ready") ready_nodes_.push_back(m.id());
       plan_->add_member(m.id(), is_healthy_state(m.state()));
     }
     plan_->add_problems(got.answer->status().problems());
-    if (can_adopt_ && inv_.has("--replace") && inv_.has("--others-are-off"))
+    if (can_adopt_ && inv_.has("--accept-loss") && inv_.has("--others-are-off"))
       return ask_for(stage::saved_state, &pb::Query::mutable_saved_state);
     stage_ = stage::vms;
     return vm_pages_.ask(now, timeout_ms_);
@@ -193,8 +194,9 @@ class site_restore final : public procedure {
   task::step on_stores(const command_result& got, task_clock now) {
     if (!got.ok()) return finish_with(got);
     if (!plan_->add_stores(got.answer->store_report()))
-      return finish_with(
-          make_error(errc::not_found, "there are no backups of VMs", "see `backup list`"));
+      return finish_with(make_error(
+          errc::not_found, "there are no backups of VMs",
+          inv_.has("--cluster") ? "check --cluster: see `policy list`" : "see `backup list`"));
     stage_ = stage::manifests;
     return next_round(now);
   }
@@ -347,8 +349,10 @@ class site_restore final : public procedure {
     const auto why = plan_->why_stopped(vm);
     const auto remarks = (fetched.note().empty() ? "" : "; " + fetched.note()) +
                          (why.empty() ? "" : "; not started, because " + why);
-    const auto text = shown_name(vm.tenant, fetched.vm()) + ": restored from the backup of " +
-                      format_utc(fetched.taken_ms()) + remarks;
+    const auto text =
+        shown_name(vm.tenant, fetched.vm()) + ": restored from the backup of " +
+        format_utc(fetched.taken_ms()) + remarks +
+        (fetched.snapshot().empty() ? "" : "; its old disks are in snapshot " + fetched.snapshot());
     remarks.empty() ? plan_->add_note(text) : plan_->add_warning(text);
     last_progress_.clear();
   }
@@ -396,13 +400,53 @@ class site_restore final : public procedure {
     return out.empty() ? "" : "\nLeft to do, as `problem list` shows until it is done:\n" + out;
   }
 
+  /// Returns the steps after a failover or a failback, the most urgent first.
+  std::string standby_text() {
+    name_list unprotected;
+    name_list unaccepted;
+    name_list restored;
+    std::string policy;
+    for (const auto& vm : plan_->vms) {
+      if (!vm.result->ok() || !vm.backup.copy().is_foreign()) continue;
+      const auto& now = vm.result->answer->vm();
+      policy = vm.backup.copy().key().substr(0, vm.backup.copy().key().find('/'));
+      if (!vm.is_disk() &&
+          std::ranges::count(now.policies(), pb::Policy::BACKUP, &pb::Cover::action) == 0)
+        unprotected.add(vm.shown());
+      restored.add(vm.shown());
+      if (!now.unaccepted().empty()) unaccepted.add(vm.shown());
+    }
+    if (policy.empty() || is_dry_run()) return {};
+    std::string out = "\nNext:\n";
+    int number = 0;
+    const auto add = [&](const std::string& step) {
+      plan_->warnings.push_back("left to do: " + step);
+      out += "  " + std::to_string(++number) + ". " + printable(step) + "\n";
+    };
+    add(unprotected.empty()
+            ? "take backups here now, with `policy run NAME`"
+            : "no policy backs up " + unprotected.text() + ": see `help policy create`");
+    if (!unaccepted.empty())
+      add("check " + unaccepted.text() +
+          " with `vm show VM`, then `vm start VM --accept-host-access`");
+    add(plan_->is_failback()
+            ? "at the other site, delete only what was restored above: " + restored.text()
+            : "keep the first site isolated: nothing stops it from starting its VMs");
+    add("stop following, with `policy set " + policy + " --pause`");
+    if (!plan_->is_failback())
+      add("set up what no copy has: DNS and routes, users, quotas, images and notifications");
+    return out;
+  }
+
   command_result outcome(const command_result& status) {
-    auto footer = status.ok() ? unfinished_text(status.answer->status().problems())
-                              : "\nsee `problem list` for what is left to do\n";
+    auto footer = standby_text();
+    footer += status.ok() ? unfinished_text(status.answer->status().problems())
+                          : "\nsee `problem list` for what is left to do\n";
     std::vector<command_result> all;
     bool has_foreign = false;
     for (auto& vm : plan_->vms) {
-      has_foreign = has_foreign || (vm.result->ok() && !vm.backup.store().is_ours());
+      has_foreign =
+          has_foreign || (vm.result->ok() && !vm.backup.store().is_ours() && !vm.backup.has_copy());
       all.emplace_back(std::move(*vm.result)).about = vm.shown();
     }
     if (!is_dry_run() && !std::ranges::all_of(all, &command_result::ok))
@@ -458,9 +502,11 @@ build::result build::restore_all(const invocation& i, const request_context& c) 
   if (const auto valid = backup_choice_of(i); !valid) return tl::unexpected(valid.error());
   if (const auto pool = i.value("--pool"); pool && !is_dns_label(*pool))
     return refuse("--pool: " + build::quoted(*pool) + " is not a name", "see `pool list`");
-  if (i.has("--replace") != i.has("--accept-loss"))
+  if (i.has("--replace") ? !i.has("--accept-loss") && !i.has("--cluster") : i.has("--accept-loss"))
     return refuse("for several VMs, --replace and --accept-loss go together",
-                  "they replace only the disks that are lost");
+                  "they replace only the disks that are lost; --replace --cluster ID fails back");
+  if (i.has("--start") && i.has("--stopped"))
+    return refuse("--start and --stopped cannot be combined");
   if (const auto name = i.value("--tenant"); name && !is_dns_label(*name))
     return refuse(build::quoted(*name) + " is not a name", label_hint(*name));
   constraints labels;

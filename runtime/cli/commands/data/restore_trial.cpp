@@ -18,9 +18,17 @@ tl::expected<chosen_backup, error> chosen_backup::of(const command_result& liste
     return tl::unexpected(make_error(errc::invalid_state, "the manifest of its backup is damaged"));
   chosen_backup out{report.backups(0), std::move(*parsed), {}};
   out.manifest.taken_ms = out.backup.taken_ms();
-  if (const auto id = hex_digits(report.newer().store().cluster()); report.has_newer())
+  const auto id = hex_digits(report.newer().store().cluster());
+  if (out.backup.copy().is_selected()) {
+    archive::apply_mapping(out.backup.copy().mapping(), out.manifest);
+    if (report.has_newer())
+      out.newer = "there is a newer backup than its copy, from " +
+                  format_utc(report.newer().taken_ms()) +
+                  ": `policy run NAME` fetches it, if the target can be reached";
+  } else if (report.has_newer()) {
     out.newer = "cluster " + id + " has a newer backup of this VM, from " +
                 format_utc(report.newer().taken_ms()) + ": --cluster " + id + " selects it";
+  }
   return out;
 }
 
@@ -28,6 +36,11 @@ restore_trial::restore_trial(pb::BackupFetch wanted, const chosen_backup& from)
     : wanted_(std::move(wanted)), manifest_(from.manifest) {
   wanted_.set_store(from.backup.store().path());
   wanted_.set_taken(format_utc(from.backup.taken_ms()));
+  if (from.backup.has_copy()) {
+    *wanted_.mutable_copy() = from.backup.copy();
+    wanted_.mutable_restore()->clear_nodes();
+    wanted_.mutable_restore()->add_nodes(from.backup.copy().node());
+  }
   command_ = archive::restore_command_of(manifest_, wanted_);
 }
 

@@ -7,22 +7,22 @@
 #include "messages/domain/labels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/saved_state.hpp"
+#include "messages/domain/standby.hpp"
 #include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/generation.hpp"
+#include "runtime/backups/archive/restore_plan.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/target_request.hpp"
+#include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
 namespace blixard::cli {
 namespace {
 
 constexpr std::size_t skipped_manifests_max = 8;
-/// A VM whose last backup is this much older than the newest was probably deleted. It stays
-/// stopped.
-constexpr std::int64_t outdated_after_ms = std::int64_t{8} * 24 * 3'600'000;
 
 bool has_same_addresses(const pb::Network& a, const pb::Network& b) {
   return a.subnet() == b.subnet() && a.bridge() == b.bridge() && a.vlan() == b.vlan();
@@ -40,26 +40,6 @@ bool is_same_rule(pb::Rule a, pb::Rule b) {
     rule->clear_meta();
   }
   return a.SerializeAsString() == b.SerializeAsString();
-}
-
-/// The default network always exists, so it is changed instead.
-pb::Command network_command_of(pb::Network network) {
-  pb::Command out;
-  if (network.name() == default_network) {
-    using N = pb::Network;
-    for (const std::uint32_t field : {N::kSubnetFieldNumber, N::kDnsFieldNumber, N::kNatFieldNumber,
-                                      N::kReservedFieldNumber, N::kTenantsFieldNumber})
-      out.mutable_network_set()->add_fields(field);
-    if (network.inbound() != pb::TRAFFIC_DEFAULT || network.outbound() != pb::TRAFFIC_DEFAULT)
-      for (const auto field : {N::kInboundFieldNumber, N::kOutboundFieldNumber})
-        out.mutable_network_set()->add_fields(field);
-    *out.mutable_network_set()->mutable_network() = std::move(network);
-    return out;
-  }
-  if (network.vlan() != 0)
-    network.set_bridge(network.bridge() + "/" + std::to_string(network.vlan()));
-  *out.mutable_network_create() = std::move(network);
-  return out;
 }
 
 }  // namespace
@@ -128,6 +108,7 @@ void site_plan::add_existing(const pb::Vm& vm) {
   unpin_if_host_is_gone(vm);
   auto& known = existing_[shown_name(vm.spec())];
   known.id = vm.id();
+  known.restored_ms = vm.restored_ms();
   known.shown = shown_name(vm.spec());
   known.tenant = vm.spec().tenant();
   known.labels = vm.spec().labels();
@@ -144,9 +125,10 @@ void site_plan::add_existing(const pb::Vm& vm) {
 pb::StoreErrand site_plan::listing_for(const site_vm* vm) const {
   pb::StoreErrand out;
   if (!target_.url().empty()) *out.mutable_target() = target_;
-  auto& list = *out.mutable_list();
+  auto& list = *out.mutable_list() = choice_;
+  list.set_newest(vm != nullptr);
   if (vm != nullptr) {
-    list = choice_;
+    list.set_checks_target(is_failback() && choice_.before_ms() == 0);
     list.set_vm(vm->name);
     list.set_cluster(vm->cluster);
   }
@@ -173,7 +155,7 @@ bool site_plan::add_stores(const pb::StoreReport& report) {
   for (auto& [name, vm] : found) {
     if (vm.cluster.empty() || ours.contains(name)) vm.cluster = choice_.cluster();
     if (const auto known = existing_.find(name); known != existing_.end()) {
-      vm.replaces = known->second.has_lost_disks && inv_.has("--replace");
+      vm.replaces = is_failback() || (known->second.has_lost_disks && inv_.has("--replace"));
       vm.is_skipped = !vm.replaces;
       if (vm.is_skipped) (known->second.has_lost_disks ? lost : kept).add(name);
     }
@@ -181,6 +163,11 @@ bool site_plan::add_stores(const pb::StoreReport& report) {
     if (!vm.is_skipped || may_have_wanted_disk || ++skipped <= skipped_manifests_max)
       vms.push_back(std::move(vm));
   }
+  name_list stale;
+  for (const auto& [name, known] : existing_)
+    if (is_failback() && !known.should_run && !found.contains(name)) stale.add(name);
+  if (!stale.empty() && inv_.has("--all") && !inv_.has("--tenant"))
+    add_warning("not replaced, because the other site has no backups of them: " + stale.text());
   if (!kept.empty()) add_note("skipped, because they exist: " + kept.text());
   if (!lost.empty())
     add_warning("skipped, although no node with their disks is up: " + lost.text() +
@@ -198,10 +185,10 @@ void site_plan::add_manifest(site_vm& vm, const command_result& listed) {
     return;
   }
   static_cast<chosen_backup&>(vm) = std::move(*chosen);
-  vm.should_run = vm.manifest.was_running;
+  vm.should_run = vm.manifest.was_running || inv_.has("--start");
   for (const auto& file : vm.manifest.files)
     if (is_dns_label(file.disk)) vm.disks.insert(file.disk);
-  newest_ms_ = std::max(newest_ms_, vm.backup.taken_ms());
+  newest_ms_ = std::max(newest_ms_, credible_time_of(vm.backup));
 }
 
 /// --others-are-off speaks only for the hosts of the saved state. Its VMs and disks may also have
@@ -243,6 +230,36 @@ void site_plan::claim(site_vm& vm, existing_vm& known) const {
   std::erase_if(vm.disks, [&](const std::string& disk) { return !known.disks.contains(disk); });
 }
 
+void site_plan::match_for_failback(site_vm& vm) {
+  const auto same = names_.find(vm.tenant + "/" + vm.manifest.had.uuid());
+  const auto reject = [&vm](const std::string& why, const std::string& hint) {
+    vm.result = result_of(make_error(errc::invalid_state, why, hint));
+  };
+  if (same != names_.end() && same->second != vm.shown())
+    return reject("it is called " + same->second + " here",
+                  "give it the same name: see `help vm rename`");
+  if (vm.backup.store().is_ours())
+    return reject("its backup is this cluster's own", "--cluster needs the other site's id");
+  if (choice_.before_ms() != 0) return;
+  // The site that took the VM over last has its current data. The date of the backup does not
+  // tell, because the other site may go on backing up its stale VM after a failback.
+  const auto taken_over_ms =
+      vm.manifest.restored_ms != 0 ? vm.manifest.restored_ms : credible_time_of(vm.backup);
+  if (same != names_.end() && existing_.at(same->second).restored_ms > taken_over_ms) {
+    vm.is_skipped = true;
+    return add_note("skipped " + vm.shown() +
+                    ": it has been restored here since the other site took it over");
+  }
+  if (is_outdated(vm)) {
+    vm.is_skipped = true;
+    return add_warning("skipped " + vm.shown() + ": its backups ended long before the others");
+  }
+  if (!vm.backup.stopped() || (vm.manifest.was_running && !vm.is_disk()))
+    return reject("its backup was taken while it ran or was suspended, so it may lack writes",
+                  "stop it there, back it up and follow again; --before TIME accepts the loss");
+  if (!vm.newer.empty()) reject(std::exchange(vm.newer, {}), "--before TIME accepts the older one");
+}
+
 /// The UUID counts before the name, because a VM may have been renamed. Precondition: the newest
 /// backup comes first.
 void site_plan::match_existing() {
@@ -250,7 +267,9 @@ void site_plan::match_existing() {
   for (auto& vm : vms) {
     if (vm.result || vm.is_skipped) continue;
     const auto& uuid = vm.manifest.had.uuid();
-    if (const auto same = names_.find(vm.tenant + "/" + uuid); same != names_.end()) {
+    if (is_failback()) {
+      match_for_failback(vm);
+    } else if (const auto same = names_.find(vm.tenant + "/" + uuid); same != names_.end()) {
       auto& known = existing_.at(same->second);
       if (known.is_former && !known.is_claimed) claim(vm, known);
       vm.is_skipped = !vm.former && (same->second != vm.shown() || known.is_claimed);
@@ -343,7 +362,8 @@ void site_plan::select(std::int64_t now_ms) {
 
 /// A VM that keeps its settings has its networks and rules already.
 bool site_plan::brings_settings(const site_vm& vm) const {
-  return !vm.replaces && vm.disk.empty() && (!vm.former || vm.former->redefines());
+  return (!vm.replaces || is_failback()) && !vm.result && vm.disk.empty() &&
+         (!vm.former || vm.former->redefines());
 }
 
 /// A VM that the former cluster has left behind is part of what is being restored.
@@ -351,7 +371,7 @@ template <class Selector>
 bool site_plan::selects_existing(const std::string& tenant, const Selector& selector) const {
   return std::ranges::any_of(existing_, [&](const auto& named) {
     const existing_vm& vm = named.second;
-    return !vm.is_former && vm.tenant == tenant && satisfies(vm.labels, selector);
+    return !vm.is_former && !is_failback() && vm.tenant == tenant && satisfies(vm.labels, selector);
   });
 }
 
@@ -359,8 +379,11 @@ bool site_plan::selects_existing(const std::string& tenant, const Selector& sele
 /// an empty cluster, and only if nobody has chosen its subnet.
 void site_plan::add_networks(const pb::NetworkItems& present) {
   std::set<std::string> seen;
+  for (const auto& network : present.items())
+    if (is_lan(network)) lans_.insert(network.name());
   for (const auto& vm : vms)
     for (const auto& network : vm.manifest.networks) {
+      if (is_lan(network)) lans_.insert(network.name());
       if (!brings_settings(vm) || !seen.insert(network.name()).second) continue;
       const auto known = std::ranges::find(present.items(), network.name(), &pb::Network::name);
       const bool exists = known != present.items().end();
@@ -368,7 +391,9 @@ void site_plan::add_networks(const pb::NetworkItems& present) {
         continue;
       if (!exists || (network.name() == default_network && existing_.empty() &&
                       known->subnet() == default_subnet))
-        settings.emplace_back("network " + network.name(), network_command_of(network));
+        settings.emplace_back(
+            "network " + network.name() + (is_lan(network) ? " on bridge " + network.bridge() : ""),
+            archive::network_command_of(network));
       else
         add_warning("network " + network.name() +
                     " exists with other addresses or policies than in the backups");
@@ -405,7 +430,15 @@ void site_plan::plan_services() {
                                     : selects_existing(service.tenant(), service.selector()))
         continue;
       const auto what = "service " + shown_name(service.tenant(), service.name());
-      if (!service.address().empty() && may_run_elsewhere(vm))
+      const auto& copy = vm.backup.copy();
+      const bool is_accepted = !copy.is_foreign() || inv_.has(accept_host_flag.name) ||
+                               std::ranges::count(copy.mapping().networks(), service.network(),
+                                                  &pb::NameMapping::Pair::to) != 0;
+      if (!is_accepted && lans_.contains(service.network()))
+        add_warning(
+            what +
+            " is not restored: it would take an address on a LAN, and needs --accept-host-access");
+      else if (!service.address().empty() && may_run_elsewhere(vm))
         add_warning(what + " is not restored: another cluster may hold its address");
       else
         *settings.emplace_back(what, pb::Command{}).second.mutable_service_create() = service;
@@ -415,11 +448,12 @@ void site_plan::plan_services() {
 // ---------------------------------------------------------------- the VMs
 
 bool site_plan::is_outdated(const site_vm& vm) const {
-  return !vm.former && newest_ms_ - vm.backup.taken_ms() > outdated_after_ms;
+  return !vm.former && newest_ms_ - credible_time_of(vm.backup) > outdated_after_ms;
 }
 
 bool site_plan::may_run_elsewhere(const site_vm& vm) const {
-  return !vm.backup.store().is_ours() && !inv_.has("--others-are-off");
+  return !vm.backup.store().is_ours() && !inv_.has("--others-are-off") &&
+         !(is_failback() && vm.backup.stopped() && choice_.before_ms() == 0);
 }
 
 std::string site_plan::why_stopped(const site_vm& vm) const {
@@ -452,7 +486,9 @@ void site_plan::finish() {
     options.set_pool(inv_.value("--pool").value_or(""));
     options.set_no_publish(inv_.has("--no-publish"));
     options.set_replace(vm.replaces);
-    options.set_accept_loss(vm.replaces);
+    options.set_accept_loss(vm.replaces && !is_failback());
+    options.set_redefines(vm.replaces && is_failback());
+    options.set_accepts_host(inv_.has(accept_host_flag.name));
     if (continues_saved_state(vm) && !vm.replaces) options.mutable_former()->set_redefines(true);
     if (vm.former) *options.mutable_former() = *vm.former;
   }

@@ -6,9 +6,11 @@
 //   was left behind by the former cluster          brought back (state/rules/data/former_vms.hpp)
 //   was deleted before that saved its state        skipped
 //   is of another site on the same target          skipped, unless --cluster names that
-//   exists, also under another name                skipped
+//   exists, also under another name                skipped, except in a failback
 //
 // The third to fifth row need the saved state, which only --replace with --others-are-off reads.
+// A failback (--replace without --accept-loss) gives the stopped VMs their backups' disks and
+// settings, and refuses any backup that may lack a write.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +34,7 @@ struct site_vm : chosen_backup {
   std::string cluster;    // the prefix of the id whose backups count
   std::string disk;       // if set, only this disk of the VM's backup
   std::string new_name;   // of a detached disk whose name a restored VM's disk has
-  bool replaces = false;  // the VM exists, but its disks are lost
+  bool replaces = false;  // the VM exists, but its disks are lost or stale
   /// Its manifest only shows how recent the target's backups are, and which disks it had.
   bool is_skipped = false;
   std::optional<pb::FormerObject> former;
@@ -74,6 +76,9 @@ class site_plan {
   /// Completes `settings`, and sets the `fetch` of each VM.
   void finish();
 
+  [[nodiscard]] bool is_failback() const {
+    return inv_.has("--replace") && !inv_.has("--accept-loss");
+  }
   /// Returns why a VM that was running is not started, or an empty string.
   [[nodiscard]] std::string why_stopped(const site_vm& vm) const;
   void add_note(const std::string& text);
@@ -87,6 +92,7 @@ class site_plan {
  private:
   struct existing_vm {
     std::uint64_t id = 0;
+    std::int64_t restored_ms = 0;
     std::string shown;
     std::string tenant;
     google::protobuf::RepeatedPtrField<pb::Label> labels;
@@ -109,6 +115,7 @@ class site_plan {
   [[nodiscard]] bool selects_existing(const std::string& tenant, const Selector& selector) const;
   void unpin_if_host_is_gone(const pb::Vm& vm);
   void claim(site_vm& vm, existing_vm& known) const;
+  void match_for_failback(site_vm& vm);
   void match_existing();
   void add_detached_disks();
   void resolve_disk_names();
@@ -125,6 +132,7 @@ class site_plan {
   std::map<std::string, std::string> names_;     // the same keys, by tenant and UUID
   std::map<std::string, pb::Rule> rules_;        // those that exist or are being created, by name
   std::set<std::string> unrestored_;  // the shown names of what the former cluster has left behind
+  std::set<std::string> lans_;        // the networks on a bridge, here or in a backup
   std::int64_t newest_ms_ = 0;
 };
 

@@ -82,11 +82,15 @@ bool site_trial::take(const pb::TrialResults& results) {
 void site_trial::conclude(bool is_dry_run) {
   for (auto& [vm, trial, best] : items_) {
     // An interrupted run of this command may have finished it just now.
-    vm->is_skipped = best.failure.code == errc::already_exists;
+    vm->is_skipped = best.failure.code == errc::already_exists && !plan_.is_failback();
+    if (best.failure.code == errc::already_exists && vm->is_disk())
+      best.failure.hint = "delete the stale disk, or restore this one with --vm and --as";
     if (vm->is_skipped) plan_.add_note("skipped " + vm->shown() + ": " + best.failure.message);
     if (best.ok()) vm->fetch = trial.fetch_for(best);
     if (const auto why = plan_.why_stopped(*vm); best.ok() && is_dry_run && !why.empty())
       plan_.add_warning(vm->shown() + " would not start, because " + why);
+    if (best.ok() && is_dry_run && vm->fetch.restore().redefines())
+      plan_.add_note("would replace the disks and settings of " + vm->shown());
     if (!best.ok() || is_dry_run) vm->result = std::move(best);
   }
   items_.clear();

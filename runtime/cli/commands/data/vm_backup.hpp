@@ -28,13 +28,14 @@ inline constexpr flag_spec before_flag{
     .help = "use the newest backups from before this time in UTC, such as '2026-12-24 18:00'",
     .level = adoption_level,
     .offered = offered_in::calls};
-inline constexpr flag_spec cluster_flag{
-    .name = "--cluster",
-    .value = "ID",
-    .help = "use the backups of this cluster; the start of its id is enough",
-    .by_default = "this cluster, if it has any",
-    .level = adoption_level,
-    .offered = offered_in::calls};
+inline constexpr flag_spec cluster_flag{.name = "--cluster",
+                                        .value = "ID",
+                                        .help =
+                                            "use the backups of this cluster, or the copies that a "
+                                            "policy keeps of them; the start of its id is enough",
+                                        .by_default = "this cluster, if it has any",
+                                        .level = adoption_level,
+                                        .offered = offered_in::calls};
 
 inline constexpr std::array restore_flags{
     flag_spec{.name = "--vm",
@@ -74,8 +75,14 @@ inline constexpr std::array restore_flags{
               .level = adoption_level},
     flag_spec{.name = "--replace",
               .help = "give the existing, stopped VM the backup's disks, and keep its current ones "
-                      "as a snapshot",
+                      "as a snapshot; with --all and --cluster, fail back: the VMs also get the "
+                      "backups' settings",
               .offered = offered_in::calls},
+    flag_spec{.name = "--start",
+              .help = "with --all: also start the VMs that were stopped in their backups",
+              .level = standby_level,
+              .offered = offered_in::calls},
+    accept_host_flag,
     flag_spec{.name = "--accept-loss",
               .help = "with --replace: take no snapshot, and restore only the disks whose hosts, "
                       "drives or files are lost; with --all, do that for all such VMs",
@@ -131,6 +138,7 @@ inline constexpr std::array attach_flags{flag_spec{.name = "--of",
 
 inline constexpr std::array test_flags{
     taken_flag,
+    cluster_flag,
     flag_spec{
         .name = "--expect",
         .value = "TEXT",

@@ -188,6 +188,7 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   out.set_replace(i.has("--replace"));
   out.set_accept_loss(i.has("--accept-loss"));
   out.set_stopped(i.has("--stopped"));
+  out.set_accepts_host(i.has(accept_host_flag.name));
   out.set_no_publish(i.has("--no-publish"));
   for (auto address : i.values("--ip")) {
     if (address.ends_with("/32")) address.resize(address.size() - 3);
@@ -208,9 +209,10 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
 
 result build::backup_restore(const invocation& i, const request_context& c) {
   if (restores_all(i)) return restore_all(i, c);
-  if (i.has("--others-are-off"))
-    return refuse("--others-are-off is only for --all",
-                  "a single VM starts unless --stopped is given");
+  for (const std::string_view flag : {"--others-are-off", "--start"})
+    if (i.has(flag))
+      return refuse(std::string{flag} + " is only for --all",
+                    "a single VM starts unless --stopped is given");
   if (i.has("--vm") && !i.args.empty())
     return refuse("FILE and --vm cannot be combined", "to rename the restored VM, use --as NAME");
   if (i.has("--vm"))

@@ -187,7 +187,8 @@ class exporter {
       if (value_in(values, "tenant") == tenant_) values.erase("tenant");
     }
     auto object = json::object();
-    bool has_secrets = id.kind == exported_kind::POLICY && values.contains("to");
+    bool has_secrets =
+        id.kind == exported_kind::POLICY && (values.contains("to") || values.contains("from"));
     for (const auto& key : of.keys)
       if (const auto found = values.find(key.name); found != values.end() && key.is_secret)
         has_secrets = true;

@@ -199,7 +199,7 @@ bool object_plan::may_adopt() const {
   if (id.kind == pb::ObjectRef::QUOTA || id.kind == pb::ObjectRef::NETWORK)
     return role == pb::ROLE_ADMIN;
   if (id.kind == pb::ObjectRef::GRANT) return context.cluster.role_in(id.tenant) == pb::ROLE_ADMIN;
-  if (id.kind == pb::ObjectRef::POLICY && current.contains("to"))
+  if (id.kind == pb::ObjectRef::POLICY && (current.contains("to") || current.contains("from")))
     return context.cluster.role_in(tenant_or_default(value_in(current, "tenant"))) ==
            pb::ROLE_ADMIN;
   return id.kind != pb::ObjectRef::IMAGE || current.contains("tenant") || role >= pb::ROLE_OPERATOR;
@@ -323,7 +323,8 @@ build::checked object_plan::run(plan_stage stage, std::string_view command,
     step.trial = added.SerializeAsString();
   }
   // A node first downloads an image, and tests the target of backups.
-  if (command == "image add" || (id.kind == pb::ObjectRef::POLICY && inv->has("--to"))) {
+  if (command == "image add" ||
+      (id.kind == pb::ObjectRef::POLICY && (inv->has("--to") || inv->has("--from")))) {
     step.send.reset();
     step.command = std::move(*inv);
   }

@@ -125,12 +125,13 @@ build::checked plan_policy_change(object_plan& policy) {
       values.erase(key);
       if (policy.wanted.contains(key)) values[key] = policy.wanted[key];
     }
+  const auto* const url_key = policy.wanted.contains("from") ? "from" : "to";
   // The cluster never reveals a target's secrets, so they cannot be compared.
   if (const auto secrets = policy.declared->values.find("secrets");
       secrets != policy.declared->values.end() &&
-      (policy.changes("to") || policy.existing->lacks_secrets)) {
+      (policy.changes(url_key) || policy.existing->lacks_secrets)) {
     values.insert(*secrets);
-    values["to"] = policy.wanted["to"];
+    values[url_key] = policy.wanted[url_key];
     auto& shown = *policy.change.add_settings();
     shown.set_key("secrets");
     shown.set_is_secret(true);

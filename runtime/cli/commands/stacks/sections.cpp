@@ -66,8 +66,9 @@ constexpr auto section_rows = std::to_array<section_row>({
     {object_ref::SERVICE, "services", "service create", true, {}, "ip", {}, "network|ip"},
     {object_ref::POLICY, "policies", "policy create", false,
      "tenant=default|every=day|on=daily|limit_upload=none|time_limit=12h|freeze_timeout=1m|"
-     "unattached_disks=off|check_share=1/30",
-     "zone", "secrets", "tenant|do"},
+     "unattached_disks=off|check_share=1/"
+     "30|cluster=this|pool=none|map_pool=none|map_network=none|late_after=26h",
+     "zone", "secrets", "tenant|do|cluster"},
 });
 
 const command_spec& command_named(std::string_view name) {

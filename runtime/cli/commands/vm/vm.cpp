@@ -71,7 +71,9 @@ constexpr std::array start_flags{
     flag_spec{
         .name = "--discard-memory",
         .help = "discard a suspended VM's saved memory and boot the VM, as after a power failure"},
-    by_label, tenant};
+    accept_host_flag,
+    by_label,
+    tenant};
 constexpr std::array vm_list_flags{with_label,
                                    flag_spec{.name = "--node",
                                              .value = "NODE",
@@ -147,6 +149,7 @@ result act(const invocation& i, const request_context& c) {
   action.set_force(i.has("--force"));
   action.set_accept_loss(i.has("--accept-loss"));
   action.set_discard_memory(i.has("--discard-memory"));
+  action.set_accepts_host(i.has(accept_host_flag.name));
   action.set_keep_disks(i.has("--keep-disk"));
   // Earlier releases ignore this field, but they always delete permanently.
   action.set_now(i.has("--now"));

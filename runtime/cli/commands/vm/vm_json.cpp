@@ -201,6 +201,9 @@ const vm_key vm_keys[] = {
     {"track_changes", [](const pb::Vm& vm) -> json { return vm.spec().tracks_changes(); }},
     {"protected", [](const pb::Vm& vm) -> json { return vm.spec().is_protected(); }},
     {"in_services", [](const pb::Vm& vm) -> json { return !vm.spec().out_of_services(); }},
+    {"unaccepted",
+     [](const pb::Vm& vm)
+         -> json { return std::vector(vm.unaccepted().begin(), vm.unaccepted().end()); }},
 };
 
 /// Appends the keys directly, because inserting into an ordered object searches all earlier ones.

@@ -339,6 +339,7 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
     f.add("replica lag",
           "up to " + std::to_string(lag) + " s; a failover can lose the writes of that period");
   if (vm.spec().is_protected()) f.add("protection", "on");
+  for (const auto& flag : vm.unaccepted()) f.add("not accepted", printable(flag));
   if (vm.spec().tracks_changes()) f.add("change tracking", "on, even with one replica");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
     f.add("disk", format_size(vm.spec().disk_bytes()));
@@ -465,8 +466,9 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
     out += "; at the next start: " + waits;
   if (const auto disks = pending_disks_text(vm); !disks.empty()) out += "; " + disks;
   if (const auto when = job_text(vm); !when.empty()) out += "; will be deleted " + when;
+  const bool is_ending = vm.desired() == pb::DESIRED_DELETED || vm.phase() == pb::PHASE_STOPPING;
   out += pending_action_text(vm, names) + undelete_hint_text(vm) + "\n" +
-         setting_warnings_text(vm) + rejected_text(vm.rejected(), names);
+         (is_ending ? "" : setting_warnings_text(vm)) + rejected_text(vm.rejected(), names);
   // Only `vm show` warns about a pinned VM, which is not expected to fail over.
   if (vm.spec().placement().node() == 0) out += misplaced_text(vm, names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";

@@ -432,6 +432,7 @@ void job_start(const tables& /*t*/, const pb::Query& q, permission_check& j) {
               : back.browse()     ? "browsing a backup"
                                   : "`backup restore`");
     if (back.has_from()) j.require(pb::ROLE_ADMIN, everywhere, "--from");
+    if (back.has_copy()) j.require(pb::ROLE_ADMIN, everywhere, "using a copy");
     return;
   }
   const auto& image = job.image();

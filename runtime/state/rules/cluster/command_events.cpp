@@ -187,6 +187,12 @@ std::optional<command_summary> policy_summary(const machine::tables& t, const cm
       return command_summary{.about = {"vm", tenant_or_default(run.tenant()), run.vm()},
                              .n = {0, 1}};
     }
+    case cmd::kPolicyClear: {
+      const auto& clear = c.policy_clear();
+      auto summary = policy_summary_by_name(t, clear.name(), clear.vm().empty() ? 0 : 1);
+      summary.detail = clear.vm();
+      return summary;
+    }
     case cmd::kPolicyForget:
       return command_summary{.about = {"cluster"}, .detail = c.policy_forget()};
     default:

@@ -1,6 +1,7 @@
 // The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts,
 // link_problems.cpp their links, disk_problems.cpp and damage_problems.cpp the disks,
-// restore_problems.cpp what a restored cluster lacks, and problems.cpp everything else.
+// restore_problems.cpp what a restored cluster lacks, standby_problems.cpp the copies, and
+// problems.cpp everything else.
 #pragma once
 
 #include <cstdint>
@@ -104,6 +105,9 @@ class problem_search {
   void check_lost_images();
   void check_authority();
   void check_backup(const pb::Cover& row);
+  void check_standby();
+  void check_acceptance(const pb::Vm& vm, const subject& about);
+  void check_rival(const pb::Cover& row);
   void check_unprotected();
   void check_policy(const pb::Policy& policy);
   void check_networks();

@@ -152,7 +152,10 @@ problem_list problem_search::run() {
     check_undo(disk, about);
   });
   check_kept_copies();
-  in_.covers.items.for_each([&](const auto& i) { check_backup(*i.message); });
+  in_.covers.items.for_each([&](const auto& i) {
+    if (!i.message->has_followed()) check_backup(*i.message);
+  });
+  check_standby();
   in_.policies.items().for_each([&](const auto& i) { check_policy(*i.message); });
   check_unprotected();
   check_networks();
@@ -214,6 +217,7 @@ bool problem_search::is_known(const std::string& key) const {
 void problem_search::check_vm(const pb::Vm& vm) {
   if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return;
   const subject about{vm.spec().tenant(), vm.spec().name(), vm.node()};
+  check_acceptance(vm, about);
   const auto report = [&](const alert_kind& kind, const char* what, const reason& why,
                           const char* verb) {
     for (const auto& each :
@@ -366,6 +370,7 @@ void problem_search::check_images() {
 }
 
 void problem_search::check_backup(const pb::Cover& row) {
+  check_rival(row);
   const bool has_failed = row.has_failure() && !row.owed();
   const bool test_has_failed = row.test().verdict() == pb::BackupTest::FAILED;
   if (row.vm_id() != 0) covered_[row.policy()].insert(row.vm());
@@ -426,7 +431,7 @@ void problem_search::check_policy(const pb::Policy& policy) {
         "policy " + policy.name() + " is paused, and takes no backups",
         {advice_of({run_step({"policy", "set", policy.name(), "--resume"})})});
   if (policy.paused()) return;
-  if (!policy.url().empty() && in_.targets.find(policy.url()) == nullptr)
+  if (lacks_secrets(in_.targets, policy))
     add(alert_kinds::policy_broken, key + "/secrets", about,
         {"policy " + policy.name() + " lacks the secrets of its target",
          "run `policy set " + policy.name() + " --secrets FILE`"});

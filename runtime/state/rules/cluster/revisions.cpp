@@ -153,8 +153,8 @@ void authorize_adoption(const machine::tables& t, const pb::Command& c, permissi
   if (kind == object_ref::RULE && rule != nullptr && j.has().sees(rule->to_tenant()))
     return j.require(pb::ROLE_OPERATOR, rule->to_tenant(), what);
   if (kind == object_ref::POLICY && policy != nullptr && j.has().sees(policy->tenant()))
-    return j.require(policy->action() == pb::Policy::BACKUP ? pb::ROLE_ADMIN : pb::ROLE_OPERATOR,
-                     policy->tenant(), what);
+    return j.require(policy->url().empty() ? pb::ROLE_OPERATOR : pb::ROLE_ADMIN, policy->tenant(),
+                     what);
   j.require(pb::ROLE_ADMIN, everywhere, what);
 }
 

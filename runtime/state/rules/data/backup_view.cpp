@@ -26,10 +26,17 @@ sample test_passed(const pb::Cover& row) {
   return row.has_test() ? sample{row.test().verdict() == pb::BackupTest::PASSED} : std::nullopt;
 }
 
+sample last_boot_seconds(const pb::Cover& row) {
+  return test_passed(row) == 1 ? sample{row.test().time_ms() / 1000} : std::nullopt;
+}
+
+sample fits_here(const pb::Cover& row) { return row.followed().misfit().empty(); }
+
 struct backup_family {
   std::string_view name;
   sample (*value)(const pb::Cover&);
   std::string_view help;
+  pb::Policy::Action action = pb::Policy::BACKUP;
 };
 constexpr std::array backup_families{
     backup_family{"blixard_vm_backup_good_timestamp_seconds", last_success_seconds,
@@ -38,7 +45,15 @@ constexpr std::array backup_families{
                   "Time since which the VM has had no successful backup. Present only if the "
                   "backup is late, or its last attempt failed and will not be retried."},
     backup_family{"blixard_vm_backup_test_passed", test_passed,
-                  "1 if the last restore test passed, 0 if it failed."}};
+                  "1 if the last restore test passed, 0 if it failed."},
+    backup_family{"blixard_standby_copy_timestamp_seconds", last_success_seconds,
+                  "Time of the backup that is the followed VM's newest copy.", pb::Policy::FOLLOW},
+    backup_family{"blixard_standby_booted_timestamp_seconds", last_boot_seconds,
+                  "Time of the last test of the followed VM's copy. Absent if that has failed.",
+                  pb::Policy::FOLLOW},
+    backup_family{"blixard_standby_fits", fits_here,
+                  "1 if a failover could restore and start the followed VM, beside all others.",
+                  pb::Policy::FOLLOW}};
 
 }  // namespace
 
@@ -55,10 +70,11 @@ std::string backup_view::exposition() const {
       const pb::Cover& row = *i.message;
       const auto* policy = policies.items.find(std::string_view{row.policy()});
       const auto value = family.value(row);
-      if (!value || row.vm_id() == 0 || policy->message->action() != pb::Policy::BACKUP) return;
-      // All three label values are DNS labels, so nothing has to be escaped.
+      if (!value || row.vm_id() == 0 || policy->message->action() != family.action) return;
+      // All label values consist of DNS labels, so nothing has to be escaped.
       lines.append(family.name).append("{tenant=\"").append(row.tenant());
       lines.append("\",vm=\"").append(row.vm()).append("\",policy=\"").append(row.policy());
+      if (row.has_followed()) lines.append("\",store=\"").append(row.store());  // names can recur
       lines.append("\"} ").append(std::to_string(*value)).append("\n");
     });
     if (lines.empty()) continue;

@@ -102,6 +102,7 @@ void continue_record(const pb::Vm& old, pb::Vm& vm) {
   vm.set_copies_generation(old.copies_generation());
   vm.set_first_name(old.first_name());
   *vm.mutable_events() = old.events();
+  *vm.mutable_traces() = old.traces();
   if (vm.meta().stack().empty()) vm.mutable_meta()->set_stack(old.meta().stack());
   for (auto& disk : *vm.mutable_disks())
     if (const auto had = std::ranges::find(old.disks(), disk.name(), &pb::Disk::name);
@@ -143,6 +144,8 @@ bool make_vm_of_backup(const command_context& w, pb::VmCreate create, const pb::
   return make_vm(command_context{*without}, create, &backup, vm, answer);
 }
 
+}  // namespace
+
 bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                  pb::Answer& answer) {
   auto create = request.create();
@@ -157,8 +160,6 @@ bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::
   continue_record(*old, vm);
   return true;
 }
-
-}  // namespace
 
 bool prepare_former_vm(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                        pb::Answer& answer) {

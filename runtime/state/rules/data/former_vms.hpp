@@ -21,6 +21,11 @@ namespace blixard::state {
 [[nodiscard]] bool prepare_former_vm(const command_context& w, const pb::BackupReturn& request,
                                      pb::Vm& vm, pb::Answer& answer);
 
+/// Gives the stored VM `vm`, whose disks are blank, the backup's name, settings and set of disks.
+/// Returns false and sets the error in `answer` if that is not possible.
+[[nodiscard]] bool redefine_vm(const command_context& w, const pb::BackupReturn& request,
+                               pb::Vm& vm, pb::Answer& answer);
+
 /// Frees the name of a disk that a former cluster has left behind, attached or not. Returns the
 /// disk, which has no key if there is no such disk.
 pb::NamedDisk take_former_disk(const command_context& w, const std::string& tenant,

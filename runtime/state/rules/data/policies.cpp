@@ -16,6 +16,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
+#include "runtime/state/rules/standby/standby.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -45,7 +46,9 @@ constexpr std::array settable{P::kLabelsFieldNumber,        P::kVmsFieldNumber,
                               P::kExpectFieldNumber,        P::kPausedFieldNumber,
                               P::kLimitSecondsFieldNumber,  P::kEveryMinutesFieldNumber,
                               P::kFreezeSecondsFieldNumber, P::kUnattachedDisksFieldNumber,
-                              P::kCheckPartsFieldNumber};
+                              P::kCheckPartsFieldNumber,    P::kPoolFieldNumber,
+                              P::kPoolsFieldNumber,         P::kNetworksFieldNumber,
+                              P::kLateSecondsFieldNumber};
 
 policy_table& policy_rows(const command_context& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const command_context& w) { return std::get<target_table>(w.tables.all); }
@@ -80,8 +83,8 @@ void require_target_role(permission_check& j) {
   j.require(pb::ROLE_ADMIN, everywhere, "setting a backup target or its secrets");
 }
 
-void authorize_policy_create(const machine::tables& /*t*/, const pb::Command& c,
-                             permission_check& j) {
+void authorize_policy_create(const machine::tables& t, const pb::Command& c, permission_check& j) {
+  if (t.level() >= standby_level) require_standby_role(c.policy_create().policy(), j);
   require_policy_role(c.policy_create().policy(), "`policy create`", j);
   if (c.policy_create().policy().action() == P::BACKUP) require_target_role(j);
 }
@@ -89,8 +92,10 @@ void authorize_policy_create(const machine::tables& /*t*/, const pb::Command& c,
 void authorize_named_policy(const machine::tables& t, const std::string& name,
                             std::string_view what, permission_check& j) {
   j.require_in_any_tenant(pb::ROLE_OPERATOR, what);
-  if (const auto* policy = find_visible_policy(t, name, j.has()))
+  if (const auto* policy = find_visible_policy(t, name, j.has())) {
+    require_standby_role(*policy, j);
     require_policy_role(*policy, what, j);
+  }
 }
 
 void authorize_policy_set(const machine::tables& t, const pb::Command& c, permission_check& j) {
@@ -112,8 +117,10 @@ void authorize_policy_run(const machine::tables& t, const pb::Command& c, permis
   if (!run.vm().empty())
     return j.require(pb::ROLE_OPERATOR, tenant_or_default(run.tenant()), "`backup run`");
   j.require_in_any_tenant(pb::ROLE_OPERATOR, "`policy run`");
-  if (const auto* policy = find_visible_policy(t, run.name(), j.has()))
+  if (const auto* policy = find_visible_policy(t, run.name(), j.has())) {
+    require_standby_role(*policy, j);
     j.require(pb::ROLE_OPERATOR, policy->tenant(), "`policy run`");
+  }
 }
 
 // ---------------------------------------------------------------- validation
@@ -160,11 +167,13 @@ std::string policy_action_error(const P& policy) {
   if (policy.freeze_seconds() > freeze_limit::max_seconds)
     return "--freeze-timeout can be at most " + run_limit::text_of(freeze_limit::max_seconds);
   if (backs_up && policy.url().empty()) return "a backup policy needs a target: add --to";
-  if (!backs_up && (!policy.url().empty() || policy.upload_kib() != 0 || policy.tests() ||
-                    !policy.expect().empty() || policy.with_state()))
+  const bool has_target = backs_up || is_following(policy);
+  if (has_target && policy.url().empty()) return "--do follow needs a target: add --from";
+  if ((!has_target && (!policy.url().empty() || policy.tests() || !policy.expect().empty())) ||
+      (!backs_up && (policy.upload_kib() != 0 || policy.with_state())))
     return "--to, --limit-upload, --test, --expect and --cluster-state are only for backups";
   if (!backs_up && policy.unattached_disks()) return "--unattached-disks is only for backups";
-  if (policy.has_check_parts() && (!backs_up || policy.check_parts() > check_parts_max))
+  if (policy.has_check_parts() && (!has_target || policy.check_parts() > check_parts_max))
     return "--check-share is only for backups, and must be at least 1/" +
            std::to_string(check_parts_max);
   if (!is_plain(policy.url()) || !is_plain(policy.expect()))
@@ -210,7 +219,10 @@ void store_policy(const command_context& w, P policy, const pb::PolicySet& reque
   if (secrets.size() > secrets_max_bytes || (!secrets.empty() && policy.url().empty()))
     return refuse(answer, errc::invalid_argument,
                   "--secrets is only for backups, and can be at most 16 KiB");
-  const bool is_new = !policy.url().empty() && target_rows(w).find(policy.url()) == nullptr;
+  if (!check_standby_settings(w, policy, answer)) return;
+  const auto key = is_following(policy) ? own_secrets_key(policy) : policy.url();
+  const bool is_new =
+      secrets.empty() ? lacks_secrets(target_rows(w), policy) : target_rows(w).find(key) == nullptr;
   if (is_new && secrets.empty() && policy.url_index() == w.applied.value())
     return refuse(answer, errc::invalid_argument,
                   "the cluster does not have the secrets of this target", "add --secrets FILE");
@@ -221,7 +233,7 @@ void store_policy(const command_context& w, P policy, const pb::PolicySet& reque
   if (!w.tables.has_capacity(policy.ByteSizeLong() + secrets.size(), answer)) return;
   if (!secrets.empty()) {
     pb::BackupTarget target;
-    target.set_url(policy.url());
+    target.set_url(key);
     target.set_secrets(secrets);
     target_rows(w).put(std::move(target));
   }
@@ -241,6 +253,7 @@ void copy_policy_fields(const command_context& w, P& policy, P given, const Fiel
   }
   if (w.level() < backup_coverage_level) given.clear_unattached_disks();
   if (w.level() < check_share_level) given.clear_check_parts();
+  if (w.level() < standby_level) clear_standby_settings(given);
   std::vector<const google::protobuf::FieldDescriptor*> taken;
   for (const int field : settable)
     if (std::ranges::any_of(fields, [field](auto f) { return static_cast<int>(f) == field; }))
@@ -281,6 +294,7 @@ void create_policy(const command_context& w, const pb::PolicySet& request, pb::A
   policy.set_name(wanted.name());
   policy.set_tenant(std::string{tenant_or_default(wanted.tenant())});
   policy.set_action(wanted.action());
+  if (is_following(policy)) policy.set_followed_cluster(wanted.followed_cluster());
   policy.set_created_ms(w.time_ms);
   policy.set_turn(w.applied.value());
   policy.set_url_index(w.applied.value());
@@ -308,8 +322,12 @@ void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answe
 
 /// The policy's backups and snapshots are kept, and so are the secrets needed to read them.
 void delete_policy(const command_context& w, const std::string& name, pb::Answer& answer) {
-  if (find_visible_policy(w.tables, name, w.tables.caller_permissions) == nullptr)
-    return refuse_no_policy(answer, name);
+  const auto* policy = find_visible_policy(w.tables, name, w.tables.caller_permissions);
+  if (policy == nullptr) return refuse_no_policy(answer, name);
+  if (!copies_below(w.tables, name).empty())
+    return refuse(answer, errc::invalid_state, "policy " + quote(name) + " still has copies",
+                  "pause it, and delete them with `policy clear " + name + "`");
+  target_rows(w).erase(own_secrets_key(*policy));
   auto& covers = std::get<coverage_table>(w.tables.all);
   std::vector<std::string> keys;
   const auto first = cover_key(name, 0);
@@ -335,10 +353,6 @@ void refuse_without_secrets(pb::Answer& answer, const P& policy) {
   refuse(answer, errc::invalid_state,
          "policy " + quote(policy.name()) + " is missing the secrets of its target",
          "`policy set " + policy.name() + " --secrets FILE` provides them");
-}
-
-bool lacks_secrets(const command_context& w, const P& policy) {
-  return !policy.url().empty() && target_rows(w).find(policy.url()) == nullptr;
 }
 
 /// A request that is still pending keeps its options.
@@ -378,7 +392,7 @@ void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answ
     return refuse(answer, errc::invalid_state,
                   label + (is_disk ? " has not been used yet" : " has not used its disk yet"));
   for (const auto* policy : found)
-    if (lacks_secrets(w, *policy)) return refuse_without_secrets(answer, *policy);
+    if (lacks_secrets(target_rows(w), *policy)) return refuse_without_secrets(answer, *policy);
   for (const auto* policy : found) {
     auto row = coverage_row_for(w, *policy, vm.get());
     row.set_asked(w.applied.value());
@@ -396,8 +410,11 @@ void run_policy(const command_context& w, const pb::PolicyRun& request, pb::Answ
   if (!request.vm().empty()) return run_for_vm(w, request, answer);
   const auto* old = find_visible_policy(w.tables, request.name(), w.tables.caller_permissions);
   if (old == nullptr) return refuse_no_policy(answer, request.name());
-  if (lacks_secrets(w, *old)) return refuse_without_secrets(answer, *old);
-  if (w.level() >= backup_coverage_level && request.has_options() && old->action() != P::BACKUP)
+  if (lacks_secrets(target_rows(w), *old)) return refuse_without_secrets(answer, *old);
+  if (w.level() >= standby_level && request.options().test() && !is_following(*old))
+    return refuse(answer, errc::invalid_argument, "--test is only for --do follow",
+                  "see `help backup test`");
+  if (w.level() >= backup_coverage_level && request.has_options() && old->url().empty())
     return refuse(answer, errc::invalid_argument, "--full and --full-check are only for backups");
   P policy = *old;
   auto& sweep = begin_sweep(policy);
@@ -408,12 +425,13 @@ void run_policy(const command_context& w, const pb::PolicyRun& request, pb::Answ
 }
 
 void forget_target(const command_context& w, const std::string& url, pb::Answer& answer) {
+  const auto* target = target_rows(w).find(url);
   std::string user;
   const auto find_user = [&](const auto& i) {
-    if (i.message->url() == url) user = i.message->name();
+    if (target_of_policy(target_rows(w), *i.message) == target) user = i.message->name();
   };
   policy_rows(w).items().for_each(find_user);
-  if (target_rows(w).find(url) == nullptr)
+  if (target == nullptr)
     return refuse(answer, errc::not_found, "the cluster has no secrets for that target",
                   "see `policy list`");
   if (!user.empty())
@@ -427,6 +445,11 @@ void forget_target(const command_context& w, const std::string& url, pb::Answer&
 
 std::string_view tenant_of(const pb::Policy& policy) noexcept {
   return policy.tenant() == everywhere ? std::string_view{} : std::string_view{policy.tenant()};
+}
+
+const pb::BackupTarget* target_of_policy(const target_table& all, const pb::Policy& policy) {
+  const auto* own = is_following(policy) ? all.find(own_secrets_key(policy)) : nullptr;
+  return own != nullptr ? own : all.find(policy.url());
 }
 
 error no_such_policy(std::string_view name) {

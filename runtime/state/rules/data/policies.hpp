@@ -105,6 +105,13 @@ struct next_run {
 [[nodiscard]] next_run next_run_of(const machine::tables& t, const pb::Cover& row,
                                    const run_load& load, std::int64_t now_ms);
 
+/// Returns the policy's target, whose secrets may be the policy's own. Null if there are none.
+[[nodiscard]] const pb::BackupTarget* target_of_policy(const target_table& all,
+                                                       const pb::Policy& policy);
+[[nodiscard]] inline bool lacks_secrets(const target_table& all, const pb::Policy& policy) {
+  return !policy.url().empty() && target_of_policy(all, policy) == nullptr;
+}
+
 /// Returns true if the policy starts or stops VMs. Such a policy has no coverage rows.
 [[nodiscard]] inline bool is_power_policy(const pb::Policy& policy) noexcept {
   return policy.action() == pb::Policy::START || policy.action() == pb::Policy::STOP;

@@ -10,6 +10,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/policy_view.hpp"
+#include "runtime/state/rules/standby/standby.hpp"
 
 namespace blixard::state {
 namespace {
@@ -57,6 +58,10 @@ class policy_presenter {
     pb::Cover out = row;
     out.set_standing(status_of(row));
     out.set_action(policy.action());
+    if (row.has_followed()) {
+      out.mutable_followed()->clear_manifest();
+      out.mutable_followed()->set_node(node_of_copies(t_, row));
+    }
     const bool sees_policy = caller_.sees(policy.tenant());
     if (sees_policy) out.set_url(policy.url());
     if (const auto run = runs_.find(row.key()); run != runs_.end()) {
@@ -81,8 +86,7 @@ class policy_presenter {
   [[nodiscard]] pb::Policy shown(const pb::Policy& policy) const {
     pb::Policy out = with_warnings(t_, policy);
     *out.mutable_counts() = covers_.of(policy.name()).counts;
-    out.set_lacks_secrets(!policy.url().empty() &&
-                          std::get<target_table>(t_.all).find(policy.url()) == nullptr);
+    out.set_lacks_secrets(lacks_secrets(std::get<target_table>(t_.all), policy));
     if (const auto* row = covers_.find(cover_key(policy.name(), 0)))
       *out.mutable_state() = shown(policy, *row);
     return out;
@@ -112,6 +116,7 @@ bool are_opposed(const pb::Policy& a, const pb::Policy& b) {
 }
 
 pb::Policy with_warnings(const machine::tables& t, pb::Policy policy) {
+  if (is_following(policy)) return policy;
   const auto selected = check_selection(t.vms_and_nodes, policy);
   std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
     const auto is_shared = [&](const vm_ptr& vm) { return policy_selects(*i.message, *vm); };
@@ -160,7 +165,8 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
     list.set_vms_without_backups(count_vms_without_backups(t, query.tenant(), caller));
   if (caller.in(everywhere) < pb::ROLE_ADMIN) return;
   std::get<target_table>(t.all).items().for_each([&](const target_table::item& i) {
-    if (!used.contains(i.message->url())) list.add_idle_targets(i.message->url());
+    if (!used.contains(i.message->url()) && !is_own_secrets_key(i.message->url()))
+      list.add_idle_targets(i.message->url());
   });
 }
 
@@ -174,6 +180,7 @@ void show_policy(const machine::tables& t, const pb::PolicyList& query, const pe
   const policy_presenter presenter{t, caller};
   auto& list = *out.mutable_policies();
   auto& one = *list.add_items() = presenter.shown(*policy);
+  list.set_time_ms(query.time_ms());
   const auto page_size = query.limit() == 0 ? page_max : std::min(query.limit(), page_max);
   const auto from = std::max(cover_key(policy->name(), 0), query.after()) + '\0';
   std::get<coverage_table>(t.all).items().for_each_from(

@@ -30,6 +30,7 @@
 #include "runtime/state/rules/data/policy_view.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
+#include "runtime/state/rules/standby/standby.hpp"
 
 namespace blixard::state {
 namespace {
@@ -150,6 +151,13 @@ void clear_request(pb::Cover& row) {
   row.clear_options();
 }
 
+void put_test_result(const command_context& w, pb::Cover row, const pb::BackupTest& test) {
+  row.clear_untried();
+  const bool has_verdict = test.verdict() != pb::BackupTest::NOT_TRIED;
+  *(has_verdict ? row.mutable_test() : row.mutable_untried()) = test;
+  coverage_rows_of(w).put(std::move(row));
+}
+
 /// Records the end of one run.
 class run_ending : command_context {
  public:
@@ -179,6 +187,8 @@ class run_ending : command_context {
         run_.kind() == pb::Run::SNAPSHOT ? snapshot != nullptr : failure.code() == reason::NOTHING;
     if (run_.kind() == pb::Run::TEST) {
       end_test(failure);
+    } else if (run_.kind() == pb::Run::PLACE || run_.kind() == pb::Run::REFRESH) {
+      if (updates_row_) end_standby_run(report, failure, was_lost);
     } else {
       // A manually requested run that was lost is retried only once, because the run itself may be
       // what brings its node down.
@@ -187,6 +197,7 @@ class run_ending : command_context {
       const bool retries_request =
           has_other || (!is_in_sync && was_lost && row_.ended_id() < row_.asked());
       row_.set_ended_id(run_.id());
+      if (level() >= standby_level && report.has_rival()) *row_.mutable_rival() = report.rival();
       if (row_.asked() < run_.id() && !retries_request) clear_request(row_);
       if (!is_in_sync)
         fail(failure, was_lost || has_other);
@@ -214,6 +225,16 @@ class run_ending : command_context {
     const auto vm = subject_of(vms_and_nodes, run_);
     row_.add_unreadable_on(run_.node());
     return vm && !was_cancelled_ && untried_replica(tables, *vm, row_) != 0;
+  }
+
+  void end_standby_run(const pb::RunEnd& report, reason failure, bool was_lost) {
+    const bool retries_request = was_lost && row_.ended_id() < row_.asked();
+    failure = record_standby_run(*this, run_, report, std::move(failure), row_);
+    if (report.has_more() && failure.code() == reason::NOTHING) return;
+    row_.set_ended_id(run_.id());
+    if (row_.asked() < run_.id() && !retries_request) clear_request(row_);
+    failure.code() == reason::NOTHING ? succeed(0) : fail(failure, was_lost);
+    if (run_.kind() == pb::Run::REFRESH) review_copies(*this, row_);
   }
 
   /// The verdict arrives separately, through record_test_result().
@@ -349,8 +370,9 @@ class run_ending : command_context {
     const auto code =
         run_.kind() == pb::Run::SNAPSHOT ? reason::SNAPSHOT_FAILED : reason::BACKUP_FAILED;
     const std::uint64_t attempt = run_.is_owed() ? run_.attempt() : 0;
-    emit_coverage_event(*this, row_, run_.node(),
-                        because(make_reason(code, {attempt, pause_ms}, {run_.policy()}), cause));
+    if (!row_.has_followed())  // the tenant and the VM are another cluster's
+      emit_coverage_event(*this, row_, run_.node(),
+                          because(make_reason(code, {attempt, pause_ms}, {run_.policy()}), cause));
     *row_.mutable_failure() = std::move(cause);
     row_.set_failed_ms(time_ms);
   }
@@ -394,20 +416,31 @@ next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_l
   if (out.policy == nullptr) return out;
   const auto& url = out.policy->url();
   const bool is_asked = row.asked() != 0;
-  const bool tests = row.test_owed() && !row.owed() && !is_asked && row.good_id() != 0;
+  // A copy matters most while its refreshes fail, so its test does not wait for them.
+  const bool may_test = row.has_followed() && row.test_owed()
+                            ? t.vms_and_nodes.is_present(node_id{node_of_copies(t, row)})
+                            : !row.owed();
+  const bool tests = row.test_owed() && may_test && !is_asked && row.good_id() != 0;
   if (!row.owed() && !is_asked && !tests) return out;
-  if (!url.empty() && std::get<target_table>(t.all).find(url) == nullptr)
+  const bool tests_copy = tests && row.has_followed();
+  if (lacks_secrets(std::get<target_table>(t.all), *out.policy) && !tests_copy)
     return blocked_by(reason::LACKS_SECRETS);
-  if (out.policy->paused() && !is_asked) return blocked_by(reason::POLICY_PAUSED);
-  out.is_owed = row.owed() && is_retry_due(row, now_ms);
+  if (out.policy->paused() && !is_asked && !tests_copy) return blocked_by(reason::POLICY_PAUSED);
+  out.is_owed = row.owed() && !tests && is_retry_due(row, now_ms);
   if (!out.is_owed && !is_asked && !tests) return out;
   const auto& all = t.vms_and_nodes;
   const auto vm = subject_of(all, row);
-  const auto node = vm ? node_for_vm(t, *vm, row) : row.vm_id() == 0 ? any_node_for(all, row) : 0;
-  if (node == 0) return blocked_by(reason::DISK_UNREACHED);
+  const auto node = vm                   ? node_for_vm(t, *vm, row)
+                    : row.vm_id() == 0   ? any_node_for(all, row)
+                    : tests_copy         ? node_of_copies(t, row)
+                    : row.has_followed() ? node_for_refresh(t, row)
+                                         : 0;
+  if (node == 0 || (row.has_followed() && !all.is_present(node_id{node})))
+    return blocked_by(reason::DISK_UNREACHED);
   if (!load.has_capacity(node, row.vm_id(), url)) return blocked_by(reason::RUN_IN_LINE);
   out.node = node;
   out.kind = tests ? pb::Run::TEST : url.empty() ? pb::Run::SNAPSHOT : pb::Run::BACKUP;
+  if (row.has_followed() && !tests) out.kind = row.vm_id() == 0 ? pb::Run::PLACE : pb::Run::REFRESH;
   return out;
 }
 
@@ -441,6 +474,7 @@ void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer
   run.set_freeze_seconds(policy.freeze_seconds());
   run.set_limit_seconds(run_limit::seconds_of(policy));
   if (next.kind == pb::Run::SNAPSHOT) run.set_snapshot(name_for_snapshot(w, run));
+  if (next.kind == pb::Run::REFRESH) prepare_refresh(policy, *row, run);
   if (next.kind == pb::Run::BACKUP) {
     const auto since_ms = row->pruned_ms() != 0 ? row->pruned_ms() : row->since_ms();
     run.set_prunes(std::llabs(w.time_ms - since_ms) >= prune_every_ms);
@@ -533,6 +567,8 @@ void record_policies_in_snapshots(const command_context& w) {
 
 void record_test_result(const command_context& w, const pb::Task& task,
                         const pb::BackupTest& test) {
+  if (const auto* known = coverage_rows_of(w).find(task.name()); known && known->has_followed())
+    return put_test_result(w, *known, test);
   const auto tested = w.vms_and_nodes.vm(task.tenant(), task.vm());
   // A VM that is newer than the task only has the name of the tested VM.
   if (!tested || (w.level() >= snapshot_identity_level && tested->created_index() > task.id()))
@@ -552,13 +588,8 @@ void record_test_result(const command_context& w, const pb::Task& task,
   for (const auto& [url, row] : rows)
     if (row.good_id() != 0 && row.good_ms() == test.taken_ms() && tested_url.empty())
       tested_url = url;
-  for (auto& [url, row] : rows) {
-    if (!tested_url.empty() && url != tested_url) continue;
-    row.clear_untried();
-    const bool has_verdict = test.verdict() != pb::BackupTest::NOT_TRIED;
-    *(has_verdict ? row.mutable_test() : row.mutable_untried()) = test;
-    coverage_rows_of(w).put(std::move(row));
-  }
+  for (auto& [url, row] : rows)
+    if (tested_url.empty() || url == tested_url) put_test_result(w, std::move(row), test);
 }
 
 }  // namespace blixard::state

@@ -18,6 +18,7 @@
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/standby/standby.hpp"
 #include "runtime/state/rules/vm/power_off.hpp"
 
 namespace blixard::state {
@@ -303,7 +304,7 @@ void update_rows_of_disks(const command_context& w, const std::vector<std::strin
 
 bool policy_selects(const pb::Policy& policy, const pb::Vm& vm) {
   const auto& spec = vm.spec();
-  if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return false;
+  if (vm.desired() == pb::DESIRED_DELETED || vm.has_test() || is_following(policy)) return false;
   if (!is_power_policy(policy) && (vm.disks().empty() || spec.backend() == pb::BACKEND_PROCESS))
     return false;
   if (policy.tenant() != everywhere && policy.tenant() != spec.tenant()) return false;
@@ -386,7 +387,7 @@ void continue_sweep(const command_context& w, const pb::PolicySweep& request, pb
   const auto* policy = std::get<policy_table>(w.tables.all).find(request.name());
   if (policy == nullptr || !policy->has_sweep() || policy->sweep().after() != request.after())
     return refuse(answer, errc::conflict, "the policy's sweep has advanced in the meantime");
-  sweeper{w, *policy}.run_batch();
+  is_following(*policy) ? sweep_followed_vms(w, *policy) : sweeper{w, *policy}.run_batch();
   answer.mutable_done();
 }
 

@@ -7,6 +7,7 @@
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/network/services.hpp"
+#include "runtime/state/rules/standby/standby.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -31,14 +32,18 @@ bool policy_view::is_cancelled(const pb::Run& run) const {
   return run.cancelled() || (task != nullptr && task->cancelled());
 }
 
-const pb::BackupTarget* policy_view::target(std::string_view url) const {
-  return std::get<target_table>(t_.all).find(url);
+const pb::BackupTarget* policy_view::target(const pb::Run& run) const {
+  const auto& all = std::get<target_table>(t_.all);
+  const auto* policy = std::get<policy_table>(t_.all).find(run.policy());
+  return policy != nullptr && is_following(*policy) ? target_of_policy(all, *policy)
+                                                    : all.find(run.url());
 }
 
 std::vector<pb::BackupTarget> policy_view::targets() const {
   std::vector<pb::BackupTarget> out;
-  std::get<target_table>(t_.all).items().for_each(
-      [&](const target_table::item& i) { out.push_back(*i.message); });
+  std::get<target_table>(t_.all).items().for_each([&](const target_table::item& i) {
+    if (!is_own_secrets_key(i.message->url())) out.push_back(*i.message);
+  });
   return out;
 }
 

@@ -24,8 +24,9 @@ class policy_view {
   /// Returns true if the run is cancelled. Its node must stop it and then report its end.
   [[nodiscard]] bool is_cancelled(const pb::Run& run) const;
 
-  /// Returns the target with its secrets, or null if the cluster does not have them.
-  [[nodiscard]] const pb::BackupTarget* target(std::string_view url) const;
+  /// Returns the run's target for its secrets, or null if the cluster does not have them.
+  [[nodiscard]] const pb::BackupTarget* target(const pb::Run& run) const;
+  /// Omits the secrets that belong to a single policy.
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
   /// Returns a hash that changes whenever targets() changes.
   [[nodiscard]] hash128 targets_stamp() const noexcept;

@@ -23,6 +23,7 @@
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/survey.hpp"
+#include "runtime/state/rules/standby/standby.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -235,6 +236,14 @@ void pool_commands::remove(const pb::PoolRemove& request, pb::Answer& answer) {
           answer, errc::invalid_state,
           user + " uses pool " + quote(shown_pool(name)) + " on node " + std::to_string(node->id()),
           "move or delete its disks: see `disk list` and `trash list`");
+  for (const auto* copy : copies_below(tables, {}))
+    for (const auto& node : nodes)
+      if (copy->backup().copy().node() == node->id() &&
+          std::ranges::count(copy->pools(), name) != 0)
+        return refuse(answer, errc::invalid_state,
+                      "a policy keeps copies in " + pool_label(name) + " on node " +
+                          std::to_string(node->id()),
+                      "delete them first: see `help policy clear`");
   std::get<image_table>(tables.all).items().for_each([&](const image_table::item& i) {
     const bool is_snapshot = i.message->has_source();
     if (!is_snapshot && !(i.message->passing() && level() >= damage_level)) return;
@@ -269,7 +278,10 @@ bool begin_live_move(const inventory& in, pb::Vm& vm, pb::Disk& disk, pb::Answer
       answer, why.code() == reason::POOL_MOVE_LACKS_NODE ? errc::unplaceable : errc::invalid_state,
       "the disk cannot move live, because " + vm_label(vm) + " " +
           describe::sentence_for(why, limits::level, names_of(in)),
-      "without --live, it moves during `vm restart " + vm.spec().name() + "`");
+      "without --live, it moves during `vm restart " + vm.spec().name() + "`" +
+          (is_replicated(vm) ? ""
+                             : "; after `vm set " + vm.spec().name() +
+                                   " --track-changes` and that restart, it can move live"));
 }
 
 void pool_commands::move(const pb::DiskMove& request, pb::Answer& answer) {

@@ -33,6 +33,7 @@
 #include "runtime/state/rules/data/rescue.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
+#include "runtime/state/rules/standby/host_access.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/vm_create.hpp"
 #include "runtime/state/tables/dry_run.hpp"
@@ -59,8 +60,9 @@ class file_adoption : command_context {
                              : request_.has_replace() ? prepare_replacement()
                                                       : prepare_new();
     if (!is_prepared || !choose_node() || !give_files()) return false;
+    hold_until_accepted(*this, request_, vm_, answer_);
     store_vm();
-    if (wanted_.desired() == pb::DESIRED_RUNNING) start_vm();
+    if (wanted_.desired() == pb::DESIRED_RUNNING && vm_.unaccepted().empty()) start_vm();
     *answer_.mutable_vm() = *vms_and_nodes.vm(vm_id{vm_.id()});
     return true;
   }
@@ -80,6 +82,7 @@ class file_adoption : command_context {
   bool prepare_new();
   bool prepare_former();
   bool prepare_replacement();
+  bool take_settings();
   bool restore_disk();
   void take_described_disks();
   bool match_existing_disks(const pb::Vm& before);
@@ -221,8 +224,20 @@ bool file_adoption::prepare_replacement() {
   } else if (vm_.disks(0).copies().empty()) {
     for (auto& disk : *vm_.mutable_disks()) blank_disk(*this, disk);
   }
+  if (how.redefines()) return take_settings();
   if (!match_existing_disks(*replaced_)) return false;
   vms_and_nodes.put_vm(vm_);  // its old replicas no longer count
+  return true;
+}
+
+/// For a failback. The snapshot keeps the disks that the backup lacks.
+bool file_adoption::take_settings() {
+  if (vm_.uuid() != request_.create().restored().uuid())
+    return reject(errc::conflict, vm_label(vm_) + " only has the same name as the backup's VM",
+                  "rename it, and run the command again");
+  vms_and_nodes.put_vm(vm_);
+  if (!redefine_vm(*this, request_, vm_, answer_)) return false;
+  take_described_disks();
   return true;
 }
 
@@ -309,17 +324,25 @@ bool file_adoption::choose_node() {
   // The new disks take the place of the old ones, even on a node that accepts nothing new.
   const bool stays = replaced_ && !request_.replace().accept_loss() && !overrides_pool();
   const node_id first{replica_nodes_.empty() ? 0 : replica_nodes_.front()};
-  if (is_dry_run()) {
+  if (is_dry_run() && request_.has_copy()) {
+    node_ = node_id{request_.copy().node()};
+  } else if (is_dry_run()) {
     const auto busy = node_at_work();
     node_ = stays && first ? first : node_for_first_replica(nodes(), vm_, busy ? busy : first);
     return node_ || reject_for_room();
   }
   if (stays && is_in_sync_on(*replaced_, node_)) return true;
+  if (stays && request_.has_copy())
+    return reject(
+        errc::unplaceable,
+        "the copy is on node " + to_string(node_) + ", which has no replica of " + vm_label(vm_),
+        "`policy run NAME` fetches it to a node that has one");
   const bool suits = request_.nodes().empty() ? node_for_first_replica(nodes(), vm_, node_) == node_
                                               : has_room_for_replica(nodes(), vm_, node_);
   return suits || reject(errc::unplaceable,
                          "node " + to_string(node_) + " has no room for " + quote(wanted_.name()),
-                         "run the command again");
+                         request_.has_copy() ? "make room there, because it has the copy"
+                                             : "run the command again");
 }
 
 bool file_adoption::give_files() {
@@ -375,6 +398,7 @@ void file_adoption::store_vm() {
   if (request_.replace().accept_loss() && replaced_)
     *answer_.mutable_rescue() = conclude_rescue(*this, *replaced_, vm_, rescue_for::backup);
   add_other_replicas();
+  if (request_.taken_ms() != 0) vm_.set_restored_ms(time_ms);
   if (request_.taken_ms() != 0)
     emit_event(vm_, now(),
                make_reason(reason::CAME_FROM_BACKUP,

@@ -336,7 +336,9 @@ bool check_replacement(const command_context& w, const pb::BackupReturn::Replace
            "--accept-loss gives them up");
     return false;
   }
-  return check_can_restore(w, vm, image, answer);
+  return wanted.redefines() && w.level() >= standby_level
+             ? check_allowed(operation::restore_snapshot, vm, w.level(), answer)
+             : check_can_restore(w, vm, image, answer);
 }
 
 bool nested_succeeded(const pb::Answer& nested, pb::Answer& outer) {
@@ -350,6 +352,9 @@ void authorize_backup_restore(const machine::tables& t, const pb::Command& c, pe
   const auto& create = c.backup_return().create();
   if (c.backup_return().has_former() && t.level() >= adoption_level)
     return j.require(pb::ROLE_ADMIN, everywhere, "--others-are-off");
+  if ((c.backup_return().has_copy() || c.backup_return().replace().redefines()) &&
+      t.level() >= standby_level)
+    return j.require(pb::ROLE_ADMIN, everywhere, "a failover or a failback");
   if (create.restored().has_test())
     return j.require(pb::ROLE_OPERATOR, tenant_or_default(create.spec().tenant()), "`backup test`");
   if (c.backup_return().has_replace() && t.level() >= layers_level)

@@ -78,8 +78,10 @@ void record_source(const command_context& w, pb::SnapshotSource& source) {
   source.set_tpm(vm->spec().tpm());
   source.set_os(vm->spec().os());
   source.set_hardware(vm->spec().hardware());
-  source.set_kernel(vm->spec().qemu().kernel());
-  source.set_initrd(vm->spec().qemu().initrd());
+  if (vm->unaccepted().empty()) {  // or else a clone would get these files
+    source.set_kernel(vm->spec().qemu().kernel());
+    source.set_initrd(vm->spec().qemu().initrd());
+  }
   source.set_append(vm->spec().qemu().append());
   source.set_firmware(vm->spec().firmware());
   if (w.level() >= pci_layout_level) *source.mutable_layout() = pci_layout_of(*vm);

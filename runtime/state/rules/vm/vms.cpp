@@ -35,6 +35,7 @@
 #include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/network/nics.hpp"
+#include "runtime/state/rules/standby/host_access.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/rules/vm/migrations.hpp"
@@ -203,6 +204,7 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   if (action.action() == pb::VM_START && action.accept_loss() &&
       !check_allowed(operation::accept_loss, *vm, level(), answer))
     return;
+  if (vm = accept_host_access(*this, vm, action, answer); !vm) return;
   // A user's stop holds beyond a planned power-off.
   if (vm->has_after_power_on() && action.action() == pb::VM_STOP) {
     pb::Vm unmarked = *vm;
@@ -620,7 +622,7 @@ const rule_set& vm_rules() {
             size_check::not_needed, replica_effect::none, needs::vm_create,
             run<&c::vm_check, check_vm>},
            {c::kVmActionFieldNumber, 0, proposer::client, size_check::not_needed,
-            replica_effect::rescue, needs::tenant_operator, run<&c::vm_action, &vm_commands::act>},
+            replica_effect::rescue, authorize_vm_action, run<&c::vm_action, &vm_commands::act>},
            {c::kVmPlaceFieldNumber, 0, proposer::node, size_check::not_needed, replica_effect::run,
             needs::nodes_only, run<&c::vm_place, &vm_commands::place>}},
       .queries = {{.field = q::kVmShowFieldNumber,

@@ -9,6 +9,7 @@
 #include <random>
 #include <string>
 
+#include "runtime/backups/layers/copy_files.hpp"
 #include "runtime/backups/layers/layer_writer.hpp"
 #include "runtime/backups/restore/layer_reader.hpp"
 #include "runtime/base/files/sparse.hpp"
@@ -123,7 +124,43 @@ class layers : public testing::Test {
     return content_of(directory / "raw");
   }
 
+  /// Makes the next copy of the stored backup, as a standby does. Returns the bytes of its layers.
+  std::uint64_t refresh(const std::set<std::uint32_t>& damaged = {}) {
+    const auto base = copy;
+    copy = directory / ("copy" + std::to_string(random()));
+    const auto had = std::exchange(copied, parse_index(stored["index"]).value());
+    auto writer = copy_writer::create(copy, base, disk_bytes, [] { return true; }).value();
+    std::uint64_t fetched = 0;
+    for (const auto& piece : plan_refresh(find_disk(had, ""), copied.disks(0), damaged)) {
+      std::vector<std::string> files;
+      for (const auto& layer : piece.layers) {
+        files.push_back(directory / ("layer" + std::to_string(files.size())));
+        EXPECT_TRUE(write_file(files.back(),
+                               stored.at(layer_file("", piece.number, layer.generation)), false));
+        fetched += layer.bytes;
+      }
+      EXPECT_TRUE(writer.apply(piece, files));
+    }
+    EXPECT_TRUE(content_of(copy) == content_of(replica + "/data"));
+    EXPECT_THAT(damage(), testing::IsEmpty());
+    return fetched;
+  }
+
+  std::set<std::uint32_t> damage() const {
+    return damaged_pieces(
+        copy, disk_bytes, [](auto) { return true; }, [] { return true; });
+  }
+
+  /// 0.9.0 does not know the ids.
+  void drop_generation_ids() {
+    auto index = parse_index(stored["index"]).value();
+    index.mutable_disks(0)->clear_generation_ids();
+    stored["index"] = index.SerializeAsString();
+  }
+
   test::temporary_directory directory;
+  std::string copy;
+  pb::BackupIndex copied;
   const std::string replica = disks::directory_of(directory.path(), "d");
   std::mt19937_64 random{
       static_cast<std::uint64_t>(testing::UnitTest::GetInstance()->random_seed())};
@@ -151,6 +188,48 @@ TEST_F(layers, every_backup_equals_the_disk_after_random_writes_trims_and_rollba
     }
     back_up(random() % 2 == 0 ? limits::GiB : limits::MiB);
     ASSERT_TRUE(restored() == content_of(replica + "/data")) << night;
+  }
+}
+
+TEST_F(layers, every_copy_equals_the_disk_through_skipped_full_and_older_backups) {
+  for (int night = 0; night < 60 && !HasFailure(); ++night) {
+    for (auto n = random() % 4; n > 0; --n) {
+      const auto offset = random() % 3 * piece_bytes + random() % (3 * range_bytes + 1) / 512 * 512;
+      write(offset, random() % 3 == 0 ? 0 : 1 + random() % range_bytes);
+    }
+    if (random() % 4 == 0) stored.clear();
+    back_up();
+    if (random() % 5 == 0) drop_generation_ids();
+    if (random() % 3 != 0) refresh();
+  }
+}
+
+TEST_F(layers, a_refresh_fetches_what_the_backups_have_added_and_what_is_damaged) {
+  write(0, 20 * range_bytes);
+  write(piece_bytes, range_bytes);
+  back_up();
+  EXPECT_EQ(refresh(), layer_bytes(20) + layer_bytes(1));
+  write(range_bytes, page);
+  back_up();
+  EXPECT_EQ(refresh(), layer_bytes(1));
+  back_up();
+  EXPECT_EQ(refresh(), 0U);
+  const unique_fd fd{::open(copy.c_str(), O_WRONLY | O_CLOEXEC)};
+  for (const auto offset : {piece_bytes + page, disk_bytes - 3})  // in data, and in a hole
+    ASSERT_TRUE(write_at(fd.get(), offset, "rot", {}));
+  EXPECT_THAT(damage(), testing::ElementsAre(1, 2));
+  EXPECT_EQ(refresh(damage()), layer_bytes(1));
+}
+
+TEST_F(layers, a_copy_refuses_a_malformed_layer) {
+  const auto writer = [this] {
+    return copy_writer::create(directory / "copy", {}, disk_bytes, [] { return true; }).value();
+  };
+  const std::string header(piece_ranges - 1, unchanged_range);
+  for (const auto& layer : {header, header + "?", header + data_range, header + ".x"}) {
+    ASSERT_TRUE(write_file(directory / "layer", layer, false));
+    EXPECT_EQ(writer().apply({.starts_over = true}, {directory / "layer"}).error().code,
+              errc::invalid_state);
   }
 }
 

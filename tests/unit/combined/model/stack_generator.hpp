@@ -112,7 +112,12 @@ inline std::vector<generated_section> generated_sections() {
        of(R"([{"all": true}, {"label": "zone=a"}, {"vm": "v0"}, {"all": true, "to": "/backups/b"},
            {"all": true, "to": "/backups/c", "secrets": "RESTIC_PASSWORD=two\n"}, {"all": true, "limit_upload": "10M"},
            {"label": "zone=b", "time_limit": "90m"}, {"all": true, "test": "off"}, {"label": "zone=a", "expect": "ready"},
-           {"all": true, "unattached_disks": "on"}, {"vm": "v1", "cluster_state": "off"}, {"all": true, "check_share": "1/10"}])")}};
+           {"all": true, "unattached_disks": "on"}, {"vm": "v1", "cluster_state": "off"}, {"all": true, "check_share": "1/10"}])")},
+      {"policies",
+       {"p3"},
+       of(R"({"do": "follow", "from": "/backups/a", "secrets": "RESTIC_PASSWORD=one\n"})"),
+       of(R"([{"pool": "word", "late_after": "1h"}, {"map_pool": "fast=word", "map_network": "lan=n0"},
+           {"cluster": "1f3a9c02e5b7d846"}])")}};
 }
 
 inline constexpr const char* fixed_setting =

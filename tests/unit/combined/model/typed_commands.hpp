@@ -63,6 +63,7 @@ class typed_commands : public state::testing::named_disks {
     pb::NodePools what;
     auto& pool = *what.add_pools() = *pool_on(f.node(node), name);
     pool.set_size_bytes(bytes);
+    pool.set_has_reflinks(true);  // for --do follow
     pool.set_problem(problem);
     report(node, std::move(what));
   }

@@ -297,7 +297,7 @@ TEST_F(policies, secrets_outlive_their_policy_until_the_target_is_forgotten) {
   nightly();
   execute("policy_delete: 'nightly'");
   EXPECT_THAT(listed().idle_targets(), ElementsAre("/t"));
-  EXPECT_EQ(f.sm.policies().target("/t")->secrets(), "RESTIC_PASSWORD=hunter2");
+  EXPECT_EQ(f.sm.policies().targets().at(0).secrets(), "RESTIC_PASSWORD=hunter2");
   EXPECT_EQ(code_of(execute("policy_forget: '/t'")), errc::ok);
   EXPECT_EQ(create("again", "keep { days: 1 } url: '/t'").hint(), "add --secrets FILE");
 }

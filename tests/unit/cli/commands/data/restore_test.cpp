@@ -204,7 +204,7 @@ TEST_F(restore_test, reports_a_lost_node_pin_and_a_lost_fixed_address) {
   std::ofstream(archive::manifest_of(file)) << text_of(m);
   ASSERT_TRUE(run({}).ok());
   EXPECT_EQ(note,
-            "another VM now has its address 10.77.0.50: it gets a new one; the VM was pinned to "
+            "it cannot keep its address 10.77.0.50, and gets a new one; the VM was pinned to "
             "node 2, but can now run on any node");
   pb::Command c;
   ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
@@ -304,7 +304,7 @@ TEST_F(restore_test, reports_the_settings_that_the_vm_loses) {
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
   EXPECT_THAT(note, HasSubstr("without its published port 80: now in use elsewhere"));
-  EXPECT_THAT(note, HasSubstr("address 10.77.0.5: it gets a new one"));
+  EXPECT_THAT(note, HasSubstr("address 10.77.0.5, and gets a new one"));
   EXPECT_EQ(import.more(0).disk(), "data-copy");
 }
 

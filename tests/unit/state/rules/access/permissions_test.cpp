@@ -287,12 +287,12 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
          {"power_off_next {}", admins_of_all}});
   ASSERT_EQ(code_as("", "cluster_level { level: 5 }"), errc::ok);
   check({{"disk_undo { tenant: 'shop' name: 'x' new_name: 'y' }", in_shop},
-         {"restore_expect {}", admins_of_all}});
+         {"restore_expect {}", admins_of_all},
+         {"policy_clear {}", admins_of_all}});
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(all.field(i)->number()));
-    EXPECT_TRUE(rule != nullptr && (rule->from == proposer::node || tried.contains(rule->field)))
-        << all.field(i)->name();
+    EXPECT_TRUE(rule && (rule->from == proposer::node || tried.contains(rule->field))) << i;
   }
 }
 
