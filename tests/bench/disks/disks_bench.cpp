@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "tests/bench/counted.hpp"
+#include "tests/bench/disks/delayed_link.hpp"
 #include "tests/unit/disks/relay_by_hand.hpp"
 
 namespace blixard::disks {
@@ -87,8 +88,8 @@ double median(std::vector<double> of) {
 }
 
 /// Measures all configurations on the same files in each iteration. A ratio above 1 means that the
-/// replicated disk is faster.
-void run(benchmark::State& state, const request& r) {
+/// replicated disk is faster. `round_trip` is added on the way to the replica.
+void run(benchmark::State& state, const request& r, std::chrono::microseconds round_trip = {}) {
   const directory here, there;
   const auto local = filled_disk(here);
   std::map<std::string, std::string> baselines{
@@ -100,7 +101,9 @@ void run(benchmark::State& state, const request& r) {
   if (!r.writes) baselines.erase("to_two_files");
   child node{{DISKS_TEST_NODE, there.path(), "0"}};
   small_cluster known{disk_bytes};
-  known.add_copy(2, "127.0.0.1:" + node.await("\n"));
+  const auto port = static_cast<std::uint16_t>(std::stoi(node.await("\n")));
+  const bench::delayed_link link{port, round_trip};
+  known.add_copy(2, "127.0.0.1:" + std::to_string(round_trip.count() == 0 ? port : link.port()));
   std::map<std::string, std::vector<double>> ratios;
   for (auto _ : state) {
     const auto seconds = [&] {
@@ -109,6 +112,7 @@ void run(benchmark::State& state, const request& r) {
       return measure_replicated(r, vm);
     }();
     state.SetIterationTime(seconds / r.count);
+    ratios["per_second"].push_back(r.count / seconds);
     for (const auto& [name, image] : baselines) {
       const auto baseline = measure(r, image);
       if (std::min(baseline, seconds) < 0) return state.SkipWithError("qemu-img bench failed");
@@ -124,6 +128,14 @@ constexpr std::uint64_t large = limits::MiB;
 
 void scattered_read_depth_1(benchmark::State& state) { run(state, {4096, scatter, 5'000, 1}); }
 void scattered_read_depth_16(benchmark::State& state) { run(state, {4096, scatter, 30'000, 16}); }
+void scattered_read_depth_128(benchmark::State& state) { run(state, {4096, scatter, 30'000, 128}); }
+/// The argument is the round trip to the replica, in milliseconds.
+void distant_write_depth_128(benchmark::State& state) {
+  run(state, {4096, 4096, 3'000, 128, true}, std::chrono::milliseconds{state.range()});
+}
+void distant_synced_write(benchmark::State& state) {
+  run(state, {4096, 4096, 100, 1, true, 1}, std::chrono::milliseconds{state.range()});
+}
 /// Keeps every core busy with a thread in the relay's scheduling group.
 void read_on_busy_cores(benchmark::State& state) {
   std::vector<std::jthread> load(std::thread::hardware_concurrency());
@@ -180,8 +192,44 @@ void scattered_write(benchmark::State& state) {
   state.counters["plain_to_two_regions"] = median(plain_ratios);
 }
 
+/// A disk with one replica is a plain file that QEMU's threads serve. This compares them, and Linux
+/// AIO, with io_uring. Writes go to an empty file, so each allocates its blocks.
+void run_on_plain_file(benchmark::State& state, const request& r) {
+  std::map<std::string, std::vector<double>> ratios;
+  const directory filled;
+  const auto data = filled_disk(filled);
+  const auto seconds_with = [&](const char* aio) {
+    const directory empty;
+    (void)replica_file::open(empty.path(), disk_uuid, large_disk_bytes, "{}").value();
+    return measure(r, "driver=raw," + file_options("file.", r.writes ? data_in(empty) : data, aio));
+  };
+  for (auto _ : state) {
+    const auto baseline = seconds_with("io_uring");
+    for (const char* aio : {"threads", "native"}) {
+      const auto seconds = seconds_with(aio);
+      if (std::min(baseline, seconds) < 0) return state.SkipWithError("qemu-img bench failed");
+      ratios[aio].push_back(baseline / seconds);
+    }
+    state.SetIterationTime(baseline / r.count);
+  }
+  for (const auto& [name, all] : ratios) state.counters[name] = median(all);
+}
+void plain_read(benchmark::State& state) { run_on_plain_file(state, {4096, scatter, 20'000, 16}); }
+void plain_small_write(benchmark::State& state) {
+  run_on_plain_file(state, {4096, large, 4'000, 16, true});
+}
+void plain_large_write(benchmark::State& state) {
+  run_on_plain_file(state, {large, large, 128, 8, true});
+}
+
+BENCHMARK(plain_read)->UseManualTime()->Iterations(7);
+BENCHMARK(plain_small_write)->UseManualTime()->Iterations(7);
+BENCHMARK(plain_large_write)->UseManualTime()->Iterations(7);
 BENCHMARK(scattered_read_depth_1)->UseManualTime()->Iterations(7);
 BENCHMARK(scattered_read_depth_16)->UseManualTime()->Iterations(7);
+BENCHMARK(scattered_read_depth_128)->UseManualTime()->Iterations(7);
+BENCHMARK(distant_write_depth_128)->UseManualTime()->Iterations(3)->Arg(1)->Arg(5);
+BENCHMARK(distant_synced_write)->UseManualTime()->Iterations(3)->Arg(1)->Arg(5);
 BENCHMARK(read_on_busy_cores)->UseManualTime()->Iterations(7);
 BENCHMARK(sequential_read)->UseManualTime()->Iterations(7);
 BENCHMARK(synced_write)->UseManualTime()->Iterations(7);

@@ -40,7 +40,7 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "integration" / "lib"
 SKIPPED = 77
@@ -216,7 +216,13 @@ class Floor:
             process.communicate()
 
 
-System = Etcd | Blixard | Floor
+class System(Protocol):
+    def start(self) -> None: ...
+    def addresses(self) -> list[str]: ...
+    def pids(self) -> list[int]: ...
+    def end(self) -> None: ...
+
+
 Turn = dict[str, Report]  # one round's results, by system
 
 
@@ -251,9 +257,10 @@ def busy_processes(count: int) -> Iterator[None]:
             process.wait()
 
 
-def measure(system: System, generator: list[str], load: str, clients: int, seconds: float) -> Report:
+def measure(system: System, generator: list[str], load: str, clients: int, seconds: float,
+            only_leader: bool = False) -> Report:
     """Runs one load. Returns the generator's results, with the CPU time per operation in microseconds added."""
-    addresses = system.addresses()[:1 if load == PUT_AT_LEADER else None]
+    addresses = system.addresses()[:1 if only_leader or load == PUT_AT_LEADER else None]
     command = [*generator, "--connect", ",".join(addresses), "--clients", str(clients),
                "--value-bytes", str(VALUE_BYTES), "--seconds", str(seconds), *FLAGS[load]]
     servers, clients_before = cpu_seconds(system.pids()), children_cpu()

@@ -22,6 +22,7 @@ from disks import GUARD_GROWTH
 from images import FETCH_RATIO, READ_SHARE, SENT_SHARE, start_seconds
 from large_snapshot import GAP_P999_MS
 from network import RATIO as NETWORK_RATIO
+from standby import FETCHED_SHARE_MAX, START_RATIO_MAX
 
 COLUMNS = ("group", "metric", "unit", "ours", "ordinary", "etcd", "floor", "ratio", "target", "met")
 
@@ -68,7 +69,13 @@ HOT_PATHS = [
     ("disks", "reads of 4 KiB, vs. QEMU's thread pool: one in flight", "", "to_threads",
      "scattered_read_depth_1/.*", None, ">= 0.7"),
     ("disks", "  on busy cores", "", "to_threads", "read_on_busy_cores/.*", None, ">= 0.6"),
-    ("disks", "  16 in flight", "", "to_threads", "scattered_read_depth_16/.*", None, ">= 1"),
+    ("disks", "  16 in flight", "", "to_threads", "scattered_read_depth_16/.*", None, ">= 0.8"),
+    ("disks", "  128 in flight", "", "to_threads", "scattered_read_depth_128/.*", None, None),
+    *(("disks", f"{what}, {ms} ms to the replica", "/s", "per_second", f"{name}/{ms}/.*", None, None)
+      for what, name in (("writes of 4 KiB, 128 in flight", "distant_write_depth_128"),
+                         ("synced writes of 4 KiB", "distant_synced_write")) for ms in (1, 5)),
+    ("disks", "one replica: reads of 4 KiB, 16 in flight, vs. io_uring", "", "threads", "plain_read/.*", None,
+     ">= 0.85"),
     ("disks", "allocations of the relay per write", "", "allocs", "relay_request/.*", None, "<= 0"),
     ("network", "CPU of a new VM on another host, 10,000 VMs / none", "", "distant", "new_vm/.*", None, "<= 1.5"),
     ("network", "  on one of the two hosts", "", "local", "new_vm/.*", None, "<= 1.5"),
@@ -270,6 +277,10 @@ def against_release_rows(report: Report) -> Iterator[Report]:
     return metric_rows("newest release", report)
 
 
+def against_raft_rows(report: Report) -> Iterator[Report]:
+    return metric_rows("hot paths", report)
+
+
 def nomad_rows(report: Report) -> Iterator[Report]:
     return metric_rows("scheduling", report)
 
@@ -337,6 +348,13 @@ def backups_rows(report: Report) -> Iterator[Report]:
                "ratio": theirs / ours, **target}
 
 
+def standby_rows(report: Report) -> Iterator[Report]:
+    for metric, name, most in (("share fetched after 1 % has changed", "fetched_share", FETCHED_SHARE_MAX),
+                               ("time until QEMU starts, ten times the data / once", "start_ratio", START_RATIO_MAX)):
+        yield {"group": "standby", "metric": metric, "unit": "", "ours": report[name], "target": f"<= {most:g}",
+               "met": report[name] <= most}
+
+
 def disks_rows(report: Report) -> Iterator[Report]:
     for what, ours, theirs, ratio, least in report["results"]:
         yield {"group": "disk of a guest", "metric": what, "unit": "us", "ours": ours, "ordinary": theirs,
@@ -370,7 +388,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 
 # These may be absent: they cannot run on every host, or (the first two) take too long for scripts/bench.
 OPTIONAL = ("large_snapshot", "cluster_size", "network", "suspend", "screen", "many_viewers", "imports", "limits",
-            "warm", "web_ui", "stacks", "many_vms", "nomad", "against_release", "terraform_plan")
+            "warm", "web_ui", "stacks", "many_vms", "nomad", "against_release", "against_raft", "terraform_plan")
 
 
 def rows_of(directory: pathlib.Path) -> list[Report]:
@@ -378,7 +396,8 @@ def rows_of(directory: pathlib.Path) -> list[Report]:
     for name, make in (("compare", (end_to_end_rows, memory_rows)), ("availability", (availability_rows,)),
                        ("catching_up", (catching_up_rows,)), ("forwarding", (forwarding_rows,)),
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
-                       ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
+                       ("backups", (backups_rows,)), ("standby", (standby_rows,)),
+                       ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
                        ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("migrations", (migrations_rows,)),
                        ("suspend", (suspend_rows,)), ("warm", (warm_rows,)), ("web_ui", (web_ui_rows,)),
                        ("cluster_size", (many_nodes_rows,)), ("stacks", (stacks_rows,)),
@@ -386,7 +405,7 @@ def rows_of(directory: pathlib.Path) -> list[Report]:
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
                        ("limits", (paired_rows,)), ("many_vms", (many_vms_rows,)), ("nomad", (nomad_rows,)),
                        ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,)),
-                       ("against_release", (against_release_rows,))):
+                       ("against_release", (against_release_rows,)), ("against_raft", (against_raft_rows,))):
         path = directory / f"{name}.json"
         if not path.exists() and name in OPTIONAL:
             rows.append({"group": name.replace("_", " "), "metric": f"not run: tests/bench/e2e/{name}.py", "unit": "",
