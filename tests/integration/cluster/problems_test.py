@@ -34,6 +34,7 @@ ELSEWHERE = {
     "integration/cluster/links_test.py": {"node.link_bad", "cluster.path_bad", "cluster.two_voters"},
     "integration/disks/rescue_test.py": {"disk.lost", "disk.copy_kept"},
     "integration/stores/site_test.py": {"image.lost", "restore.unfinished"},
+    "integration/stores/standby_test.py": {"standby.late", "standby.does_not_fit", "standby.split_brain"},
     "integration/page/backups_test.py": {"backup.missing", "policy.paused"},
     "integration/compat/rolling_test.py": {"vm.old_guard"},
 }

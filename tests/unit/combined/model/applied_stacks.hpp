@@ -150,6 +150,9 @@ class applied_stacks : public typed_commands {
     if (query.has_cluster_status())
       return from_text<pb::Answer>("status { level: " + std::to_string(limits::level) + " }");
     if (query.has_job_start()) return download(query.job_start().image());
+    if (query.store_errand().has_list())
+      return from_text<pb::Answer>(
+          "store_report { ended: true stores { is_ours: true cluster: 0x1f3a9c02e5b7d846 } }");
     if (query.has_store_errand()) return from_text<pb::Answer>("store_report { ended: true }");
     if (!query.has_trials()) return f.ask(query);
     std::vector<pb::Command> all;

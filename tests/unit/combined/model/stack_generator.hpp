@@ -132,6 +132,12 @@ inline std::string flags_for(const json& stack) {
 
 class stack_generator {
  public:
+  /// A policy that follows needs a target that has another cluster's backups.
+  explicit stack_generator(bool may_follow = false) {
+    if (!may_follow)
+      std::erase_if(sections_, [](const auto& section) { return section.base.contains("from"); });
+  }
+
   /// With `from`, the stack changes no setting of that cluster that is fixed.
   json generate(std::mt19937& random, applied_stacks* from = nullptr) {
     json stack{{"stack", "s"}};

@@ -61,7 +61,7 @@ void expect_rebuilt_by_export(applied_stacks& c) {
   const auto text = c.stack("export --stack s");
   // The export says what it lacks. The secrets of backup targets are added again here.
   if (std::regex_search(text, std::regex{"# (Secrets are omitted: .*vm |Images|These)"})) return;
-  const auto with_secrets = std::regex_replace(text, std::regex{"    to: .?/backups"},
+  const auto with_secrets = std::regex_replace(text, std::regex{"    (to|from): .?/backups"},
                                                "    secrets: \"RESTIC_PASSWORD=one\\n\"\n$&");
   applied_stacks other;
   ASSERT_THAT(other.stack("apply", with_secrets), Not(HasSubstr("error"))) << text;
@@ -93,7 +93,7 @@ bool expect_convergence(applied_stacks& c, const json& b) {
 TEST(stack_property, applying_a_and_then_b_gives_b) {
   const char* given = std::getenv("STACK_SEEDS");
   const auto seeds = given == nullptr ? 20U : static_cast<unsigned>(std::stoul(given));
-  stack_generator generator;
+  stack_generator generator{true};
   unsigned applied = 0;
   const auto undrawn_keys = [&] {
     std::string out;
