@@ -180,7 +180,8 @@ class Hosts(Case):
         self.wait_until_ready(a, 1, 2, 3)
         eventually("the pools are listed by ID", lambda: re.search(r"(?m)^default +3 ", a.root("pool", "list")))
         alone = self.host()
-        self.assertIn("https://127.0.0.1:7080;", alone.setup("init", "--http", "0.0.0.0:7080"))
+        output = alone.setup("init", "--http", "0.0.0.0:7080")
+        self.assertIn(f"https://{alone.address.partition(':')[0]}:7080;", output)
         self.assertIn(f'name = "{own}"', alone.config.read_text())
 
     def test_a_replacement_is_invited_by_the_name_of_the_node_that_it_replaces(self):
