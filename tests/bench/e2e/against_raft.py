@@ -122,8 +122,8 @@ def measure(unused: Cluster, options: argparse.Namespace) -> Report:
     rows, medians = [], []
     for (load, clients, others), results in zip(LOADS, turns):
         what = f"{'gets' if load == READ else 'puts'} of {clients} client{'s' * (clients > 1)}"
-        rows += [(f"{what} / {other}", statistics.median(r[OURS][RATE] / r[other][RATE] for r in results), f">= {least}")
-                 for other, least in others.items()]
+        rows += [(f"{what} / {other}", statistics.median(r[OURS][RATE] / r[other][RATE] for r in results),
+                  f">= {least}") for other, least in others.items()]
         medians += [(what, name, *(statistics.median(r[name][key] for r in results) for key in (RATE, SERVER_CPU)))
                     for name in (OURS, *others)]
     rows.append(("puts in a new log's slowest second / in an old log", statistics.median(new_logs), ">= 0.85"))

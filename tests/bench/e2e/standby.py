@@ -131,8 +131,9 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     import lan
     lan.enter()
     with contextlib.ExitStack() as stack:
-        return measure_sites(
+        report = measure_sites(
             types.SimpleNamespace(directory=cluster.directory, addCleanup=stack.callback, skipTest=fail), options)
+    return report
 
 
 def print_report(report: Report) -> None:

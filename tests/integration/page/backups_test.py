@@ -165,7 +165,7 @@ class Standby(TaskCase):
         self.b.click("Standby")
         self.b.sees("1 copy on", "[data-title='Newest copy']")
         self.b.click("Test the failover")
-        self.submit("Test the failover")
+        self.submit("Test")
         self.b.sees("passed", "[data-title='Boot test']")
         self.look("standby")
 

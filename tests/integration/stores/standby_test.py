@@ -268,7 +268,9 @@ class Standby(TwoSites):
         self.add_counter(self.a, "big", mib=40)
         self.a.ok("policy", "run", "dr", "--wait")
         pack = max(self.target.glob("default/big.*/data/*/*"), key=lambda path: path.stat().st_size)
-        pack.write_bytes(bytes(pack.stat().st_size))
+        with open(pack, "r+b") as file:
+            file.seek(4 * MIB)
+            file.write(b"rot")
         self.assertNotEqual(self.b.ctl("policy", "run", "site-a", "--wait", timeout=300)[0], 0)
         shown = self.b.ok("policy", "show", "site-a")
         self.assertTrue(shown["standby"]["fits"])

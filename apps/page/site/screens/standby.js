@@ -28,7 +28,8 @@ function copiesCard({ name, standby: { cluster } }) {
       VM: nameOf,
       'Newest copy': newestCopy,
       'Boot test': ({ test }) => test ? testStatus(test) : 'not yet',
-      Failover: ({ standby }) => standby.fits ? badge('good', 'check', 'fits') : badge('bad', 'warning', 'does not fit'),
+      Failover: ({ standby }) => standby.fits ? badge('good', 'check', 'fits')
+        : badge('bad', 'warning', 'does not fit'),
       Note: ({ trouble, standby }) => [trouble, standby.note].filter(Boolean).map(text => h('p', messageView(text))),
     },
     nameOf: cover => `${nameOf(cover)} ${cover.good_ms}`,
