@@ -16,11 +16,16 @@ namespace {
 constexpr std::uint64_t first_fill_bytes = 1 * limits::MiB;
 constexpr std::uint64_t slice_bytes = 256 * limits::KiB;
 /// A write of this size costs more than a sync of the file's size does, so writing zeros first
-/// would not pay. Zero-filling pauses until this many smaller writes have followed it.
+/// would not pay. Each such write postpones the next slice.
 constexpr std::uint64_t large_write_bytes = 32 * limits::KiB;
-constexpr int writes_after_large = 16;
 /// Maximum number of recycled files to keep; others are removed.
 constexpr std::uint64_t spares_max = 2;
+
+/// Returns how many bytes of records are written between two slices of zeros. The zeros only just
+/// outrun the records, because a burst would take the drive from the log.
+constexpr std::uint64_t bytes_between_slices(std::uint64_t segment_bytes) {
+  return std::min(slice_bytes * 2 / 3, segment_bytes / 256);
+}
 /// Space for a record's header plus the previous record's padding.
 constexpr std::size_t head_bytes_max = record_header_bytes + record_align;
 
@@ -237,8 +242,9 @@ void wal::commit_pending(bool new_segment) {
   filled_ = std::max(filled_, end_.offset);
   live_.back().file_bytes = filled_;
   previous_ = next_previous_;
-  writes_until_filling_ =
-      total >= large_write_bytes ? writes_after_large : std::max(writes_until_filling_ - 1, 0);
+  bytes_until_slice_ = total >= large_write_bytes
+                           ? bytes_between_slices(options_.segment_bytes)
+                           : bytes_until_slice_ - std::min(total, bytes_until_slice_);
   counters_.bytes += total;
   ++counters_.writes;
 }
@@ -302,30 +308,24 @@ result<bool> wal::prepare() {
   // The next write starts the next segment, which may already hold a header and records. Do not
   // zero them: a power failure could bring them back. They stay until new records overwrite them.
   if (rotate_) return false;
-  if (writes_until_filling_ > 0) return false;
   const std::uint64_t size = options_.segment_bytes;
-  // Fill the whole segment right away, one slice per sync. Once the file stops growing, a sync has
-  // no inode to write. Recycled segments already have their full size.
-  if (current_ && filled_ < size) {
-    if (auto done = fill(*current_, filled_, std::min(size, filled_ + slice_bytes)); !done)
+  const auto fill_slice = [&](file& f, std::uint64_t& filled) -> result<bool> {
+    if (bytes_until_slice_ > 0) return false;
+    if (auto done = fill(f, filled, std::min(size, filled + slice_bytes)); !done)
       return tl::unexpected(done.error());
+    bytes_until_slice_ = bytes_between_slices(size);
     live_.back().file_bytes = filled_;
     return true;
-  }
-  // Fill the next segment in step with this one, from an eighth to seven eighths of it. A burst
-  // would take the drive's time from the log.
+  };
+  // Once the file stops growing, a sync has no inode to write. Recycled segments already have their
+  // full size.
+  if (current_ && filled_ < size) return fill_slice(*current_, filled_);
   if (!current_ || end_.offset < size / 8) return false;
   if (spares_.empty())
     if (auto done = make_spare(); !done) return tl::unexpected(done.error());
   spare& next = spares_.front();
-  if (next.ready || (next.filled < size && next.filled > (end_.offset - size / 8) / 3 * 4))
-    return false;
-  if (next.filled < size) {
-    if (auto done = fill(*next.handle, next.filled, std::min(size, next.filled + slice_bytes));
-        !done)
-      return tl::unexpected(done.error());
-    return true;
-  }
+  if (next.ready) return false;
+  if (next.filled < size) return fill_slice(*next.handle, next.filled);
   if (auto done = next.handle->sync(); !done) return tl::unexpected(done.error());
   next.ready = true;
   return false;

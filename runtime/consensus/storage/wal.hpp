@@ -108,7 +108,7 @@ class wal {
   bool rotate_ = false;          // a torn tail follows the end, so start a new segment
   bool names_unsynced_ = false;  // files were created, renamed or removed since sync_dir
   bool failed_ = false;
-  int writes_until_filling_ = 0;
+  std::uint64_t bytes_until_slice_ = 0;  // of records, before the next slice is zero-filled
 
   // Buffers that are reused across writes.
   std::vector<pending> pending_;
