@@ -216,7 +216,7 @@ checked jobs::backup_restorer::read_manifest() {
                                      "update them first: see `cluster status`"));
   if (manifest_.is_disk && wanted_.has_test())
     return tl::unexpected(
-        make_error(errc::invalid_argument, "the backup is of an unattached disk, and not of a VM",
+        make_error(errc::invalid_argument, "the backup is of a detached disk, and not of a VM",
                    "`backup run " + wanted_.vm() + " --full-check` reads all its backups"));
   auto wanted = wanted_;
   if (wanted_.has_test()) wanted.mutable_restore()->set_name(vm_of_test(task()));

@@ -293,7 +293,7 @@ tl::expected<pb::BackupReturn, error> restore_command_of(manifest& m,
   if (!options.disk().empty())
     if (auto found = select_disk(options.disk(), m); !found) return tl::unexpected(found.error());
   if (m.is_disk && options.replace())
-    return unusable_backup("the backup is of an unattached disk, and not of a VM",
+    return unusable_backup("the backup is of a detached disk, and not of a VM",
                            "restore it under another name with --as NAME, and attach it");
   return vm_of(m, options).map([&](pb::VmCreate create) {
     pb::BackupReturn out;

@@ -453,7 +453,7 @@ const resource& backup_store_resource() {
                     contract::read("BackupList"), action::request, build_store_request,
                     make_store_command},
                    {"backup", "run", one_vm_arg, run_flags,
-                    "run the backup policies of a VM or an unattached disk now", "backup run web",
+                    "run the backup policies of a VM or a detached disk now", "backup run web",
                     contract::log_entry("BackupRuns").waits(), action::request, run_request,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return within_time_limit(plan, std::make_unique<backup_run_procedure>(plan));

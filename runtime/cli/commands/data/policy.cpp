@@ -109,7 +109,7 @@ constexpr std::array shared_flags{
               .value = "TEXT",
               .help = "console text that shows that the tested VM has booted",
               .by_default = "login:"},
-    on_or_off("--unattached-disks", "also back up all unattached disks of the tenant", "off"),
+    on_or_off("--unattached-disks", "also back up all detached disks of the tenant", "off"),
     on_or_off("--cluster-state", "also back up the cluster state",
               "on if --tenant is default or '*'"),
     flag_spec{.name = "--from",
