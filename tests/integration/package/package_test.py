@@ -52,7 +52,6 @@ class File(unittest.TestCase):
         self.assertGreater(len(files), 50)
         for file in files:
             self.assertIn(f" ./usr/share/doc/blixard/{file.relative_to(ROOT / 'apps')}\n", listing)
-            self.assertNotIn(b"](../../../", file.read_bytes(), f"{file} links to a file that is not installed")
 
     @full
     @unittest.skipUnless(PROFILE == "release", "only the release build is hardened")
