@@ -33,6 +33,8 @@ blixard_add_test(bench_scheduler_smoke FULL COMMAND scheduler_settings --smoke)
 
 blixard_claim(compare_test compare_test.py)
 blixard_add_test(bench_compare_test FULL COMMAND ${Python3_EXECUTABLE} ${compare_test})
+blixard_claim(write_results_test write_results_test.py)
+blixard_add_test(bench_write_results_test FULL COMMAND ${Python3_EXECUTABLE} ${write_results_test})
 
 # smoke(NAME [argument...]): declares a test that checks that the benchmark NAME.py works, regardless of its results.
 function(smoke name)
