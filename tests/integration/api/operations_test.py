@@ -225,8 +225,9 @@ class EveryOperation(Case):
         ok("policy/run", name="nightly")
         ok("pool/add", pool="xfs", dir=str(mount_image(self, "xfs", 400)))
         ok("policy/create", name="near", do="follow", pool="xfs", test="off", **{"from": str(target)})
-        ok("policy/run", name="near", wait=True)
-        self.assertEqual(ok("policy/show", name="near")["covers"][0]["standby"]["copies"], 1)
+        ok("policy/run", name="near")
+        eventually("there is a copy", lambda: [cover["standby"]["copies"]
+                                               for cover in ok("policy/show", name="near")["covers"]] == [1], SLOW)
         ok("policy/set", name="near", pause=True)
         ok("policy/clear", name="near")
         for name in ("near", "nightly"):

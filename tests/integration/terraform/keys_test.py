@@ -51,7 +51,7 @@ PAIRS, SIZES, TENANTS = ({"a": "1"}, {"a": "2", "b": "x=y"}), ("8M", "16M"), ("s
 GROUP, HEALTH, PROCESS = {"anti_affinity": "g"}, {"health": "tcp:22"}, {"image": None, "command": "sleep 600"}
 LAN = {"bridge": "br@N", "subnet": "10.@N.0.0/24", "subnet6": "2001:db8:@N::/64"}
 ON_LAN, BACKUP = {"network": ["lan"]}, {"do": "backup", "to": "@DIR/target", "secrets": "RESTIC_PASSWORD=one\n"}
-FOLLOW = {"do": "follow", "from": "@DIR/target", "label": None}
+FOLLOW = {"do": "follow", "from": "@DIR/target", "label": None, "tenant": "*"}
 # What every object of a kind has. @N is the number of the object, @DIR the test's directory, and @URL its server.
 BASES = {"vm": {"state": "stopped", "image": "one", "memory": "32M"}, "disk": {"size": "8M", "delete_data": True},
          "image": {"url": "@URL/one", "sha256": SHA256[0]}, "network": {"subnet": "10.@N.0.0/24"}, "rule": {},
@@ -117,8 +117,8 @@ VALUES = {
                "limit_upload": (*SIZES, BACKUP), "time_limit": ("2h", "3h"), "freeze_timeout": ("20s", "30s"),
                "check_share": ("1/10", "1/20", BACKUP), "expect": ("ready", "up", BACKUP), "tenant": TENANTS,
                "from": ("@DIR/target", "@DIR/target2", FOLLOW), "pool": ("fast", "slow", FOLLOW),
-               "map_pool": (["a=fast"], ["a=slow", "b=fast"], FOLLOW), "late_after": ("2h", "3h", FOLLOW),
-               "map_network": (["a=lan"], ["a=lan2", "b=lan"], FOLLOW),
+               "map_pool": ({"a": "fast"}, {"a": "slow", "b": "fast"}, FOLLOW), "late_after": ("2h", "3h", FOLLOW),
+               "map_network": ({"a": "lan"}, {"a": "lan2", "b": "lan"}, FOLLOW),
                **dict.fromkeys(("test", "unattached_disks", "cluster_state"), (..., ..., BACKUP))},
 }
 # What the objects refer to.

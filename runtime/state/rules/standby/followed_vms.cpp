@@ -208,7 +208,7 @@ reason record_refresh(const command_context& w, const pb::Run& run, const pb::Ru
 
 std::string standby_settings_error(const pb::Policy& policy) {
   if (policy.tenant() != everywhere || !policy.labels().empty())
-    return "--do follow selects VMs only by --vm, in all tenants";
+    return "--do follow needs --tenant '*', and selects VMs only by --vm";
   const auto is_valid = [](const auto& pairs, auto&& is_name) {
     return pairs.size() <= standby_limits::mapped_names &&
            std::ranges::all_of(pairs, [&](const pb::NameMapping::Pair& one) {
