@@ -1,7 +1,7 @@
 // Checks whether the data directory has free space. The result appears in /readyz and is reported
 // to the cluster, so that no new VM is placed on a node that cannot store its disk.
 //
-// The log itself would detect a full disk late, because its segments are preallocated. The two
+// The log itself can detect a full disk late, because it writes to preallocated space. The two
 // thresholds provide hysteresis, so that a nearly full disk does not flap between states.
 #pragma once
 

@@ -145,7 +145,7 @@ class store {
 
   /// Does about a millisecond of housekeeping: writes the commit hint and the durable mark (without
   /// a sync), and zero-fills the next segment. Call it when idle, and after each sync() once the
-  /// synced data has been acknowledged. Returns true if more work remains. Errors: as for write().
+  /// synced data has been acknowledged. Returns true if it filled. Errors: as for write().
   [[nodiscard]] virtual result<bool> prepare() = 0;
   /// Makes the commit hint durable with one small write and sync, unless it is durable already.
   /// Call it when idle; a few times per second and once at shutdown is enough.

@@ -22,7 +22,8 @@ constexpr std::uint64_t large_write_bytes = 32 * limits::KiB;
 constexpr std::uint64_t spares_max = 2;
 
 /// Returns how many bytes of records are written between two slices of zeros. The zeros only just
-/// outrun the records, because a burst would take the drive from the log.
+/// outrun the records, because a burst would take the drive from the log. Small segments are filled
+/// faster, because one slice is a large part of them.
 constexpr std::uint64_t bytes_between_slices(std::uint64_t segment_bytes) {
   return std::min(slice_bytes * 2 / 3, segment_bytes / 256);
 }
@@ -311,8 +312,9 @@ result<bool> wal::prepare() {
   const std::uint64_t size = options_.segment_bytes;
   const auto fill_slice = [&](file& f, std::uint64_t& filled) -> result<bool> {
     if (bytes_until_slice_ > 0) return false;
-    if (auto done = fill(f, filled, std::min(size, filled + slice_bytes)); !done)
-      return tl::unexpected(done.error());
+    // After a slice that ended within a block, the next record would have to read its own block.
+    const auto to = (filled + slice_bytes) / append_block_bytes * append_block_bytes;
+    if (auto done = fill(f, filled, std::min(size, to)); !done) return tl::unexpected(done.error());
     bytes_until_slice_ = bytes_between_slices(size);
     live_.back().file_bytes = filled_;
     return true;

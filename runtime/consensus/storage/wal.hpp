@@ -48,7 +48,7 @@ class wal {
   [[nodiscard]] result<void> sync();
   [[nodiscard]] bool dirty() const noexcept { return durable_ != end_; }
 
-  /// Does one step of zero-filling. Returns true if more work remains.
+  /// Zero-fills a slice if one is due, and returns whether it did.
   [[nodiscard]] result<bool> prepare();
   /// Drops the segments whose entries are all below `bound`. With `keep_spares`, some are kept for
   /// reuse.

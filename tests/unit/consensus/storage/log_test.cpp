@@ -49,6 +49,40 @@ TEST(log, segments_are_preallocated_so_that_no_write_extends_a_file) {
   EXPECT_GT(store->stats().segments, 3U);
 }
 
+TEST(log, zeros_keep_just_ahead_of_small_writes_and_wait_during_large_ones) {
+  sim_disk disk;
+  const auto with = options(64 * limits::MiB);
+  const auto store = open(disk, with).disk;
+  const auto size = [&] { return disk.content(disk.paths("data/wal/").front()).size(); };
+  std::uint64_t last = 0;
+  struct tally {
+    int extending = 0, slices = 0;
+  };
+  const auto write = [&](int count, std::size_t bytes) {
+    tally seen;
+    for (int i = 0; i < count; ++i) {
+      const auto before = size();
+      persist(*store, {make_entry(++last, 1, bytes)});
+      seen.extending += size() > before ? 1 : 0;
+      if (!store->prepare().value()) continue;
+      ++seen.slices;
+      sim_disk after = disk;
+      after.crash();
+      const auto found = store::examine(after, dir).value();
+      EXPECT_FALSE(found.corrupt);
+      EXPECT_EQ(found.last_index, log_index{last});
+    }
+    return seen;
+  };
+  EXPECT_EQ(write(256, 8 * limits::KiB).extending, 0);
+  EXPECT_LT(size(), 5 * limits::MiB) << "1 MiB, and half again as much as the 2 MiB of records";
+  const auto large = write(100, 33'333);
+  EXPECT_EQ(large.slices, 0);
+  EXPECT_GT(large.extending, 0);
+  EXPECT_GT(write(30, 8 * limits::KiB).slices, 0);
+  EXPECT_EQ(write(100, 8 * limits::KiB).extending, 0);
+}
+
 TEST(log, an_entry_larger_than_a_segment_is_kept) {
   sim_disk disk;
   const std::vector<entry> entries{make_entry(1, 1, 10), make_entry(2, 1, 100'000),
