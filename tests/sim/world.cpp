@@ -58,6 +58,7 @@ void world::choose_parameters() {
   if (options_.seed % 16 == 11) settings_.snapshot_log_bytes = 1'000;
   choose_snapshot_settings();
   settings_.segment_bytes = dice_.one_in(2) ? 4096 : 32'768;
+  settings_.disk.pads_appends = options_.seed % 7 < 4;  // with or without direct I/O
   if (options_.seed % 16 == 12) choose_small_disks();
   settings_.ranks = dice_.chance(probability(fault::ranks));
   if (dice_.chance(probability(fault::lease_reads))) {

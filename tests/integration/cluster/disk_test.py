@@ -2,6 +2,7 @@
 """Tests disks that fill up or fail in a running cluster. The affected node gives up leadership, no acknowledged write
 is lost, and the other nodes keep serving.
 """
+import contextlib
 import os
 import pathlib
 import random
@@ -14,6 +15,14 @@ from harness import Case, ctl, eventually, fetch, full, main, run  # noqa: E402
 from workload import Workload  # noqa: E402
 
 FLAGS = ("--segment-bytes", "65536")
+
+
+def has_direct_file(pid):
+    for info in pathlib.Path(f"/proc/{pid}/fdinfo").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            if int(re.search(r"flags:\s+(\d+)", info.read_text())[1], 8) & os.O_DIRECT:
+                return True
+    return False
 
 
 class Disk(Case):
@@ -59,6 +68,22 @@ class Disk(Case):
         node.kill()
         node.start()
         eventually("the value is back", lambda: node.ctl("kv", "get", "color")[0] == 0)
+
+    def test_the_log_continues_if_a_direct_write_is_refused(self):
+        disk = FailingDisk(self)
+        node = self.cluster(1, *FLAGS)[0]
+        node.kill()
+        node.env = disk.env
+        node.start()
+        eventually("the node takes a write", lambda: node.ctl("kv", "put", "before", "1")[0] == 0)
+        self.assertTrue(has_direct_file(node.pid))
+        disk.begin("alignment")
+        node.ok("kv", "put", "after", "2")
+        self.assertFalse(has_direct_file(node.pid))
+        node.kill()
+        node.start()
+        eventually("the node answers", lambda: node.ctl("kv", "get", "before")[0] == 0)
+        self.assertEqual([node.ok("kv", "get", key)["value"] for key in ("before", "after")], ["1", "2"])
 
     def state_of(self, node, asked):
         nodes = asked.ok("node", "list")["nodes"]

@@ -1,8 +1,10 @@
 // An LD_PRELOAD library that makes the disk fail under an unmodified release build. The variable
 // FAILING_DISK names a directory. While it contains a file `sync`, every sync fails with EIO. While
 // it contains a file `full`, every pwritev (which the log uses) fails with ENOSPC. A file `slow`
-// holds the milliseconds that every sync takes.
+// holds the milliseconds that every sync takes. With a file `alignment`, every direct pwritev fails
+// with EINVAL, as on a drive with larger sectors.
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -44,5 +46,6 @@ int run_sync(const char* name, int fd) {
 extern "C" int fdatasync(int fd) { return run_sync("fdatasync", fd); }
 extern "C" int fsync(int fd) { return run_sync("fsync", fd); }
 extern "C" ssize_t pwritev(int fd, const iovec* buffers, int count, off_t offset) {
+  if (is_on("alignment") && (fcntl(fd, F_GETFL) & O_DIRECT) != 0) return fail(EINVAL);
   return is_on("full") ? fail(ENOSPC) : next<write_call>("pwritev")(fd, buffers, count, offset);
 }

@@ -174,9 +174,10 @@ std::vector<step> script() {
 }
 
 /// Runs the script until sync number `stop`, which fails. Returns true if the script completed.
-bool run_until(sim_disk& disk, std::uint64_t stop, model& expected) {
+bool run_until(sim_disk& disk, write_mode mode, std::uint64_t stop, model& expected) {
+  disk.set_faults({.pads_appends = mode.pads_appends});
   disk.fail_sync(stop, EIO);
-  auto opened = store::open(disk, dir, options(4096));
+  auto opened = store::open(disk, dir, options(mode.segment_bytes));
   if (!opened) return false;
   for (const step& s : script())
     if (!run(*opened->disk, s, expected)) return false;
@@ -184,18 +185,21 @@ bool run_until(sim_disk& disk, std::uint64_t stop, model& expected) {
   return true;
 }
 
-TEST(crash, recovers_from_every_prefix_of_unsynced_sectors_at_every_sync) {
+class crash : public testing::TestWithParam<write_mode> {};
+INSTANTIATE_TEST_SUITE_P(log, crash, testing::Values(buffered, direct), name_of_mode);
+
+TEST_P(crash, recovers_from_every_prefix_of_unsynced_sectors_at_every_sync) {
   std::size_t crashes = 0;
   bool reached_end = false;
   for (std::uint64_t stop = 1; !reached_end; ++stop) {
     sim_disk disk;
     model expected;
-    reached_end = run_until(disk, stop, expected);
+    reached_end = run_until(disk, GetParam(), stop, expected);
     const std::size_t pending = disk.pending();
     for (std::size_t n = 0; n <= pending; ++n, ++crashes) {
       sim_disk after = disk;
       after.crash_keeping_first(n);
-      auto opened = store::open(after, dir, options(4096));
+      auto opened = store::open(after, dir, options(GetParam().segment_bytes));
       ASSERT_TRUE(opened) << "sync " << stop << ", prefix " << n << ": " << opened.error().message;
       const auto problem = expected.validate(opened->found);
       ASSERT_EQ(problem, "") << "sync " << stop << ", prefix " << n << " of " << pending;
@@ -204,18 +208,18 @@ TEST(crash, recovers_from_every_prefix_of_unsynced_sectors_at_every_sync) {
   EXPECT_GT(crashes, 400U);
 }
 
-TEST(crash, a_crash_right_after_recovery_recovers_the_same_state) {
+TEST_P(crash, a_crash_right_after_recovery_recovers_the_same_state) {
   for (std::uint64_t stop = 1;; ++stop) {
     sim_disk disk;
     model expected;
-    if (run_until(disk, stop, expected)) break;
+    if (run_until(disk, GetParam(), stop, expected)) break;
     disk.crash();
-    auto first = open(disk, options(4096));
+    auto first = open(disk, options(GetParam().segment_bytes));
     const auto entries = first.found.entries;
     const auto state = first.found.hard;
     first.disk.reset();
     disk.crash_keeping_first(0);
-    const auto second = open(disk, options(4096));
+    const auto second = open(disk, options(GetParam().segment_bytes));
     ASSERT_FALSE(second.found.corrupt) << "sync " << stop << ": " << second.found.corrupt->what;
     ASSERT_EQ(second.found.entries, entries) << "sync " << stop;
     ASSERT_EQ(second.found.hard.term, state.term) << "sync " << stop;
@@ -227,15 +231,15 @@ TEST(crash, a_crash_right_after_recovery_recovers_the_same_state) {
 /// of space, and ends with a crash at a random point.
 class random_incarnations {
  public:
-  explicit random_incarnations(std::uint64_t seed)
-      : disk_(seed), random_(seed * 77 + 1), is_direct_(seed % 2 == 0) {
-    disk_.set_faults({.pads_appends = is_direct_});
+  random_incarnations(std::uint64_t seed, write_mode mode)
+      : disk_(seed), random_(seed * 77 + 1), mode_(mode) {
+    disk_.set_faults({.pads_appends = mode_.pads_appends});
   }
 
   std::string run(int incarnations) {
     state known;
     for (int incarnation = 0; incarnation < incarnations; ++incarnation) {
-      auto opened = store::open(disk_, dir, options(4096));
+      auto opened = store::open(disk_, dir, options(mode_.segment_bytes));
       if (!opened) return "open: " + opened.error().message;
       const auto problem = expected_.validate(opened->found);
       if (!problem.empty()) return "incarnation " + std::to_string(incarnation) + ": " + problem;
@@ -274,9 +278,10 @@ class random_incarnations {
     // this one, the remainder would become valid log again.
     const auto entries = make_entries(first, first + below(12), term, 901 + below(900));
     const persist_batch batch{persist_seq{1}, nullptr, entries, {}, true};
-    disk_.set_faults({.pads_appends = is_direct_, .capacity_bytes = disk_.used() + below(2000)});
+    disk_.set_faults(
+        {.pads_appends = mode_.pads_appends, .capacity_bytes = disk_.used() + below(2000)});
     const auto written = store.write({&batch, 1});
-    disk_.set_faults({.pads_appends = is_direct_});
+    disk_.set_faults({.pads_appends = mode_.pads_appends});
     if (written) expected_.note(batch);
     if (!written) expected_.note_refused(entries);
     return written || is_retryable(written.error().code);
@@ -325,12 +330,12 @@ class random_incarnations {
   sim_disk disk_;
   model expected_;
   std::uint64_t random_;
-  const bool is_direct_;
+  const write_mode mode_;
 };
 
-TEST(crash, random_crashes_keep_everything_that_was_synced) {
-  for (std::uint64_t seed = 1; seed <= (is_quick_tier() ? 100 : 1000); ++seed) {
-    const auto problem = random_incarnations{seed}.run(12);
+TEST_P(crash, random_crashes_keep_everything_that_was_synced) {
+  for (std::uint64_t seed = 1; seed <= (is_quick_tier() ? 60 : 1000); ++seed) {
+    const auto problem = random_incarnations{seed, GetParam()}.run(12);
     ASSERT_EQ(problem, "") << "seed " << seed;
   }
 }

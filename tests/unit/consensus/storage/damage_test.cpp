@@ -495,10 +495,13 @@ TEST_F(damage, accepted_damage_is_remembered_until_it_is_repaired) {
   EXPECT_EQ(found.last_index, log_index{270});
 }
 
-TEST_F(damage, old_records_in_a_recycled_segment_are_never_mistaken_for_new_ones) {
+class recycled_segment : public testing::TestWithParam<write_mode> {};
+INSTANTIATE_TEST_SUITE_P(log, recycled_segment, testing::Values(buffered, direct), name_of_mode);
+
+TEST_P(recycled_segment, old_records_are_never_mistaken_for_new_ones) {
   sim_disk disk;
-  std::vector<entry> expected;
-  auto opened = open(disk, options(4096));
+  disk.set_faults({.pads_appends = GetParam().pads_appends});
+  auto opened = open(disk, options(GetParam().segment_bytes));
   std::uint64_t next = 1;
   while (opened.disk->stats().recycled < 6) {
     // All records have the same size, so old and new ones start at the same offsets.
@@ -508,7 +511,7 @@ TEST_F(damage, old_records_in_a_recycled_segment_are_never_mistaken_for_new_ones
     ASSERT_TRUE(opened.disk->save_snapshot(make_snapshot(next - 1, 1)));
     ASSERT_TRUE(opened.disk->compact(log_index{next}));
   }
-  for (int i = 0; i < 12; ++i, next += 1) {
+  for (int i = 0; i < 60; ++i, next += 1) {
     persist(*opened.disk, make_entries(next, next, 1, 200));
     sim_disk after = disk;
     after.crash_keeping_first(0);

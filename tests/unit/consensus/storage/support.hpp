@@ -49,6 +49,18 @@ inline store_options options(std::size_t segment_bytes = 8192) {
   return {{node_id{1}, cluster_id{77}}, segment_bytes, 1, 0x5a17};
 }
 
+/// The two ways in which the log is written. A padded write clears the rest of its block, so old
+/// records of a recycled file lie behind the new ones only in a segment of several blocks.
+struct write_mode {
+  bool pads_appends;
+  std::size_t segment_bytes;
+};
+inline constexpr write_mode buffered{false, append_block_bytes};
+inline constexpr write_mode direct{true, 3 * append_block_bytes};
+inline std::string name_of_mode(const testing::TestParamInfo<write_mode>& info) {
+  return info.param.pads_appends ? "direct" : "buffered";
+}
+
 /// Opens the store, and aborts the test if that fails.
 inline store::opened open(file_system& fs, const store_options& with = options()) {
   auto opened = store::open(fs, dir, with);
