@@ -8,10 +8,10 @@ All start empty and get the same warm-up of puts. They then take turns for a sec
 leader. The systems are recreated several times, and a result is the median ratio of all rounds. The processor time is
 that of the three servers, without the load generator.
 
-A new log also fills its segments with zeroes. To show that cost, a new cluster's puts are counted in each of its first
+A new log also has to extend its files. To show that cost, a new cluster's puts are counted in each of its first
 seconds, and again once its segments are being reused.
 
-Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error, and 77 if the peer cannot be built.
+Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error, and 77 without Go or its modules.
 """
 from __future__ import annotations
 
@@ -143,10 +143,11 @@ def main() -> int:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
         options.peer = f"{directory}/raft_peer"
-        build = [str(HERE.parents[2] / "scripts" / "go"), "build", "-C", str(HERE / "raft_peer"), "-o", options.peer]
-        if subprocess.run(build, check=False).returncode != 0:
-            eprint("against_raft: skipped, because the peer cannot be built")
+        go = [str(HERE.parents[2] / "scripts" / "go"), "-C", str(HERE / "raft_peer")]
+        if subprocess.run([*go, "mod", "download"], check=False).returncode != 0:
+            eprint("against_raft: skipped, because Go or the peer's modules are missing")
             return compare.SKIPPED
+        subprocess.run([*go, "build", "-o", options.peer], check=True)
         return run("against_raft", options, measure, print_report, nodes=0)
 
 

@@ -5,7 +5,8 @@
 //
 // A put is answered once a majority has synced it, and a get after a round of heartbeats, as in Blixard. All requests
 // of one read share a Raft entry or a round. The server has a hash map, and leaves out everything else: Protobuf,
-// permissions, ordered keys, versions, a digest, limits, deadlines, metrics and forwarding. It exits on any error.
+// permissions, ordered keys, versions, a digest, limits, deadlines, metrics and forwarding. A run ends before its first
+// snapshot is due. It exits on any error.
 package main
 
 import (
