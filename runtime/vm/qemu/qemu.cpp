@@ -101,7 +101,7 @@ void add_root_ports(arguments& argv, std::size_t count) {
 }
 
 /// QEMU uses its thread pool. With io_uring it could connect sockets despite its seccomp filter,
-/// and Linux AIO blocks while a sparse file allocates blocks.
+/// and Linux AIO blocks while the drive hangs, which delays QMP even with an I/O thread.
 void add_disk(arguments& argv, const std::string& node, const std::string& path,
               const std::string& format, bool is_direct) {
   argv.insert(
