@@ -104,6 +104,17 @@ class FailingDisk:
         (self.directory / "slow").write_text(str(milliseconds))
 
 
+@contextlib.contextmanager
+def frozen(mount_point):
+    """Makes all writes to a file system wait. A shell thaws it, even if the test is killed."""
+    script = 'fsfreeze --freeze "$0" && echo frozen && { read -r _; fsfreeze --unfreeze "$0"; }'
+    with subprocess.Popen(["sh", "-c", script, mount_point],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
+        if not shell.stdout.readline():
+            raise OSError(f"cannot freeze {mount_point}")
+        yield
+
+
 class HangingDrive:
     """An ext4 file system at `path`, whose device is a file on another one. Freezing that outer file system makes the
     device leave all writes unanswered.
@@ -117,15 +128,9 @@ class HangingDrive:
         case.addCleanup(subprocess.run, ["umount", "--lazy", path], check=True)
         (path / "lost+found").rmdir()
 
-    @contextlib.contextmanager
     def hangs(self, part):
-        """`part` is "device" or "file system". A shell thaws it, even if the test is killed."""
-        script = 'fsfreeze --freeze "$0" && echo frozen && { read -r _; fsfreeze --unfreeze "$0"; }'
-        with subprocess.Popen(["sh", "-c", script, {"device": self.below, "file system": self.path}[part]],
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
-            if not shell.stdout.readline():
-                raise OSError(f"cannot freeze the {part}")
-            yield
+        """`part` is "device" or "file system". Returns a context manager."""
+        return frozen({"device": self.below, "file system": self.path}[part])
 
 
 class FailingFiles:

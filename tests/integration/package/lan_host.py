@@ -17,8 +17,8 @@ from machine import Machine, clean_root  # adds lib/ to sys.path
 import lan
 from harness import eventually
 
-POOL = "/mnt/ssd"
-MOUNTS = {"data": "/var/lib/blixard", "ssd": POOL}
+DATA, POOL = "/var/lib/blixard", "/mnt/ssd"
+MOUNTS = {"data": DATA, "ssd": POOL}
 DRIVE_BYTES = 16 << 30
 COMMAND_SECONDS = 900
 XFS_IOC_GOINGDOWN, XFS_NO_LOG_FLUSH = 0x8004587D, 2
@@ -135,9 +135,13 @@ class LanHost(Machine):
         assert self.process
         self.process.wait(timeout=COMMAND_SECONDS)
 
-    def _open(self, path: str) -> int:
+    def outside_path(self, path: str) -> pathlib.Path:
+        """Returns the test's path for one of the running host, which may be on its drives."""
         self._find_leader()
-        return os.open(f"/proc/{self.leader}/root{path}", os.O_RDONLY | os.O_DIRECTORY)
+        return pathlib.Path(f"/proc/{self.leader}/root{path}")
+
+    def _open(self, path: str) -> int:
+        return os.open(self.outside_path(path), os.O_RDONLY | os.O_DIRECTORY)
 
     def fail_drive(self, path: str) -> None:
         directory = self._open(path)
@@ -146,6 +150,9 @@ class LanHost(Machine):
 
     def unplug(self) -> None:
         lan.sh("ip", "link", "set", f"vb-{self.unique}", "nomaster")
+
+    def plug_in(self) -> None:
+        lan.sh("ip", "link", "set", f"vb-{self.unique}", "master", "lan")
 
     def cut_power(self) -> None:
         """The cable goes first, because the kernel would close the connections of the killed processes."""

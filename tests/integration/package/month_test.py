@@ -6,15 +6,18 @@
 The hosts are containers with systemd, on a bridged LAN. The client commits numbered transactions all the time. Each
 test is one step, and continues where the previous one ended; after a failure the rest is skipped. After each step:
 
-- the database passes its integrity check, and has every commit that was ever acknowledged;
+- the database passes its integrity check, and has every commit that was ever acknowledged (after the loss of the
+  site: before its last backup);
 - the guest has not booted again, unless the step took its host away;
-- the nodes are ready, the replicas are in sync, and the list of problems is empty.
+- the nodes are ready, the replicas are in sync, and there is no problem that the operator has not silenced.
 
 The outages are printed and not asserted, because the guest is emulated and the machine may be busy. Under KVM, the
 target for a live migration or a moved address is under 2 s.
 """
 import contextlib
 import json
+import mmap
+import os
 import pathlib
 import re
 import shutil
@@ -31,19 +34,20 @@ import nas
 import released
 import repack
 from debian_root import dependencies_of, this_release
+from disk import frozen
 from harness import eventually
-from lan_host import COMMAND_SECONDS, POOL, LanHost
+from lan_host import COMMAND_SECONDS, DATA, POOL, LanHost
 from ledger_client import LedgerClient
 from ledger_server import DATABASE, PORT
 from machine import NoMachine, clean_root
 from package_test import package
 from suite import full, main
 
-RELEASE = "eb9338e"
+RELEASE, LEVEL = "69aca02", 5  # the release that is updated, and the feature level afterwards
 GUEST, FLOATING = f"{lan.PREFIX}20", f"{lan.PREFIX}50"
 KERNEL = "linux-image-test"  # upgrading a package with such a name makes the example hook request a reboot
 SECONDS = 600
-INVALID_USAGE = 2
+INVALID_USAGE, REPLICAS_DIFFER = 2, 6
 SHORTEST_OUTAGE_SECONDS = 1
 AFTER_MAX_MS = 290_000  # a little less than the time for which `--after` waits
 
@@ -81,6 +85,8 @@ class Site:
         self.client = stack.enter_context(LedgerClient(FLOATING, PORT))
         self.guest_boot = None
         self.in_backup = set()  # the commits that were acknowledged before the last backup began
+        self.given_up = set()  # the commits that a site restore may have lost
+        self.known_problems = []  # the kinds that are expected between steps
         self.outages = []  # (step, seconds of each outage)
         self.has_failed = False
 
@@ -128,12 +134,12 @@ class Month(unittest.TestCase):
         """Runs a command as `sudo blixard` does, and returns its text."""
         return (on or self.any_host()).run("blixard", *command.split(), *words, timeout=3 * SECONDS).stdout
 
-    def query(self, command):
+    def query(self, command, on=None):
         """Returns the result of a command that only reads. Waits for a leader."""
         answer = {}
 
         def is_answered():
-            done = self.any_host().run("blixard", *command.split(), "-o", "json", check=False, timeout=60)
+            done = (on or self.any_host()).run("blixard", *command.split(), "-o", "json", check=False, timeout=60)
             output = done.stdout
             self.assertNotEqual(done.returncode, INVALID_USAGE, output)
             answer.update(json.loads(output) if output.startswith("{") else {"error": output})
@@ -194,7 +200,7 @@ class Month(unittest.TestCase):
 
     def faults(self):
         """Returns what is wrong according to the lists of nodes, VMs and disks."""
-        nodes = {node["id"]: node["state"] for node in self.query("node list")["nodes"]}
+        nodes = {node["id"]: node["state"] for node in self.query("node list")["nodes"] if node["state"] != "left"}
         found = [] if nodes == dict.fromkeys(self.hosts, "ready") else [nodes]
         found += [(vm["name"], vm["phase"], vm["health"]) for vm in self.query("vm list")["vms"]
                   if vm["phase"] != "running" or (vm["health"] and vm["health"]["state"] != "well")]
@@ -203,11 +209,11 @@ class Month(unittest.TestCase):
         return found
 
     def problems(self):
-        return self.query("problem list")["problems"]
+        return [problem for problem in self.query("problem list")["problems"] if not problem["silence"]]
 
     def wait_until_healthy(self):
         eventually(lambda: f"the cluster is healthy: {self.faults()}", lambda: not self.faults(), SECONDS)
-        self.wait_for_problems()
+        self.wait_for_problems(*self.site.known_problems)
         self.assertEqual(self.holders(), [self.query("service show ledger")["node"]])
 
     def wait_for_problems(self, *expected):
@@ -230,10 +236,11 @@ class Month(unittest.TestCase):
         self.assertEqual(sorted(acknowledged - set(audit["numbers"])), [], "acknowledged commits are missing")
 
     def check_files(self, vm="db"):
-        self.in_guest("md5sum --check /srv/sums; test $(cat /sys/fs/ext4/vda1/errors_count) = 0", vm)
+        self.in_guest("echo 1 >/proc/sys/vm/drop_caches; md5sum --check /srv/sums\n"
+                      "test $(cat /sys/fs/ext4/vda1/errors_count) = 0", vm)
 
     def check_guest(self, reboots):
-        self.check_database(self.site.client.acknowledged())
+        self.check_database(self.site.client.acknowledged() - self.site.given_up)
         before, self.site.guest_boot = self.site.guest_boot, self.in_guest("cat /proc/sys/kernel/random/boot_id")
         self.assertEqual(self.site.guest_boot != before, reboots, "whether the guest has booted again")
 
@@ -287,7 +294,8 @@ class Month(unittest.TestCase):
                 eventually("the node is ready with the new version",
                            lambda: [self.query(f"node show {number}")[key] for key in ("state", "version")] ==
                            ["ready", repack.version_of(self.site.package)], SECONDS)
-            eventually("the feature level is raised", lambda: self.query("cluster status")["level"] >= 4, SECONDS)
+            eventually("the feature level is raised", lambda: self.query("cluster status")["level"] >= LEVEL, SECONDS)
+            self.site.known_problems = ["vm.old_guard"]
 
     def test_03_apply_a_stack(self):
         with self.step("apply a stack"):
@@ -302,9 +310,12 @@ class Month(unittest.TestCase):
 
     def test_04_move_the_vm_and_the_address(self):
         source = self.node_of_db()
-        with self.step("migrate live"):
+        with self.step("migrate live, for a new guard"):
+            [problem] = self.problems()
+            self.assertIn("vm migrate", problem["fix"])
             self.blixard("vm migrate db --live --until-done")
             self.assertNotEqual(self.node_of_db(), source)
+            self.site.known_problems = []
         [holder], since = self.holders(), f"--since=@{int(time.time())}"
         with self.step("move the address" + (" and the VM" if holder == self.node_of_db() else "")):
             self.blixard(f"node drain {holder} --keep-replicas")
@@ -332,7 +343,7 @@ class Month(unittest.TestCase):
         with self.step("back up"):
             self.any_host().write("/root/secrets", self.site.secrets)
             at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
-            self.blixard(f"policy create nightly --label app=ledger --at {at} --zone UTC --keep 7d,4w,6m --test off",
+            self.blixard(f"policy create nightly --all --at {at} --zone UTC --keep 7d,4w,6m --test off",
                          "--to", self.site.target, "--secrets", "/root/secrets")
             first = self.back_up()
         with self.step("back up the changes"):
@@ -421,7 +432,74 @@ class Month(unittest.TestCase):
             self.blixard(f"pool add ssd {POOL} --node {number} --replace")
         self.check_replicas()
 
-    def test_11_lose_and_replace_a_host(self):
+    def rot_archive(self, host):
+        """Flips a bit in the middle of the guest's archive, in the replica on this host."""
+        wanted = bytes.fromhex(self.in_guest("od -An -tx1 -j 100M -N 32 /srv/archive"))
+        [replica] = host.outside_path(POOL).glob(f"**/{self.query('disk show db')['id']}/data")
+        with open(replica, "r+b") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as content:
+            os.pwrite(file.fileno(), bytes([wanted[0] ^ 1]), content.find(wanted))
+            os.fsync(file.fileno())
+
+    def test_11_repair_the_replica_that_the_guest_reads(self):
+        number = self.node_of_db()
+        with self.step("repair a replica"):
+            self.rot_archive(self.hosts[number])
+            self.assertRaisesRegex(AssertionError, "archive: FAILED", self.check_files)
+            verified = self.any_host().run("blixard", "disk", "verify", "db", check=False, timeout=SECONDS)
+            self.assertEqual(verified.returncode, REPLICAS_DIFFER, verified.stdout)
+            self.assertEqual([copy["node"] for copy in self.query("disk show db")["copies"]
+                              if copy.get("problem") == "damaged"], [number])
+            self.wait_for_problems("disk.damaged")
+            self.blixard("disk verify db --repair")
+            self.check_files()
+            [problem] = self.wait_for_problems("disk.damaged")  # it stays for a day
+            self.assertIn("check the drive", problem["fix"])
+            self.blixard("problem silence", problem["key"], "--for", "1d")
+        self.check_replicas()
+
+    def test_12_move_the_disk_to_another_pool_and_back(self):
+        for pool, directory in (("default", DATA), ("ssd", POOL)):
+            with self.step(f"move the disk to the pool {pool}"):
+                self.blixard(f"disk move db --pool {pool} --live --wait --timeout {2 * SECONDS}")
+                shown = self.query("disk show db")
+                for copy in shown["copies"]:
+                    files = self.hosts[copy["node"]].outside_path(directory)
+                    self.assertTrue(any(files.glob(f"**/{shown['id']}/data")))
+        self.check_files()
+
+    def fail_over_from(self, number):
+        """Waits until another host answers the client, and checks that the old guest is frozen by then."""
+        other = next(host for each, host in self.hosts.items() if each != number)
+        eventually("the VM fails over", lambda: self.query("vm show db", other)["node"] != number, SECONDS)
+        before = self.guest_cpu_time(self.hosts[number])
+        self.wait_for_commit()
+        self.assertLessEqual(self.guest_cpu_time(self.hosts[number]), before)
+
+    @staticmethod
+    def guest_cpu_time(host):
+        """Returns the clock ticks that the host's QEMU processes have used."""
+        return int(host.shell("awk '$2 ~ /^.qemu/ { sum += $14 } END { print sum + 0 }' /proc/[0-9]*/stat || true"))
+
+    def test_13_hang_the_system_drive(self):
+        number = self.node_of_db()
+        with self.step("hang the system drive of the VM's host", reboots=True):
+            with frozen(self.hosts[number].outside_path(DATA)):
+                other = next(host for each, host in self.hosts.items() if each != number)
+                eventually("the drive is a problem", lambda: ("node.drive_slow", number) in [
+                    (problem["kind"], problem["node"]) for problem in self.query("problem list", other)["problems"]])
+                self.wait_for_commit()
+                self.fail_over_from(number)
+        self.check_replicas()
+
+    def test_14_pull_a_cable(self):
+        number = self.node_of_db()
+        with self.step("pull the cable of the VM's host", reboots=True):
+            self.hosts[number].unplug()
+            self.fail_over_from(number)
+            self.hosts[number].plug_in()
+        self.check_replicas()
+
+    def test_15_lose_and_replace_a_host(self):
         number = self.node_of_db()
         with self.step("lose the VM's host and replace it", reboots=True):
             self.hosts[number].cut_power()
@@ -473,7 +551,7 @@ class Month(unittest.TestCase):
         stops = [(event["name"], event["kind"]) for event in events]
         self.assertEqual(stops[-4:], [(vm, kind) for vm in ("web", "db") for kind in ("vm.stop", "vm.stopped")])
 
-    def test_12_power_off_as_planned(self):
+    def test_16_power_off_as_planned(self):
         with self.step("prepare a power-off and cancel it", reboots=True):
             self.prepare_power_off()
             self.blixard("cluster power-off --cancel")
@@ -484,14 +562,14 @@ class Month(unittest.TestCase):
         self.check_clean_shutdown()
         self.check_start_order()
 
-    def test_13_shut_all_hosts_down_without_preparation(self):
+    def test_17_shut_all_hosts_down_without_preparation(self):
         with self.step("shut all hosts down, as a UPS does", reboots=True):
             self.shut_down()
             self.power_on()
         self.check_clean_shutdown()
         self.check_start_order()
 
-    def test_14_cut_the_power_of_all_hosts(self):
+    def test_18_cut_the_power_of_all_hosts(self):
         with self.step("cut the power of all hosts", reboots=True):
             for host in self.hosts.values():
                 host.unplug()
@@ -502,6 +580,35 @@ class Month(unittest.TestCase):
         self.check_replicas()
         self.check_files()
         self.check_start_order()
+
+    def test_19_lose_the_site_and_restore_it(self):
+        source = f"--from {self.site.target} --secrets /root/secrets --others-are-off"
+        with self.step("lose all hosts and restore the site", reboots=True):
+            self.site.in_backup = self.site.client.acknowledged()
+            self.blixard(f"policy run nightly --wait --timeout {2 * SECONDS}")
+            for host in self.hosts.values():
+                host.cut_power()
+            self.site.given_up = self.site.client.acknowledged() - self.site.in_backup
+            self.hosts.clear()
+            for number, name in enumerate("efg", 101):
+                host = self.site.new_host(name, number)
+                self.install(host, self.site.package)
+                host.shell(f"chown blixard {POOL}")
+                if self.hosts:
+                    self.join(host)
+                else:
+                    host.write("/root/secrets", self.site.secrets)
+                    self.blixard(f"restore {source} --id {number} --data-dir {DATA}", on=host)
+                    self.blixard("init", on=host)
+                self.hosts[number] = host
+            self.blixard(f"pool add ssd {POOL}")
+            left_to_do = self.blixard(f"backup restore --all --replace --accept-loss {source}")
+            self.assertIn("`policy set nightly --secrets FILE`", left_to_do)
+            self.blixard("policy set nightly --secrets /root/secrets")
+            self.assertIn("`image delete debian`", left_to_do)
+            self.blixard("image delete debian")
+        self.check_files()
+        self.check_replicas()
 
 
 if __name__ == "__main__":

@@ -44,7 +44,6 @@ def released(package: pathlib.Path, commit: str, program: pathlib.Path, result: 
     units = root / "usr/lib/systemd/system"
     shutil.rmtree(units)
     units.mkdir()
-    shutil.rmtree(root / "usr/lib/sysctl.d", ignore_errors=True)
     places = {"maintain": "usr/libexec/blixard/maintain", "sysusers.conf": "usr/lib/sysusers.d/blixard.conf",
               "tmpfiles.conf": "usr/lib/tmpfiles.d/blixard.conf",
               **{script: f"DEBIAN/{script}" for script in ("postinst", "prerm", "postrm")}}
