@@ -59,7 +59,7 @@ std::vector<std::string> setting_warnings(pb::Vm vm) {
   if (spec.os() == pb::OS_WINDOWS &&
       !std::ranges::all_of(spec.nics(), &std::string::empty, &pb::NicSpec::name))
     out.emplace_back("--nic-name has no effect, because Windows names its NICs itself");
-  if (spec.vcpus() > qemu_vcpus_max && (has_disk || has_kernel))
+  if (spec.vcpus() > qemu_vcpus_max && !spec.has_process())
     out.push_back("QEMU cannot start a VM with more than " + std::to_string(qemu_vcpus_max) +
                   " --vcpus");
   if (spec.not_preemptible())

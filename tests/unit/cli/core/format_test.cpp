@@ -509,9 +509,10 @@ TEST(text, a_filter_that_matches_no_metric_is_reported) {
 
 TEST(text, more_vcpus_than_qemu_supports_get_a_warning) {
   auto a = good();
-  a.mutable_vm()->mutable_spec()->set_disk_bytes(limits::GiB);
   a.mutable_vm()->mutable_spec()->set_vcpus(256);
   EXPECT_THAT(text_of(a, "vm show web"), HasSubstr("more than 255 --vcpus"));
+  a.mutable_vm()->mutable_spec()->mutable_process();
+  EXPECT_THAT(text_of(a, "vm show web"), testing::Not(HasSubstr("255")));
 }
 
 TEST(text, control_characters_in_values_are_escaped) {
