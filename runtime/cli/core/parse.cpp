@@ -70,7 +70,8 @@ std::string lower_case(std::string word) {
 std::string shortened(const std::string& word) { return abridged(word, word_max); }
 
 constexpr std::string_view failover_hint =
-    "VMs fail over by themselves when their node dies; `cluster plan --fail NODE` shows where to";
+    "VMs fail over by themselves when their node dies; `cluster plan --fail NODE` shows where to, "
+    "and in a checkout `scripts/run --demo` shows one";
 
 /// Commands that users know from other tools, with what to use instead.
 constexpr auto guessed_commands = std::to_array<std::pair<std::string_view, std::string_view>>({

@@ -345,7 +345,7 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
                   : p.expect().empty() ? tested
                                        : tested + ", expecting " + printable(p.expect()));
     if (p.has_check_parts()) f.add("check share", check_share_text(p));
-    if (p.unattached_disks()) f.add("unattached disks", "on");
+    if (p.unattached_disks()) f.add("detached disks", "on");
     if (is_following(p))
       add_standby_fields(p, names, f);
     else
