@@ -126,15 +126,20 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     return {"mebibytes": options.mebibytes, **results}
 
 
+def relative_speed(report: Report, name: str) -> float:
+    """Returns the median of the rounds' ratios."""
+    return statistics.median(restic / own for own, restic in zip(report[name], report[f"restic_{name}"]))
+
+
 def print_report(report: Report) -> None:
     m = {name: statistics.median(values) for name, values in report.items() if isinstance(values, list)}
     print(f"first backup of {report['mebibytes']} MiB: {m['first_s']:.1f} s;"
           f" restic backup: {m['restic_first_s']:.1f} s;"
-          f" relative speed: {m['restic_first_s'] / m['first_s']:.2f} (target: >= {FIRST_RATIO})")
+          f" relative speed: {relative_speed(report, 'first_s'):.2f} (target: >= {FIRST_RATIO})")
     print(f"backup after 1 % has changed: {m['next_s']:.1f} s; restic backup: {m['restic_next_s']:.1f} s;"
           f" qemu-img convert: {m['convert_s']:.1f} s")
     print(f"restore: {m['restore_s']:.1f} s; restic restore: {m['restic_restore_s']:.1f} s;"
-          f" relative speed: {m['restic_restore_s'] / m['restore_s']:.2f} (target: >= {RESTORE_RATIO})")
+          f" relative speed: {relative_speed(report, 'restore_s'):.2f} (target: >= {RESTORE_RATIO})")
     print(f"longest write of the guest: {m['snapshot_write_ms']:.0f} ms during a snapshot,"
           f" {m['backup_write_ms']:.0f} ms during a backup, {m['idle_write_ms']:.0f} ms otherwise")
 

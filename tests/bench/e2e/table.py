@@ -17,8 +17,8 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from against_raft import PEER
-from backups import FIRST_RATIO, RESTORE_RATIO
-from compare import ETCD, FLOOR, OURS, P50, P99, RATE, RSS_TARGET, SERVER_CPU, Report
+from backups import FIRST_RATIO, RESTORE_RATIO, relative_speed
+from compare import ETCD, FLOOR, OURS, P50, RATE, RSS_TARGET, Report
 from disks import GUARD_GROWTH
 from images import FETCH_RATIO, READ_SHARE, SENT_SHARE, start_seconds
 from large_snapshot import GAP_P999_MS
@@ -119,7 +119,8 @@ HOT_PATHS = [
     ("state", "put applied, 100,000 keys", "ns", NS, "apply_put/100000", "ordinary_put/100000", None),
     ("state", "longest put during a snapshot of 1,000,000 keys", "ns", NS, "pause_by_snapshot/1000000/.*", None,
      "<= 5e6"),
-    ("firewall", "1,000 rules / none, routed: TCP throughput", "", "stream", "thousand_rules/routed/.*", None, ">= 0.9"),
+    ("firewall", "1,000 rules / none, routed: TCP throughput", "", "stream", "thousand_rules/routed/.*", None,
+     ">= 0.9"),
     ("firewall", "  new connections", "", "connections", "thousand_rules/routed/.*", None, ">= 0.9"),
     ("policy", "longest check for due backups: 10,000 VMs, 100 nodes", "ms", "longest_look_ms", "a_night/100/10000",
      None, None),
@@ -179,7 +180,7 @@ def hot_path_rows(directory: pathlib.Path) -> Iterator[Report]:
         ours = value_of(results, hot, field)
         theirs = value_of(results, ordinary, field) if ordinary else None
         ratio = None
-        if ours and theirs:
+        if ours and theirs and unit:  # a ratio of counts near zero says nothing
             ratio = ours / theirs if field not in LESS_IS_BETTER else theirs / ours
         checked = ratio if target and target.endswith("x") else ours
         if target and checked is None:
@@ -191,8 +192,7 @@ def hot_path_rows(directory: pathlib.Path) -> Iterator[Report]:
 
 # ---------------------------------------------------------------- end to end
 
-NAMES = {RATE: ("", "/s"), P50: (", p50", "us"), P99: (", p99", "us"),
-         SERVER_CPU: (", servers' CPU time", "us/op")}
+NAMES = {RATE: ("", "/s"), P50: (", p50", "us")}
 
 
 def wanted(found: Report | None) -> str | None:
@@ -201,16 +201,16 @@ def wanted(found: Report | None) -> str | None:
 
 
 def end_to_end_rows(report: Report) -> Iterator[Report]:
-    """Yields one row per result against etcd, and one against the floor if the floor supports that load."""
+    """Yields the rates against etcd, and whatever has a target. compare.txt and the plot have the rest."""
     for r in report["rows"]:
-        if r["metric"] not in NAMES or (r["metric"] in (P99, SERVER_CPU) and r["clients"] != 64):
+        if r["metric"] not in NAMES:
             continue
         suffix, unit = NAMES[r["metric"]]
         clients = "1 client" if r["clients"] == 1 else f"{r['clients']} clients"
         base = {"group": "end to end", "metric": f"{r['load']}, {clients}{suffix}", "unit": unit, "ours": r[OURS]}
         for other in (ETCD, FLOOR):
             against = r.get("to_" + other)
-            if against:
+            if against and (wanted(against) or (other, r["metric"]) == (ETCD, RATE)):
                 yield {**base, other: r[other], "ratio": against["ratio"], "target": wanted(against),
                        "met": against["met"]}
 
@@ -333,9 +333,10 @@ def backups_rows(report: Report) -> Iterator[Report]:
                                 ("backup after 1 % has changed", "next_s", None),
                                 ("restore", "restore_s", RESTORE_RATIO)):
         ours, theirs = statistics.median(report[name]), statistics.median(report[f"restic_{name}"])
-        target = {"target": f">= {least} x", "met": theirs / ours >= least} if least else {}
-        yield {"group": "backups", "metric": metric, "unit": "s", "ours": ours, "ordinary": theirs,
-               "ratio": theirs / ours, **target}
+        ratio = relative_speed(report, name)
+        target = {"target": f">= {least} x", "met": ratio >= least} if least else {}
+        yield {"group": "backups", "metric": metric, "unit": "s", "ours": ours, "ordinary": theirs, "ratio": ratio,
+               **target}
 
 
 def standby_rows(report: Report) -> Iterator[Report]:

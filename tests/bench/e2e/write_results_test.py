@@ -9,7 +9,8 @@ import table  # noqa: E402
 from write_results import README, with_results  # noqa: E402
 
 TEXT = "<!-- results of a -->\n| old |\n|---|\n\nA note.\n\n<!-- results of b -->\n| kept |\n"
-RATE = {"metric": "puts", "unit": "/s", "ours": 30_649.0, "etcd": 2260, "ratio": 13.56, "target": ">= 10 x", "met": True}
+RATE = {"metric": "puts", "unit": "/s", "ours": 30_649.0, "etcd": 2260, "ratio": 13.56, "target": ">= 10 x",
+        "met": True}
 DELAY = {"metric": "  p99", "unit": "ns", "ours": 1.234e6, "target": "<= 900", "met": False}
 
 
