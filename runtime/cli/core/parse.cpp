@@ -71,7 +71,7 @@ std::string shortened(const std::string& word) { return abridged(word, word_max)
 
 constexpr std::string_view failover_hint =
     "VMs fail over by themselves when their node dies; `cluster plan --fail NODE` shows where to, "
-    "and in a checkout `scripts/run --demo` shows one";
+    "and the README's demo shows it with a writing guest";
 
 /// Commands that users know from other tools, with what to use instead.
 constexpr auto guessed_commands = std::to_array<std::pair<std::string_view, std::string_view>>({
