@@ -52,7 +52,7 @@ class Coverage(ModelledVm):
         self.assert_backup(only, self.model)
         self.assertEqual({(c["vm"], c["is_disk"], c["state"]) for c in self.nodes.ok("policy", "show", "nightly")[
             "covers"]}, {("web", True, "good"), ("blank", True, "never")})
-        self.assertIn("is of an unattached disk", self.refusal(self.nodes, "backup", "test", "web"))
+        self.assertIn("is of a detached disk", self.refusal(self.nodes, "backup", "test", "web"))
         self.assertIn("there is a disk 'web'", self.refusal(self.nodes, "backup", "restore", "--vm", "web"))
 
         self.nodes.ok("disk", "delete", "web")
