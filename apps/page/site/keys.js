@@ -11,7 +11,7 @@ import { offeredScreens } from './navigation.js';
 import { listKey } from './screens/vms.js';
 import { openCreate } from './tasks/index.js';
 
-const searchField = () => document.querySelector('.search').querySelector('input');
+const searchField = () => document.getElementById('search');
 
 const SHORTCUTS = {
   '/': { description: 'search for VMs', run: () => searchField().select() },
@@ -46,7 +46,8 @@ function goBack() {
 export function onKey(event) {
   const { key, target } = event;
   const hasModifier = event.ctrlKey || event.metaKey || event.altKey;
-  if (!connection.who || hasDialog() || event.defaultPrevented || hasModifier) return;
+  // There is no search field while the page is signed out or still loading.
+  if (!connection.who || !searchField() || hasDialog() || event.defaultPrevented || hasModifier) return;
   const searching = target === searchField();
   if (!searching && target.matches('textarea, select, input:not([type=checkbox])')) return;
   const screen = /^[1-9]$/.test(key) && !searching && offeredScreens()[key - 1];

@@ -33,6 +33,17 @@ class WebUiTest(PageCase):
         b.sees(r"^Live from host-1$", ".connection")
         self.assertNotIn("blx1", b.run("return document.cookie + JSON.stringify([localStorage, sessionStorage])"))
 
+    def test_a_key_is_ignored_while_the_page_loads(self):
+        b = self.b
+        b.devtools("Network.enable")
+        b.devtools("Network.setBlockedURLs", urls=["*/openapi.json"])
+        b.go("about:blank")
+        b.go(self.url)
+        b.sees(".", "main.sign-in [role=alert]")
+        b.keys(ESCAPE)
+        b.devtools("Network.setBlockedURLs", urls=[])
+        b.sees("Sign out alice")
+
     def test_a_cause_of_a_pending_vm_is_found_from_the_overview_and_fixed(self):
         b = self.b
         b.sees("Everything is healthy", "h1")
