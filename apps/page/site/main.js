@@ -12,41 +12,36 @@ import { onKey } from './keys.js';
 import { layout } from './layout.js';
 import { currentRoute } from './lib/route.js';
 import { draw, h, redraw } from './lib/view.js';
-import { accessScreen } from './screens/access.js';
-import { activity } from './screens/activity.js';
-import { backupFiles } from './screens/backup_files.js';
-import { backupHistory } from './screens/backup_history.js';
-import { backupsScreen } from './screens/backups.js';
-import { networksScreen } from './screens/networks.js';
-import { nodeScreen } from './screens/node.js';
-import { nodesScreen } from './screens/nodes.js';
-import { notificationsScreen } from './screens/notifications.js';
 import { overview } from './screens/overview.js';
 import { signInScreen } from './screens/sign_in.js';
-import { storageScreen } from './screens/storage.js';
-import { vmScreen } from './screens/vm.js';
-import { vmList } from './screens/vms.js';
+import { fetchWindow, vmList } from './screens/vms.js';
 
-/** The screens by path. Each * is an argument. */
-const ROUTES = new Map(Object.entries({
-  vms: vmList,
-  'vm/*/*': vmScreen,
-  nodes: nodesScreen,
-  'node/*': nodeScreen,
-  activity,
-  storage: storageScreen,
-  backups: backupsScreen,
-  'backups/*/*': backupHistory,
-  'backups/*/*/*': backupFiles,
-  networks: networksScreen,
-  access: accessScreen,
-  notifications: notificationsScreen,
-}));
+const PREFETCH_MS = 1000;
+const EMPTY = { title: '', content: null };
+const notLoaded = () => ({
+  title: '',
+  content: errorNotice({ message: 'This screen could not be loaded. Reload the page.' }),
+});
+let routes = null;
+let routesRequest = null;
+
+function loadRoutes() {
+  routesRequest ??= import('./routes.js')
+    .then(({ ROUTES }) => { routes = ROUTES; }, () => { routes = { get: () => notLoaded }; })
+    .then(redraw);
+}
 
 function screen() {
-  if (!hasNodeNames()) return { title: '', content: null };
   const [name, ...rest] = currentRoute().path;
-  const render = ROUTES.get(name + '/*'.repeat(rest.length)) ?? ROUTES.get(name) ?? overview;
+  const firstScreen = name === 'vms' ? vmList : !name && overview;
+  if (!firstScreen) loadRoutes();
+  if (!hasNodeNames()) {
+    if (name === 'vms') fetchWindow();  // so that the list does not wait for two responses in turn
+    return EMPTY;
+  }
+  if (firstScreen) return firstScreen();
+  if (!routes) return EMPTY;
+  const render = routes.get(name + '/*'.repeat(rest.length)) ?? routes.get(name) ?? overview;
   return render(rest[0], rest[1]);
 }
 
@@ -77,6 +72,7 @@ if (['/', '/index.html'].includes(location.pathname)) {
   addEventListener('keydown', onKey);
   draw(page);
   finishSso().then(startConnection);
+  setTimeout(loadRoutes, PREFETCH_MS);
 } else {
   draw(subPathNotice);
 }

@@ -42,7 +42,7 @@ function visibleRows() {
 }
 
 /** Fetches the window around the visible rows. Returns the error, if there is one. */
-function fetchWindow() {
+export function fetchWindow() {
   const { q = '', sort = '' } = currentRoute().query;
   if (q !== search) resetSelection();
   search = q;
