@@ -10,6 +10,7 @@ import (
 // change is the difference between a declared object and the cluster's. It is empty if they match.
 type change struct {
 	Action      string // "create" if the object is missing; "replace" if it cannot be changed in place
+	Name        string
 	Settings    []setting
 	DeletesData bool `json:"deletes_data"` // the trash could not keep a replaced VM beside the new one
 }

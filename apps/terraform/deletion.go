@@ -78,18 +78,19 @@ func (r *objectResource) checkDeletion(ctx context.Context, o object) error {
 		}
 		return refusal(deleteDataHint, loss, r.label(o), "the cluster does not know its URL")
 	case r.Noun == "vm":
-		parameters := r.parameters(o)
-		parameters["dry_run"] = true
-		if err := r.api.post(ctx, r.DeletePath, parameters, nil); err != nil {
+		if err := r.tryDeletion(ctx, o, false); err != nil {
 			return err
-		}
-		parameters["trash_only"] = true // so this is the only new reason to refuse
-		if err := r.api.post(ctx, r.DeletePath, parameters, nil); codeOf(err) != "invalid_state" {
+		} else if err = r.tryDeletion(ctx, o, true); codeOf(err) != "invalid_state" { // the only new reason to refuse
 			return err
 		}
 		return refusal(deleteDataHint, loss, r.label(o), "the trash is off or short of room")
 	}
 	return nil
+}
+
+func (r *objectResource) tryDeletion(ctx context.Context, vm object, isToTrashOnly bool) error {
+	return r.api.post(ctx, r.DeletePath,
+		object{"name": vm["name"], "tenant": tenantOf(vm), "dry_run": true, "trash_only": isToTrashOnly}, nil)
 }
 
 func (r *objectResource) Delete(ctx context.Context, in resource.DeleteRequest, out *resource.DeleteResponse) {

@@ -110,7 +110,7 @@ def attribute_of_key(noun: str, name: str, keys: Json) -> Json:
     text = re.sub(r"--([a-z0-9-]+)", as_attribute, key["description"].removeprefix("local file with "))
     choices = [one for one in key.get("anyOf", [{}])[0].get("enum", []) if isinstance(one, str)]
     marks = {"required": name in REQUIRED.get(noun, []), "secret": key.get("x-secret"), "fixed": key.get("x-fixed"),
-             "only_grows": key.get("x-only-grows")}
+             "only_grows": key.get("x-only-grows"), "sensitive": (noun, name) == ("image", "url")}
     return attribute(key["x-type"], DESCRIPTIONS.get((noun, name), text + (f" ({', '.join(choices)})" * bool(choices))),
                      key=True, **{mark: True for mark, is_set in marks.items() if is_set})
 
@@ -136,7 +136,7 @@ def source_of(noun: str) -> Json:
 def listed(attributes: Json) -> str:
     types = {"boolean": "bool", "list": "list of strings", "map": "map of strings"}
     notes = {"required": "required", "computed": "read-only", "secret": "sensitive", "fixed": "fixed",
-             "only_grows": "only grows"}
+             "only_grows": "only grows", "sensitive": "sensitive"}
     lines = []
     for name, one in attributes.items():
         marks = [types.get(one["type"], one["type"]), *(notes[mark] for mark in notes if one.get(mark))]

@@ -29,6 +29,7 @@ type attribute struct {
 	Required, Computed bool
 	Key                bool // it is a key of the stack, and not the provider's own
 	Secret, Fixed      bool
+	Sensitive          bool   // plans hide it like a secret, but the cluster compares and shows it
 	OnlyGrows          bool   `json:"only_grows"`
 	From               string // for a data source: the path in the API's result, such as "nics.0.mac"
 }
@@ -94,8 +95,8 @@ func queryOf(parameters object) url.Values {
 	return out
 }
 
-// document returns a stack with only this object.
-func (k *kind) document(o object) json.RawMessage {
+// keys returns the object as a stack declares it.
+func (k *kind) keys(o object) object {
 	keys := object{}
 	for name, a := range k.Attributes {
 		if a.Key && o[name] != nil {
@@ -110,8 +111,17 @@ func (k *kind) document(o object) json.RawMessage {
 	case k.Noun == "disk" && o["vm"] != nil:
 		keys["vm"], _, _ = strings.Cut(text(o, "vm"), "#") // a VM's id is NAME#NUMBER
 	}
+	return keys
+}
+
+// document returns a stack with only these objects.
+func (k *kind) document(objects ...object) json.RawMessage {
+	section := object{}
+	for _, o := range objects {
+		section[text(o, "name")] = k.keys(o)
+	}
 	// Without `tenant`, a stack would be in the tenant of the token.
-	stack, err := json.Marshal(object{"tenant": "default", k.Section: object{text(o, "name"): keys}})
+	stack, err := json.Marshal(object{"tenant": "default", k.Section: section})
 	if err != nil {
 		panic(err) // the values come from decode or fromTexts
 	}

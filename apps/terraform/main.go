@@ -33,6 +33,7 @@ func main() {
 type blixard struct {
 	api   client
 	disks diskHandover
+	notes planNotes
 	// Two policies that begin to use a backup target at once would both initialise it, and damage it.
 	policyTurn sync.Mutex
 }

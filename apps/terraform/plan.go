@@ -3,7 +3,7 @@
 // An object is replaced only if an edit has changed its identity, or a fixed attribute to a value
 // that the cluster says it cannot take. The cluster's dry run knows nothing of the plan's other
 // resources, which may raise a quota or add an image first. Its refusals are therefore warnings,
-// except where the object's state forbids the change, or a replacement is certain to fail.
+// except where the object's state forbids the change, or a VM would be deleted for nothing.
 package main
 
 import (
@@ -23,8 +23,13 @@ func (r *objectResource) ModifyPlan(ctx context.Context, in resource.ModifyPlanR
 		prior: decodeObject(in.State.Raw), next: decodeObject(in.Plan.Raw)}
 	imported, _ := in.Private.GetKey(ctx, importedKey)
 	p.isImported = imported != nil
+	if in.Plan.Raw.Equal(in.State.Raw) {
+		return
+	}
+	if p.prior == nil || r.Noun == "network" || r.Noun == "quota" {
+		r.notes.prepared.Store(text(p.next, "name"), true)
+	}
 	switch {
-	case in.Plan.Raw.Equal(in.State.Raw):
 	case p.next == nil:
 		report(&out.Diagnostics, p.planDeletion(ctx))
 	case p.prior == nil:
@@ -64,13 +69,7 @@ func (p *planner) planChange(ctx context.Context) error {
 	if names := p.certainReplacements(); len(names) > 0 {
 		return p.planReplacement(ctx, names)
 	}
-	known := maps.Clone(p.next)
-	for name, value := range known {
-		if value == unknown {
-			known[name] = p.prior[name]
-		}
-	}
-	declared, found, err := p.reconcile(ctx, p.prior, known, p.isImported)
+	declared, found, err := p.reconcile(ctx, p.prior, p.known(), p.isImported)
 	if err != nil && (p.isKnown || codeOf(err) != "invalid_argument") {
 		return err
 	}
@@ -92,6 +91,17 @@ func (p *planner) planChange(ctx context.Context) error {
 	return p.planReplacement(ctx, fixed)
 }
 
+// known returns the planned object, with the prior value for each unknown one.
+func (p *planner) known() object {
+	o := maps.Clone(p.next)
+	for name, value := range o {
+		if value == unknown {
+			o[name] = p.prior[name]
+		}
+	}
+	return o
+}
+
 // certainReplacements returns the attributes that need a new object whatever the cluster has. An
 // unknown fixed one is among them, because an update cannot become a replacement later.
 func (p *planner) certainReplacements() (names []string) {
@@ -110,37 +120,33 @@ func (p *planner) planReplacement(ctx context.Context, names []string) error {
 		return refusal("Give these attributes the imported values, and apply that first.",
 			"the configuration differs from the imported %s in %s", p.label(p.prior), strings.Join(names, ", "))
 	}
+	for address, vm := range p.notes.lostAddresses.Range {
+		if slices.Contains(names, "user_data") && strings.Contains(text(p.prior, "user_data"), address.(string)) {
+			return refusal("To keep the VM, add user_data to its ignore_changes. Otherwise, run `apply -refresh-only` first.",
+				"%s would be replaced for its user_data, after %s has lost its address outside Terraform", p.label(p.prior), vm)
+		}
+	}
 	for _, name := range names {
 		p.out.RequiresReplace.Append(path.Root(name))
 	}
 	if p.next["delete_data"] != true { // this edit withdraws the consent
 		p.prior["delete_data"] = nil
 	}
-	if err := p.planDeletion(ctx); err != nil || !p.isKnown {
+	if err := p.planDeletion(ctx); err != nil {
 		return err
 	}
-	if p.label(p.prior) != p.label(p.next) {
-		found, err := p.compare(ctx, p.next)
-		if err == nil && found.Action != "create" {
-			return refusal("Choose another name, or delete that first.", "%s exists already", p.label(p.next))
+	next := p.known()
+	if p.label(p.prior) != p.label(next) {
+		if found, err := p.compare(ctx, next); err == nil && found.Action != "create" {
+			return refusal("Choose another name, or delete that first.", "%s exists already", p.label(next))
+		} else if err = ignoring(err, "permission_denied"); err != nil && p.isKnown {
+			return err
 		}
-		return ignoring(err, "permission_denied")
 	}
-	if p.Noun != "vm" {
-		return nil
+	if p.Noun != "vm" || codeOf(p.tryDeletion(ctx, p.prior, false)) == "permission_denied" {
+		return nil // a viewer may be planning for an operator
 	}
-	tried, err := p.diff(ctx, p.withSecretsCleared(p.prior, p.next),
-		object{"replace": []string{tenantOf(p.next) + "/" + text(p.next, "name")}, "delete_data": true})
-	switch code := codeOf(err); {
-	case code == "quota_exceeded" || code == "not_found":
-		p.out.Diagnostics.AddWarning(p.label(p.prior)+" may be deleted without a replacement",
-			"Unless another change of this plan resolves it, the creation fails: "+err.Error())
-		return nil
-	case tried.DeletesData && p.prior["delete_data"] != true:
-		return refusal(deleteDataHint, "replacing %s would destroy its data, because the trash is short of room",
-			p.label(p.prior))
-	}
-	return ignoring(err, "permission_denied") // a viewer may be planning for an operator
+	return p.checkSuccessor(ctx, next)
 }
 
 func (p *planner) planUpdate(ctx context.Context, declared object, found change) error {

@@ -54,7 +54,7 @@ func (a attribute) ofResource() schema.Attribute {
 			ElementType: types.StringType}
 	}
 	return schema.StringAttribute{Required: a.Required, Optional: optional, Computed: a.Computed,
-		Sensitive: a.Secret, Description: a.Description}
+		Sensitive: a.Secret || a.Sensitive, Description: a.Description}
 }
 
 // ValidateConfig refuses the names that a stack would take for several objects, or for another one.
@@ -99,7 +99,9 @@ func (r *objectResource) Read(ctx context.Context, in resource.ReadRequest, out 
 	if report(&out.Diagnostics, err) {
 		return
 	}
+	id, address := state["id"], state["address"]
 	if found.Action == "create" {
+		r.noteAddress(state, address, nil)
 		if !report(&out.Diagnostics, r.checkNotRenamed(ctx, state)) {
 			out.State.RemoveResource(ctx)
 		}
@@ -115,8 +117,19 @@ func (r *objectResource) Read(ctx context.Context, in resource.ReadRequest, out 
 		}
 	}
 	state["id"], state["address"] = unknown, unknown
-	if !report(&out.Diagnostics, r.compute(ctx, state)) {
-		out.State.Raw = encode(in.State.Raw.Type(), state)
+	if report(&out.Diagnostics, r.compute(ctx, state)) {
+		return
+	}
+	if r.noteAddress(state, address, state["address"]); id != nil && id != state["id"] {
+		out.Diagnostics.AddWarning(r.label(state)+" was created again outside Terraform",
+			"Terraform now manages the new VM. If it should not, remove the resource from the state.")
+	}
+	out.State.Raw = encode(in.State.Raw.Type(), state)
+}
+
+func (r *objectResource) noteAddress(o object, before, now any) {
+	if before != nil && before != now {
+		r.notes.lostAddresses.Store(before, r.label(o))
 	}
 }
 

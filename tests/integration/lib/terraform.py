@@ -47,7 +47,8 @@ class Workspace:
                     "provider": {"blixard": self.provider}, **self.blocks}
         for address, attributes in self.resources.items():
             kind, label = address.split(".")
-            document.setdefault("resource", {}).setdefault(kind, {})[label] = {"name": label, **attributes}
+            named = {"name": label} if kind.startswith("blixard_") else {}
+            document.setdefault("resource", {}).setdefault(kind, {})[label] = {**named, **attributes}
         (self.directory / "main.tf.json").write_text(json.dumps(document, indent=1))
 
     def start(self, *words):

@@ -216,12 +216,78 @@ class Data(ProviderCase):
         self.ok("vm", "rename", "other", "v")
         vm["name"] = "taken"
         self.assertIn("vm taken exists already", work.run("plan", code=1))
-        vm.update(name="v", image="onr")
-        self.assertIn("may be deleted without a replacement", work.run("plan"))
-        vm.update(image="one", user_data="#!/bin/sh\n", delete_data=False)
-        self.assertIn("would destroy its data", work.run("plan", code=1))
-        vm["delete_data"] = True
-        self.assertEqual(work.plan(), {"blixard_vm.v": "replace"})
+        vm["name"] = "v"
+
+        self.ok("quota", "set", "default", "--memory", "512M")
+        self.ok("quota", "set", "shop", "--memory", "16M")
+        work.resources["terraform_data.later"] = {"input": "#!/bin/sh\n"}
+        unknown, new_image = "${terraform_data.later.output}", "${blixard_image.two.name}"
+        url = "http://me:passw0rd@127.0.0.1:9/two"  # a plan downloads nothing
+        work.resources["blixard_image.two"] = {"url": url, "sha256": "0" * 64}
+        for edit in ({"image": "onr"}, {"image": "onr", "name": "w"}, {"image": "onr", "ssh_key": [unknown]},
+                     {"name": "w", "memory": "1G"}, {"name": "w", "ip": ["192.0.2.1"]}, {"tenant": "shop"},
+                     {"image": new_image, "memory": "1G"}):
+            work.resources["blixard_vm.v"] = {**vm, **edit}
+            self.assertIn("vm v would be deleted without a replacement", work.run("plan", code=1), edit)
+
+        work.resources["blixard_vm.new"] = {"state": "stopped", "memory": "16M"}
+        work.resources["blixard_quota.default"] = {"memory": "2G"}
+        work.run("import", "blixard_quota.default", "default")
+        for edit in ({"user_data": "#!/bin/sh\n"}, {"user_data": unknown}, {"name": "w"}, {"tenant": "lab"},
+                     {"image": new_image}, {"name": "w", "after": ["${blixard_vm.new.name}"]}):
+            work.resources["blixard_vm.v"] = {**vm, **edit, "delete_data": False}
+            self.assertIn("replacing vm v would destroy its data", work.run("plan", code=1), edit)
+            work.resources["blixard_vm.v"]["delete_data"] = True
+            said = work.run("plan")
+            self.assertIn("blixard_vm.v must be replaced", said)
+            self.assertNotIn("passw0rd", said)
+        work.resources["blixard_vm.v"] = {**vm, "name": "w", "memory": "1G", "depends_on": ["blixard_quota.default"]}
+        self.assertIn("the trash may not keep vm v", work.run("plan"))
+
+    def test_replacements_are_checked_together(self):
+        self.start(1, "--backend", "qemu", "--disk", "100M")
+        self.add_image("one")
+        self.ok("quota", "set", "default", "--memory", "100M")
+        work = self.workspace()
+        vm = work.resources["blixard_vm.v"] = {**GUEST, "count": 2, "name": "v${count.index}", "disk": "30M"}
+        work.apply()
+        for edit, refusal in (({"user_data": "#!/bin/sh\n"}, "destroy its data"), ({"memory": "64M"}, "may have")):
+            vm.update(edit)
+            self.assertEqual(work.plan("-target=blixard_vm.v[0]"), {"blixard_vm.v[0]": "replace"})
+            self.assertIn(refusal, work.run("plan", code=1))
+
+    def test_a_renamed_process_vm_is_replaced(self):
+        self.start(1)
+        work = self.workspace()
+        vm = work.resources["blixard_vm.v"] = {**PROCESS}
+        work.apply()
+        vm["name"] = "w"
+        self.assertIn("1 added, 0 changed, 1 destroyed", work.apply())
+        self.assertEqual([self.names("vm", "vms"), self.names("trash", "vms")], [["w"], ["v"]])
+
+    def test_an_address_that_changes_outside_terraform_replaces_no_other_vm(self):
+        self.start(1, "--backend", "qemu")
+        self.add_image("one")
+        work = self.workspace()
+        work.resources["blixard_vm.v"] = {**GUEST, "state": "stopped"}
+        work.resources["blixard_vm.client"] = {**GUEST, "user_data": "#!/bin/sh\nping ${blixard_vm.v.address}\n"}
+        work.apply()
+        refusal, address = "after vm v has lost its address outside Terraform", self.vm("v")["nics"][0]["address"]
+        self.delete_vm("v")
+        self.assertIn(refusal, work.run("plan", code=1))
+        self.assertEqual(work.plan("-destroy", "-refresh=false")["blixard_vm.client"], "delete")
+        self.ok("vm", "create", "squatter", "--stopped", "--ip", address)
+        self.ok("vm", "undelete", "v")
+        self.assertIn(refusal, work.run("plan", code=1))
+        work.resources["blixard_vm.client"]["lifecycle"] = {"ignore_changes": ["user_data"]}
+        self.assertEqual(work.plan(), {})
+        del work.resources["blixard_vm.client"]["lifecycle"]
+        work.apply("-refresh-only")
+        self.assertEqual(work.plan(), {"blixard_vm.client": "replace"})
+
+        self.delete_vm("v")
+        self.ok("vm", "create", "v", "--image", "one", "--stopped")
+        self.assertIn("vm v was created again outside Terraform", work.run("plan", "-target=blixard_vm.v"))
 
     def test_a_failed_creation_is_replaced_and_a_refused_one_is_not_recorded(self):
         self.start(1)
@@ -298,6 +364,12 @@ class Faults(ProviderCase):
         work.env["BLIXARD_TOKEN"] = self.token("vera", "viewer", "shop")
         work.resources["blixard_vm.v"]["priority"] = 7
         self.assertEqual(work.plan(), {"blixard_vm.v": "update"})
+        kept = work.resources.pop("blixard_vm.v")
+        work.resources["blixard_vm.v"] = {**kept, "name": "w", "network": ["mistyped"]}
+        self.assertEqual(work.plan(), {"blixard_vm.v": "replace"})
+        work.env["BLIXARD_TOKEN"] = own
+        self.assertIn("would be deleted without a replacement", work.run("plan", code=1))
+        work.resources["blixard_vm.v"] = kept
 
         work.env["BLIXARD_TOKEN"] = self.token("lara", "operator", "lab")
         self.assertIn("do not let you see", work.apply(code=1))
