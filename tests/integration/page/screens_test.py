@@ -7,7 +7,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from browser import BACKSPACE, ENTER  # noqa: E402
 from furnished_cluster import FurnishedCluster  # noqa: E402
-from harness import eventually, main  # noqa: E402
+from harness import eventually, full, main  # noqa: E402
 from page_case import DESKTOP, PHONE, PageCase  # noqa: E402
 from receiver import Receiver  # noqa: E402
 
@@ -119,6 +119,7 @@ class Screens(PageCase):
         b.click("Drain")
         b.sees(r"Up to [\d.]+[MG] of disk replicas will be copied", "dialog")
 
+    @full
     def test_every_screen_fits_a_phone_in_the_dark_theme(self):
         b = self.b
         b.screen(*PHONE, dark=True)
@@ -145,6 +146,7 @@ class Screens(PageCase):
             self.assertNotRegex(b.text("main button"), r"Add\b|Create a (?!token)|Set|Restore|Back up|Drain|Take", path)
         self.assertNotIn("Notifications", b.text("nav"))
 
+    @full
     def test_a_disk_is_created_resized_attached_detached_and_deleted(self):
         b = self.b
         b.keys("5")
@@ -186,6 +188,7 @@ class Screens(PageCase):
         b.fill("Filter Detached disks", "SPARE-1 3")
         b.sees("^spare-13$", "[aria-label='Detached disks'] [data-title=Disk]")
 
+    @full
     def test_an_outdated_replica_comes_first_until_its_node_is_back(self):
         b = self.b
         cart = self.blixard("vm show cart --tenant shop")
@@ -252,6 +255,7 @@ class Screens(PageCase):
         self.addCleanup(self.blixard, "vm delete cart-old --tenant shop --now --yes")
         b.sees("shop/cart-old", "h1")
 
+    @full
     def test_a_policy_is_created_edited_paused_and_deleted(self):
         b = self.b
         self.open("backups?tab=policies")
@@ -279,6 +283,7 @@ class Screens(PageCase):
         self.submit("Delete")
         self.assertEqual([policy["name"] for policy in self.blixard("policy list")["policies"]], ["nightly"])
 
+    @full
     def test_networks_rules_and_services_are_changed_and_reachability_is_explained(self):
         b = self.b
         b.keys("7")
@@ -315,6 +320,7 @@ class Screens(PageCase):
             self.submit("Delete")
         b.sees(r"^(?!.*\b(ssh|lab)\b)", "main")
 
+    @full
     def test_a_user_gets_a_role_and_a_token_and_loses_both(self):
         b = self.b
         b.keys("8")

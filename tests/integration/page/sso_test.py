@@ -13,7 +13,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 from browser import Browser  # noqa: E402
 from certificates import Certificates, make_server_certificate  # noqa: E402
-from harness import BIN, TIMEOUT, Case, environment, eventually, free_port, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, free_port, full, main, run  # noqa: E402
 from npm import modules_with  # noqa: E402
 
 PROVIDER = "oidc-provider@8.8.1"
@@ -114,6 +114,7 @@ class SingleSignOn(Case):
         self.browser.sees("shop-db")
         self.assertEqual(self.sessions()[0]["name"], session["name"])
 
+    @full
     def test_the_claims_of_common_providers_and_a_mistyped_issuer(self):
         def sign_in_with(claim, claims, sees, user=None):
             self.node.ok("sso", "set", "--groups-claim", claim)

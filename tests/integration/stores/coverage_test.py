@@ -13,6 +13,7 @@ class Coverage(ModelledVm):
     def taken(self, cluster, name):
         return [b["taken_ms"] for b in cluster.ok("backup", "list", name)["backups"]]
 
+    @full
     def test_a_vm_with_one_replica_can_opt_in_to_incremental_backups(self):
         self.start_on("ext4", 1, 4, flags=("--replicas", "1"))
         self.nodes.ok(*self.policy("--cluster-state", "off"))
