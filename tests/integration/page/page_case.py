@@ -79,6 +79,7 @@ class PageCase(unittest.TestCase):
     def screenshot(self, name):
         if "PICTURES" in os.environ:
             self.close_toasts()
+            self.b.run("document.querySelector('.dialog-body')?.scrollTo(0, 0)")
             self.b.screenshot(ROOT / f"apps/page/pictures/{name}.png")
 
     def blixard(self, line):
