@@ -11,7 +11,7 @@ import { offeredScreens } from './navigation.js';
 import { listKey } from './screens/vms.js';
 import { openCreate } from './tasks/index.js';
 
-const searchField = () => document.getElementById('search');
+const searchField = () => /** @type {HTMLInputElement} */ (document.getElementById('search'));
 
 const SHORTCUTS = {
   '/': { description: 'search for VMs', run: () => searchField().select() },

@@ -23,10 +23,10 @@ const notLoaded = () => ({
   content: errorNotice({ message: 'This screen could not be loaded. Reload the page.' }),
 });
 let routes = null;
-let routesRequest = null;
 
 function loadRoutes() {
-  routesRequest ??= import('./routes.js')
+  if (routes) return;
+  import('./routes.js')
     .then(({ ROUTES }) => { routes = ROUTES; }, () => { routes = { get: () => notLoaded }; })
     .then(redraw);
 }

@@ -21,7 +21,7 @@ const lines = rows => rows.length > 0 && h('dl.reasons',
   rows.slice(0, LINES_MAX).map(([name, reason]) => h('div', h('dt', name), h('dd', reason))),
   rows.length > LINES_MAX && h('div', h('dt', `${rows.length - LINES_MAX} more`)));
 
-/** @param {import('../data/api.js').Failure} failure */
+/** @param {Partial<import('../data/api.js').Failure>} failure */
 export function errorNotice({ message, hint, result, mayHaveHappened }) {
   const failed = result?.vms?.filter(one => one.error) ?? [];
   const rejected = result?.rejected ?? [];
