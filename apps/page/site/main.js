@@ -49,7 +49,7 @@ function page() {
   if (connection.who === null) return signInScreen();
   if (!commands.size) {
     const failure = connection.failure ?? { message: 'This node is not responding' };
-    return outage() && h('main.sign-in', h('h1', 'Blixard'), errorNotice(failure));
+    return outage() && h('main.sign-in', h('h1', 'Blixard'), h('h2', 'You cannot sign in here'), errorNotice(failure));
   }
   const { title, content } = screen();
   const fullTitle = [title, 'Blixard'].filter(Boolean).join(' · ');
