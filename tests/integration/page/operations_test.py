@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Drives the rarer and slower tasks of the web UI, and opens it on a witness and beside a node of an older release."""
 import pathlib
+import re
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -73,7 +74,7 @@ class Operations(PageCase):
         b.screen(1280, 1600)
         self.open("vm/default/log")
         eventually(lambda: f"the history is current: {b.text('.events')}",
-                   lambda: all(event["text"].replace("node ", "host-") in b.text(".events")
+                   lambda: all(re.sub("node (host-)?", "host-", event["text"]) in b.text(".events")
                                for event in self.demo.vm("log")["events"][-4:]))
         self.assertLess(b.text(".events").index("paused: "), b.text(".events").index("resumed"))
         b.sees("Moves to pool default at the next restart")
