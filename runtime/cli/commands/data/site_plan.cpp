@@ -473,7 +473,9 @@ void site_plan::finish() {
       if (brings_settings(vm) && !is_outdated(vm) && !plan_rule(vm, rule))
         vm.missing_rule = rule.name();
   plan_services();
-  std::ranges::stable_sort(vms, std::greater{}, &site_vm::priority);
+  std::ranges::stable_sort(vms, std::greater{}, [](const site_vm& vm) {
+    return std::pair{vm.priority(), !vm.is_soft()};
+  });
   for (auto& vm : vms) {
     vm.fetch.set_tenant(vm.tenant);
     vm.fetch.set_vm(vm.name);

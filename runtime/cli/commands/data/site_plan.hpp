@@ -48,6 +48,8 @@ struct site_vm : chosen_backup {
   [[nodiscard]] bool is_disk() const { return manifest.is_disk || !disk.empty(); }
   [[nodiscard]] std::string shown() const;
   [[nodiscard]] std::uint32_t priority() const;
+  /// A soft member can join a node of its anti-affinity group, but a strict one cannot join it.
+  [[nodiscard]] bool is_soft() const { return manifest.spec.placement().soft(); }
 };
 
 /// Returns true if the VMs are restored even if this command of site_plan::settings fails.

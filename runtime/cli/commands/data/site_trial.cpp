@@ -47,10 +47,11 @@ site_trial::site_trial(site_plan& plan) : plan_(plan) {
 }
 
 /// A stopped VM must not take the memory of one that runs, but its disks count like any others.
+/// Likewise, a soft member of a group must not take the node of a strict one.
 request site_trial::next_request(const request_context& c) {
   std::ranges::stable_sort(items_, std::greater{}, [this](const item& one) {
     return std::tuple{attempt_ % 2 == 0 || !one.vm->fetch.restore().stopped(),
-                      weight_of(*one.vm, attempt_)};
+                      attempt_ % 4 != 1 || !one.vm->is_soft(), weight_of(*one.vm, attempt_)};
   });
   auto commands = settings_;
   for (const auto& one : items_) commands.push_back(*one.trial.command());

@@ -144,6 +144,18 @@ TEST_F(restored_cluster, a_vm_of_a_site_waits_for_its_pool) {
   EXPECT_EQ(pools_of("db"), "default word default ");
 }
 
+TEST_F(restored_cluster, soft_members_of_a_group_leave_the_strict_ones_a_node) {
+  const std::string member = " --anti-affinity group --replicas 1 --disk ";
+  do_all({"vm create strict1" + member + "1G", "vm create strict2" + member + "1G"});
+  for (const std::string name : {"a", "b", "c"})
+    do_all({"vm create " + name + member + "20G --soft"});
+  back_up();
+  lose_site();
+  run(restore_site);
+  for (const auto* name : {"strict1", "strict2", "a", "b", "c"})
+    EXPECT_EQ(f.vm(name).phase(), pb::PHASE_RUNNING) << name;
+}
+
 TEST_F(restored_cluster, a_vm_that_the_saved_state_lacks_is_a_problem_until_it_is_restored) {
   do_all({"vm create web --disk 1G", "vm create mail --disk 1G"});
   back_up();
