@@ -156,6 +156,22 @@ TEST_F(restored_cluster, soft_members_of_a_group_leave_the_strict_ones_a_node) {
     EXPECT_EQ(f.vm(name).phase(), pb::PHASE_RUNNING) << name;
 }
 
+TEST_F(restored_cluster, a_vm_without_an_address_on_a_lan_keeps_its_settings_and_gets_none) {
+  do_all({"network create lan --bridge br0 --subnet 192.0.2.0/24",
+          "vm create early --disk 1G --network lan --hostname early",
+          "network set lan --range 192.0.2.100-192.0.2.150",
+          "vm create plain --disk 1G --network lan",
+          "vm create asked --disk 1G --network lan --ip dhcp"});
+  back_up();
+  for (const std::string name : {"early", "plain", "asked"}) {
+    do_all({"vm delete " + name + " --now"});
+    run("backup restore --vm " + name);
+    const auto vm = f.vm(name);
+    EXPECT_EQ(vm.nics(0).address(), "") << name;
+    EXPECT_EQ(vm.spec().nics(0).address(), name == "plain" ? "" : "dhcp") << name;
+  }
+}
+
 TEST_F(restored_cluster, a_vm_that_the_saved_state_lacks_is_a_problem_until_it_is_restored) {
   do_all({"vm create web --disk 1G", "vm create mail --disk 1G"});
   back_up();
