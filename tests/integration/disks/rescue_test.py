@@ -113,6 +113,23 @@ class Rescue(Case):
         self.assertEqual(self.problems("disk.lost") + self.problems("disk.copy_kept"), [])
 
     @full
+    def test_a_new_replica_does_not_hide_the_loss_of_the_only_one(self):
+        self.start(3)
+        self.ok("vm", "set", "db", "--replicas", "1")
+        self.wait_for_replicas(1)
+        self.ok("vm", "start", "db", "--wait")
+        self.ok("vm", "set", "db", "--replicas", "2")  # takes effect when the VM stops
+        put(self.file_of("db", node := self.ok("vm", "show", "db")["node"]), "work")
+        shutil.rmtree(self.file_of("data", node).parent)
+        self.stop()
+        self.follow(self.problem("disk.lost"))
+        self.wait_until_it_runs()
+        self.wait_for_replicas(2)
+        self.stop()
+        self.assertEqual([text_in(self.file_of("db", c["node"])) for c in self.ok("disk", "show", "db")["copies"]],
+                         ["work"] * 2)
+
+    @full
     def test_the_advised_rollback_keeps_the_healthy_disk_in_a_snapshot(self):
         self.start()
         put(self.file_of("data"), "saved")

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "runtime/disks/replication/idle_replicas.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state::testing {
@@ -21,9 +22,12 @@ inline std::vector<pb::Command> idle_proposals_of(fixture& f, std::uint64_t id,
   const auto address_of = [&](node_id of) {
     return is_healthy(*in->find(of)->info) ? &in->find(of)->info->address() : nullptr;
   };
+  const auto usability_here = [&](const pb::Disk& disk, const pb::Disk::Copy& replica) {
+    return usability_of(*in, disk, replica);
+  };
   node.set_level(in->level);
   for (int round = 0; round < 4; ++round)  // some tasks follow from others
-    for (const auto& task : node.next(address_of).tasks) {
+    for (const auto& task : node.next(address_of, usability_here).tasks) {
       node.finish(task, unfit);
       if (task.rules.may_be_alone)
         (void)node.report(
@@ -31,7 +35,7 @@ inline std::vector<pb::Command> idle_proposals_of(fixture& f, std::uint64_t id,
                                                    .judged = replication::judged_blocks{}}});
     }
   std::vector<pb::Command> out;
-  for (const auto& change : node.next(address_of).changes) {
+  for (const auto& change : node.next(address_of, usability_here).changes) {
     *out.emplace_back().mutable_copies_change() = change;
     out.back().mutable_copies_change()->set_incarnation(f.node(id).incarnation());
   }

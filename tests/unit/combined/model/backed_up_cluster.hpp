@@ -4,6 +4,7 @@
 
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "messages/domain/disk_as_vm.hpp"
@@ -114,7 +115,10 @@ class backed_up_cluster : public applied_stacks {
     std::map<std::string, std::map<std::uint64_t, std::uint64_t>> used;
     for (const auto& vm : subjects())
       for (const auto& disk : vm.disks())
-        for (const auto& replica : disk.copies()) used[disk.pool()][replica.node()] += disk.bytes();
+        for (const auto id : nodes)  // replicas that await a restart may go to any node
+          if (replica_on(disk.copies(), node_id{id}) != nullptr ||
+              std::cmp_greater(vm.next().copies(), disk.copies_size()))
+            used[disk.pool()][id] += disk.bytes();
     for (const auto& [pool, by_node] : used) {
       std::uint64_t most = 0;
       std::uint64_t sum = 0;
