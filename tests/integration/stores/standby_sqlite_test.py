@@ -53,10 +53,10 @@ class Shop(TwoSites):
 
     def assert_boots_with(self, site, vm, commits):
         def new_boots():
-            return set(re.findall(r"booted (\d+) (\d+) (\w+) (.*) \.", self.console(site, vm))) - self.boots
+            return set(re.findall(r"booted (\d+) (\d+) (\w+) (.*) \.", self.console(site, vm))) - self.boots[vm]
 
         found = eventually(lambda: f"{vm} boots: {self.console(site, vm)[-500:]}", new_boots, SECONDS)
-        self.boots |= found
+        self.boots[vm] |= found
         for first, second, _, integrity in found:
             self.assertEqual(integrity, "ok")
             self.assertIn(int(first) - int(second), (0, 1))
@@ -97,7 +97,7 @@ class Shop(TwoSites):
     def test_every_copy_is_whole_and_no_commit_is_lost(self):
         a, b = self.a, self.b = self.site("a"), self.site("b", pool_mib=3000)
         self.examples = {"1f3a9c02e5b7d846": a.id}
-        self.boots, self.restored, self.seen = set(), [], {}
+        self.boots, self.restored, self.seen = {vm: set() for vm in VMS}, [], {}
         a.ok("image", "add", "shop", make_image(self.directory))
         guest = writing_guest.flags(self.directory, {"writer": GUEST.encode()})
         for vm in VMS:
