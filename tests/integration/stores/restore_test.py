@@ -140,7 +140,7 @@ class Restore(BackedUp):
                           lambda: next((vm for vm in node.ok("vm", "list")["vms"] if vm["pid"]), None))
         self.assertEqual((test["nics"], test["labels"]), ([], {}))
         words = pathlib.Path(f"/proc/{test['pid']}/cmdline").read_text().split("\0")
-        self.assertIn("virtio-net-pci,mac=" + node.ok("vm", "show", "web")["nics"][0]["mac"], words)
+        self.assertIn("virtio-net-pci,addr=3,mac=" + node.ok("vm", "show", "web")["nics"][0]["mac"], words)
         self.assertNotIn("-netdev", words)
         node.kill()
         node.start()
