@@ -372,6 +372,10 @@ replication::block_sum guard::sum_at(const cell_values& ranges, std::uint32_t in
 
 /// A copy must not silently replace an intact range with the damage that was reported for it.
 void guard::check_is_saved(const replication::action& a, const cell_values& data) const {
+  const auto is_new = [&](const auto& r) { return r.node == a.replica && r.stamp == 0; };
+  if (std::ranges::any_of(core_->decided().replicas, is_new) &&
+      world_.at(a.replica).read(a.ranges) == cell_values(data.size()))
+    return;  // it has nothing to lose
   for (const auto& d : core_->decided().differences)
     if (!a.saves && d.block - a.ranges.first < a.ranges.count && host_.file.has_flaw_in(d.block) &&
         !world_.at(a.replica).file.has_flaw_in(d.block) &&
