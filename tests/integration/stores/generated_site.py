@@ -293,8 +293,10 @@ class GeneratedSite(BackedUp):
             return {self.drives[one["node"] - 1, one["name"]]: one for one in self.ok("pool", "list")["pools"]
                     if one["name"] in POOLS}
 
-        sizes, least = {}, (12 if len(self.vms) >= 20 else 24) * MIB
+        sizes = {}
         for drive, pool in pools().items():
+            reserve = shutil.disk_usage(drive).total // 20  # a node's 5 % include the ballast
+            least = 12 * MIB if len(self.vms) >= 20 else 24 * MIB + reserve
             sizes[drive] = pool["allocated_bytes"] + max(pool["allocated_bytes"] // 4, least)
             used = sum(path.stat().st_blocks * 512 for path in drive.glob("*/disks/*/data"))
             disk.leave_room(drive, sizes[drive] - used)
