@@ -134,7 +134,7 @@ class OnAnotherHost(Case):
                 (path / name).chmod(0o755)
         script = ('mount --bind "$0/os-release" /etc/os-release && mount -t tmpfs tmpfs /usr/sbin && '
                   'mount --bind "$0/units" /etc/systemd/system && exec "$@"')
-        result = run("unshare", "--mount", "sh", "-c", script, self.directory, *command,
+        result = run("unshare", "--mount", "--net", "sh", "-c", script, self.directory, *command,
                      env={"PATH": str(path), "HOME": self.directory, **variables})
         return result, (self.directory / "calls").read_text()
 
