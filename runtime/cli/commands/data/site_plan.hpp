@@ -48,7 +48,7 @@ struct site_vm : chosen_backup {
   [[nodiscard]] bool is_disk() const { return manifest.is_disk || !disk.empty(); }
   [[nodiscard]] std::string shown() const;
   [[nodiscard]] std::uint32_t priority() const;
-  /// A soft member can join a node of its anti-affinity group, but a strict one cannot join it.
+  /// VMs with soft anti-affinity are placed last, because only they can join an occupied node.
   [[nodiscard]] bool is_soft() const { return manifest.spec.placement().soft(); }
 };
 
