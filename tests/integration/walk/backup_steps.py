@@ -133,6 +133,19 @@ def backup_restore_disk(s):
     del s.world.detached["part"]
 
 
+@operation
+def backup_files(s):
+    """The guest's disks have no file system, so each is listed as a volume with a problem."""
+    revive_all(s)
+    if not (backup := s.world.backups.get(s.slot)):
+        raise Refused
+    volumes = s.attempt("backup", "files", *s.slot.words)["files"]
+    if len(volumes) != len(backup.disks) or not all(volume["problem"] for volume in volumes):
+        raise Mismatch("a backup has the wrong volumes", f"{volumes} instead of {sorted(backup.disks)}")
+    for task in s.rig.read("task", "list", "--kind", "browse")["tasks"]:
+        s.rig.ok("task", "cancel", str(task["id"]))
+
+
 def own_backup(s):
     """Returns the newest backup, if it is of the present VM."""
     revive_all(s)

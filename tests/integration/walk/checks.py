@@ -10,6 +10,7 @@ from marker_guest import markers_in, without_pattern
 from rig import SECONDS, Mismatch
 
 PHASES = {"new": "stopped"}  # all other settled states are named after their phase
+POOL_DIRECTORIES = ("disks", "images", "trash", "copies")
 
 
 def wait_until_equal(differences, seconds=SECONDS):
@@ -273,7 +274,7 @@ def of_empty_cluster(rig):
         if items := rig.read(resource, "list")[key]:
             yield f"`{resource} list` is not empty", items
     for node in rig.members():
-        for directory in ("vms", "disks", "images", "pools/ssd/disks", "pools/ssd/images", "pools/ssd/trash"):
+        for directory in ("vms", "disks", "images", *(f"pools/ssd/{name}" for name in POOL_DIRECTORIES)):
             # Unlike rglob, os.walk skips a directory that the node has just deleted.
             paths = {os.path.join(at, name) for at, _, names in os.walk(node.data / directory) for name in names}
             if files := sorted(paths - {str(node.data / "images/owner")}):

@@ -101,6 +101,7 @@ class World:
     detached: dict = dataclasses.field(default_factory=dict)  # Disk by name
     has_network: bool = False
     has_rule: bool = False
+    has_standby: bool = False
     last_marker: int = 0
     # The kinds of problems that may be listed: those of the test machine, and those that outlast their faults.
     excused: set = dataclasses.field(default_factory=lambda: {"pool.filling", "node.unconfined"})

@@ -6,10 +6,12 @@ import queue
 import re
 import select
 import shlex
+import shutil
 import subprocess
 import time
 import unittest
 
+import guests
 import lan
 import marker_guest
 import restic
@@ -35,6 +37,17 @@ def enter_own_network():
     return True
 
 
+def mount_xfs(path):
+    """Creates a directory. Returns false if it stays an ordinary one, for lack of rights or programs."""
+    path.mkdir()
+    image = path.with_suffix(".img")
+    with image.open("wb") as file:
+        file.truncate(8 << 30)
+    return bool(shutil.which("mkfs.xfs")) and all(
+        subprocess.run(command, capture_output=True, check=False).returncode == 0
+        for command in (["mkfs.xfs", "-q", image], ["mount", "-o", "loop", image, path]))
+
+
 class Mismatch(AssertionError):
     """The cluster differs from the model. `kind` identifies the failure while the walk is being shrunk."""
 
@@ -48,9 +61,10 @@ class Rig:
         self.directory = pathlib.Path(directory)
         self.script = []  # every command that changes something, and what was done to the nodes
         self.has_own_network = enter_own_network()
+        self.has_reflinks = mount_xfs(self.directory / "ssd")
         self.restic = restic.Restic(directory)
         self.failing = FailingFiles(directory)
-        self.cluster = Cluster(directory, NODE_FLAGS, {**self.restic.env, **self.failing.env})
+        self.cluster = Cluster(directory, NODE_FLAGS, {**self.restic.env, **self.failing.env, **guests.make_browser()})
         self.removed = set()  # node ids
         self.session = None
         if self.has_own_network:
@@ -70,15 +84,19 @@ class Rig:
         (self.directory / "guest.raw").write_bytes(marker_guest.image())
         self.ok("image", "add", "guest", str(self.directory / "guest.raw"))
 
-    def add_pool(self):
-        (self.directory / "ssd").mkdir(exist_ok=True)
-        self.ok("pool", "add", "ssd", str(self.directory / "ssd"))
+    def add_pool(self, *flags):
+        """A session gets the first answer, before the nodes have set the pool up."""
+        self.ok("pool", "add", "ssd", str(self.directory / "ssd"), *flags)
+        eventually("the pool is set up",
+                   lambda: all(pool["state"] != "new" for pool in self.read("pool", "list")["pools"]))
 
     def close(self):
         if self.session:
             self.session.close()
         self.cluster.end()
         Node.instances.clear()
+        if self.has_reflinks:
+            subprocess.run(["umount", "--lazy", self.directory / "ssd"], check=True)
 
     def reconnect(self):
         if self.session:
@@ -86,9 +104,12 @@ class Rig:
         self.session = Session(self.cluster.running(), timeout=SECONDS)
 
     def diagnostics(self):
-        """Returns the cluster's last events and the last lines of each node's log."""
-        events = self.ask("event", "list").get("result", {}).get("events", []) if self.session else []
-        lines = [f"event {e['time_ms'] % 1_000_000} {e['kind']} {e['name'][:8]}: {e['text']}" for e in events[-15:]]
+        """Returns the cluster's last events, its problems and pools, and the last lines of each node's log."""
+        events, problems, pools = (self.ask(name, "list").get("result", {}).get(f"{name}s", []) if self.session else []
+                                   for name in ("event", "problem", "pool"))
+        lines = [f"event {e['time_ms'] % 1_000_000} {e['kind']} {e['name'][:8]}: {e['text']}" for e in events[-40:]]
+        lines += [f"problem {problem['kind']}: {problem['text']}" for problem in problems]
+        lines += [f"pool {p['name']} on node {p['node']}: {p['state']}" for p in pools if p["state"] != "ok"]
         logs = [f"node {node.number}: {line}" for node in self.members() for line in node.log().splitlines()[-8:]]
         return ["# " + line for line in lines + logs]
 

@@ -3,7 +3,7 @@ import dataclasses
 
 from expected import UNKNOWN, Copy, Slot, Vm
 from rig import Mismatch
-from step import ALLOWED
+from step import ALLOWED, Refused
 from steps import forget_vm, operation, revive_all
 
 
@@ -40,8 +40,8 @@ def snapshot_delete(s):
 
 
 def roll_back(s, copy):
-    for name, disk in s.vm.disks.items():
-        saved = copy.disks[name][1]
+    for name in s.vm.disks.keys() & copy.disks.keys():
+        disk, saved = s.vm.disks[name], copy.disks[name][1]
         disk.markers, disk.flushed = saved.markers, saved.flushed
         disk.origin, disk.is_in_rounds = saved.origin, saved.is_in_rounds
     s.vm.state = "stopped" if s.shown()["node"] else "new"  # it keeps its node if it keeps its replicas
@@ -59,6 +59,23 @@ def snapshot_restore(s):
                     any(disks[name] is not disk for name, disk in saved.items()) and "earlier"],
               may=[s.rig.down() and "is up"])
     roll_back(s, snapshot)
+
+
+@operation
+def snapshot_restore_and_restart(s):
+    """Disks that are newer than the snapshot stay as they are."""
+    revive_all(s)
+    snapshot = s.world.snapshots.get(s.slot)
+    if not snapshot or snapshot.of is not s.vm or any(
+            snapshot.disks[name][0] is not disk for name, disk in s.vm.disks.items() if name in snapshot.disks):
+        raise Refused
+    ran = s.vm.state not in ("new", "stopped")
+    s.attempt("snapshot", "restore", *s.slot.snapshot_words, "--cold", "--restart", "--yes", row="vm stop")
+    roll_back(s, snapshot)
+    for name in s.vm.disks.keys() - snapshot.disks.keys():
+        s.vm.disks[name].is_in_rounds = False
+    if ran:
+        s.enter("running", "starting", boots=True)
 
 
 def check_copy(s, copy, *command, pools=None):

@@ -8,6 +8,8 @@ from rig import Mismatch
 from step import Refused
 from steps import forget_vm, operation
 
+NEW_VM = {"image": "guest", "memory": "32M", "stop_timeout": 1, "replicas": 2, "state": "stopped", "nic_name": "ens192"}
+
 
 def exported(s, *flags):
     file = s.rig.directory / "stack.yaml"
@@ -65,7 +67,7 @@ def apply(s, objects, *flags, **reasons):
     """Each VM has a stack of its own."""
     file = s.rig.directory / "stack.json"
     file.write_text(json.dumps({"stack": s.slot.key, "tenant": s.slot.tenant, **objects}))
-    return s.attempt("apply", str(file), "--adopt", *flags, **reasons)
+    return s.attempt("apply", str(file), *flags, *(() if "--create-only" in flags else ("--adopt",)), **reasons)
 
 
 @operation
@@ -95,12 +97,19 @@ def apply_replace(s):
     if s.vm.attached:
         raise Refused
     uuid = f"4c4c4544-0042-3510-8054-{s.random.getrandbits(48):012x}"
-    new = {"image": "guest", "memory": "32M", "stop_timeout": 1, "replicas": 2, "state": "stopped", "uuid": uuid}
-    apply(s, {"vms": {s.slot.name: new}}, "--replace", s.slot.name, may=["which the file omits"])
+    apply(s, {"vms": {s.slot.name: {**NEW_VM, "uuid": uuid}}}, "--replace", s.slot.name, may=["which the file omits"])
     s.world.trash[s.slot] = forget_vm(s, s.slot)
     s.world.vms[s.slot] = Vm("new", Disk(is_system_disk=True))
     if s.shown()["settings"].get("label") and declared.get("label"):
         raise Mismatch("a replaced VM has kept its labels", json.dumps(s.shown()["settings"]))
+
+
+@operation
+def apply_create_only(s):
+    """A VM in the trash does not hold its name."""
+    s.settle()
+    apply(s, {"vms": {s.slot.name: NEW_VM}}, "--create-only", must=[s.vm and "exists already"])
+    s.world.vms[s.slot] = Vm("new", Disk(is_system_disk=True))
 
 
 @operation
@@ -130,6 +139,6 @@ def protect(s):
 
 
 @operation
-def rename_and_back(s):
+def rename_and_back_quickly(s):
     s.act("vm rename", "renamed", may=["task in progress"])
     s.attempt("vm", "rename", "renamed", s.slot.name, "--tenant", s.slot.tenant)

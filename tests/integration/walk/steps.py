@@ -25,6 +25,7 @@ WITH_A_NODE_DOWN = {"create", "create_stopped", "delete", "delete_now", "undelet
 
 
 def operation(function):
+    assert function.__name__ not in OPERATIONS, f"two operations are called {function.__name__}"
     OPERATIONS[function.__name__] = function
     return function
 
@@ -69,7 +70,7 @@ def forget_vm(s, slot):
 
 @operation
 def delete(s):
-    s.world.trash[s.slot] = delete_vm(s)
+    s.world.trash[s.slot] = delete_vm(s, *s.random.choice(((), ("--trash-only",))))
 
 
 @operation
@@ -94,7 +95,6 @@ def not_in_trash(s):
 def undelete_to(s, slot, *flags):
     vm = s.world.trash.get(s.slot)
     lacks_disk = vm and any(s.world.detached.get(name) is not disk for name, disk in vm.attached.items())
-    # verify-and-undelete.md: "an attached disk is deleted, in use or on other nodes", "no node ... is up"
     # verify-and-undelete.md: "an attached disk is deleted, in use or on other nodes", "no node ... is up"
     s.attempt("vm", "undelete", *s.slot.words, *flags,
               must=[not_in_trash(s), vm and slot in s.world.vms and "another VM is called", lacks_disk and "had disk",
@@ -572,15 +572,15 @@ def pool_remove_and_add(s):
     """Removes the pool from one node, if nothing is in it there. `--replace` must leave a working pool alone."""
     node = node_of_vm(s)
     root = s.rig.cluster.node(node).data / "pools/ssd"
-    add = ("pool", "add", "ssd", str(s.rig.directory / "ssd"), "--node", str(node))
+    on_node = ("--node", str(node))
     with contextlib.suppress(Refused):
         # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
-        s.attempt(*add, "--replace", may=["is available, and"])
-        s.rig.ok(*add)
+        s.attempt("pool", "add", "ssd", str(s.rig.directory / "ssd"), *on_node, "--replace", may=["is available, and"])
+        s.rig.add_pool(*on_node)
     is_used = any(disk.get("pool") == "ssd" and disk["format"] and node in checks.in_sync(disk)
                   for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies"))
     # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
-    s.attempt("pool", "remove", "ssd", "--node", str(node), must=[is_used and "uses pool"], may=["uses pool"])
+    s.attempt("pool", "remove", "ssd", *on_node, must=[is_used and "uses pool"], may=["uses pool"])
 
     def remains():
         """A snapshot of a VM that never ran can bring the image into the pool, where it stays."""
@@ -589,7 +589,7 @@ def pool_remove_and_add(s):
             yield "a removed pool remains", f"{root} has {files}"
 
     checks.wait_until_equal(remains)
-    s.rig.ok(*add)
+    s.rig.add_pool(*on_node)
 
 
 @operation
@@ -640,17 +640,30 @@ def replace_host(s):
 
 # ---------------------------------------------------------------- before and after the walk
 
+def never_due():
+    """Returns the flags of a policy that runs only on request."""
+    later = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
+    return "--every", "day", "--at", later, "--zone", "UTC", "--test", "off"
+
+
 def prepare(rig):
     (rig.directory / "target").mkdir()
-    later = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))  # the policies must not come due
     for tenant in ("default", "shop"):
-        rig.ok("policy", "create", f"nightly-{tenant}", "--all", "--tenant", tenant, "--keep", "2", "--test", "off",
+        rig.ok("policy", "create", f"nightly-{tenant}", "--all", "--tenant", tenant, "--keep", "2", *never_due(),
                "--cluster-state", "off", "--to", str(rig.directory / "target"), "--secrets", str(rig.restic.secrets),
-               "--at", later, "--zone", "UTC", "--unattached-disks", "on")
+               "--unattached-disks", "on")
+
+
+def delete_standby(s):
+    s.rig.ok("policy", "clear", "near", "--yes")
+    s.rig.ok("policy", "delete", "near")
+    s.world.has_standby = False
 
 
 def delete_everything(s):
     revive_all(s)
+    if s.world.has_standby:
+        delete_standby(s)
     for slot in list(s.world.vms):
         s.rig.ok("vm", "delete", *slot.words, "--now")
         forget_vm(s, slot)

@@ -23,6 +23,7 @@ import link_steps  # noqa: E402
 import move_steps  # noqa: E402,F401
 import snapshot_steps  # noqa: E402,F401
 import stack_steps  # noqa: E402,F401
+import standby_steps  # noqa: E402,F401
 import steps  # noqa: E402
 from expected import SLOTS, World  # noqa: E402
 from rig import Mismatch, Rig  # noqa: E402
@@ -34,7 +35,8 @@ NAMES = list(steps.OPERATIONS)
 SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_restore_from_target": 0.3,
         "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2,
         "fail_slow_host": 0.05, "stall_log": 0.05, "break_path": 0.05, "spoil_link": 0.1,
-        "migrate_on_slow_network": 0.2, "backup_restore_disk": 0.3, "disk_move_live": 0.3, "fail_live_move": 0.1}
+        "migrate_on_slow_network": 0.2, "backup_restore_disk": 0.3, "disk_move_live": 0.3, "fail_live_move": 0.1,
+        "backup_files": 0.05, "standby_refresh": 0.3}
 # problems.md: a link counts as flapping for 10 minutes
 BAD_LINKS = {"node.link_bad", "cluster.path_bad"}
 # problems.md: "a VM has had three outages in a row", and "damage was repaired in the last day"
