@@ -564,7 +564,9 @@ settings settings_of(const pb::Policy& p) {
     out["cluster_state"] = {p.with_state() ? "on" : "off"};
     out["unattached_disks"] = {p.unattached_disks() ? "on" : "off"};
   }
-  return without_defaults(pb::ObjectRef::POLICY, std::move(out));
+  out = without_defaults(pb::ObjectRef::POLICY, std::move(out));
+  if (is_following(p) && p.every_minutes() == 0) out["every"] = {"day"};  // not its default
+  return out;
 }
 
 view policies_view() {

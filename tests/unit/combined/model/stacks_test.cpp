@@ -314,6 +314,15 @@ TEST(stack_runs, every_vm_setting_survives_an_export_and_is_set_and_reset_in_pla
   }
 }
 
+TEST_F(stacks, an_export_keeps_the_interval_of_a_standby_whose_default_is_not_a_day) {
+  const std::string start = R"(stack: s
+policies: {near: {do: follow, from: /backups/a, secrets: "RESTIC_PASSWORD=one\n")";
+  for (const char* end : {"}}", ", every: day}}", ", every: 1h}}", "}}"}) {
+    expect_applied("apply", start + end);
+    EXPECT_THAT(c.stack("diff", c.stack("export --stack s")), StartsWith("no changes")) << end;
+  }
+}
+
 TEST_F(stacks, a_renamed_vm_keeps_its_place_in_start_orders_and_policies) {
   c.type("policy create nightly --do snapshot --vm db --zone UTC");
   EXPECT_EQ(c.type("vm rename db data").message(), "there is a disk 'data'");
