@@ -120,9 +120,9 @@ void restored_vm_resolver::drop_conflicts(pb::VmSpec& spec) const {
     const auto* previous = nic_on(nic.network());
     // Backups from earlier releases contain only the addresses that were explicitly requested.
     const std::string was = previous != nullptr ? previous->address() : nic.address();
-    // Only a guest with cloud-init gets an address without asking for one.
-    const bool must_decline =
-        level() < adoption_level || spec.has_first_boot() || nic.address() == by_dhcp;
+    // Only a guest whose network Blixard configures gets an address without asking for one.
+    const bool must_decline = level() < adoption_level || nic.address() == by_dhcp ||
+                              (spec.has_first_boot() && spec.first_boot().network_config().empty());
     const bool used_dhcp = was == by_dhcp || (previous != nullptr && was.empty() && must_decline &&
                                               is_lan_with_ranges(nic.network()));
     nic.set_address(used_dhcp ? std::string{by_dhcp} : is_free(nic.network(), was) ? was : "");

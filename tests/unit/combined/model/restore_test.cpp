@@ -161,14 +161,15 @@ TEST_F(restored_cluster, a_vm_without_an_address_on_a_lan_keeps_its_settings_and
           "vm create early --disk 1G --network lan --hostname early",
           "network set lan --range 192.0.2.100-192.0.2.150",
           "vm create plain --disk 1G --network lan",
+          "vm create own --disk 1G --network lan --user me --network-config network-config",
           "vm create asked --disk 1G --network lan --ip dhcp"});
   back_up();
-  for (const std::string name : {"early", "plain", "asked"}) {
+  for (const std::string name : {"early", "plain", "own", "asked"}) {
     do_all({"vm delete " + name + " --now"});
     run("backup restore --vm " + name);
     const auto vm = f.vm(name);
     EXPECT_EQ(vm.nics(0).address(), "") << name;
-    EXPECT_EQ(vm.spec().nics(0).address(), name == "plain" ? "" : "dhcp") << name;
+    EXPECT_EQ(vm.spec().nics(0).address(), name == "plain" || name == "own" ? "" : "dhcp") << name;
   }
 }
 
