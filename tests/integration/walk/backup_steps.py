@@ -57,7 +57,7 @@ def import_disk(s):
     if not backup:
         raise Refused
     copy = Copy(Vm("new", Disk()), {"": backup.disks[""]})
-    check_copy(s, copy, "vm", "import", str(backup_file(s)), "clone", "--memory", "32M")
+    check_copy(s, copy, "vm", "import", str(backup_file(s)), "clone", "--memory", "32M", "--nic-name", "ens192")
 
 
 @operation

@@ -109,4 +109,4 @@ def check_copy(s, copy, *command, pools=None):
 def snapshot_clone(s):
     revive_all(s)
     check_copy(s, s.world.snapshots.get(s.slot), "vm", "create", "clone", "--image", f"{s.slot.name}@s", "--cold",
-               "--memory", "32M")
+               "--memory", "32M", "--nic-name", "ens192")
