@@ -393,6 +393,8 @@ class Hosts(Case):
         shutil.rmtree(b.data / "tls")
         token = JOIN_COMMAND.search(b.setup("init"))[1]
         b.start()
+        eventually("it presents the earlier CA too",
+                   lambda: "new TLS certificates were read" in b.log().rpartition("starting node")[2])
         self.assertIn("node 2 of cluster", self.host().setup("join", early))
         c.join_and_start(token)
         self.wait_until_ready(b, 1, 3)
