@@ -85,10 +85,12 @@ class Copy:
     disks: dict  # (Disk, its content and size at that time) by name
     memory: object = None
     pools: dict = dataclasses.field(default_factory=dict)  # by disk name; only for backups
+    group: str = ""  # the VM's at that time
 
     @classmethod
     def made_of(cls, vm, memory=None):
-        return cls(vm, {name: (disk, dataclasses.replace(disk)) for name, disk in vm.disks.items()}, memory)
+        return cls(vm, {name: (disk, dataclasses.replace(disk)) for name, disk in vm.disks.items()}, memory,
+                   group=vm.group)
 
 
 @dataclasses.dataclass

@@ -83,7 +83,7 @@ def check_copy(s, copy, *command, pools=None):
     clone = Slot("clone", "clone", s.slot.tenant, ())
     names = [disk["name"] for disk in s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
                                                 may=[copy and copy.of.network == "lab" and "network 'lab'",
-                                                     copy and copy.of.group and "no node can"])["disks"]]
+                                                     copy and copy.group and "no node can"])["disks"]]
     if len(names) != len(copy.disks):
         raise Mismatch("a copy has the wrong disks", f"{names} instead of {sorted(copy.disks)}")
     disks = {name: dataclasses.replace(copy.disks[name.split("-")[0]][1]) for name in names}

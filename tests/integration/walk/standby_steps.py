@@ -28,7 +28,9 @@ def standby_refresh(s):
     rows = s.rig.read("policy", "show", "near")["covers"]
     if not any((row["tenant"], row["vm"]) == (s.slot.tenant, s.slot.name) and not row["trouble"] for row in rows):
         raise Mismatch("a standby lacks a copy", f"{s.slot.key}: {rows}")
-    s.rig.restic.hold("download")
+    # standby.md: "and the VM can run on the copy's node"
+    if not s.world.backups[s.slot].group:
+        s.rig.restic.hold("download")
     try:
         backup_restore_from_target(s)
     finally:
