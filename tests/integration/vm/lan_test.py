@@ -119,8 +119,8 @@ class Lan(Case):
         eventually("the assigned address answers", lambda: answers(PREFIX + "7"))
 
         own = self.directory / "network.yaml"
-        own.write_text('version: 2\nethernets:\n  eth0:\n    match: {macaddress: "52:54:00:00:00:01"}\n'
-                       "    set-name: eth0\n    addresses: [10.99.0.7/16]\n", encoding="utf-8-sig", newline="\r\n")
+        own.write_text('version: 2\nethernets:\n  enp0s3:\n    match: {macaddress: "52:54:00:00:00:01"}\n'
+                       "    set-name: enp0s3\n    addresses: [10.99.0.7/16]\n", encoding="utf-8-sig", newline="\r\n")
         cluster.ok("vm", "set", "web", "--network-config", str(own))
         self.restart(cluster, boot)
         self.assertEqual(guest_exec(cluster, "web", STATE).splitlines()[2:5], ["once", PREFIX + "7/16", ""])
