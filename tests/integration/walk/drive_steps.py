@@ -138,6 +138,11 @@ def rot_block(s):
     verify_disk(s, "--repair", *(("--from", str(min(intact))) if chooses else ()))
 
 
+def blocks_that_differ(a, b):
+    return {at // pattern.CLUSTER for at in range(0, max(len(a), len(b)), pattern.CLUSTER)
+            if a[at:at + pattern.CLUSTER] != b[at:at + pattern.CLUSTER]}
+
+
 @operation
 def undo_repair(s):
     """`disk undo` makes a new disk with what the repair has overwritten, and leaves the VM's disk alone."""
@@ -149,6 +154,7 @@ def undo_repair(s):
     damaged = system_disk_file(s, s.shown(), node).read_bytes()
     verify_disk(s, "--repair")
     s.settle()
+    repaired = blocks_that_differ(damaged, system_disk_file(s, s.shown(), node).read_bytes())
     copy = ("undone", "--tenant", s.slot.tenant)
 
     def is_unsaved():
@@ -157,9 +163,14 @@ def undo_repair(s):
 
     def differs():
         disk = s.rig.read("disk", "show", *copy)
-        if disk["copying"] or not checks.in_sync(disk) or any(
-                checks.replica_path(s.rig, one, disk).read_bytes() != damaged for one in checks.in_sync(disk)):
-            yield "`disk undo` does not bring the blocks back", disk
+        if disk["copying"] or not checks.in_sync(disk):
+            yield "`disk undo` does not end", disk
+        for one in checks.in_sync(disk):
+            found = checks.replica_path(s.rig, one, disk).read_bytes()
+            # verify-and-undelete.md: "Blocks that are overwritten within ten minutes of each other form one set"
+            earlier = s.rig.read("disk", "show", *s.slot.words)["saved"][0]["blocks"] - 1
+            if len(blocks_that_differ(found, damaged)) > earlier or repaired & blocks_that_differ(found, damaged):
+                yield "`disk undo` does not bring the blocks back", f"node {one}: {blocks_that_differ(found, damaged)}"
 
     checks.wait_until_equal(is_unsaved)
     s.rig.ok("disk", "undo", s.slot.name, *copy)
