@@ -97,6 +97,11 @@ std::vector<saved_set> saved_sets_in(const std::string& directory) {
   return out;
 }
 
+bool has_only_saved_blocks(const std::string& directory) {
+  return ::access((directory + "/data").c_str(), F_OK) != 0 && errno == ENOENT &&
+         !saved_sets_in(directory).empty();
+}
+
 void expire_saved_blocks(const std::string& directory, std::int64_t now_ms) {
   auto all = saved_sets_in(directory);
   struct stat unsaved {};

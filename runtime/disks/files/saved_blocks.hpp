@@ -38,6 +38,9 @@ struct saved_set {
 /// Returns the sets, oldest first.
 [[nodiscard]] std::vector<saved_set> saved_sets_in(const std::string& directory);
 
+/// Returns true if the sets have outlived their replica.
+[[nodiscard]] bool has_only_saved_blocks(const std::string& directory);
+
 /// Deletes the sets that have expired. Those of an earlier release count from the first call.
 void expire_saved_blocks(const std::string& directory, std::int64_t now_ms);
 

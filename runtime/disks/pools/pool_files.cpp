@@ -174,6 +174,25 @@ pool_result link_disks(const std::string& data_dir, const std::string& pool) {
   return sync_path(data_dir + "/disks");
 }
 
+/// A removed replica leaves its saved blocks behind. They must not decide the pool of the next one.
+pool_result move_saved_blocks(const std::string& data_dir, const std::string& disk,
+                              const std::string& pool) {
+  const auto from = data_dir + "/disks/" + disk;
+  const auto must_move = [&] {
+    return pool_of_disk(data_dir, disk) != pool && has_only_saved_blocks(from);
+  };
+  if (!must_move()) return {};
+  const auto lock = take_lock(from + "/lock");
+  if (!lock) return tl::unexpected(lock.error());
+  if (!must_move()) return {};
+  const auto moving = pool_root(data_dir, pool) + "/moving";
+  return check_pool(data_dir, pool)
+      .and_then([&] { return make_directory(moving); })
+      .and_then([&] { return make_directory(moving + "/" + disk); })
+      .and_then([&] { return copy_saved_blocks(from, moving + "/" + disk); })
+      .and_then([&] { return switch_disk(data_dir, disk, pool); });
+}
+
 }  // namespace
 
 std::string pool_root(const std::string& data_dir, const std::string& pool) {
@@ -253,7 +272,8 @@ pool_result check_disk_reachable(const std::string& data_dir, const std::string&
 pool_result place_disk(const std::string& data_dir, const std::string& disk,
                        const std::string& pool) {
   const auto link = data_dir + "/disks/" + disk;
-  if (is_reachable(link) || (pool.empty() && !has_entry(link))) return {};
+  if (is_reachable(link)) return move_saved_blocks(data_dir, disk, pool);
+  if (pool.empty() && !has_entry(link)) return {};
   const link_lock lock{data_dir};
   if (is_reachable(link)) return {};
   if (auto ok = check_disk_reachable(data_dir, disk); !ok) return ok;

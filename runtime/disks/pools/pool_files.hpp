@@ -61,8 +61,8 @@ void detach_pool(const std::string& data_dir, const std::string& pool);
 /// Errors: those of check_pool() for the disk's pool, unless that pool was removed.
 [[nodiscard]] tl::expected<void, error> check_disk_reachable(const std::string& data_dir,
                                                              const std::string& disk);
-/// Prepares a new disk's directory in `pool`. An existing disk stays where it is. Errors: also
-/// those of check_pool().
+/// Prepares a new disk's directory in `pool`. An existing disk stays where it is, and the saved
+/// blocks of a removed one move along. Errors: also those of check_pool() and take_lock().
 [[nodiscard]] tl::expected<void, error> place_disk(const std::string& data_dir,
                                                    const std::string& disk,
                                                    const std::string& pool);

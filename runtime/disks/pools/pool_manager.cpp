@@ -17,6 +17,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/pools/disk_move.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
@@ -175,7 +176,8 @@ tl::expected<void, error> pool_manager::place_replica(const std::string& disk) {
       return kept;
     settings_.on_files_changed();
   }
-  if (::access(directory_of(settings_.data_dir, disk).c_str(), F_OK) == 0) return {};
+  const auto directory = directory_of(settings_.data_dir, disk);
+  if (::access(directory.c_str(), F_OK) == 0 && !has_only_saved_blocks(directory)) return {};
   lock.lock();
   if (!linked_pools(settings_.data_dir).empty() &&
       !changed_.wait_for(lock, replica_record_timeout, is_known))

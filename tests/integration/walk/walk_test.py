@@ -8,6 +8,7 @@ import unittest
 import unittest.mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import drive_steps  # noqa: E402
 import marker_guest  # noqa: E402
 import move_steps  # noqa: E402
 import pattern  # noqa: E402
@@ -66,6 +67,25 @@ class Walk(unittest.TestCase):
     @full
     def test_a_live_move_with_two_replicas_survives_the_loss_of_any_host_at_each_step(self):
         self.lose_hosts_during_moves(2)
+
+    @full
+    def test_saved_blocks_do_not_draw_a_new_replica_into_the_old_pool(self):
+        def add_replica(s):
+            drive_steps.add_replica(s)
+            s.settle()
+            self.assertEqual(s.shown()["disks"][0]["copies"], [{"node": unittest.mock.ANY, "state": "sync"}] * 3)
+
+        def damage_and_move(s):
+            s.world.excused.add("disk.damaged")
+            while len({one["node"] for one in s.rig.read("disk", "show", "web")["saved"]}) < 2:
+                drive_steps.rot_block(s)
+                s.settle()
+            move_steps.disk_move_live(s)
+
+        with unittest.mock.patch.dict(steps.OPERATIONS, add_replica=add_replica, damage_and_move=damage_and_move):
+            moves = "create:web:345 damage_and_move:web:1 add_replica:web:1".split()
+            if failure := walk.run(lambda world: map(walk.Move.parse, moves)):
+                self.fail(failure.report())
 
     def test_a_marker_that_one_replica_has_lost_is_noticed(self):
         def lose_marker(s):

@@ -12,6 +12,7 @@
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/files/stamp.hpp"
 #include "runtime/disks/pools/disk_move.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
@@ -71,6 +72,20 @@ class node_pools : public ::testing::Test {
   const directory data_;
   const directory drive_;
 };
+
+TEST_F(node_pools, saved_blocks_do_not_keep_a_new_replica_in_their_pool) {
+  save_block(disk(), 0, std::as_bytes(std::span{"old", 3}));
+  ASSERT_TRUE(place_disk(data_.path(), disk_uuid, "ssd"));
+  expect_whole_in("");
+  const auto saved_ms = saved_sets_in(disk()).at(0).time_ms;
+  ASSERT_TRUE(discard_replica(data_.path(), disk_uuid));
+  for (const std::string pool : {"ssd", "hdd", "hdd", ""}) {
+    ASSERT_TRUE(place_disk(data_.path(), disk_uuid, pool));
+    EXPECT_EQ(pool_of_disk(data_.path(), disk_uuid), pool);
+    EXPECT_EQ(saved_sets_in(disk()).at(0).time_ms, saved_ms);
+    EXPECT_EQ(read_file(disk() + "/overwritten.1").value().substr(0, 3), "old");
+  }
+}
 
 TEST_F(node_pools, a_disk_moves_between_any_two_pools_with_its_stamp_and_holes) {
   for (const std::string pool : {"ssd", "hdd", "", "hdd"}) {
