@@ -216,6 +216,8 @@ def of_world(rig, world):
     for name, disk in world.detached.items():
         yield from of_disk(rig, f"detached disk '{name}'", detached[name], disk, disk.replicas)
     yield from of_snapshots(rig, world)
+    if not rig.down() and len(nodes := set(rig.read("image", "show", "guest")["files"][0]["nodes"]) - rig.removed) < 2:
+        yield "an image lacks replicas", nodes
     tasks = [] if rig.down() else rig.read("task", "list")["tasks"]
     waiting = {key for key, vm in shown.items() if must_start_to_replicate(vm)}
     if tasks := [t for t in tasks if t["kind"] not in ("copy", "move") or (t["tenant"], t["vm"]) not in waiting]:

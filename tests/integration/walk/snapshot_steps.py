@@ -44,7 +44,8 @@ def roll_back(s, copy):
         disk, saved = s.vm.disks[name], copy.disks[name][1]
         disk.markers, disk.flushed = saved.markers, saved.flushed
         disk.origin, disk.is_in_rounds = saved.origin, saved.is_in_rounds
-    s.vm.state = "stopped" if s.shown()["node"] else "new"  # it keeps its node if it keeps its replicas
+    shown = s.shown()
+    s.vm.state = "stopped" if shown["node"] or any(disk["copies"] for disk in shown["disks"]) else "new"
 
 
 @operation

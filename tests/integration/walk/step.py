@@ -2,6 +2,7 @@
 import dataclasses
 import random
 import shlex
+import time
 
 import checks
 from expected import REASONS, UNKNOWN, Slot, World, read_table
@@ -42,7 +43,10 @@ class Step:
             reasons = [REASONS[state] for state in states if state not in ALLOWED[row]]
             could_pass = any(state in ALLOWED[row] for state in states if state != "migrating")
             (may if could_pass else must).extend(reasons)
-        answer = self.rig.run(*words)
+        answer, deadline = self.rig.run(*words), time.monotonic() + SECONDS
+        while answer.get("error", {}).get("hint") == "try again in a few seconds" and time.monotonic() < deadline:
+            time.sleep(1)
+            answer = self.rig.run(*words)
         command = " ".join(words[:2])
         if answer["op"] == "ok" and must:
             raise Mismatch(f"`{command}` was not refused", f"{shlex.join(words)}; expected: {must}")

@@ -4,7 +4,6 @@ An operation must work in every situation: if the VM, disk or snapshot does not 
 subsequence of a walk is a valid walk, which shrinking relies on. It raises Refused if it was rightly refused.
 """
 import contextlib
-import glob
 import hashlib
 import signal
 import time
@@ -584,8 +583,10 @@ def pool_remove_and_add(s):
 
     def remains():
         """A snapshot of a VM that never ran can bring the image into the pool, where it stays."""
-        files = [path.split("/")[1] for path in glob.glob("*/*", root_dir=root, include_hidden=True)]
-        if root.exists() and files != [hashlib.sha256(marker_guest.image()).hexdigest()]:
+        files = [path.name for path in root.glob("*/**/*") if path.is_file()]
+        # verify-and-undelete.md: "They are kept for 30 days, even if their replica is removed"
+        kept = ("overwritten.", hashlib.sha256(marker_guest.image()).hexdigest())
+        if root.exists() and not (files and all(name.startswith(kept) for name in files)):
             yield "a removed pool remains", f"{root} has {files}"
 
     checks.wait_until_equal(remains)
