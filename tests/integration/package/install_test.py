@@ -52,12 +52,13 @@ class GitAddress(unittest.TestCase):
         clone, prefix = directory / "clone", directory / "prefix"
         git_config = directory / "gitconfig"  # the checkout may belong to another user
         git_config.write_text("[safe]\ndirectory = *\n")
-        # Follow apps/manual/how-to/install.md, but use the same compiler and build directory as scripts/build, so that
-        # ccache gets hits.
+        # Follow apps/manual/how-to/install.md, but use the compiler, flags and build directory of scripts/build, so
+        # that ccache gets hits.
         build = clone / "build/release"
+        (werror,) = re.findall(r"(?m)^BLIXARD_WERROR:.*", (BUILD / "CMakeCache.txt").read_text())
         for words in (["git", "clone", "--quiet", "--depth=1", f"file://{ROOT}", clone],
                       ["cmake", "-S", clone, "-B", build, "-G", "Ninja", "-DCMAKE_CXX_COMPILER=g++",
-                       "-DBUILD_TESTING=OFF"],
+                       f"-D{werror}", "-DBUILD_TESTING=OFF"],
                       ["cmake", "--build", build, "--parallel", str(os.cpu_count())],
                       ["cmake", "--install", build, "--prefix", prefix, "--strip"]):
             done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
