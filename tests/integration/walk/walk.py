@@ -8,6 +8,7 @@ import argparse
 import collections
 import contextlib
 import fcntl
+import itertools
 import json
 import pathlib
 import random
@@ -37,6 +38,18 @@ SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_resto
         "fail_slow_host": 0.05, "stall_log": 0.05, "break_path": 0.05, "spoil_link": 0.1,
         "migrate_on_slow_network": 0.2, "backup_restore_disk": 0.3, "disk_move_live": 0.3, "fail_live_move": 0.1,
         "backup_files": 0.05, "standby_refresh": 0.3}
+# Random steps rarely lead to the state that these operations need, so in half of the cases these steps come first.
+LEAD_UP = {name: before.split() for before, names in {
+    "create start": "fail_live_move disk_move_live fail_drive rot_block rot_before_copy migrate migrate_on_slow_network",
+    "create start power_off": "undo_repair lose_file accept_needless_loss",
+    "create delete": "undelete undelete_renamed purge",
+    "create snapshot_create": "snapshot_clone snapshot_delete snapshot_restore_and_restart",
+    "create snapshot_create power_off": "snapshot_restore",
+    "create backup_create": "backup_restore import_disk",
+    "create backup_run": "backup_attach backup_protect backup_restore_disk backup_restore_from_target",
+    "create backup_run power_off": "backup_replace",
+    "create disk_create": "disk_attach",
+}.items() for name in names.split()}
 # problems.md: a link counts as flapping for 10 minutes
 BAD_LINKS = {"node.link_bad", "cluster.path_bad"}
 # problems.md: "a VM has had three outages in a row", and "damage was repaired in the last day"
@@ -166,7 +179,7 @@ def explore(chance, count, coverage, operations=NAMES):
 
     def moves(world):
         slot = None
-        for _ in range(count):
+        while True:
             in_transition = slot and getattr(world.vms.get(SLOTS[slot]), "passing", ())
             slot = slot if in_transition or (slot and chance.random() < 0.7) else chance.choice(list(SLOTS))
             weights = [coverage.weight(previous.get(slot), name) for name in operations]
@@ -175,7 +188,8 @@ def explore(chance, count, coverage, operations=NAMES):
                 name = chance.choice(["create", "create_with_disk", "create_stopped", "undelete"])
             else:
                 (name,) = chance.choices(operations, weights)
-            yield Move(name, slot, chance.randrange(1000))
+            for one in (*(LEAD_UP.get(name, ()) if chance.random() < 0.5 else ()), name):
+                yield Move(one, slot, chance.randrange(1000))
 
     def on_step(move, is_done):
         for counts in (coverage, own):
@@ -183,7 +197,7 @@ def explore(chance, count, coverage, operations=NAMES):
         if is_done:
             previous[move.slot] = move.operation
 
-    return run(moves, on_step), own
+    return run(lambda world: itertools.islice(moves(world), count), on_step), own
 
 
 def shrink(failure, runs_max, replay=lambda moves: run(lambda world: moves)):
