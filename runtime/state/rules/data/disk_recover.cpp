@@ -99,7 +99,8 @@ bool disk_recovery::claim(const std::string& id) {
   return true;
 }
 
-/// Leaves out the attached disks that have gone to another owner since the description was written.
+/// Leaves out the attached disks that have gone to another owner since the description was written,
+/// or whose name another disk has. Those can then be recovered by themselves.
 bool disk_recovery::choose_disks(pb::Vm& vm) {
   auto described = std::move(*vm.mutable_disks());
   vm.clear_disks();
@@ -111,7 +112,11 @@ bool disk_recovery::choose_disks(pb::Vm& vm) {
     const auto owner = owner_of(disk.id());
     const bool is_attached = !disk.name().empty() && !is_firmware(disk);
     const bool has_left = !files.empty() && (!its_own || its_own->uuid() != vm.uuid());
-    if (is_attached && (has_left || !owner.empty())) {
+    pb::Answer unused;
+    const bool is_name_taken =
+        level() >= rescue_level &&
+        !is_disk_name_free(vms_and_nodes, vm.spec().tenant(), disk.name(), unused);
+    if (is_attached && (has_left || !owner.empty() || is_name_taken)) {
       emit_event(vm, now(), make_reason(reason::BACK_WITHOUT_DISK, {}, {disk.name()}));
       continue;
     }

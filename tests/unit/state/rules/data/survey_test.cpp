@@ -382,6 +382,15 @@ TEST_F(found_disk, a_name_that_is_taken_a_lock_and_a_damaged_description_are_ref
   EXPECT_EQ(f.vm("other").id(), 0U);
 }
 
+TEST_F(found_disk, its_vm_comes_back_without_an_attached_disk_whose_name_is_taken) {
+  if (testing::tested_level() < 5) GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(create_disk("logs").message(), "");
+  *described.add_disks() = from_text<pb::Disk>("name: 'logs' id: 'another disk  id'");
+  find(described.SerializeAsString());
+  ASSERT_EQ(recover(), "");
+  EXPECT_EQ(f.vm("shop").disks_size(), 1);
+}
+
 TEST_F(found_disk, one_that_was_attached_to_a_known_vm_becomes_a_detached_disk) {
   described = description_of(before);
   *described.add_disks() = from_text<pb::Disk>("name: 'later' id: '" + id + "'");
