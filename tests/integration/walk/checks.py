@@ -257,7 +257,7 @@ def of_problems(rig, world, shown):
             yield "a false incident", events
 
 
-def of_forecast(rig, forecast, before):
+def of_forecast(rig, forecast, before, is_exact):
     """Compares `cluster plan --fail` with the VMs after that failure. `before` has the VMs at the time of the plan."""
     predicted = {(vm["tenant"], vm["name"]): vm for vm in forecast["vms"]}
     for key, vm in rig.vms().items():
@@ -265,7 +265,8 @@ def of_forecast(rig, forecast, before):
             continue
         fate = predicted.get(key, {"fate": "starts", "to": before[key]["node"]})
         node = fate["to"] if fate["fate"] == "starts" else 0
-        if vm["node"] != node or (node and vm["phase"] != vm["desired"]):
+        is_elsewhere = vm["node"] != node and (is_exact or key not in predicted or vm["node"] not in rig.up())
+        if is_elsewhere or (node and vm["phase"] != vm["desired"]):
             yield "wrong forecast", f"{fate}, but {key} is {vm['phase']} on node {vm['node']}: {vm['reason']}"
 
 

@@ -610,12 +610,14 @@ def kill_host(s, node):
     s.hurry_guest()
     checks.wait_until_equal(lambda: checks.of_world(s.rig, s.world))  # lagging replicas get what the model has
     forecast, before = s.rig.read("cluster", "plan", "--fail", str(node)), s.rig.vms()
+    # failover.md: "a host has a [bad link](links.md) | the real target nodes may differ"
+    is_exact = all(problem["kind"] != "node.link_bad" for problem in s.rig.read("problem", "list")["problems"])
     lose_memory_on(s, node, marker_guest.NO_MARKER)
     s.rig.kill_host(node)
     # Without a lag, a failover keeps every write that had completed when the host died.
     checks.note_flushed(s.rig, s.world,
                         {key: vm for key, vm in before.items() if vm["node"] == node and not vm["copy_lag_seconds"]})
-    checks.wait_until_equal(lambda: checks.of_forecast(s.rig, forecast, before))
+    checks.wait_until_equal(lambda: checks.of_forecast(s.rig, forecast, before, is_exact))
 
 
 @operation
