@@ -40,7 +40,7 @@ SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_resto
         "backup_files": 0.05, "standby_refresh": 0.3}
 # Random steps rarely lead to the state that these operations need, so in half of the cases these steps come first.
 LEAD_UP = {name: before.split() for before, names in {
-    "create start": "fail_live_move disk_move_live fail_drive rot_block rot_before_copy migrate migrate_on_slow_network",
+    "create start": "fail_live_move disk_move_live fail_drive rot_block rot_before_copy migrate_on_slow_network",
     "create start power_off": "undo_repair lose_file accept_needless_loss",
     "create delete": "undelete undelete_renamed purge",
     "create snapshot_create": "snapshot_clone snapshot_delete snapshot_restore_and_restart",
