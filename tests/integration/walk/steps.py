@@ -579,7 +579,8 @@ def pool_remove_and_add(s):
     is_used = any(disk.get("pool") == "ssd" and disk["format"] and node in checks.in_sync(disk)
                   for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies"))
     # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
-    s.attempt("pool", "remove", "ssd", *on_node, must=[is_used and "uses pool"], may=["uses pool"])
+    s.attempt("pool", "remove", "ssd", *on_node, must=[is_used and "uses pool"],
+              may=["uses pool", s.world.has_standby and "keeps copies"])
 
     def remains():
         """A snapshot of a VM that never ran can bring the image into the pool, where it stays."""
