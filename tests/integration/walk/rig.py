@@ -60,11 +60,12 @@ class Rig:
     def __init__(self, directory):
         self.directory = pathlib.Path(directory)
         self.script = []  # every command that changes something, and what was done to the nodes
+        browser = guests.make_browser()  # first, because it may need the mirror
         self.has_own_network = enter_own_network()
         self.has_reflinks = mount_xfs(self.directory / "ssd")
         self.restic = restic.Restic(directory)
         self.failing = FailingFiles(directory)
-        self.cluster = Cluster(directory, NODE_FLAGS, {**self.restic.env, **self.failing.env, **guests.make_browser()})
+        self.cluster = Cluster(directory, NODE_FLAGS, {**self.restic.env, **self.failing.env, **browser})
         self.removed = set()  # node ids
         self.session = None
         if self.has_own_network:
