@@ -279,7 +279,7 @@ def of_empty_cluster(rig):
     for node in rig.members():
         for directory in ("vms", "disks", "images", *(f"pools/ssd/{name}" for name in POOL_DIRECTORIES)):
             # Unlike rglob, os.walk skips a directory that the node has just deleted.
-            # verify-and-undelete.md: "A node that no longer has a replica keeps them even if the disk is deleted"
+            # verify-and-undelete.md: "A node that no longer has a replica keeps its sets even if the disk is deleted"
             paths = {os.path.join(at, name) for at, _, names in os.walk(node.data / directory) for name in names
                      if not name.startswith("overwritten.")}
             if files := sorted(paths - {str(node.data / "images/owner")}):
