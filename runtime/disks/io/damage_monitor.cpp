@@ -1,5 +1,6 @@
 #include "runtime/disks/io/damage_monitor.hpp"
 
+#include <fcntl.h>
 #include <unistd.h>
 #include <algorithm>
 #include <chrono>
@@ -11,6 +12,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/directories.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/saved_blocks.hpp"
@@ -22,7 +24,7 @@ namespace {
 
 constexpr std::chrono::seconds monitor_every{2};
 constexpr std::uint64_t expire_every_rounds = 1'800;
-/// The cluster's list may be full, or a repair may have been quicker than this node's next look.
+/// The cluster's list may be full, or the block may be intact again.
 constexpr int damage_attempts_max = 30;
 
 /// Lists the replica's saved blocks, and returns true if the cluster has recorded others.
@@ -39,6 +41,16 @@ bool add_saved(const std::string& directory, const pb::Disk& disk, pb::CopiesCha
   for (const auto& one : disk.saved())
     if (one.node() == to.node()) recorded.push_back(one.SerializeAsString());
   return !std::ranges::equal(recorded, to.saved(), {}, {}, &pb::SavedBlocks::SerializeAsString);
+}
+
+bool has_checksum(const std::string& path, std::uint64_t bytes, std::uint64_t range,
+                  block_sum sum) {
+  const auto begin = range * range_bytes;
+  const unique_fd file{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!file || begin >= bytes) return false;
+  std::vector<std::byte> block(std::min<std::uint64_t>(bytes - begin, range_bytes));
+  (void)::posix_fadvise(file.get(), static_cast<off_t>(begin), range_bytes, POSIX_FADV_DONTNEED);
+  return read_at(file.get(), begin, block) && block_sum_of(block) == sum;
 }
 
 /// The directory of a replica that was removed goes with its last set.
@@ -77,10 +89,14 @@ void damage_monitor::set_disks(const std::string& owner, std::vector<disk_ptr> d
     return disk->id().size() != uuid_bytes || replica_on(disk->copies(), self_) == nullptr;
   });
   const std::scoped_lock lock{mutex_};
-  for (const auto& disk : disks)
-    if (const auto pending = damage_.find(disk->id()); pending != damage_.end())
-      for (const auto& one : disk->differences())
-        if (one.damaged() == self_.value()) pending->second.blocks.erase(one.block());
+  for (const auto& disk : disks) {
+    const auto pending = damage_.find(disk->id());
+    if (pending == damage_.end()) continue;
+    for (const auto& one : disk->differences())
+      if (one.damaged() == self_.value()) pending->second.blocks.erase(one.block());
+    // The change may be the result of a repair, so the blocks are read again first.
+    std::erase_if(reports_, [&](const auto& report) { return report.disk_id() == disk->id(); });
+  }
   if (disks.empty())
     disks_.erase(owner);
   else
@@ -109,11 +125,12 @@ mend_fn damage_monitor::mender_for(const std::string& disk) {
     const auto record = record_of(disk);
     if (!record) return false;
     const bool is_mended = fetch(*record, wanted);
+    const auto good = is_mended ? block_sum_of(wanted.into) : wanted.found.stored.required();
     const std::scoped_lock lock{mutex_};
     auto& pending = damage_[record->id()];
     pending.attempts = 0;
     if (pending.blocks.size() < replication::differences_max)
-      pending.blocks[wanted.found.range] = wanted.found;
+      pending.blocks[wanted.found.range] = {wanted.found, good};
     return is_mended;
   };
 }
@@ -149,15 +166,20 @@ bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
 
 // ---------------------------------------------------------------- reports
 
-void damage_monitor::add_damage(const pb::Disk& disk, pb::CopiesChange& to) {
-  const std::scoped_lock lock{mutex_};
+/// Leaves out the blocks that a repair has rewritten since they were found.
+void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
+                                pb::CopiesChange& to) {
+  std::unique_lock lock{mutex_};
   const auto pending = damage_.find(disk.id());
   if (pending == damage_.end()) return;
-  for (const auto& [range, found] : pending->second.blocks) {
+  const auto blocks = pending->second.blocks;
+  lock.unlock();
+  for (const auto& [range, block] : blocks) {
+    if (block.good != 0 && has_checksum(file, disk.bytes(), range, block.good)) continue;
     auto& one = *to.add_damage();
     one.set_block(range);
-    one.set_first(found.sum);
-    one.set_second(found.stored.required());
+    one.set_first(block.found.sum);
+    one.set_second(block.found.stored.required());
     one.set_damaged(self_.value());
   }
 }
@@ -178,12 +200,13 @@ void damage_monitor::run() {
     std::vector<pb::CopiesChange> reports;
     for (const auto& disk : disks) {
       const auto directory = directory_of(data_dir_, uuid_text(disk->id()));
-      if (::access((directory + "/data").c_str(), F_OK) != 0) continue;
+      const auto file = directory + "/data";
+      if (::access(file.c_str(), F_OK) != 0) continue;
       pb::CopiesChange one;
       one.set_what(pb::CopiesChange::DAMAGE);
       one.set_node(self_.value());
       one.set_disk_id(disk->id());
-      add_damage(*disk, one);
+      add_damage(*disk, file, one);
       if (add_saved(directory, *disk, one) || !one.damage().empty())
         reports.push_back(std::move(one));
     }

@@ -47,14 +47,18 @@ class damage_monitor {
   [[nodiscard]] std::vector<pb::CopiesChange> take_reports();
 
  private:
+  struct finding {
+    replication::anomaly found;
+    block_sum good = 0;  // the checksum of the right content, if that is known
+  };
   struct unreported {
-    std::map<std::uint64_t, replication::anomaly> blocks;
+    std::map<std::uint64_t, finding> blocks;
     int attempts = 0;
   };
 
   [[nodiscard]] disk_ptr record_of(const std::string& disk) const;
   [[nodiscard]] bool fetch(const pb::Disk& disk, const damaged_block& wanted);
-  void add_damage(const pb::Disk& disk, pb::CopiesChange& to);
+  void add_damage(const pb::Disk& disk, const std::string& file, pb::CopiesChange& to);
   void run();
 
   const std::string data_dir_;

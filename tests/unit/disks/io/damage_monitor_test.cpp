@@ -1,0 +1,59 @@
+// Tests what a node reports of the damage that a snapshot or backup has met.
+#include "runtime/disks/io/damage_monitor.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "messages/uuid.hpp"
+#include "runtime/disks/files/checksums.hpp"
+#include "runtime/disks/files/replica_file.hpp"
+#include "tests/unit/disks/remote_node.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using namespace test;
+using namespace std::chrono_literals;
+
+TEST(damage_monitor, reports_only_the_blocks_that_are_still_damaged) {
+  constexpr std::uint64_t bytes = 4 * range_bytes;
+  const directory local;
+  const auto file = replica_file::open(local.path(), disk_uuid, bytes, "{}");
+  ASSERT_TRUE(file) << file.error().message;
+  const std::vector good(range_bytes, std::byte{'g'});
+  std::vector rotten(range_bytes, std::byte{'r'});
+  ASSERT_TRUE(file->write(0, good));  // repaired since the copy read it
+  ASSERT_TRUE(file->write(range_bytes, rotten));
+  // Block 2 was unreadable and has no checksum, so its zeroes may be those of a move between pools.
+
+  auto disk = std::make_shared<pb::Disk>();
+  disk->set_id(uuid_of(disk_uuid));
+  disk->set_bytes(bytes);
+  disk->add_copies()->set_node(1);
+  damage_monitor monitor{local.path(), {node_id{1}, cluster, {}, {}, {}}};
+  monitor.set_disks("7", {disk});
+  monitor.set_cluster(cluster, [](node_id) { return std::string{}; });
+  const auto mend = monitor.mender_for(disk_uuid);
+  ASSERT_TRUE(mend);
+  const replication::expectation stored{block_sum_of(good), true};
+  EXPECT_FALSE(mend({{0, block_sum_of(rotten), stored}, rotten}));
+  EXPECT_FALSE(mend({{1, block_sum_of(rotten), stored}, rotten}));
+  EXPECT_FALSE(mend({{.range = 2}, rotten}));
+
+  std::vector<std::uint64_t> reported;
+  const auto deadline = std::chrono::steady_clock::now() + 60s;
+  while (std::ranges::count(reported, 2U) == 0 && std::chrono::steady_clock::now() < deadline) {
+    std::this_thread::sleep_for(10ms);
+    for (const auto& report : monitor.take_reports()) {
+      reported.clear();
+      for (const auto& one : report.damage()) reported.push_back(one.block());
+    }
+  }
+  EXPECT_THAT(reported, ::testing::ElementsAre(1U, 2U));
+}
+
+}  // namespace
+}  // namespace blixard::disks
