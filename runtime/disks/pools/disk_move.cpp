@@ -119,6 +119,7 @@ move_result move_disk(const disk_move& move, const std::function<bool(std::uint3
   const auto lock = lock_replica(from);
   if (!lock) return tl::unexpected(lock.error());
   const auto clear = [&] {
+    const moving_lock others{move.data_dir};
     std::error_code ignored;
     std::filesystem::remove_all(root + "/moving", ignored);
     std::filesystem::remove(move.data_dir + "/moving/link", ignored);

@@ -62,19 +62,8 @@ constexpr auto file_system_types = std::to_array<file_system_type>({
 });
 
 /// Serialises the changes to the links in DATA/disks.
-class link_lock {
- public:
-  explicit link_lock(const std::string& data_dir)
-      : fd_(::open((data_dir + "/disks").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
-    while (::flock(fd_.get(), LOCK_EX) != 0 && errno == EINTR) {
-    }
-  }
-  ~link_lock() { (void)::flock(fd_.get(), LOCK_UN); }  // a forked child may share the descriptor
-  link_lock(const link_lock&) = delete;
-  link_lock& operator=(const link_lock&) = delete;
-
- private:
-  unique_fd fd_;
+struct link_lock : directory_lock {
+  explicit link_lock(const std::string& data_dir) : directory_lock(data_dir + "/disks") {}
 };
 
 bool has_entry(const std::string& path) {
@@ -185,6 +174,7 @@ pool_result move_saved_blocks(const std::string& data_dir, const std::string& di
   const auto lock = take_lock(from + "/lock");
   if (!lock) return tl::unexpected(lock.error());
   if (!must_move()) return {};
+  const moving_lock staging{data_dir};
   const auto moving = pool_root(data_dir, pool) + "/moving";
   return check_pool(data_dir, pool)
       .and_then([&] { return make_directory(moving); })
@@ -194,6 +184,15 @@ pool_result move_saved_blocks(const std::string& data_dir, const std::string& di
 }
 
 }  // namespace
+
+directory_lock::directory_lock(const std::string& path)
+    : fd_(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
+  while (::flock(fd_.get(), LOCK_EX) != 0 && errno == EINTR) {
+  }
+}
+
+// A forked child may share the descriptor.
+directory_lock::~directory_lock() { (void)::flock(fd_.get(), LOCK_UN); }
 
 std::string pool_root(const std::string& data_dir, const std::string& pool) {
   return pool.empty() ? data_dir : data_dir + "/pools/" + pool;

@@ -26,8 +26,26 @@
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
+#include "messages/unique_fd.hpp"
 
 namespace blixard::disks {
+
+/// Waits for an exclusive lock on a directory, which also excludes other processes.
+class directory_lock {
+ public:
+  explicit directory_lock(const std::string& path);
+  ~directory_lock();
+  directory_lock(const directory_lock&) = delete;
+  directory_lock& operator=(const directory_lock&) = delete;
+
+ private:
+  unique_fd fd_;
+};
+
+/// Hold this to delete a ROOT/moving, because place_disk() may be moving saved blocks through it.
+struct moving_lock : directory_lock {
+  explicit moving_lock(const std::string& data_dir) : directory_lock(data_dir + "/pools") {}
+};
 
 [[nodiscard]] std::string pool_root(const std::string& data_dir, const std::string& pool);
 /// Returns the pools that the data directory has links to, without "default".

@@ -500,6 +500,7 @@ void pool_manager::empty_trash() {
     for (const auto& name : names_in(pool_root(settings_.data_dir, pool) + "/trash"))
       remove_tree(pool_root(settings_.data_dir, pool) + "/trash/" + name, stopping_, quiet);
   pools.emplace_back();
+  const moving_lock others{settings_.data_dir};
   for (const auto& pool : pools)
     remove_tree(pool_root(settings_.data_dir, pool) + "/moving", stopping_, quiet);
 }

@@ -87,6 +87,23 @@ TEST_F(node_pools, saved_blocks_do_not_keep_a_new_replica_in_their_pool) {
   }
 }
 
+TEST_F(node_pools, saved_blocks_move_while_another_disk_does) {
+  constexpr const char* other = "ffffffff-4455-6677-8899-aabbccddeeff";
+  ASSERT_TRUE(replica_file::open(data_.path(), other, limits::MiB, "owner"));
+  save_block(disk(), 0, std::as_bytes(std::span{"old", 3}));
+  ASSERT_TRUE(discard_replica(data_.path(), disk_uuid));
+  const std::jthread mover{[&](const std::stop_token& stop) {
+    for (bool is_odd = true; !stop.stop_requested(); is_odd = !is_odd)
+      EXPECT_TRUE(move_disk({data_.path(), other, is_odd ? "ssd" : "hdd", vm_id{7}},
+                            [](auto) { return true; }));
+  }};
+  for (int round = 0; round < 40; ++round) {
+    const auto placed = place_disk(data_.path(), disk_uuid, round % 2 == 0 ? "ssd" : "hdd");
+    ASSERT_TRUE(placed) << placed.error().message;
+    ASSERT_EQ(read_file(disk() + "/overwritten.1").value_or("").substr(0, 3), "old");
+  }
+}
+
 TEST_F(node_pools, a_disk_moves_between_any_two_pools_with_its_stamp_and_holes) {
   for (const std::string pool : {"ssd", "hdd", "", "hdd"}) {
     const auto moved = move_to(pool);
