@@ -75,6 +75,7 @@ struct found_row {
   std::vector<std::string> networks = {};
   std::uint64_t bytes = 0;
   std::vector<std::uint64_t> nodes = {};
+  std::size_t nodes_up = 0;  // only their files are recovered
   bool is_locked = false;
   bool is_foreign = false;      // otherwise it is also listed as a leftover
   bool is_old_replica = false;  // of a disk of the cluster

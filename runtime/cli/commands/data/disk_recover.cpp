@@ -133,8 +133,9 @@ class disk_recovery final : public procedure {
              std::string{inv_.value("--as").value_or(row.name)} + ": tenant " +
              std::string{inv_.value("--tenant").value_or(row.tenant)} +
              (row.networks.empty() ? "" : ", network " + std::string{networks}) +
-             (row.nodes.size() > 1 ? "\n"
-                                   : "; only one replica was found, which may be out of date\n");
+             (row.nodes_up == 1 ? "; only one replica was found on a node that is up, and it may "
+                                  "be out of date\n"
+                                : "\n");
     }
     return for_terminal(out) + "Is that right, and does none of this run anywhere else?";
   }
@@ -170,7 +171,10 @@ void found_files::add(const pb::Node& node) {
     const bool is_locked = found.is_locked() || one.newest.is_locked();
     if (one.nodes.empty() || found.described_ms() > one.newest.described_ms()) one.newest = found;
     one.newest.set_is_locked(is_locked);
-    if (std::ranges::count(one.nodes, node.id()) == 0) one.nodes.push_back(node.id());
+    if (std::ranges::count(one.nodes, node.id()) == 0) {
+      one.nodes.push_back(node.id());
+      if (node.state() != pb::NODE_DOWN) ++one.nodes_up;
+    }
     if (const auto vm = described_vm(found))
       by_system_disk_.emplace(uuid_text(system_disk_of(*vm)), uuid_text(found.id()));
   }
@@ -209,6 +213,7 @@ std::vector<found_row> found_files::rows() const {
       for (const auto& disk : (vm ? *vm : pb::Vm::default_instance()).disks())
         row_of_disk.try_emplace(vm->uuid() + disk.id(), at);
       out.back().nodes = one->nodes;
+      out.back().nodes_up = one->nodes_up;
     }
     auto& row = out[at];
     row.ids.push_back(uuid_text(found.id()));
@@ -231,10 +236,11 @@ std::string found_text(const std::vector<found_row>& rows, const node_names& nam
     for (const auto node : row.nodes) nodes.push_back(names.of(node));
     table.add({row.ids.front(),
                (row.is_vm ? "VM " : "disk ") + row.name +
-                   (row.is_old_replica ? " (another copy)"
-                    : row.is_sought    ? " (missing in the cluster)"
-                    : row.is_locked    ? " (in use)"
-                                       : ""),
+                   (row.is_old_replica  ? " (another copy)"
+                    : row.is_sought     ? " (missing in the cluster)"
+                    : row.nodes_up == 0 ? " (node down)"
+                    : row.is_locked     ? " (in use)"
+                                        : ""),
                dash_if(row.tenant.empty(), row.tenant),
                dash_if(row.networks.empty(), printable(comma_list(row.networks))),
                format_size(row.bytes), comma_list(nodes)});

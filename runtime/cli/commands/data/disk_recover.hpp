@@ -24,6 +24,7 @@ class found_files {
   struct file {
     pb::FoundDisk newest;
     std::vector<std::uint64_t> nodes;
+    std::size_t nodes_up = 0;
     bool is_known = false;
     bool is_sought = false;
   };
