@@ -210,6 +210,7 @@ def migrate_vm(s, *flags):
                         lacks_file and "no in-sync replica", lacks_file and "only on node",
                         lacks_file and "has no node yet"])  # a drain releases a rolled-back VM from its node
     if stays:
+        s.vm.passing = (*s.vm.passing, "migrating")  # vm-states.md: "the VM is also in another state"
         return
     if "--cold" in flags:
         s.vm.memory = marker_guest.NO_MARKER
