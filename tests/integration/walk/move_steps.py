@@ -19,9 +19,10 @@ def begin_move(s):
     disk = s.random.choice(before["disks"])
     (pool,) = set(POOLS) - {disk["copies"][0].get("move", {}).get("from", disk["pool"])}
     command = ("disk", "move", disk["name"] or s.slot.name, "--pool", pool, "--live", *s.slot.of_tenant)
-    # storage.md: "It needs a spare node", and "The VM must be able to migrate live"
+    has_bad_path = any(problem["kind"] == "cluster.path_bad" for problem in s.rig.read("problem", "list")["problems"])
+    # storage.md: "It needs a spare node ... with a working path", and "The VM must be able to migrate live"
     s.attempt(*command, must=[s.vm.replicas == 3 and "cannot move live"],
-              may=[s.has_partner() and "needs a spare node",
+              may=[(s.has_partner() or has_bad_path) and "needs a spare node",
                    (s.vm.replicas == 1 or before["next_start"]) and "cannot migrate live"])
     return command, before
 
