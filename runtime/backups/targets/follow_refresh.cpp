@@ -57,6 +57,7 @@ class copy_refresh : follow_context {
     check_copies();
     auto newest = newest_good_backup(from_);
     if (!newest) return tl::unexpected(newest.error());
+    if (newest->id().empty() && row_.followed().is_outdated()) return {};
     if (newest->id().empty())
       return as_done(tl::unexpected(make_error(errc::not_found, "the target has no backup of it")));
     result.set_taken_ms(newest->taken_ms());

@@ -262,6 +262,7 @@ class Standby(TwoSites):
     @full
     def test_a_reused_name_a_vm_without_a_copy_and_a_lost_target(self):
         self.two_sites("--expect", "done")
+        (former_store,) = self.target.glob("default/web.*")
         self.a.ok("vm", "delete", "web", "--now", "--wait")
         self.a.ok("image", "delete", "image-web")
         self.add_counter(self.a, "web")
@@ -276,6 +277,9 @@ class Standby(TwoSites):
         self.assertTrue(shown["standby"]["fits"])
         self.assertEqual(sorted((row["vm"], row["standby"]["outdated"], row["standby"]["copies"])
                                 for row in shown["covers"]), [("big", False, 0), ("web", False, 1), ("web", True, 1)])
+        shutil.rmtree(former_store)  # as when its backups expire
+        _, answer = self.b.ctl("policy", "run", "site-a", "--wait", timeout=300)
+        self.assertEqual(answer["error"]["message"], "the run failed for big")
         self.b.ok("policy", "clear", "site-a", "--vm", "web", "--yes")
         eventually("only the former VM's copy is deleted", lambda: len(self.b.copies()) == 1)
         self.assert_copy_is_whole()

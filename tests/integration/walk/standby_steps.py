@@ -24,7 +24,9 @@ def standby_refresh(s):
         s.rig.ok("policy", "create", "near", "--do", "follow", "--from", str(s.rig.directory / "target"),
                  "--pool", "ssd", "--keep", "2", *never_due())
         s.world.has_standby = True
-    s.rig.ok("policy", "run", "near", "--wait")
+    # standby.md: "its backups are deleted too | its copies stay; ... each run fails for it"
+    with contextlib.suppress(Refused):
+        s.attempt("policy", "run", "near", "--wait", may=[s.world.has_lost_backups and "the run failed for"])
     rows = s.rig.read("policy", "show", "near")["covers"]
     if not any((row["tenant"], row["vm"]) == (s.slot.tenant, s.slot.name) and not row["trouble"] for row in rows):
         raise Mismatch("a standby lacks a copy", f"{s.slot.key}: {rows}")
