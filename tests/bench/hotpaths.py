@@ -22,18 +22,20 @@ class HotPath(NamedTuple):
     program: str  # below tests/bench
     hot: str  # the names of its benchmarks
     ordinary: str
+    gain_min: float | None = None
+    nanoseconds_max: float | None = None
 
 
 HOT_PATHS = [
     HotPath("Metrics", "count an event", "metrics/metrics_bench",
-            "counter_hot/real_time/threads:1", "counter_ordinary_lookup/real_time/threads:1"),
+            "counter_hot/real_time/threads:1", "counter_ordinary_lookup/real_time/threads:1", 20, 3),
     HotPath("Node state", "read the leader flag", "status_page/status_page_bench",
-            "flag<hot>/real_time/threads:1", "flag<ordinary>/real_time/threads:1"),
+            "flag<hot>/real_time/threads:1", "flag<ordinary>/real_time/threads:1", None, 1),
     HotPath("Routing", "forward a put of 256 B", "routing/transport_bench", "forward_hot", "forward_ordinary"),
     HotPath("Raft batching", "replicate an entry, no I/O", "raft/raft_bench",
-            "replicated_hot/256", "replicated_ordinary/1"),
+            "replicated_hot/256", "replicated_ordinary/1", 10),
     HotPath("Caches", "place a VM on 1,000 nodes", "cache/cache_bench",
-            "plan_cached/1000/manual_time", "plan_full_scan/1000/manual_time"),
+            "plan_cached/1000/manual_time", "plan_full_scan/1000/manual_time", 50),
 ]
 
 
@@ -56,19 +58,29 @@ def main() -> None:
     what.add_argument("build", type=pathlib.Path, nargs="?")
     what.add_argument("--programs", action="store_true")
     parser.add_argument("--smoke", "--quick", action="store_true", help="one short round")
+    parser.add_argument("--json", type=pathlib.Path, help="also write the rows for e2e/table.py to this file")
     args = parser.parse_args()
     if args.programs:
         print(*(pathlib.Path(path.program).name for path in HOT_PATHS))
         return
     rounds, seconds = (1, 0.01) if args.smoke else (ROUNDS, ROUND_SECONDS)
     print(f"{'HOT PATH':15}{'OPERATION':28}{'BLIXARD':>12}{'ORDINARY':>14}{'GAIN':>9}  RANGE")
+    rows = []
     for path in HOT_PATHS:
         program = args.build / "tests/bench" / path.program
         pairs = [[nanoseconds(program, side, seconds) for side in (path.hot, path.ordinary)] for _ in range(rounds)]
         gains = [ordinary / hot for hot, ordinary in pairs]
-        hot, ordinary = map(statistics.median, zip(*pairs))
-        print(f"{path.name:15}{path.operation:28}{hot:9,.1f} ns{ordinary:11,.0f} ns{statistics.median(gains):7.1f} x"
+        hot, ordinary, gain = map(statistics.median, (*zip(*pairs), gains))
+        print(f"{path.name:15}{path.operation:28}{hot:9,.1f} ns{ordinary:11,.0f} ns{gain:7.1f} x"
               f"  {min(gains):.1f} to {max(gains):.1f}", flush=True)
+        rows.append({"metric": path.operation, "unit": "ns", "ours": hot, "ordinary": ordinary, "ratio": gain,
+                     "target": path.gain_min and f">= {path.gain_min} x",
+                     "met": path.gain_min and gain >= path.gain_min})
+        if path.nanoseconds_max:
+            rows.append({"metric": "  its time", "unit": "ns", "ours": hot, "target": f"<= {path.nanoseconds_max}",
+                         "met": hot <= path.nanoseconds_max})
+    if args.json:
+        args.json.write_text(json.dumps({"rows": rows}))
 
 
 if __name__ == "__main__":
