@@ -5,6 +5,7 @@ subsequence of a walk is a valid walk, which shrinking relies on. It raises Refu
 """
 import contextlib
 import hashlib
+import os
 import signal
 import time
 
@@ -585,7 +586,8 @@ def pool_remove_and_add(s):
 
     def remains():
         """A snapshot of a VM that never ran can bring the image into the pool, where it stays."""
-        files = [path.name for path in root.glob("*/**/*") if path.is_file()]
+        # Unlike glob, os.walk skips a directory that the node has just deleted.
+        files = [name for at, _, names in os.walk(root) if at != str(root) for name in names]
         # verify-and-undelete.md: "They are kept for 30 days, even if their replica is removed"
         kept = ("overwritten.", hashlib.sha256(marker_guest.image()).hexdigest())
         if root.exists() and not (files and all(name.startswith(kept) for name in files)):
