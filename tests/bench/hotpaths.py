@@ -70,7 +70,7 @@ def main() -> None:
         program = args.build / "tests/bench" / path.program
         pairs = [[nanoseconds(program, side, seconds) for side in (path.hot, path.ordinary)] for _ in range(rounds)]
         gains = [ordinary / hot for hot, ordinary in pairs]
-        hot, ordinary, gain = map(statistics.median, (*zip(*pairs), gains))
+        hot, ordinary, gain = (statistics.median(values) for values in (*zip(*pairs), gains))
         print(f"{path.name:15}{path.operation:28}{hot:9,.1f} ns{ordinary:11,.0f} ns{gain:7.1f} x"
               f"  {min(gains):.1f} to {max(gains):.1f}", flush=True)
         rows.append({"metric": path.operation, "unit": "ns", "ours": hot, "ordinary": ordinary, "ratio": gain,

@@ -245,14 +245,15 @@ def beside_lists_rows(report: Report) -> Iterator[Report]:
 
 def permissions_rows(report: Report) -> Iterator[Report]:
     for what, ours, without, ratio, target in report["results"]:
-        yield {"group": "permissions", "metric": what, "unit": "instructions", "ours": ours, "ordinary": without,
-               "ratio": ratio, "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
+        yield {"group": "permissions", "metric": f"instructions of a {what}, with 1,000 users vs. none", "unit": "",
+               "ours": ours, "ordinary": without, "ratio": ratio,
+               "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
 
 
 def events_rows(report: Report) -> Iterator[Report]:
     for what, events, whole, share, target in report["results"]:
-        yield {"group": "events", "metric": f"share of a {what}", "unit": "instructions", "ours": events,
-               "ordinary": whole, "ratio": share, "target": f"<= {target:g} x", "met": share <= target}
+        yield {"group": "events", "metric": f"instructions for the events of a {what}, vs. all", "unit": "",
+               "ours": events, "ordinary": whole, "ratio": share, "target": f"<= {target:g} x", "met": share <= target}
     yield from metric_rows({"results": report["totals"]})
 
 
@@ -272,21 +273,22 @@ def against_raft_rows(report: Report) -> Iterator[Report]:
 
 
 def warm_rows(report: Report) -> Iterator[Report]:
-    for size, title in (("one", "one"), ("many", f"{report['many']} in parallel")):
+    for size, title in (("one", "one warm start"), ("many", f"{report['many']} in parallel")):
         ours, plain_qemu = report[f"warm_{size}"], report[f"plain_qemu_{size}"]
-        for key, what, unit in (("runs_s", "runs", "s"), ("answers_s", "answers", "s"), ("pss_mib", "Pss", "MiB")):
+        for key, what, unit in (("runs_s", "until running", "s"), ("answers_s", "first HTTP response", "s"),
+                                ("pss_mib", "memory per VM (PSS)", "MiB")):
             ratio, is_timed = ours[key] / plain_qemu[key], unit == "s"
             yield {"group": "warm starts", "metric": f"{title}: {what}, vs. plain QEMU", "unit": unit,
                    "ours": ours[key], "ordinary": plain_qemu[key], "ratio": ratio,
                    "target": f"<= {report['target']}" if is_timed else None,
                    "met": ratio <= report["target"] if is_timed else None}
     warm, cold = report["warm_one"]["answers_s"], report["cold"]["answers_s"]
-    yield {"group": "warm starts", "metric": "one: answers, vs. a boot", "unit": "s", "ours": warm, "ordinary": cold,
-           "ratio": warm / cold, "target": None, "met": None}
+    yield {"group": "warm starts", "metric": "one warm start: first HTTP response, vs. a boot", "unit": "s",
+           "ours": warm, "ordinary": cold, "ratio": warm / cold, "target": None, "met": None}
 
 
 def suspend_rows(report: Report) -> Iterator[Report]:
-    yield {"group": "suspend", "metric": f"{report['mebibytes']} MiB, vs. a plain write", "unit": "s",
+    yield {"group": "suspend", "metric": f"suspend ({report['mebibytes']} MiB), vs. a plain write", "unit": "s",
            "ours": report["suspend_s"], "ordinary": report["write_s"],
            "ratio": report["suspend_s"] / report["write_s"], "target": None, "met": None}
     share = report["resume_s"] / report["boot_s"]
