@@ -70,8 +70,10 @@ void relay::decide(const decision& d, std::uint64_t now_ms) {
     return;
   // Once the cluster has recorded the close, later decisions are for the next relay.
   if (is_writer_ && quiescing_ && !decision_.open && drive_ == drive::works) return;
-  pending_decision_.reset();
-  if (!needs_stamp_first(d)) return apply(d, now_ms);
+  if (!needs_stamp_first(d)) {
+    pending_decision_.reset();
+    return apply(d, now_ms);
+  }
   pending_decision_ = d;
   stamp_pending_decision(now_ms);
 }
