@@ -44,6 +44,10 @@ constexpr std::size_t delegated_read_bytes = 16 * limits::KiB;
 // The number of list chunks built on the I/O loop: about 50 us of work.
 constexpr std::size_t chunks_on_loop = 4;
 
+bool is_forwarded(const frame& query) {
+  return query.header().kind == frame_kind::local && query.header().target;
+}
+
 std::uint32_t lines_of(const pb::VmLogs& wanted) {
   return wanted.lines() == 0 ? default_log_lines : wanted.lines();
 }
@@ -81,16 +85,6 @@ void drop_stale_traces(const state::inventory& nodes, pb::Vm& vm) {
   };
   auto& traces = *vm.mutable_traces();
   traces.erase(std::remove_if(traces.begin(), traces.end(), has_none), traces.end());
-}
-
-/// Returns true if `node` is reachable and new enough to snapshot the disks of a VM that is not
-/// assigned to it.
-bool can_snapshot_replica(const shared_info& info, node_id node) {
-  const auto view = info.links.load();
-  return view && std::ranges::any_of(view->links, [&](const link_view::one& l) {
-           return l.node == node && l.connected && !l.silent &&
-                  l.level >= unassigned_snapshots_level;
-         });
 }
 
 }  // namespace
@@ -496,21 +490,22 @@ vm_ptr state_reader::local_vm_or_forward(const origin& from, const pb::VmRef& wa
 
 void state_reader::forward_to_node(const origin& from, const pb::Vm& vm, const frame_ptr& frame,
                                    node_id where) {
-  // Another node has already forwarded the query here, so the VM has migrated in the meantime.
-  if (frame->header().kind == frame_kind::local && frame->header().target)
-    return refuse(from, make_error(errc::invalid_state, "VM " + vm.spec().name() + " is migrating",
-                                   "try again"));
+  // The node that has forwarded the query here knows a later or an earlier state of the VM.
+  if (is_forwarded(*frame))
+    return refuse(from, make_error(errc::invalid_state,
+                                   "VM " + vm.spec().name() + " is migrating, starting or stopping",
+                                   "try again in a few seconds"));
   auto header = frame->header();
   header.kind = frame_kind::local;
   post(to_.router, reroute{from, frame->with_header(header), where});
 }
 
-bool state_reader::is_reachable(node_id node) const {
+bool state_reader::is_reachable(node_id node, std::uint32_t level_min) const {
   if (node == info_.self) return true;
   const auto view = info_.links.load();
   if (!view) return false;
   const auto link = std::ranges::find(view->links, node, &link_view::one::node);
-  return link != view->links.end() && link->connected && !link->silent;
+  return link != view->links.end() && link->connected && !link->silent && link->level >= level_min;
 }
 
 /// Answers `vm explain --reach` from the state. If the connection is allowed, the destination VM's
@@ -617,8 +612,7 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
   if (q.has_guest_file()) set_vm_from(q.guest_file());
   if (q.has_screen()) set_vm_from(q.screen());
   const bool for_agent = q.has_guest_exec() || q.has_guest_file();
-  const bool is_forwarded = frame->header().kind == frame_kind::local && frame->header().target;
-  if (for_agent && is_forwarded && !machine_.vm(vm.tenant(), vm.name())) {
+  if (for_agent && is_forwarded(*frame) && !machine_.vm(vm.tenant(), vm.name())) {
     // The forwarding node has the VM in its state, but this node has not applied its creation yet.
     auto why = make_error(errc::invalid_state, "VM '" + vm.name() + "' is not on its node yet");
     why.retry_after_ms = guest_limits::ask_again_ms;
@@ -642,9 +636,13 @@ void state_reader::start_job_near_disks(const origin& from, const std::string& t
     post(to_.images, local_query{from, with_own_memory(frame)});
   };
   const node_id own{vm->node()};
-  for (const auto healthy : state::healthy_idle_replicas(*vm, *machine_.inventory()))
+  const auto idle = state::healthy_idle_replicas(*vm, *machine_.inventory());
+  // The sender may not reach a node that this one would prefer.
+  if (is_forwarded(*frame) && std::ranges::count(idle, info_.self.value()) != 0)
+    return take_on(info_.self);
+  for (const auto healthy : idle)
     if (const node_id node{healthy};
-        node == info_.self || (node == own ? is_reachable(own) : can_snapshot_replica(info_, node)))
+        is_reachable(node, node == own ? 0 : unassigned_snapshots_level))
       return take_on(node);
   if (own && (is_reachable(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
   const auto locations = state::locations_of(*vm, machine_.inventory()->level);
@@ -658,7 +656,8 @@ void state_reader::start_job_near_disks(const origin& from, const std::string& t
                             hint));
   };
   for (const auto location : locations)
-    if (can_snapshot_replica(info_, node_id{location})) return take_on(node_id{location});
+    if (is_reachable(node_id{location}, unassigned_snapshots_level))
+      return take_on(node_id{location});
   const auto older = std::ranges::find_if(
       locations, [&](std::uint64_t location) { return is_reachable(node_id{location}); });
   if (older == locations.end())

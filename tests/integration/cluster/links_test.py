@@ -127,6 +127,14 @@ class OneNetwork(Hosts):
 
             eventually(lambda: f"the matrix needs no majority: {matrix()}", lambda: "down  down  -" in matrix())
 
+    def test_a_snapshot_of_a_stopped_vm_is_taken_on_the_replica_that_is_within_reach(self):
+        self.start()
+        guest = self.guest(2, 3)
+        self.nodes.ok("vm", "stop", guest.name, "--force", "--wait")
+        with switches.cut_one_way(2, 1):
+            self.wait_for_problems("the path between node 1 and node 2 is down")
+            self.nodes[0].ok("snapshot", "create", f"{guest.name}@s")
+
     @full
     def test_a_replica_beyond_reach_is_rebuilt_on_another_node(self):
         self.start()
