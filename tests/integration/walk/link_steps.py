@@ -69,10 +69,16 @@ def suffer(s, fault, node, state):
 
 @operation
 def break_path(s):
-    """One path fails, in one direction or both. Every guest keeps its memory."""
+    """One path fails, in one direction or both. Guests keep their memory, if the other paths are sound."""
     node = begin(s)
     other = s.random.choice(sorted(s.rig.up() - {node}))
     pairs = s.random.sample([(node, other), (other, node)], s.random.choice((1, 2)))
+    # links.md: "the other voter's path is `flapping` | it takes over only from a leader that has led for a minute"
+    for path in s.rig.read("cluster", "network", "--faults")["paths"]:
+        ends = {path["from"], path["to"]} & {node, other}
+        if path["state"] == "flapping" and len(ends) == 1:
+            lose_memory_on(s, ends.pop())
+            s.world.excused.add("vm.interrupted")
     suffer(s, dropping(s.rig, pairs), node, ["down"])
 
 
