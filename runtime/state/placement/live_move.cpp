@@ -110,10 +110,12 @@ class live_move_planner {
     });
   }
 
-  /// Each replaced replica leaves its node spare for the next one, unless that takes no VMs.
+  /// Each replaced replica leaves its node spare for the next one, unless the VM cannot run there.
   [[nodiscard]] bool has_enough_spare_nodes() const {
     auto needed = std::ranges::count_if(replicas(), [this](const pb::Disk::Copy& c) {
-      return is_marked(c) && (c.node() == own_.value() || !is_open_to_vms(node_id{c.node()}));
+      const node_id node{c.node()};
+      return is_marked(c) &&
+             (node == own_ || !is_open_to_vms(node) || !could_fail_over_to(in_, vm_, node));
     });
     in_.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
       if (suits_replica(in_, vm_, n.id)) --needed;

@@ -513,9 +513,12 @@ bool has_room_for_replica(const inventory& in, const pb::Vm& vm, node_id node) {
   return find_objections(wanted, *n, nullptr);
 }
 
+bool could_fail_over_to(const inventory& in, const pb::Vm& vm, node_id node) {
+  return failover_check{in, vm}.of(*in.find(node)) == fitness::fits;
+}
+
 bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node) {
-  return has_room_for_replica(in, vm, node) &&
-         failover_check{in, vm}.of(*in.find(node)) == fitness::fits;
+  return has_room_for_replica(in, vm, node) && could_fail_over_to(in, vm, node);
 }
 
 node_id node_for_first_replica(const inventory& in, const pb::Vm& vm, node_id preferred) {

@@ -71,6 +71,7 @@ struct patience {
 [[nodiscard]] node_id node_for_first_replica(const inventory& in, const pb::Vm& vm,
                                              node_id preferred);
 [[nodiscard]] bool has_room_for_replica(const inventory& in, const pb::Vm& vm, node_id node);
+[[nodiscard]] bool could_fail_over_to(const inventory& in, const pb::Vm& vm, node_id node);
 /// Returns true if the node has room for a new replica, and the VM could fail over to it.
 [[nodiscard]] bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node);
 /// Returns true if the VM has exactly its replicas, all of them in sync and none about to move.

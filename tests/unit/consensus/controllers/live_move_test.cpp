@@ -143,6 +143,15 @@ TEST_F(live_pool_move, is_refused_if_a_freed_node_could_not_take_the_next_replic
   EXPECT_THAT(move(), HasSubstr("needs a spare node"));
 }
 
+TEST_F(live_pool_move, is_refused_if_the_vm_could_not_run_on_a_freed_node) {
+  begin_with(3, "placement { anti_affinity_group: 'pair' }");
+  const auto replicas = replicas_of("db");
+  const auto other = replicas[0] == f.vm("db").node() ? replicas[1] : replicas[0];
+  create_with_disk("web", other, "copies: 1 placement { anti_affinity_group: 'pair' }");
+  ASSERT_EQ(replicas_of("db"), replicas);
+  EXPECT_THAT(move(), HasSubstr("needs a spare node"));
+}
+
 TEST_F(live_pool_move, waits_while_a_host_is_patched) {
   begin_with(3, one_replica);
   run_text("node_drain { node: 3 drain: true keep_replicas_seconds: 3600 }");
