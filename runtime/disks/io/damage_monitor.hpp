@@ -1,7 +1,8 @@
 // What a node does about damage in its replicas, apart from resynchronisation and verification:
 //
 // - A snapshot, a backup or a move to another pool has no connection to the other replicas. If it
-//   meets a damaged block, it gets that from here, and the cluster learns of the damage.
+//   meets a damaged block, it gets that from here. The cluster learns of the damage, unless a
+//   repair or the move itself has put the right content in its place by then.
 // - A thread reports the blocks that the replicas have saved, and lets them expire.
 //
 // All functions are thread-safe. Nothing happens below evidence_level.
