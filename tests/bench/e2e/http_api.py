@@ -28,11 +28,11 @@ from typing import TYPE_CHECKING
 
 from compare import Failed, Report
 from on_cluster import bench, parser_of, result_of, run
+from with_qemu import Metric, print_metrics
 
 if TYPE_CHECKING:
     from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
-Metric = tuple[str, float, str]  # name, value, target
 CALLS = {"kv put k v": ("kv/put", '{"key":"k","value":"v"}'), "kv get k": ("kv/get?key=k", ""),
          "vm show v0": ("vm/show?name=v0", ""), "vm list": ("vm/list", "")}
 
@@ -73,8 +73,7 @@ def calls(node: Node, options: argparse.Namespace) -> list[Metric]:
             rounds = [(microseconds(lambda: by_http(request), options.calls),
                        microseconds(lambda: native(command), options.calls)) for _ in range(options.rounds)]
             http_us, native_us = (statistics.median(side) for side in zip(*rounds))
-            results.append((f"{command}: {http_us:.0f} us / {native_us:.0f} us native",
-                            statistics.median(a / b for a, b in rounds), "<= 1.3"))
+            results.append(Metric(f"`{command}`, vs. the native protocol", "us", http_us, native_us, "<= 1.3 x"))
     return results
 
 
@@ -94,7 +93,8 @@ def puts(node: Node, options: argparse.Namespace) -> list[Metric]:
     for number in range(options.rounds):
         rates = {streams: rate(streams) for streams in (0, options.streams // 10)[:: -1 if number % 2 else 1]}
         ratios.append(rates[options.streams // 10] / rates[0])
-    return [(f"puts with {options.streams // 10} streams / without", statistics.median(ratios), ">= 0.95")]
+    return [Metric(f"puts with {options.streams // 10} streams / without", "", statistics.median(ratios), None,
+                   ">= 0.95")]
 
 
 def memory(directory: pathlib.Path, options: argparse.Namespace) -> list[Metric]:
@@ -128,19 +128,15 @@ def memory(directory: pathlib.Path, options: argparse.Namespace) -> list[Metric]
             stack.enter_context(contextlib.closing(api.Console(client, name="loud")))
         time.sleep(options.seconds)
         with_consoles = megabytes()
-    return [(f"MB for {options.streams:,} idle streams with TLS", with_streams - before, "<= 20"),
-            (f"MB for {options.streams // 10} consoles that are not read", with_consoles - with_streams, "<= 20")]
+    return [Metric(f"memory of {options.streams:,} idle streams with TLS", "MB", with_streams - before, None, "<= 20"),
+            Metric(f"memory of {options.streams // 10} consoles that are not read", "MB", with_consoles - with_streams,
+                   None, "<= 20")]
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     node = cluster.leader()
     return {"results": calls(node, options) + puts(node, options) + memory(pathlib.Path(cluster.directory), options)}
-
-
-def print_report(report: Report) -> None:
-    for what, value, wanted in report["results"]:
-        print(f"{what}: {value:.2f} (target: {wanted})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
@@ -151,4 +147,4 @@ def options_of(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 if __name__ == "__main__":
-    sys.exit(run("http_api.py", options_of(sys.argv[1:]), measure, print_report))
+    sys.exit(run("http_api.py", options_of(sys.argv[1:]), measure, print_metrics))

@@ -29,14 +29,16 @@ from typing import TYPE_CHECKING
 
 from compare import Failed, Report, eprint
 from on_cluster import parser_of, run
+from with_qemu import Metric
 
 if TYPE_CHECKING:
     from harness import Cluster, Node
 
 CLONE_NEWNET = 0x40000000
 WITH_CLIENT = "apply, with its client"
-TARGETS = {"vm create": 1.5}
-OTHER_TARGET = 2
+TARGETS = {"vm create": "<= 1.5 x", "apply": "<= 2 x", WITH_CLIENT: "<= 2 x"}
+OTHER_TARGET = "<= 2 x"
+WORST_LISTED = 5
 # Each round leaves the cluster as it found it. DIR has a stack with one VM, an image and the directory of a pool.
 ROUND = """
 vm create one --stopped --backend qemu --memory 128M --disk 16M --label team=1
@@ -242,16 +244,18 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
         sizes[batch * batches] = costs(node, ctl, directory, rounds)
     ctl.process.communicate()
     empty, *_, full = sizes.values()
+    others = sorted(empty.keys() - TARGETS, key=lambda name: empty[name] / full[name])
     return {"ms": sizes, "idle_percent": idle, "results": [
-        (f"CPU of {name}, {batch * made:,} VMs / none", full[name] / empty[name],
-         f"<= {TARGETS.get(name, OTHER_TARGET)}") for name in empty]}
+        Metric(name, "ms", full[name], empty[name], TARGETS.get(name, OTHER_TARGET))
+        for name in (*TARGETS, *others[:WORST_LISTED])]}
 
 
 def print_report(report: Report) -> None:
     sizes = report["ms"]
     print(f"{'ms beside VMs:':24}", *(f"{size:7}" for size in sizes), "  ratio")
-    for name, (_, ratio, target) in zip(sizes[0], report["results"], strict=True):
-        print(f"{name:24}", *(f"{of[name]:7.1f}" for of in sizes.values()), f"{ratio:7.2f} (target {target})")
+    for name in sizes[0]:
+        times = [of[name] for of in sizes.values()]
+        print(f"{name:24}", *(f"{ms:7.1f}" for ms in times), f"{times[-1] / times[0]:7.2f}")
     print(f"{'idle, % of a core':24}", *(f"{percent:7.1f}" for percent in report["idle_percent"].values()))
 
 

@@ -23,11 +23,12 @@ from typing import TYPE_CHECKING, Any
 
 from compare import Failed, Report, eprint
 from on_cluster import parser_of, run
+from with_qemu import Metric, print_metrics
 
 if TYPE_CHECKING:
     from harness import Cluster
 
-TARGET = "<= 1.2"
+TARGET = "<= 1.2 x"
 BOOT_SECONDS = 600
 # Fills memory in large blocks, because an emulated guest needs seconds to write one MiB line by line.
 FILLS = """mount -o remount,size=90% /tmp; dd if=/dev/urandom of=/tmp/seed bs=64k count=16
@@ -166,14 +167,8 @@ def measure(plain: Cluster, options: argparse.Namespace) -> Report:
             eprint("; ".join(f"{a[0]:.2f} ({a[1]:.2f} downtime) / {b[0]:.2f} ({b[1]:.2f})" for a, b in rounds))
             for i, what in enumerate(("total time", "downtime")):
                 ours_s, hand_s = (statistics.median(times[i] for times in side) for side in zip(*rounds))
-                results.append((f"{what}, {options.mebibytes} MiB{', TLS' if tls else ''}: {ours_s:.2f} s / "
-                                f"{hand_s:.2f} s with plain QEMU", ours_s / hand_s, TARGET))
+                results.append(Metric(what + (", with TLS" if tls else ""), "s", ours_s, hand_s, TARGET))
     return {"results": results}
-
-
-def print_report(report: Report) -> None:
-    for what, value, wanted in report["results"]:
-        print(f"{what}: {value:.2f} (target: {wanted})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
@@ -183,4 +178,4 @@ def options_of(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 if __name__ == "__main__":
-    sys.exit(run("migrations.py", options_of(sys.argv[1:]), measure, print_report, nodes=2))
+    sys.exit(run("migrations.py", options_of(sys.argv[1:]), measure, print_metrics, nodes=2))

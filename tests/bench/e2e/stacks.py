@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 
 from compare import Failed, Report
 from on_cluster import parser_of, run
+from with_qemu import Metric, print_metrics
 
 if TYPE_CHECKING:
     from harness import Cluster
@@ -84,16 +85,15 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     apply("apply more")
     median = {name: statistics.median(all_times) for name, all_times in times.items()}
     return {"seconds": times, "results": [
-        ("apply / vm create", median["apply"] / median["create"], "<= 1.5"),
-        ("diff (s)", median["diff"], "<= 1"),
-        ("three fields / whole list", median["fields"] / median["whole"], "<= 0.2")]}
+        Metric("`apply`, vs. `vm create`", "s", median["apply"], median["create"], "<= 1.5 x"),
+        Metric("`diff`", "s", median["diff"], None, "<= 1"),
+        Metric("a list of three fields, vs. the whole list", "s", median["fields"], median["whole"], "<= 0.2 x")]}
 
 
 def print_report(report: Report) -> None:
     for name, all_times in report["seconds"].items():
         print(f"{name:10}", *(f"{seconds:6.3f}" for seconds in all_times), "s")
-    for name, value, target in report["results"]:
-        print(f"{name}: {value:.2f} (target {target})")
+    print_metrics(report)
 
 
 if __name__ == "__main__":

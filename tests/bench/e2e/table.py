@@ -298,12 +298,12 @@ def suspend_rows(report: Report) -> Iterator[Report]:
 
 
 def paired_rows(report: Report) -> Iterator[Report]:
-    """Yields the rows of a report from with_qemu.py."""
+    """Yields the rows of a report whose results are with_qemu.Metric."""
     for what, unit, ours, theirs, target in report["results"]:
         ratio = ours / theirs if theirs else None
         met = None if target is None else is_met(ours / theirs if target.endswith("x") else ours, target)
-        yield {"group": report["group"], "metric": what, "unit": unit, "ours": ours, "ordinary": theirs,
-               "ratio": ratio, "target": target, "met": met}
+        yield {"metric": what, "unit": unit, "ours": ours, "ordinary": theirs, "ratio": ratio, "target": target,
+               "met": met}
 
 
 def images_rows(report: Report) -> Iterator[Report]:
@@ -359,8 +359,8 @@ def network_rows(report: Report) -> Iterator[Report]:
 def many_nodes_rows(report: Report) -> Iterator[Report]:
     for what, value, ratio, target in report["results"]:
         text = None if target is None else f">= {target:g} x"
-        yield {"group": "many nodes", "metric": what, "unit": "", "ours": value, "ratio": ratio, "target": text,
-               "met": None if text is None else is_met(ratio, text)}
+        yield {"group": "many nodes", "metric": what, "unit": "", "ours": value, "ordinary": value / ratio,
+               "ratio": ratio, "target": text, "met": None if text is None else is_met(ratio, text)}
 
 
 def large_snapshot_rows(report: Report) -> Iterator[Report]:
@@ -382,9 +382,9 @@ END_TO_END: dict[str, Callable[[Report], Iterable[Report]]] = {
     "network": network_rows, "many_nodes": many_nodes_rows, "cluster_size": many_nodes_rows, "events": events_rows,
     "suspend": suspend_rows, "warm": warm_rows, "permissions": permissions_rows, "large_snapshot": large_snapshot_rows,
     "against_raft": against_raft_rows, "hotpaths": lambda report: report["rows"],
-    **dict.fromkeys(("screen", "many_viewers", "imports", "limits", "rebuilds"), paired_rows),
-    **dict.fromkeys(("http_api", "migrations", "web_ui", "stacks", "terraform_plan", "many_vms", "nomad",
-                     "against_release"), metric_rows)}
+    **dict.fromkeys(("screen", "many_viewers", "imports", "limits", "rebuilds", "http_api", "migrations", "web_ui",
+                     "stacks", "terraform_plan", "many_vms"), paired_rows),
+    **dict.fromkeys(("nomad", "against_release"), metric_rows)}
 
 
 def rows_of(directory: pathlib.Path) -> list[Report]:

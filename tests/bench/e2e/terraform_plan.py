@@ -11,15 +11,14 @@ from __future__ import annotations
 
 import argparse
 import pathlib
-import statistics
 import sys
 import time
 import unittest
 from typing import TYPE_CHECKING
 
 from compare import Report, eprint
-from http_api import print_report
 from on_cluster import parser_of, run
+from with_qemu import Metric, medians, print_metrics
 
 if TYPE_CHECKING:
     from harness import Cluster  # imported later at run time, once compare.py has set sys.path
@@ -39,15 +38,14 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
         work.run("plan", "-detailed-exitcode", *flags)  # fails if the plan has changes
         return time.perf_counter() - began
     pairs = [(seconds(), seconds("-refresh=false")) for _ in range(rounds)]
-    return {"results": [
-        (f"seconds of a plan for {vms} unchanged VMs", statistics.median(pair[0] for pair in pairs), ""),
-        ("the same / with -refresh=false", statistics.median(full / bare for full, bare in pairs), "<= 2")]}
+    full, bare = medians(pairs)
+    return {"results": [Metric(f"a plan for {vms} unchanged VMs, vs. `-refresh=false`", "s", full, bare, "<= 2 x")]}
 
 
 if __name__ == "__main__":
     arguments = parser_of(__doc__, "one round with 3 VMs").parse_args()
     try:
-        sys.exit(run("terraform_plan.py", arguments, measure, print_report))
+        sys.exit(run("terraform_plan.py", arguments, measure, print_metrics))
     except unittest.SkipTest as missing:
         eprint(f"terraform_plan.py: {missing}")
         sys.exit(77)

@@ -30,11 +30,11 @@ from typing import TYPE_CHECKING, Any
 
 from compare import LIBRARY, Failed, Report, eprint
 from on_cluster import bench, parser_of, result_of, run
+from with_qemu import Metric, print_metrics
 
 if TYPE_CHECKING:
     from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
-Metric = tuple[str, float, str]  # name, value, target
 Recording = list[tuple[float, str]]  # seconds since its start, and the path of a request
 PAGES = 20
 LOAD_SECONDS = 2
@@ -115,9 +115,9 @@ def first_load(browser: Any, node: Node, options: argparse.Namespace) -> list[Me
     browser.sees(f"^{options.vms:,} VMs$", "h1")
     transferred = browser.run(TRANSFERRED)
     sorting_ms = browser.call("/execute/async", {"script": SORT_BY_CPU, "args": []})
-    return [(f"s until the list of {options.vms:,} VMs is usable", statistics.median(times), "<= 1"),
-            ("MB transferred for it, with the web UI's own files", transferred / 1e6, "<= 1"),
-            ("s until it is sorted by CPU, which needs all VMs", sorting_ms / 1000, "<= 1")]
+    return [Metric(f"until the list of {options.vms:,} VMs is usable", "s", statistics.median(times), None, "<= 1"),
+            Metric("transferred for it, with the web UI's own files", "MB", transferred / 1e6, None, "<= 1"),
+            Metric("until it is sorted by CPU, which needs all VMs", "s", sorting_ms / 1000, None, "<= 1")]
 
 
 def record(browser: Any, node: Node, path: str, options: argparse.Namespace) -> Recording:
@@ -150,7 +150,8 @@ def cost_of_pages(node: Node, recordings: list[Recording], options: argparse.Nam
     outside = max(0, int(len(ratios) / 2 - math.sqrt(len(ratios))) - 1)
     ratios.sort()
     eprint(f"95 % confidence interval of the median: {ratios[outside]:.3f} to {ratios[-1 - outside]:.3f}")
-    return [(f"puts with {PAGES} pages ({requests:.0f} requests/s) / without", statistics.median(ratios), ">= 0.95")]
+    return [Metric(f"puts with {PAGES} open pages / without", "", statistics.median(ratios), None, ">= 0.95"),
+            Metric("  their requests", "/s", requests, None, None)]
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
@@ -172,11 +173,6 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
         return {"results": results + cost_of_pages(node, recordings, options), "recordings": recordings}
 
 
-def print_report(report: Report) -> None:
-    for what, value, wanted in report["results"]:
-        print(f"{what}: {value:.3f} (target: {wanted})")
-
-
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     options = parser_of(__doc__, "one round with 100 VMs").parse_args(arguments)
     options.vms, options.loads, options.rounds = (100, 1, 1) if options.smoke else (10000, 5, 41)
@@ -185,4 +181,4 @@ def options_of(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 if __name__ == "__main__":
-    sys.exit(run("web_ui.py", options_of(sys.argv[1:]), measure, print_report))
+    sys.exit(run("web_ui.py", options_of(sys.argv[1:]), measure, print_metrics))

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from compare import Failed, eprint
+from compare import Failed, Report, eprint
 from permissions import ROOT
 
 if TYPE_CHECKING:
@@ -27,8 +27,17 @@ class Metric(NamedTuple):
     what: str
     unit: str
     ours: float
-    theirs: float
+    theirs: float | None
     target: str | None  # "<= 2 x" applies to ours / theirs, and "<= 2" to ours
+
+    def __str__(self) -> str:
+        baseline = "" if self.theirs is None else f", baseline {self.theirs:.4g}"
+        wanted = f" (target: {self.target})" if self.target else ""
+        return f"{self.what}: {self.ours:.4g} {self.unit}".rstrip() + baseline + wanted
+
+
+def print_metrics(report: Report) -> None:
+    print(*report["results"], sep="\n")
 
 
 def seconds_of(work: Callable[..., object], *arguments: object) -> float:
@@ -56,8 +65,7 @@ def run_with_qemu(name: str, options: argparse.Namespace,
     results = []
     try:
         for f in measure(cluster, options):
-            wanted = f" (target: {f.target})" if f.target else ""
-            print(f"{f.what}: {f.ours:.4g} {f.unit}, baseline {f.theirs:.4g}{wanted}", flush=True)
+            print(f, flush=True)
             results.append(f)
     except (AssertionError, Failed, subprocess.SubprocessError) as failed:
         eprint(f"{name}: {failed!r}")
@@ -66,6 +74,5 @@ def run_with_qemu(name: str, options: argparse.Namespace,
         cluster.end()
         shutil.rmtree(directory, ignore_errors=True)
     if options.json:
-        group = name.removesuffix(".py").replace("_", " ")
-        options.json.write_text(json.dumps({"group": group, "results": results}, indent=1) + "\n")
+        options.json.write_text(json.dumps({"results": results}, indent=1) + "\n")
     return 0
