@@ -133,7 +133,9 @@ class OneNetwork(Hosts):
         self.nodes.ok("vm", "stop", guest.name, "--force", "--wait")
         with switches.cut_one_way(2, 1):
             self.wait_for_problems("the path between node 1 and node 2 is down")
-            self.nodes[0].ok("snapshot", "create", f"{guest.name}@s")
+            (file,) = self.nodes[0].ok("snapshot", "create", f"{guest.name}@s")["files"]
+            copy = self.nodes.node(3).data / "images" / file["sha256"]
+            self.assertGreaterEqual(counting_disk.stored_count(copy.read_bytes()[:1024]), guest.numbers()[-1])
 
     @full
     def test_a_replica_beyond_reach_is_rebuilt_on_another_node(self):
