@@ -1,8 +1,8 @@
 // What a node does about damage in its replicas, apart from resynchronisation and verification:
 //
 // - A snapshot, a backup or a move to another pool has no connection to the other replicas. If it
-//   meets a damaged block, it gets that from here. The cluster learns of the damage, unless a
-//   repair or the move itself has put the right content in its place by then.
+//   meets a damaged block, it gets that from here. The cluster learns of the damage, or of its
+//   repair if the move or a verification has put the right content in its place by then.
 // - A thread reports the blocks that the replicas have saved, and lets them expire.
 //
 // All functions are thread-safe. Nothing happens below evidence_level.
@@ -44,13 +44,15 @@ class damage_monitor {
 
   /// Returns view_source::mend for the disk with this UUID, or null before set_cluster().
   [[nodiscard]] mend_fn mender_for(const std::string& disk);
-  /// Returns the reports to propose. Each comes again until the cluster has recorded it.
+  /// Returns the reports to propose. Each comes again until the cluster has recorded it, except
+  /// for the count of repaired blocks, which leaves no record.
   [[nodiscard]] std::vector<pb::CopiesChange> take_reports();
 
  private:
   struct finding {
     replication::anomaly found;
     block_sum good = 0;  // the checksum of the right content, if that is known
+    bool is_repaired = false;
   };
   struct unreported {
     std::map<std::uint64_t, finding> blocks;

@@ -143,6 +143,10 @@ class Copies(Repairs):
         eventually("the replicas have moved", lambda: self.mount not in (*self.own.resolve().parents,
                                                                          *self.other.resolve().parents))
         self.assert_intact()
+        eventually("the damage is a problem", lambda: "disk.damaged" in [
+            problem["kind"] for problem in self.nodes.ctl("problem", "list")[1]["result"]["problems"]])
+        self.assertIn(self.node_of(self.own), [event["node"] for event in self.nodes.ok("event", "list")["events"]
+                                               if event["kind"] in ("disk.damaged", "disk.repaired")])
         damage(self.own, 6 * RANGE)
         self.nodes.ok("snapshot", "restore", "web@s")
         self.boot()
