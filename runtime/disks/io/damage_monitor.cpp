@@ -166,7 +166,7 @@ bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
 
 // ---------------------------------------------------------------- reports
 
-/// Only counts the blocks that have been rewritten since they were found.
+/// Leaves out the blocks that a repair has rewritten since they were found.
 void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
                                 pb::CopiesChange& to) {
   std::unique_lock lock{mutex_};
@@ -175,13 +175,7 @@ void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
   const auto blocks = pending->second.blocks;
   lock.unlock();
   for (const auto& [range, block] : blocks) {
-    if (block.good != 0 && has_checksum(file, disk.bytes(), range, block.good)) {
-      to.mutable_verified()->set_rewritten(to.verified().rewritten() + 1);
-      const std::scoped_lock again{mutex_};
-      auto& now = damage_[disk.id()].blocks;
-      if (const auto found = now.find(range); found != now.end()) found->second.is_repaired = true;
-      continue;
-    }
+    if (block.good != 0 && has_checksum(file, disk.bytes(), range, block.good)) continue;
     auto& one = *to.add_damage();
     one.set_block(range);
     one.set_first(block.found.sum);
@@ -192,10 +186,6 @@ void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
 
 std::vector<pb::CopiesChange> damage_monitor::take_reports() {
   const std::scoped_lock lock{mutex_};
-  for (const auto& report : reports_)
-    if (report.has_verified())
-      std::erase_if(damage_[report.disk_id()].blocks,
-                    [](const auto& one) { return one.second.is_repaired; });
   return std::exchange(reports_, {});
 }
 
@@ -217,7 +207,7 @@ void damage_monitor::run() {
       one.set_node(self_.value());
       one.set_disk_id(disk->id());
       add_damage(*disk, file, one);
-      if (add_saved(directory, *disk, one) || !one.damage().empty() || one.has_verified())
+      if (add_saved(directory, *disk, one) || !one.damage().empty())
         reports.push_back(std::move(one));
     }
     lock.lock();

@@ -61,6 +61,7 @@ def tls_context(ca, *own):
 def connect(url, tls=None, source=None):
     where = urllib.parse.urlsplit(url)
     connection = socket.create_connection((where.hostname, where.port), TIMEOUT, source and (source, 0))
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or the first request waits for a delayed ACK
     return tls.wrap_socket(connection, server_hostname=where.hostname) if tls else connection
 
 

@@ -407,21 +407,14 @@ std::vector<reason> record_copy_findings(const command_context& w, const pb::Dis
   return out;
 }
 
-/// New damage starts a verification, which repairs it if another replica has a good version. Damage
-/// that is already repaired marks no replica, but its drive still needs attention.
+/// New damage starts a verification, which repairs it if another replica has a good version.
 void apply_damage_report(const command_context& w, const pb::CopiesChange& report,
                          pb::Answer& answer) {
-  const auto record = [&](auto& owner, pb::Disk& disk, std::string_view tenant,
-                          const std::string& name) {
+  const auto record = [&](pb::Disk& disk, std::string_view tenant, const std::string& name) {
     if (disk.id() != report.disk_id() || !disk.undone_from().empty() ||
         replica_on(disk.copies(), node_id{report.node()}) == nullptr)
       return false;
     record_saved_blocks(w, disk, report, tenant, name);
-    if (const auto repaired = report.verified().rewritten(); repaired != 0) {
-      emit_event(w, {"disk", tenant, name, report.node()},
-                 make_reason(reason::REPLICA_REPAIRED, {report.node(), repaired}));
-      if (owner.has_verified()) owner.mutable_verified()->set_repaired_ms(w.time_ms);
-    }
     const auto damaged = record_reported_damage(disk, 0, report);
     if (damaged == 0) return false;
     emit_event(w, {"disk", tenant, name, report.node()},
@@ -431,15 +424,14 @@ void apply_damage_report(const command_context& w, const pb::CopiesChange& repor
   answer.mutable_done();
   if (const auto* detached = w.vms_and_nodes.detached_disk_of(report.disk_id())) {
     auto next = *detached;
-    if (record(next, *next.mutable_disk(), tenant_of_disk(next), next.disk().name()) &&
+    if (record(*next.mutable_disk(), tenant_of_disk(next), next.disk().name()) &&
         !next.has_verifying() && has_comparable_files(next))
       begin_verifying(w, next, purpose::schedule);
     w.vms_and_nodes.put_disk(std::move(next));
   } else if (const auto owner = w.vms_and_nodes.owner_of(report.disk_id())) {
     pb::Vm vm = *owner;
     for (auto& disk : *vm.mutable_disks())
-      if (record(vm, disk, vm.spec().tenant(),
-                 disk.name().empty() ? vm.spec().name() : disk.name()) &&
+      if (record(disk, vm.spec().tenant(), disk.name().empty() ? vm.spec().name() : disk.name()) &&
           !vm.has_verifying() && can_be_verified(vm, w.level()))
         begin_verifying(w, vm, purpose::schedule);
     w.vms_and_nodes.put_vm(std::move(vm));
