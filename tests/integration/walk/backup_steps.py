@@ -202,6 +202,7 @@ def backup_delete_all(s):
     s.attempt("backup", "delete", *s.slot.words, "--all", "--yes",
               may=[s.slot not in s.world.backups and "no backup", s.vm and "protected",
                    s.vm and "is kept", s.vm and "earlier VM"])
-    s.world.has_lost_backups = s.world.has_standby
+    if s.world.has_standby:
+        s.world.lost_backups.add(f"{s.slot.tenant}/{s.slot.name}".removeprefix("default/"))
     if not s.vm:
         s.world.backups.pop(s.slot, None)

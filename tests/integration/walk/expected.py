@@ -104,7 +104,7 @@ class World:
     has_network: bool = False
     has_rule: bool = False
     has_standby: bool = False
-    has_lost_backups: bool = False  # the standby may have copies of a VM whose backups were deleted
+    lost_backups: set[str] = dataclasses.field(default_factory=set)  # VMs of which the standby may still have copies
     last_marker: int = 0
     # The kinds of problems that may be listed: those of the test machine, and those that outlast their faults.
     excused: set = dataclasses.field(default_factory=lambda: {"pool.filling", "node.unconfined"})

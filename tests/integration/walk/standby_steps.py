@@ -25,8 +25,9 @@ def standby_refresh(s):
                  "--pool", "ssd", "--keep", "2", *never_due())
         s.world.has_standby = True
     # standby.md: "its backups are deleted too | its copies stay; ... each run fails for it"
-    with contextlib.suppress(Refused):
-        s.attempt("policy", "run", "near", "--wait", may=[s.world.has_lost_backups and "the run failed for"])
+    if error := s.rig.run("policy", "run", "near", "--wait").get("error"):
+        if not s.world.lost_backups.issuperset(error["message"].removeprefix("the run failed for ").split(", ")):
+            raise Mismatch("`policy run` was refused", f"{error}; backups were deleted of {s.world.lost_backups}")
     rows = s.rig.read("policy", "show", "near")["covers"]
     if not any((row["tenant"], row["vm"]) == (s.slot.tenant, s.slot.name) and not row["trouble"] for row in rows):
         raise Mismatch("a standby lacks a copy", f"{s.slot.key}: {rows}")

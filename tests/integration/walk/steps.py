@@ -664,7 +664,8 @@ def prepare(rig):
 def delete_standby(s):
     s.rig.ok("policy", "clear", "near", "--yes")
     s.rig.ok("policy", "delete", "near")
-    s.world.has_standby = s.world.has_lost_backups = False
+    s.world.has_standby = False
+    s.world.lost_backups.clear()
 
 
 def delete_everything(s):
