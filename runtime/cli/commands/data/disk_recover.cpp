@@ -133,9 +133,10 @@ class disk_recovery final : public procedure {
              std::string{inv_.value("--as").value_or(row.name)} + ": tenant " +
              std::string{inv_.value("--tenant").value_or(row.tenant)} +
              (row.networks.empty() ? "" : ", network " + std::string{networks}) +
-             (row.nodes_up == 1 ? "; only one replica was found on a node that is up, and it may "
-                                  "be out of date\n"
-                                : "\n");
+             (row.nodes_up == 0   ? "; none of its replicas is on a node that is up\n"
+              : row.nodes_up == 1 ? "; only one replica was found on a node that is up, and it may "
+                                    "be out of date\n"
+                                  : "\n");
     }
     return for_terminal(out) + "Is that right, and does none of this run anywhere else?";
   }
