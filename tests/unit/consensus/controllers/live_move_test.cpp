@@ -116,9 +116,8 @@ TEST_F(live_pool_move, is_refused_with_the_reason_and_changes_nothing) {
   begin_with(2);
   EXPECT_THAT(move(), HasSubstr("VM 'db' needs a spare node"));
   add_hosts(1);
-  EXPECT_THAT(
-      move(),
-      HasSubstr("and room in all its pools; without --live, it moves during `vm restart db`"));
+  EXPECT_THAT(move(),
+              HasSubstr("could not run it; without --live, it moves during `vm restart db`"));
   EXPECT_EQ(disk().pool(), "");
   const auto refusal = [this](const std::string& name, const std::string& spec) {
     create_with_disk(name, 1, "backend: BACKEND_QEMU " + spec);
