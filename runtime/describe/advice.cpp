@@ -37,7 +37,7 @@ std::string advice_step_text(const pb::Advice::Step& step, const namer& names) {
     case pb::Advice::WAIT:
       return "wait for the cluster to repair it";
     case pb::Advice::CHECK_DRIVE:
-      return step.node() == 0 ? "check the drive that `event list` names"
+      return step.node() == 0 ? "check the drives of the node that `event list` names"
                               : "check the drive of " + node;
     case pb::Advice::CHECK_LINK:
       return "check the cable and the switch port of " + node;

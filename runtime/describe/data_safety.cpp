@@ -49,7 +49,7 @@ std::string damage_sentence(const text_context& v, const reason& why) {
              blocks_text(number_of(why, 1)) + "; a verification with --repair repairs it";
     case reason::REPLICA_REPAIRED:
       return "the replica on " + v.node(first) + " was damaged in " +
-             blocks_text(number_of(why, 1)) + ", and has been repaired; check its drive";
+             blocks_text(number_of(why, 1)) + ", and has been repaired; check that node's drives";
     case reason::BLOCKS_SAVED:
       return v.node(first) + " has saved " + blocks_text(number_of(why, 1)) +
              " before overwriting them: see `disk show " + name_of(why, 0) + "`";

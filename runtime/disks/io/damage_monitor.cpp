@@ -130,7 +130,7 @@ mend_fn damage_monitor::mender_for(const std::string& disk) {
     auto& pending = damage_[record->id()];
     pending.attempts = 0;
     if (pending.blocks.size() < replication::differences_max)
-      pending.blocks[wanted.found.range] = {wanted.found, good};
+      pending.blocks[wanted.found.range] = {wanted.found, good, record->damage_reported_ms()};
     return is_mended;
   };
 }
@@ -166,7 +166,7 @@ bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
 
 // ---------------------------------------------------------------- reports
 
-/// Leaves out the blocks that a repair has rewritten since they were found.
+/// Blocks that have been rewritten since they were found are only counted.
 void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
                                 pb::CopiesChange& to) {
   std::unique_lock lock{mutex_};
@@ -175,7 +175,11 @@ void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
   const auto blocks = pending->second.blocks;
   lock.unlock();
   for (const auto& [range, block] : blocks) {
-    if (block.good != 0 && has_checksum(file, disk.bytes(), range, block.good)) continue;
+    if (block.good != 0 && has_checksum(file, disk.bytes(), range, block.good)) {
+      if (block.last_report_ms == disk.damage_reported_ms())
+        to.mutable_verified()->set_rewritten(to.verified().rewritten() + 1);
+      continue;
+    }
     auto& one = *to.add_damage();
     one.set_block(range);
     one.set_first(block.found.sum);
@@ -207,7 +211,7 @@ void damage_monitor::run() {
       one.set_node(self_.value());
       one.set_disk_id(disk->id());
       add_damage(*disk, file, one);
-      if (add_saved(directory, *disk, one) || !one.damage().empty())
+      if (add_saved(directory, *disk, one) || !one.damage().empty() || one.has_verified())
         reports.push_back(std::move(one));
     }
     lock.lock();

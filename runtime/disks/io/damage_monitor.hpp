@@ -44,15 +44,14 @@ class damage_monitor {
 
   /// Returns view_source::mend for the disk with this UUID, or null before set_cluster().
   [[nodiscard]] mend_fn mender_for(const std::string& disk);
-  /// Returns the reports to propose. Each comes again until the cluster has recorded it, except
-  /// for the count of repaired blocks, which leaves no record.
+  /// Returns the reports to propose. Each comes again until the cluster has recorded it.
   [[nodiscard]] std::vector<pb::CopiesChange> take_reports();
 
  private:
   struct finding {
     replication::anomaly found;
-    block_sum good = 0;  // the checksum of the right content, if that is known
-    bool is_repaired = false;
+    block_sum good = 0;               // the checksum of the right content, if that is known
+    std::int64_t last_report_ms = 0;  // Disk.damage_reported_ms when it was found
   };
   struct unreported {
     std::map<std::uint64_t, finding> blocks;

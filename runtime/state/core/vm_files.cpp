@@ -213,6 +213,7 @@ void reset_disk(pb::Disk& disk, std::string id) {
   disk.clear_survey();
   disk.clear_origin();
   disk.clear_saved();
+  disk.clear_damage_reported_ms();
   disk.clear_is_read();
   disk.clear_undone_from();
 }

@@ -278,8 +278,8 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
        "the replica on node 3 is damaged in 1 block of 64K; a verification with --repair "
        "repairs it"},
       {make(reason::REPLICA_REPAIRED, {3, 2}),
-       "the replica on node 3 was damaged in 2 blocks of 64K, and has been repaired; check its "
-       "drive"},
+       "the replica on node 3 was damaged in 2 blocks of 64K, and has been repaired; check that "
+       "node's drives"},
       {make(reason::BLOCKS_SAVED, {3, 2}, {"db"}),
        "node 3 has saved 2 blocks of 64K before overwriting them: see `disk show db`"},
       {make(reason::BLOCKS_NOT_SAVED, {3, 2}),

@@ -44,7 +44,8 @@ void problem_search::check_damage(const char* noun, const subject& about, bool d
       return set.unsaved() != 0 && is_recent(set.time_ms());
     });
   });
-  if (has_unsaved || is_recent(vm.verified().repaired_ms()))
+  if (has_unsaved || is_recent(vm.verified().repaired_ms()) ||
+      std::ranges::any_of(vm.disks(), is_recent, &pb::Disk::damage_reported_ms))
     report(has_unsaved ? " had more blocks overwritten than could be saved"
                        : " had damage in a replica, which was repaired",
            {advice_of({manual_step(pb::Advice::CHECK_DRIVE)})});

@@ -407,7 +407,8 @@ std::vector<reason> record_copy_findings(const command_context& w, const pb::Dis
   return out;
 }
 
-/// New damage starts a verification, which repairs it if another replica has a good version.
+/// New damage starts a verification, which repairs it if another replica has a good version. Damage
+/// that is already repaired marks no replica, but its drive still needs attention.
 void apply_damage_report(const command_context& w, const pb::CopiesChange& report,
                          pb::Answer& answer) {
   const auto record = [&](pb::Disk& disk, std::string_view tenant, const std::string& name) {
@@ -416,6 +417,11 @@ void apply_damage_report(const command_context& w, const pb::CopiesChange& repor
       return false;
     record_saved_blocks(w, disk, report, tenant, name);
     const auto damaged = record_reported_damage(disk, 0, report);
+    const auto repaired = report.verified().rewritten();
+    if (damaged + repaired != 0) disk.set_damage_reported_ms(w.time_ms);
+    if (repaired != 0)
+      emit_event(w, {"disk", tenant, name, report.node()},
+                 make_reason(reason::REPLICA_REPAIRED, {report.node(), repaired}));
     if (damaged == 0) return false;
     emit_event(w, {"disk", tenant, name, report.node()},
                make_reason(reason::REPLICA_DAMAGED, {report.node(), damaged}));

@@ -18,7 +18,7 @@ namespace {
 using namespace test;
 using namespace std::chrono_literals;
 
-TEST(damage_monitor, reports_only_the_blocks_that_are_still_damaged) {
+TEST(damage_monitor, lists_damaged_blocks_and_counts_repaired_ones_until_that_is_recorded) {
   constexpr std::uint64_t bytes = 4 * range_bytes;
   const directory local;
   const auto file = replica_file::open(local.path(), disk_uuid, bytes, "{}");
@@ -43,16 +43,24 @@ TEST(damage_monitor, reports_only_the_blocks_that_are_still_damaged) {
   EXPECT_FALSE(mend({{1, block_sum_of(rotten), stored}, rotten}));
   EXPECT_FALSE(mend({{.range = 2}, rotten}));
 
-  std::vector<std::uint64_t> reported;
-  const auto deadline = std::chrono::steady_clock::now() + 60s;
-  while (std::ranges::count(reported, 2U) == 0 && std::chrono::steady_clock::now() < deadline) {
-    std::this_thread::sleep_for(10ms);
-    for (const auto& report : monitor.take_reports()) {
-      reported.clear();
-      for (const auto& one : report.damage()) reported.push_back(one.block());
+  const auto next_report = [&](std::uint64_t repaired) {
+    const auto deadline = std::chrono::steady_clock::now() + 60s;
+    std::vector<std::uint64_t> blocks;
+    while (std::ranges::count(blocks, 2U) == 0 && std::chrono::steady_clock::now() < deadline) {
+      std::this_thread::sleep_for(10ms);
+      blocks.clear();
+      for (const auto& report : monitor.take_reports())
+        for (const auto& one : report.damage())
+          if (report.verified().rewritten() == repaired) blocks.push_back(one.block());
     }
-  }
-  EXPECT_THAT(reported, ::testing::ElementsAre(1U, 2U));
+    return blocks;
+  };
+  EXPECT_THAT(next_report(1), ::testing::ElementsAre(1U, 2U));
+  EXPECT_THAT(next_report(1), ::testing::ElementsAre(1U, 2U)) << "the first report was lost";
+  disk = std::make_shared<pb::Disk>(*disk);
+  disk->set_damage_reported_ms(1);
+  monitor.set_disks("7", {disk});
+  EXPECT_THAT(next_report(0), ::testing::ElementsAre(1U, 2U));
 }
 
 }  // namespace

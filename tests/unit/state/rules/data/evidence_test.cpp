@@ -75,14 +75,17 @@ TEST_F(recorded_evidence, damage_that_a_copy_finds_is_a_problem_and_starts_a_rep
   EXPECT_TRUE(disk("db").has_more_differences());
 }
 
-TEST_F(recorded_evidence, damage_that_a_copy_has_repaired_marks_no_replica) {
+TEST_F(recorded_evidence,
+       damage_that_a_copy_has_repaired_is_a_problem_for_a_day_and_marks_no_replica) {
   auto c = report_from(1);
   c.mutable_copies_change()->mutable_verified()->set_rewritten(2);
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   EXPECT_FALSE(disk("db").differs());
   EXPECT_EQ(disk("db").differed_index(), 0U) << "a backup in progress would be suspect";
   EXPECT_FALSE(f.vm("db").has_verifying());
-  EXPECT_FALSE(f.vm("db").has_verified());
+  EXPECT_THAT(problem(), HasSubstr("which was repaired"));
+  f.clock_ms += 86'400'000;
+  EXPECT_EQ(problem(), "");
 }
 
 TEST_F(recorded_evidence, an_old_guard_is_not_told_to_repair_from_a_damaged_or_overruled_replica) {
