@@ -637,15 +637,16 @@ void state_reader::start_job_near_disks(const origin& from, const std::string& t
   };
   const node_id own{vm->node()};
   const auto idle = state::healthy_idle_replicas(*vm, *machine_.inventory());
+  const auto locations = state::locations_of(*vm, machine_.inventory()->level);
   // The sender may not reach a node that this one would prefer.
-  if (is_forwarded(*frame) && std::ranges::count(idle, info_.self.value()) != 0)
+  const auto& usable = idle.empty() && blixard::vm::is_at_rest(*vm) ? locations : idle;
+  if (is_forwarded(*frame) && std::ranges::count(usable, info_.self.value()) != 0)
     return take_on(info_.self);
   for (const auto healthy : idle)
     if (const node_id node{healthy};
         is_reachable(node, node == own ? 0 : unassigned_snapshots_level))
       return take_on(node);
   if (own && (is_reachable(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
-  const auto locations = state::locations_of(*vm, machine_.inventory()->level);
   if (locations.empty()) return take_on(own ? own : info_.self);
   if (std::ranges::find(locations, info_.self.value()) != locations.end())
     return take_on(info_.self);

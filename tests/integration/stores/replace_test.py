@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests that `backup restore --replace` keeps the old data whole when one of its replicas has rotted."""
+"""Tests that `backup restore --replace` runs where the old data is, and keeps it whole if a replica has rotted."""
 import os
 
 from restored_disks_test import MIB, RESTORE, Restores  # adds lib/ to sys.path
@@ -31,6 +31,34 @@ class Replacement(Restores):
         (snapshot,) = self.ok("snapshot", "list")["snapshots"]
         self.ok("vm", "create", "old", "--image", snapshot["name"], "--memory", "32M", "--wait")
         self.assert_disk("old", self.content)
+
+    def test_a_vm_that_has_not_started_since_a_rollback_is_replaced_on_either_node(self):
+        self.start_nodes(BIN, BIN)
+        self.create(1)
+        for number in (2, 1):
+            rolled_back = self.overwrite("web")
+            self.ok("snapshot", "create", "web@s")
+            self.overwrite("web")
+            self.ok("snapshot", "restore", "web@s")
+            if self.ok("vm", "show", "web")["node"] != number:
+                self.ok("vm", "migrate", "web", "--to", number, "--cold")
+            self.ok(*RESTORE, "--replace", "--stopped")
+            self.assert_disk("web", self.content)
+            (kept,) = [one["name"] for one in self.ok("snapshot", "list")["snapshots"] if "@before" in one["name"]]
+            self.ok("vm", "create", f"old{number}", "--image", kept, "--memory", "32M", "--wait")
+            self.assert_disk(f"old{number}", rolled_back)
+            for name in ("web@s", kept):
+                self.ok("snapshot", "delete", name)
+            self.run_and_stop("web")
+
+    def test_a_new_pool_must_be_on_a_node_that_has_the_old_disks(self):
+        self.start_nodes(BIN)
+        self.create(1)
+        self.ok("vm", "set", "web", "--replicas", "1")
+        self.nodes.add()
+        self.nodes.wait_ready()
+        self.ok("pool", "add", "ssd", disk.mount_ext4(self, "ssd", 64), "--node", 2)
+        self.assertIn("has room in pool 'ssd'", self.refusal(self.nodes, *RESTORE, "--replace", "--pool", "ssd"))
 
 
 if __name__ == "__main__":

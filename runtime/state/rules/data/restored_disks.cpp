@@ -88,6 +88,7 @@ class file_adoption : command_context {
   bool match_existing_disks(const pb::Vm& before);
   bool delete_old_disks();
   [[nodiscard]] node_id node_at_work() const;
+  [[nodiscard]] std::vector<std::uint64_t> nodes_with_old_disks() const;
   bool choose_node();
   bool reject_for_room();
   bool give_files();
@@ -296,6 +297,16 @@ node_id file_adoption::node_at_work() const {
   return out;
 }
 
+/// A replacement saves the old disks first, so only these nodes accept its job.
+std::vector<std::uint64_t> file_adoption::nodes_with_old_disks() const {
+  if (!replaced_ || request_.replace().accept_loss()) return {};
+  if (!replica_nodes_.empty()) return replica_nodes_;
+  if (vms_and_nodes.is_present(node_id{replaced_->node()})) return {replaced_->node()};
+  auto out = locations_of(*replaced_, level());
+  std::erase_if(out, [this](auto node) { return !vms_and_nodes.is_present(node_id{node}); });
+  return out;
+}
+
 bool file_adoption::reject_for_room() {
   if (request_.as_disk())
     return reject(errc::unplaceable,
@@ -323,12 +334,21 @@ bool file_adoption::choose_node() {
   if (has_files()) return true;
   // The new disks take the place of the old ones, even on a node that accepts nothing new.
   const bool stays = replaced_ && !request_.replace().accept_loss() && !overrides_pool();
-  const node_id first{replica_nodes_.empty() ? 0 : replica_nodes_.front()};
   if (is_dry_run() && request_.has_copy()) {
     node_ = node_id{request_.copy().node()};
+  } else if (const auto near = nodes_with_old_disks(); is_dry_run() && !near.empty()) {
+    const auto found = std::ranges::find_if(near, [&](auto node) {
+      return stays || has_room_for_replica(nodes(), vm_, node_id{node});
+    });
+    if (found != near.end()) node_ = node_id{*found};
+    return node_ || reject(errc::unplaceable,
+                           "no node with the disks of " + vm_label(vm_) + " has room in pool " +
+                               quote(shown_pool(vm_.disks(0).pool())),
+                           "restore it without --pool, and then see `help disk move`");
   } else if (is_dry_run()) {
     const auto busy = node_at_work();
-    node_ = stays && first ? first : node_for_first_replica(nodes(), vm_, busy ? busy : first);
+    const node_id first{replica_nodes_.empty() ? 0 : replica_nodes_.front()};
+    node_ = node_for_first_replica(nodes(), vm_, busy ? busy : first);
     return node_ || reject_for_room();
   }
   if (stays && is_in_sync_on(*replaced_, node_)) return true;
