@@ -158,6 +158,8 @@ def own_backup(s):
 @operation
 def backup_replace(s):
     backup = own_backup(s)
+    if not s.shown()["disks"][0]["format"]:
+        s.world.unused_rollbacks.add(s.slot.name)
     # troubleshooting.md: "a snapshot or backup is not restored onto a smaller disk"
     s.attempt("backup", "restore", "--vm", *s.slot.words, "--replace", "--stopped", row="snapshot restore",
               must=[s.vm.disks.keys() - backup.disks.keys() and "does not contain disk"],

@@ -104,6 +104,7 @@ class World:
     has_network: bool = False
     has_rule: bool = False
     has_standby: bool = False
+    unused_rollbacks: set[str] = dataclasses.field(default_factory=set)  # VMs that a backup replaced before a start
     lost_backups: set[str] = dataclasses.field(default_factory=set)  # VMs of which the standby may still have copies
     last_marker: int = 0
     # The kinds of problems that may be listed: those of the test machine, and those that outlast their faults.

@@ -680,6 +680,10 @@ def delete_everything(s):
         s.rig.ok("trash", "delete", vm["name"], "--tenant", vm["tenant"], "--id", str(vm["id"]), "--yes")
     for disk in checks.detached_disks(s.rig):
         s.rig.ok("disk", "delete", disk["name"], "--tenant", disk["tenant"])
+    # images.md: "The old files stay as leftovers until the VM runs on the new ones"
+    for disk in s.rig.read("disk", "list")["disks"]:
+        if disk["vm"] in s.world.unused_rollbacks and not disk["name"]:
+            s.rig.run("disk", "delete", disk["id"])
     for slot in s.world.snapshots:
         s.rig.ok("snapshot", "delete", *slot.snapshot_words)
     s.rig.ok("image", "delete", "guest")
