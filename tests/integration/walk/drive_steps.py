@@ -2,6 +2,7 @@
 import contextlib
 import os
 import shutil
+import time
 
 import checks
 import pattern
@@ -149,7 +150,7 @@ def undo_repair(s):
     if not s.vm or s.vm.state != "stopped":
         raise Refused
     intact = rot_after_verification(s)
-    before = s.rig.read("disk", "show", *s.slot.words).get("saved")
+    before_ms = time.time() * 1000 - 20  # a file's time comes from a coarse clock
     (node,) = checks.in_sync(s.shown()["disks"][0]) - intact
     damaged = system_disk_file(s, s.shown(), node).read_bytes()
     verify_disk(s, "--repair")
@@ -158,8 +159,9 @@ def undo_repair(s):
     copy = ("undone", "--tenant", s.slot.tenant)
 
     def is_unsaved():
-        if s.rig.read("disk", "show", *s.slot.words).get("saved") == before:
-            yield "a repair saves nothing", before
+        sets = s.rig.read("disk", "show", *s.slot.words).get("saved")
+        if not sets or sets[0]["time_ms"] < before_ms:
+            yield "a repair saves nothing", sets
 
     def differs():
         disk = s.rig.read("disk", "show", *copy)
