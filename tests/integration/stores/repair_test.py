@@ -131,6 +131,9 @@ class Copies(Repairs):
                 done.set()
             writer.result()
         self.assert_all_have(self.model)
+        repairs = self.nodes.ok("event", "list", "--kind", "disk.repaired")["events"]
+        events = [(event["time_ms"], event["text"]) for event in repairs]
+        self.assertEqual(sorted(events), sorted(set(events)))
 
     @full
     def test_a_move_to_another_pool_and_a_rollback_leave_the_damage_behind(self):

@@ -263,11 +263,16 @@ void verify_detached_by_schedule(const command_context& w, const pb::Command& co
 }
 
 /// Damage that the checksums have located is reported for the damaged replica alone.
-std::vector<reason> events_of(const pb::Verified& found) {
+std::vector<reason> events_of(const pb::Verified& found, std::uint32_t level) {
   std::vector<reason> out;
-  const auto add_damage = [&out](std::uint64_t node, std::uint64_t blocks, bool is_repaired) {
+  const auto add_damage = [&](std::uint64_t node, std::uint64_t blocks, bool is_repaired) {
     const auto what = is_repaired ? reason::REPLICA_REPAIRED : reason::REPLICA_DAMAGED;
-    if (blocks != 0) out.push_back(make_reason(what, {node, blocks}));
+    auto event = make_reason(what, {node, blocks});
+    // Damage in the reference replica shows in the comparison with each of the others.
+    const bool is_repeated =
+        level >= evidence_level &&
+        std::ranges::count(out, event.SerializeAsString(), &reason::SerializeAsString) != 0;
+    if (blocks != 0 && !is_repeated) out.push_back(std::move(event));
   };
   auto equal = make_reason(reason::COPIES_EQUAL, {found.node()});
   if (found.unreadable() != 0)
@@ -350,7 +355,7 @@ void abort_verifying(const command_context& w, pb::Vm& vm) {
 
 void conclude_verification(const command_context& w, pb::Vm& vm) {
   if (w.level() >= damage_level) record_when_they_differed(w, vm);
-  for (auto& event : events_of(vm.verified())) emit_event(vm, w.now(), std::move(event));
+  for (auto& event : events_of(vm.verified(), w.level())) emit_event(vm, w.now(), std::move(event));
 }
 
 void record_detached_verification(const command_context& w, pb::NamedDisk disk,
@@ -366,7 +371,7 @@ void record_detached_verification(const command_context& w, pb::NamedDisk disk,
     disk.clear_verifying();
     *disk.mutable_verified() = vm.verified();
     *disk.mutable_disk() = vm.disks(0);
-    for (auto& event : events_of(vm.verified()))
+    for (auto& event : events_of(vm.verified(), w.level()))
       emit_event(w, {"disk", tenant_of_disk(disk), disk.disk().name(), change.node()},
                  std::move(event));
   }
