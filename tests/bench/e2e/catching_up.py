@@ -127,10 +127,9 @@ def p99(report: Report, name: str) -> float:
 def summary_of(report: Report) -> list[tuple[str, float, float, float]]:
     """Returns (name, p99, normal p99, maximum ratio) for each result."""
     normal = p99(report, "normal")
-    back = (f"p99, rejoin, {report['entries']} entries behind, in {report['rejoin_seconds']:.1f} s, "
-            f"{report['snapshots_sent']} snapshot(s)")
-    return [("p99, one follower stopped", p99(report, "stopped"), normal, STOPPED_RATIO),
-            ("p99, one follower killed", p99(report, "killed"), normal, STOPPED_RATIO),
+    back = f"  while it catches up on {report['entries']:,} entries"
+    return [("p99 of puts while a follower hangs", p99(report, "stopped"), normal, STOPPED_RATIO),
+            ("  while it is down", p99(report, "killed"), normal, STOPPED_RATIO),
             (back, p99(report, "rejoin"), normal, REJOIN_RATIO)]
 
 

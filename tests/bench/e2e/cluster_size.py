@@ -214,9 +214,8 @@ def measure(options: argparse.Namespace, nodes: int, vms: int) -> Report:
 def summary_of(sizes: list[Report]) -> list[tuple[str, float, float, float | None]]:
     """Returns (name, value, ratio to the first size, minimum ratio or None) for the last size. table.py shows these."""
     first, last = sizes[0], sizes[-1]
-    of = f"{last['nodes']} nodes, {last['vms']:,} VMs"
-    rows = [(f"{title}, {of}", last[key], last[key] / max(first[key], 1e-9), None) for key, title in COLUMNS.items()]
-    return [*rows, (f"puts per second of the leader's CPU, {of}", 1e6 / last["leader_us"],
+    rows = [(title, last[key], last[key] / max(first[key], 1e-9), None) for key, title in COLUMNS.items()]
+    return [*rows, ("puts per second of the leader's CPU", 1e6 / last["leader_us"],
                     first["leader_us"] / last["leader_us"], None)]
 
 

@@ -204,7 +204,7 @@ def summary_of(turns: list[Report]) -> Iterator[tuple[str, float, float, float, 
     yield metric("two replicas: read of 4 KiB", "read_two_us", plain("read"), READS)
     yield metric("two replicas: synced write of 4 KiB, vs. both syncs and 2 round trips", "synced_two_us",
                  lambda t: t["synced_plain_us"] + t["sync_us"] + 2 * t["round_trip_us"], 1)
-    yield metric("two replicas: write of 1 MiB, vs. the disk's throughput", "fill_two_us",
+    yield metric("two replicas: write of 1 MiB, vs. writing two files", "fill_two_us",
                  lambda t: max(t["two_files_us"], t["fill_plain_us"]), SEQUENTIAL)
 
 

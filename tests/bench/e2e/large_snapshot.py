@@ -84,9 +84,9 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     stays, stays_count = p999(stayed, gaps(follower))
     gets, gets_count = p999(got, gaps(joins))
     moved = leader.ok("cluster", "status")["term"] - term
-    return {"mebibytes": size / 2**20, "seconds": took, "elections": moved,
-            "results": [(f"heartbeat gap p99.9 of the other follower ({stays_count} gaps)", "ms", stays, GAP_P999_MS),
-                        (f"heartbeat gap p99.9 of the receiver ({gets_count} gaps)", "ms", gets, GAP_P999_MS)]}
+    return {"mebibytes": size / 2**20, "seconds": took, "elections": moved, "gaps": [stays_count, gets_count],
+            "results": [("heartbeat gap p99.9 of the other follower", "ms", stays, GAP_P999_MS),
+                        ("heartbeat gap p99.9 of the receiver", "ms", gets, GAP_P999_MS)]}
 
 
 def print_report(report: Report) -> None:

@@ -120,20 +120,20 @@ def summary_of(sizes: list[Report]) -> list[tuple[str, float, float, float | Non
     """Returns (name, value, ratio, minimum ratio or None) for each result. table.py shows these too. The ratio is
     relative to the first size, unless the name states another baseline.
     """
-    first = sizes[0]
+    first, *larger = sizes
     out: list[tuple[str, float, float, float | None]] = []
-    for s in sizes:
+    for s in larger:
         out.append((f"puts/s of 16 clients, {s['nodes']} nodes", s["puts"], s["puts"] / first["puts"], None))
-    for s in sizes:
+    for s in larger:
         if s["puts_frozen"] is not None:
             out.append((f"puts/s with non-voters frozen, vs. running, {s['nodes']} nodes",
                         s["puts_frozen"], s["puts_frozen"] / s["puts"], FROZEN_RATIO))
-    for s in sizes:
+    for s in larger:
         if s["gaps_ms"] and first["gaps_ms"]:
             worst = max(s["gaps_ms"])
             out.append((f"ms without a write, leader killed, {s['nodes']} nodes", worst,
                         worst / max(first["gaps_ms"]), None))
-    for s in sizes:
+    for s in larger:
         out.append((f"% of a core per idle node, {s['nodes']} nodes", 100 * s["idle"],
                     s["idle"] / max(first["idle"], 1e-9), None))
     return out

@@ -81,9 +81,10 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Metric]:
         yield Metric("growth of the median synced write", "ms", (statistics.median(during) - before) / 1000,
                      before / 1000, "<= 100")
         yield Metric("use of the link", "Mbit/s", megabits, MEGABITS, ">= 0.7 x")
-        yield Metric("dropped replicas", "", sum(node.log().count("is out of sync") for node in cluster), 1, "<= 0")
+        yield Metric("dropped replicas", "", sum(node.log().count("is out of sync") for node in cluster), None,
+                     "<= 0")
         yield Metric("false alarms about links", "", sum(
-            len(re.findall("warning problem [^ ]*link", node.log())) for node in cluster), 1, "<= 0")
+            len(re.findall("warning problem [^ ]*link", node.log())) for node in cluster), None, "<= 0")
 
 
 def main() -> int:

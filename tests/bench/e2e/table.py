@@ -278,9 +278,9 @@ def warm_rows(report: Report) -> Iterator[Report]:
         for key, what, unit in (("runs_s", "until running", "s"), ("answers_s", "first HTTP response", "s"),
                                 ("pss_mib", "memory per VM (PSS)", "MiB")):
             ratio, is_timed = ours[key] / plain_qemu[key], unit == "s"
-            yield {"group": "warm starts", "metric": f"{title}: {what}, vs. plain QEMU", "unit": unit,
+            yield {"group": "warm starts", "metric": f"{title}: {what}", "unit": unit,
                    "ours": ours[key], "ordinary": plain_qemu[key], "ratio": ratio,
-                   "target": f"<= {report['target']}" if is_timed else None,
+                   "target": f"<= {report['target']} x" if is_timed else None,
                    "met": ratio <= report["target"] if is_timed else None}
     warm, cold = report["warm_one"]["answers_s"], report["cold"]["answers_s"]
     yield {"group": "warm starts", "metric": "one warm start: first HTTP response, vs. a boot", "unit": "s",
@@ -344,6 +344,9 @@ def disks_rows(report: Report) -> Iterator[Report]:
     for what, ours, theirs, ratio, least in report["results"]:
         yield {"group": "disk of a guest", "metric": what, "unit": "us", "ours": ours, "ordinary": theirs,
                "ratio": ratio, "target": f"{least} x", "met": is_met(ratio, least)}
+    during, without = map(statistics.median, zip(*report["longest_us"]))
+    yield {"group": "disk of a guest", "metric": "two replicas: longest synced write during a snapshot, vs. without",
+           "unit": "us", "ours": during, "ordinary": without}
     before, after = report["guard_kib"]
     yield {"group": "disk of a guest", "metric": "a guard's memory after large reads, vs. before", "unit": "KiB",
            "ours": after, "ordinary": before, "ratio": after / before, "target": f"<= {GUARD_GROWTH} x",
@@ -352,7 +355,8 @@ def disks_rows(report: Report) -> Iterator[Report]:
 
 def network_rows(report: Report) -> Iterator[Report]:
     for what, unit, ours, bridge, ratio in report["results"]:
-        yield {"group": "network", "metric": f"VM to VM, {what}", "unit": unit, "ours": ours, "ordinary": bridge,
+        metric = "  round trip" if unit == "us" else f"{what}: throughput"
+        yield {"group": "network", "metric": metric, "unit": unit, "ours": ours, "ordinary": bridge,
                "ratio": ratio, "target": f">= {NETWORK_RATIO:g} x", "met": ratio >= NETWORK_RATIO}
 
 
