@@ -156,6 +156,17 @@ class Copies(Repairs):
         self.assert_intact()
 
     @full
+    def test_a_single_replica_is_verified_after_its_rollback(self):
+        self.replicas = 1
+        self.start_on("ext4", 1, 4, 1024, ("--replicas", "1", "--track-changes"))
+        self.stop()
+        self.nodes.ok("snapshot", "create", "web@s")
+        self.nodes.ok("snapshot", "restore", "web@s")
+        self.assertIn("before its next start", self.refusal(self.nodes, "disk", "verify", "web"))
+        self.boot()
+        self.assertEqual(self.verify()[0], 0)
+
+    @full
     def test_a_block_without_a_good_version_is_reported_and_stops_nothing(self):
         self.replicas = 1
         self.start_on("btrfs", 2, 4, 1024, ("--replicas", "1", "--track-changes"))

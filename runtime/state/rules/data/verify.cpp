@@ -155,7 +155,8 @@ void refuse_to_verify(const pb::Vm& vm, std::uint32_t level, pb::Answer& answer)
   };
   if (!can_be_replicated(vm))
     return reject("has a disk that can only be on one node, so there is nothing to compare", {});
-  if (vm.disks(0).copies_size() > 1 && vm.desired() == pb::DESIRED_STOPPED && has_idle_rules)
+  const int needed = level >= evidence_level && vm.spec().tracks_changes() ? 1 : 2;
+  if (vm.disks(0).copies_size() >= needed && vm.desired() == pb::DESIRED_STOPPED && has_idle_rules)
     return reject("has replicas that cannot be compared before its next start",
                   "`vm start " + name + "`");
   if (vm.spec().copies() <= 1 && vm.disks(0).copies_size() <= 1)
