@@ -19,7 +19,8 @@ def begin_move(s):
     disk = s.random.choice(before["disks"])
     (pool,) = set(POOLS) - {disk["copies"][0].get("move", {}).get("from", disk["pool"])}
     command = ("disk", "move", disk["name"] or s.slot.name, "--pool", pool, "--live", *s.slot.of_tenant)
-    has_bad_path = any(problem["kind"] == "cluster.path_bad" for problem in s.rig.read("problem", "list")["problems"])
+    has_bad_path = any(problem["kind"] in ("cluster.path_bad", "node.link_bad")
+                       for problem in s.rig.read("problem", "list")["problems"])
     # storage.md: "It needs a spare node ... with a working path", and "The VM must be able to migrate live"
     s.attempt(*command, must=[s.vm.replicas == 3 and "cannot move live"],
               may=[(s.has_partner() or has_bad_path) and "needs a spare node",
