@@ -211,8 +211,12 @@ def rot_before_copy(s):
     if s.slot in s.world.snapshots and s.vm and s.vm.state == "stopped":
         copy = restore_and_start
     else:
+        # verify-and-undelete.md: "A snapshot that shares its blocks with the disk is not checked"
+        shares = s.vm and s.rig.has_reflinks and any(
+            "ssd" in (disk["pool"], *(one.get("move", {}).get("from") for one in disk["copies"]))
+            for disk in s.shown()["disks"] if not disk["name"])
         copy = s.random.choice((backup_create, backup_run, add_replica, keep_one_replica, migrate,
-                                *(() if s.slot in s.world.snapshots else (snapshot_create,))))
+                                *(() if shares or s.slot in s.world.snapshots else (snapshot_create,))))
     rot_after_verification(s)
     with contextlib.suppress(Refused):
         copy(s)
