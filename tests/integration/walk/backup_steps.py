@@ -90,11 +90,15 @@ def rename_and_back(s):
     """The VM's backups follow it."""
     revive_all(s)
     backup = s.world.backups.get(s.slot)
+
+    def lacks_backups():
+        found = s.rig.read("backup", "list", "renamed", *s.slot.of_tenant)["backups"]
+        if backup and backup.of is s.vm and not found:
+            yield "a renamed VM has lost its backups", s.slot.key
+
     s.act("vm rename", "renamed")
-    found = s.rig.read("backup", "list", "renamed", *s.slot.of_tenant)["backups"]
+    checks.wait_until_equal(lacks_backups, 10)  # releases.md: "for some seconds ... `backup list` [can miss] a rename"
     s.rig.ok("vm", "rename", "renamed", s.slot.name, *s.slot.of_tenant)
-    if backup and backup.of is s.vm and not found:
-        raise Mismatch("a renamed VM has lost its backups", s.slot.key)
 
 
 @operation
