@@ -233,6 +233,9 @@ def migrate_cold(s):
 @operation
 def migrate_and_abort(s):
     migrate_vm(s)
+    # problems.md: "after an unrequested stop". A cold migration may have begun to stop the guest.
+    if s.vm.memory == UNKNOWN:
+        s.world.excused.add("vm.interrupted")
     s.attempt("vm", "migrate", *s.slot.words, "--abort", may=["not migrating", "can no longer"])
 
 
