@@ -99,8 +99,7 @@ std::string live_move_sentence(const text_context& v, const reason& why, const s
     case reason::POOL_MOVE_LACKS_NODE:
       return "needs a spare node: one without a replica that could run it, with a working path to "
              "its node, and room in all its pools; it needs one more for each replica on a node "
-             "that "
-             "could not run it";
+             "that could not run it";
     case reason::POOL_MOVE_STOPPED:
       return "the live move to another pool has stopped, because the VM did not migrate" +
              (cause.empty() ? "" : ": " + cause);
