@@ -132,7 +132,8 @@ void qemu_hook::query_status() {
 void qemu_hook::on_status_response(const std::string& status) {
   has_responded_ = true;
   const bool halted = vm_.state.halted;
-  const bool was_paused = std::exchange(seems_paused_, !halted && status == "paused");
+  const bool is_paused = status == "paused" || status == "prelaunch";
+  const bool was_paused = std::exchange(seems_paused_, !halted && is_paused);
   if (halted) return;  // the status is queried again when the guard resumes the guest
   is_up();
   // The guard may have paused the guest briefly and not reported that yet, so query again later.
