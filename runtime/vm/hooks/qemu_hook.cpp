@@ -288,6 +288,7 @@ void qemu_hook::pause() {
 
 void qemu_hook::resume() {
   pause_requested_ = false;
+  if (holds_guest_) return wake();  // it is resumed when the hold ends
   if (is_held_by_guard()) {
     guard_.send(guard_commands::resume{});
     status_ms_ = vm_.now_ms + status_after_command_ms;
@@ -299,7 +300,8 @@ void qemu_hook::resume() {
 
 void qemu_hook::hold(bool pause_guest) {
   holds_guest_ = pause_guest;
-  if (is_held_by_guard()) return guard_.set_paused(pause_guest);
+  // The guard cannot tell this pause from one that the user has requested meanwhile.
+  if (is_held_by_guard()) return guard_.set_paused(pause_guest || pause_requested_);
   if (qmp_) qmp_->execute(pause_guest ? "stop" : "cont", ignore, vm_.now_ms);
 }
 

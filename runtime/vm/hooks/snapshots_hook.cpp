@@ -51,7 +51,9 @@ void snapshots_hook::handle_request(snapshot_request order, const std::string& b
     return take_with_memory(std::move(order));
   }
   if (vm_.is_up()) {
-    snapshot_ = make_snapshot(vm_.lifecycle_state.now() == condition::running, order);
+    const bool runs = vm_.lifecycle_state.now() == condition::running ||
+                      vm_.wanted->desired() == pb::DESIRED_RUNNING;  // it is about to resume
+    snapshot_ = make_snapshot(runs, order);
     return snapshot_->start(std::move(order), {{.vm = vm_.id, .disks = disks_to_snapshot()}});
   }
   if (const auto placed = vm_.environment.store().place_disks(vm_.files); !placed)
@@ -195,6 +197,7 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs,
   };
   if (runs) guest.pause_guest = [this](bool pause) { qemu_.hold(pause); };
   guest.now_ms = [this] { return vm_.now_ms; };
+  guest.resumes = [this] { return qemu_.resumes(); };
   guest.agent = &agent_.channel();
   guest.directory = vm_.directory;
   if (order.memory)
@@ -207,7 +210,6 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs,
     guest.marking = [this, mark] {
       return vm_.state.mark == mark ? std::optional{vm_.state.marking} : std::nullopt;
     };
-    guest.resumes = [this] { return qemu_.resumes(); };
   }
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }

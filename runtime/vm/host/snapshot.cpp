@@ -147,6 +147,7 @@ void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
 void disk_snapshot::start(snapshot_request order, snapshot_info info) {
   request_ = std::move(order);
   info_ = std::move(info);
+  if (!guest_.pause_guest && info_.view.disks.size() > 1) resumes_at_stall_ = guest_.resumes();
   enter(stage::steps, copy_poll_ms);
   for (std::size_t i = 0; i < block_names_.size(); ++i)
     if (auto made = make_file(file_of(request_.saved, i), info_.view.disks[i].bytes); !made) {

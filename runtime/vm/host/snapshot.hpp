@@ -154,7 +154,7 @@ class disk_snapshot {
   std::uint64_t poll_ms_ = 0;
   int clear_attempts_ = 0;
   std::optional<std::uint64_t> resumes_at_mark_;   // unset if no mark was requested
-  std::optional<std::uint64_t> resumes_at_stall_;  // set if a disk error had stopped the guest
+  std::optional<std::uint64_t> resumes_at_stall_;  // set if the user or a disk error had paused it
   std::weak_ptr<disks::view_lease> lease_;
 };
 

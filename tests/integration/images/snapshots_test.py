@@ -282,6 +282,26 @@ class Snapshots(Case):
         self.wait_for_count(cluster, "again")
         self.assertEqual(content("data-again-2"), 500)
 
+    def test_a_backup_does_not_undo_a_pause_or_a_resume_that_is_in_progress(self):
+        cluster = self.start(2)
+        cluster.ok("disk", "create", "more", "--size", "3M")
+        cluster.ok("vm", "create", "db", "--image", "counter", "--replicas", "2", "--stopped", *SMALL)
+        cluster.ok("disk", "attach", "more", "db")  # a backup of several disks pauses the guest itself
+        cluster.ok("vm", "start", "db")
+        self.wait_for_count(cluster, "db")
+        for turn in range(2):
+            cluster.ok("vm", "pause", "db", "--no-wait")
+            cluster.ok("backup", "create", "db", str(self.directory / f"paused{turn}.qcow2"))
+            cluster.ok("wait", "vm", "db", "--for=paused")
+            count = max(self.printed(cluster, "db"))
+            cluster.ok("vm", "resume", "db", "--no-wait")
+            cluster.ok("backup", "create", "db", str(self.directory / f"resumed{turn}.qcow2"))
+            cluster.ok("wait", "vm", "db", "--for=running")
+            self.wait_for_count(cluster, "db", count + 1)
+        kinds = [event["kind"] for event in cluster.ok("event", "list", "--vm", "db")["events"]]
+        self.assertEqual([kind for kind in kinds if kind in ("vm.paused", "vm.resumed")],
+                         ["vm.paused", "vm.resumed"] * 2, "neither a start nor a backup is reported as a pause")
+
     def test_a_stopped_vm_with_a_new_disk_can_be_snapshotted_and_backed_up(self):
         cluster = self.start(1)
         self.wait_for_count(cluster, "web")

@@ -154,6 +154,8 @@ struct snapshots : ::testing::Test {
   bool should_continue = true;
   std::optional<mark_step> marking;  // what the relay answers; unset if the VM has none
   std::uint64_t resumes = 0;
+  bool is_paused_by_user = false;
+  std::string resumed_at;  // the command before which the guest is resumed
   guest_agent channel{dir.path(), [](int) {}};
 
   std::unique_ptr<disk_snapshot> make(std::size_t disks) {
@@ -163,6 +165,7 @@ struct snapshots : ::testing::Test {
       places.push_back({qemu.drives[i], "/disk/" + std::to_string(i)});
     disk_snapshot::guest guest{
         [this](const file_command& what, const qmp_client::answer_handler& done) {
+          if (resumed_at == what.command) ++resumes;
           qemu.execute(what.command, what.arguments, done);
         },
         [this](bool pause) {
@@ -176,8 +179,9 @@ struct snapshots : ::testing::Test {
     if (marking) {
       guest.keep_mark = [this] { qemu.events.emplace_back("mark"); };
       guest.marking = [this] { return marking; };
-      guest.resumes = [this] { return resumes; };
     }
+    guest.resumes = [this] { return resumes; };
+    if (is_paused_by_user) guest.pause_guest = nullptr;
     return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
   }
   void start(disk_snapshot& s) {
@@ -335,6 +339,19 @@ TEST_F(snapshots, fail_if_the_guest_has_run_between_the_mark_and_the_filter) {
   run(*s);
   ASSERT_TRUE(result && !*result);
   EXPECT_FALSE(qemu.paused);
+}
+
+TEST_F(snapshots, of_several_disks_fail_if_their_paused_guest_is_resumed) {
+  is_paused_by_user = true;
+  resumed_at = "blockdev-add";
+  for (const std::size_t disks : {1U, 2U}) {
+    result.reset();
+    const auto s = make(disks);
+    start(*s);
+    run(*s);
+    ASSERT_TRUE(result);
+    EXPECT_EQ(result->has_value(), disks == 1) << "one disk is taken in one instant";
+  }
 }
 
 TEST_F(snapshots, last_as_long_as_their_lease_unless_it_may_be_revoked) {
