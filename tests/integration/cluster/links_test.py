@@ -138,6 +138,19 @@ class OneNetwork(Hosts):
             self.assertGreaterEqual(counting_disk.stored_count(copy.read_bytes()[:1024]), guest.numbers()[-1])
 
     @full
+    def test_a_snapshot_of_a_vm_that_has_not_started_since_a_rollback_is_taken_within_reach_too(self):
+        self.start()
+        guest = self.guest(2, 3)
+        (first,) = self.nodes.ok("snapshot", "create", f"{guest.name}@first")["files"]
+        guest.wait_for_writes()
+        self.nodes.ok("vm", "stop", guest.name, "--force", "--wait")
+        self.nodes.ok("snapshot", "restore", f"{guest.name}@first")
+        with switches.cut_one_way(2, 1):
+            self.wait_for_problems("the path between node 1 and node 2 is down")
+            (file,) = self.nodes[0].ok("snapshot", "create", f"{guest.name}@second")["files"]
+            self.assertEqual(file["sha256"], first["sha256"])
+
+    @full
     def test_a_replica_beyond_reach_is_rebuilt_on_another_node(self):
         self.start()
         guest = self.guest(2, 3)
