@@ -1,8 +1,11 @@
-// Tests the list of the files that `disk recover` can use.
+// Tests the list of the files that `disk recover` can use, and its warnings.
 #include "runtime/cli/commands/data/disk_recover.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+
+#include "messages/uuid.hpp"
+#include "tests/unit/cli/procedure_fixture.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -24,6 +27,25 @@ TEST(found_files, those_of_a_node_that_is_down_are_listed_but_do_not_count_as_a_
   EXPECT_THAT(found_text(rows, {}), ::testing::Not(::testing::HasSubstr("(node down)")));
   EXPECT_THAT(rows.at(0).nodes, ::testing::ElementsAre(1U, 2U));
   EXPECT_EQ(rows.at(0).nodes_up, 1U);
+}
+
+using disk_recover_test = procedure_test;
+
+TEST_F(disk_recover_test, warns_if_fewer_than_two_replicas_are_on_nodes_that_are_up) {
+  for (const std::uint64_t nodes_up : {0U, 1U, 2U}) {
+    const auto answer = [&](const request&) {
+      pb::Answer a;
+      for (const std::uint64_t id : {1U, 2U})
+        *a.mutable_nodes()->add_nodes() =
+            node_with_a_found_disk(id, id <= nodes_up ? pb::NODE_READY : pb::NODE_DOWN);
+      return a;
+    };
+    run("disk recover " + uuid_text("0123456789-disks"), answer, false);
+  }
+  using ::testing::HasSubstr;
+  EXPECT_THAT(questions, ::testing::ElementsAre(HasSubstr("none of its replicas is on a node"),
+                                                HasSubstr("only one replica was found"),
+                                                ::testing::Not(HasSubstr("replica"))));
 }
 
 }  // namespace
