@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "messages/domain/levels.hpp"
 #include "messages/uuid.hpp"
 #include "tests/unit/cli/procedure_fixture.hpp"
 
@@ -33,14 +34,19 @@ using disk_recover_test = procedure_test;
 
 TEST_F(disk_recover_test, warns_if_fewer_than_two_replicas_are_on_nodes_that_are_up) {
   for (const std::uint64_t nodes_up : {0U, 1U, 2U}) {
-    const auto answer = [&](const request&) {
+    const auto answer = [&](const request& r) {
       pb::Answer a;
+      if (query_of(r).has_cluster_status()) a.mutable_status()->set_level(survey_level);
+      if (query_of(r).has_vm_list()) a.mutable_vms();
+      if (query_of(r).has_disk_list()) a.mutable_disks();
+      if (!query_of(r).has_node_list()) return a;
       for (const std::uint64_t id : {1U, 2U})
         *a.mutable_nodes()->add_nodes() =
             node_with_a_found_disk(id, id <= nodes_up ? pb::NODE_READY : pb::NODE_DOWN);
       return a;
     };
-    run("disk recover " + uuid_text("0123456789-disks"), answer, false);
+    const auto declined = run("disk recover " + uuid_text("0123456789-disks"), answer, false);
+    EXPECT_EQ(declined.failure.code, errc::cancelled) << declined.failure.message;
   }
   using ::testing::HasSubstr;
   EXPECT_THAT(questions, ::testing::ElementsAre(HasSubstr("none of its replicas is on a node"),
