@@ -200,6 +200,7 @@ def suspend_without_waiting(s):
 
 
 def migrate_vm(s, *flags):
+    """Starts a migration. Returns true if it may stop the guest."""
     stays = s.vm and s.vm.state == "stopped"
     if "--cold" in flags and s.vm and s.vm.passing:
         s.settle()
@@ -212,12 +213,12 @@ def migrate_vm(s, *flags):
                         lacks_file and "has no node yet"])  # a drain releases a rolled-back VM from its node
     if stays:
         s.vm.passing = (*s.vm.passing, "migrating")  # vm-states.md: "the VM is also in another state"
-        return
-    if "--cold" in flags:
-        s.vm.memory = marker_guest.NO_MARKER
-    elif s.vm.passing or s.vm.replicas == 1 or answer["next_start"]:
-        s.vm.memory = UNKNOWN
+        return False
+    may_be_cold = bool("--cold" in flags or s.vm.passing or s.vm.replicas == 1 or answer["next_start"])
+    if may_be_cold:
+        s.vm.memory = marker_guest.NO_MARKER if "--cold" in flags else UNKNOWN
     s.vm.passing = (*s.vm.passing, "migrating", "starting")
+    return may_be_cold
 
 
 @operation
@@ -232,9 +233,8 @@ def migrate_cold(s):
 
 @operation
 def migrate_and_abort(s):
-    migrate_vm(s)
-    # problems.md: "after an unrequested stop". A cold migration may have begun to stop the guest.
-    if s.vm.memory == UNKNOWN:
+    # problems.md: "after an unrequested stop". Without the migration, its stop of the guest counts as one.
+    if migrate_vm(s):
         s.world.excused.add("vm.interrupted")
     s.attempt("vm", "migrate", *s.slot.words, "--abort", may=["not migrating", "can no longer"])
 
