@@ -289,6 +289,9 @@ void vm_entry::process_actions() {
   for (auto actions = vm_.lifecycle_state.take_actions(); !actions.empty();
        actions = vm_.lifecycle_state.take_actions())
     for (const action a : actions) run_action(a);
+  if (std::exchange(pause_waits_, false) && vm_.lifecycle_state.now() == condition::running &&
+      vm_.lifecycle_state.desired().state == want::paused)
+    pause_or_resume(true);
   for (; crashes_seen_ < vm_.lifecycle_state.crashes(); ++crashes_seen_) {
     vm_.environment.count(vm_environment::counter::crash);
     vm_.log().warn(vm_.lifecycle_state.reason());
@@ -341,7 +344,9 @@ void vm_entry::power_down() {
 
 void vm_entry::pause_or_resume(bool pause) {
   if (!vm_.is_qemu()) return guard_.set_paused(pause);
-  pause ? qemu_.pause() : qemu_.resume();
+  // A paused guest could not answer the thaw of its file systems.
+  pause_waits_ = pause && agent_.channel().holds_guest();
+  if (!pause_waits_) pause ? qemu_.pause() : qemu_.resume();
 }
 
 void vm_entry::kill() {

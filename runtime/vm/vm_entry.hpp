@@ -156,6 +156,7 @@ class vm_entry {
   std::uint64_t crashes_seen_ = 0;
   std::optional<snapshot_request> waiting_snapshot_;  // waits for a change of the disks
   std::uint64_t snapshot_due_ms_ = 0;
+  bool pause_waits_ = false;  // until the guest's file systems are thawed
 };
 
 }  // namespace blixard::vm

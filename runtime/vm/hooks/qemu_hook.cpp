@@ -72,6 +72,7 @@ void qemu_hook::on_disconnect() {
 void qemu_hook::on_start() {
   has_responded_ = false;
   announced_ = false;
+  seems_paused_ = false;
   pause_requested_ = false;
   saw_shutdown_status_ = false;
   disk_error_.clear();

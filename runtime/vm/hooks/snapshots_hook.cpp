@@ -176,7 +176,7 @@ tl::expected<void, error> snapshots_hook::find_stopped_disk(disks::view_source& 
   return {};
 }
 
-/// Creates the disk_snapshot. `runs` is true if the guest is running and may be paused briefly.
+/// Creates the disk_snapshot. `runs` is true if the guest may be running, and so must be paused.
 std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs,
                                                              const snapshot_request& order) {
   const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
@@ -198,6 +198,7 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs,
   if (runs) guest.pause_guest = [this](bool pause) { qemu_.hold(pause); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.resumes = [this] { return qemu_.resumes(); };
+  guest.is_pausing = [this] { return vm_.wanted && vm_.wanted->desired() == pb::DESIRED_PAUSED; };
   guest.agent = &agent_.channel();
   guest.directory = vm_.directory;
   if (order.memory)

@@ -147,7 +147,7 @@ void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
 void disk_snapshot::start(snapshot_request order, snapshot_info info) {
   request_ = std::move(order);
   info_ = std::move(info);
-  if (!guest_.pause_guest && info_.view.disks.size() > 1) resumes_at_stall_ = guest_.resumes();
+  if (!guest_.pause_guest && info_.view.disks.size() > 1) resumes_at_pause_ = guest_.resumes();
   enter(stage::steps, copy_poll_ms);
   for (std::size_t i = 0; i < block_names_.size(); ++i)
     if (auto made = make_file(file_of(request_.saved, i), info_.view.disks[i].bytes); !made) {
@@ -189,6 +189,7 @@ void disk_snapshot::find_agent(const std::function<void()>& then) {
 void disk_snapshot::freeze() {
   if (!guest_.pause_guest) return pause_if_needed();
   find_agent([this] {
+    if (guest_.is_pausing()) agent_ = nullptr;
     if (!agent_) return pause_if_needed();
     agent_->freeze(request_.freeze_ms, guest_.now_ms());
     enter(stage::freezing, guest_every_ms);
@@ -225,7 +226,7 @@ void disk_snapshot::poll_guest() {
   guest_.execute({"query-status", {}}, [this](const auto& a) {
     if (stage_ != stage::settling) return;
     const auto status = a ? json_text(*a, "status") : std::string{};
-    if (status == "io-error") resumes_at_stall_ = guest_.resumes();  // `stop` keeps this status
+    if (status == "io-error") resumes_at_pause_ = guest_.resumes();  // `stop` keeps this status
     if (status == "paused" || status == "io-error") return insert_filters();
     if (a && guest_.now_ms() < hold_until_ms_) return;
     fail(a ? make_error(errc::unavailable, "its guest could not be paused for the snapshot")
@@ -240,7 +241,7 @@ void disk_snapshot::insert_filters() {
   for (std::size_t i = 0; i < block_names_.size(); ++i)
     all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
   run(std::move(all), 0, true, [this] {
-    if (const auto then = resumes_at_mark_ ? resumes_at_mark_ : resumes_at_stall_;
+    if (const auto then = resumes_at_mark_ ? resumes_at_mark_ : resumes_at_pause_;
         then && then != guest_.resumes())
       return fail(make_error(errc::unavailable, "its guest was resumed during the snapshot"));
     if (auto copied = copy_small_disks(); !copied) return fail(copied.error());

@@ -80,6 +80,8 @@ class disk_snapshot {
     std::function<std::optional<mark_step>()> marking = {};
     /// Returns how often the guest has been resumed.
     std::function<std::uint64_t()> resumes = {};
+    /// Returns true if the user has requested a pause, so that the agent may not answer.
+    std::function<bool()> is_pausing = [] { return false; };
   };
 
   /// `places` describes the first disks of the view. The remaining disks are small,
@@ -154,7 +156,7 @@ class disk_snapshot {
   std::uint64_t poll_ms_ = 0;
   int clear_attempts_ = 0;
   std::optional<std::uint64_t> resumes_at_mark_;   // unset if no mark was requested
-  std::optional<std::uint64_t> resumes_at_stall_;  // set if the user or a disk error had paused it
+  std::optional<std::uint64_t> resumes_at_pause_;  // set if the user or a disk error had paused it
   std::weak_ptr<disks::view_lease> lease_;
 };
 

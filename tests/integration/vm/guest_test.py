@@ -2,6 +2,7 @@
 """Tests health checks, `vm exec` and `vm copy`. It uses process VMs where they suffice, and one real guest with the
 real agent for the rest.
 """
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -118,6 +119,28 @@ class Guest(Case):
         cluster.ok("vm", "stop", "db")
         cluster.ok("wait", "vm", "db", "--for", "stopped", "--timeout", str(TIMEOUT))
         self.assertIn("the guest powered off", str(cluster.ok("vm", "logs", "db")))
+
+    @full
+    def test_a_pause_just_before_or_during_a_backup_leaves_no_file_system_frozen(self):
+        cluster = self.cluster(1, "--backend", "qemu")
+        cluster.ok("vm", "create", "db", "--memory", "128M", "--disk", "8M", "--track-changes", *self.boot_flags)
+
+        def is_frozen():
+            return any(self.directory.glob("**/thaw-owed"))
+
+        for pauses_first in (True, False, False):
+            eventually("the agent answers", lambda: cluster.ctl("vm", "exec", "db", "--", "true")[0] == 0,
+                       hosts.BOOT_SECONDS)
+            if pauses_first:
+                cluster.ok("vm", "pause", "db", "--no-wait")
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                backup = pool.submit(cluster.ok, "backup", "create", "db", str(self.directory / "db.qcow2"))
+                while not (backup.done() or is_frozen()):
+                    pass  # the freeze lasts only milliseconds
+                cluster.ok("vm", "pause", "db")
+                backup.result()
+            self.assertFalse(is_frozen(), "a paused guest cannot be thawed")
+            cluster.ok("vm", "resume", "db")
 
     def commands(self):
         self.assertEqual(self.sh(r"cat; printf '\377'; echo no >&2; exit 42", "--input", "in"),
