@@ -25,7 +25,9 @@ class agent_hook final : public vm_hook {
   /// Returns the underlying connection, for example to freeze the guest's file systems.
   [[nodiscard]] guest_agent& channel() noexcept { return agent_; }
 
-  void on_start() override { agent_.forget_thaw(); }
+  void on_start() override {
+    if (!vm_.plan.resumes) agent_.forget_thaw();
+  }
   void on_qmp_connected() override { agent_.resume(vm_.now_ms); }
   void on_exit() override { agent_.reset(); }
   void on_event(fd_role role) override;
