@@ -10,6 +10,8 @@ namespace {
 
 /// How long a snapshot waits for a change of the disks, which usually takes a fraction of a second.
 constexpr std::uint64_t snapshot_wait_ms = 10'000;
+/// How long a pause waits for the guest agent to thaw the file systems. `vm pause` waits for 10 s.
+constexpr std::uint64_t thaw_wait_ms = 5000;
 
 }  // namespace
 
@@ -274,7 +276,7 @@ std::optional<std::uint64_t> vm_entry::deadline() const {
       vm_.lifecycle_state.has_desired_state() ? vm_.lifecycle_state.deadline() : std::nullopt;
   for (const auto* hook : vm_.hooks) result = soonest({result, hook->deadline()});
   if (waiting_snapshot_) result = soonest({result, snapshot_due_ms_});
-  return clock_.when(result);
+  return clock_.when(soonest({result, pause_due_ms_}));
 }
 
 // ------------------------------------------------------------------ actions
@@ -289,9 +291,7 @@ void vm_entry::process_actions() {
   for (auto actions = vm_.lifecycle_state.take_actions(); !actions.empty();
        actions = vm_.lifecycle_state.take_actions())
     for (const action a : actions) run_action(a);
-  if (std::exchange(pause_waits_, false) && vm_.lifecycle_state.now() == condition::running &&
-      vm_.lifecycle_state.desired().state == want::paused)
-    pause_or_resume(true);
+  pause_when_thawed();
   for (; crashes_seen_ < vm_.lifecycle_state.crashes(); ++crashes_seen_) {
     vm_.environment.count(vm_environment::counter::crash);
     vm_.log().warn(vm_.lifecycle_state.reason());
@@ -344,9 +344,16 @@ void vm_entry::power_down() {
 
 void vm_entry::pause_or_resume(bool pause) {
   if (!vm_.is_qemu()) return guard_.set_paused(pause);
-  // A paused guest could not answer the thaw of its file systems.
-  pause_waits_ = pause && agent_.channel().holds_guest();
-  if (!pause_waits_) pause ? qemu_.pause() : qemu_.resume();
+  pause_due_ms_ = pause ? std::optional{vm_.now_ms + thaw_wait_ms} : std::nullopt;
+  if (!pause) qemu_.resume();
+}
+
+/// A paused guest cannot answer its agent, so its file systems would stay frozen until it resumes.
+void vm_entry::pause_when_thawed() {
+  if (!pause_due_ms_ || (agent_.channel().holds_guest() && vm_.now_ms < *pause_due_ms_)) return;
+  pause_due_ms_.reset();
+  const auto& state = vm_.lifecycle_state;
+  if (state.now() == condition::running && state.desired().state == want::paused) qemu_.pause();
 }
 
 void vm_entry::kill() {

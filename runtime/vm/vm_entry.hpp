@@ -117,6 +117,7 @@ class vm_entry {
   void run_action(action a);
   void power_down();
   void pause_or_resume(bool pause);
+  void pause_when_thawed();
   void kill();
   void remove();
   [[nodiscard]] bool is_being_changed();
@@ -156,7 +157,7 @@ class vm_entry {
   std::uint64_t crashes_seen_ = 0;
   std::optional<snapshot_request> waiting_snapshot_;  // waits for a change of the disks
   std::uint64_t snapshot_due_ms_ = 0;
-  bool pause_waits_ = false;  // until the guest's file systems are thawed
+  std::optional<std::uint64_t> pause_due_ms_;  // set while a pause waits for a thaw
 };
 
 }  // namespace blixard::vm

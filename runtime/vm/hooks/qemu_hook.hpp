@@ -40,7 +40,7 @@ class qemu_hook final : public vm_hook {
   void pause();
   void resume();
   /// Pauses or resumes the guest for internal purposes. The lifecycle still sees the VM as running.
-  /// A pause that the user has requested outlasts the hold.
+  /// A pause that the user has requested through the guard outlasts the hold.
   void hold(bool pause_guest);
   /// Counts the times that the guest was resumed, for whatever reason.
   [[nodiscard]] std::uint64_t resumes() const noexcept { return resumes_; }

@@ -120,27 +120,50 @@ class Guest(Case):
         cluster.ok("wait", "vm", "db", "--for", "stopped", "--timeout", str(TIMEOUT))
         self.assertIn("the guest powered off", str(cluster.ok("vm", "logs", "db")))
 
-    @full
-    def test_a_pause_just_before_or_during_a_backup_leaves_no_file_system_frozen(self):
+    def start_with_a_file_system(self):
         cluster = self.cluster(1, "--backend", "qemu")
         cluster.ok("vm", "create", "db", "--memory", "128M", "--disk", "8M", "--track-changes", *self.boot_flags)
+        eventually("the agent runs", lambda: cluster.ctl("vm", "exec", "db", "--", "true")[0] == 0, hosts.BOOT_SECONDS)
+        cluster.ok("vm", "exec", "db", "--", "sh", "-c", "mke2fs /dev/vda && mkdir /data && mount /dev/vda /data")
+        return cluster
 
-        def is_frozen():
-            return any(self.directory.glob("**/thaw-owed"))
+    def hang_agent(self, cluster, seconds):
+        cluster.ok("vm", "exec", "db", "--", "sh", "-c", "(sleep 0.5; killall -STOP qemu-ga; echo hangs >/dev/console;"
+                   f"sleep {seconds}; killall -CONT qemu-ga) >/dev/null 2>&1 &")
+        eventually("the agent hangs", lambda: "hangs" in str(cluster.ok("vm", "logs", "db")))
 
-        for pauses_first in (True, False, False):
-            eventually("the agent answers", lambda: cluster.ctl("vm", "exec", "db", "--", "true")[0] == 0,
-                       hosts.BOOT_SECONDS)
-            if pauses_first:
-                cluster.ok("vm", "pause", "db", "--no-wait")
-            with concurrent.futures.ThreadPoolExecutor() as pool:
-                backup = pool.submit(cluster.ok, "backup", "create", "db", str(self.directory / "db.qcow2"))
-                while not (backup.done() or is_frozen()):
-                    pass  # the freeze lasts only milliseconds
-                cluster.ok("vm", "pause", "db")
-                backup.result()
-            self.assertFalse(is_frozen(), "a paused guest cannot be thawed")
-            cluster.ok("vm", "resume", "db")
+    def awaits_thaw(self):
+        return any(self.directory.glob("**/thaw-owed"))
+
+    @full
+    def test_a_pause_just_before_or_during_a_backup_leaves_no_file_system_frozen(self):
+        cluster = self.start_with_a_file_system()
+        backup = ("backup", "create", "db", str(self.directory / "db.qcow2"))
+        cluster.ok("vm", "pause", "db", "--no-wait")
+        cluster.ok(*backup)
+        self.assertFalse(self.awaits_thaw())
+        cluster.ok("vm", "resume", "db")
+
+        self.hang_agent(cluster, 2)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            done = pool.submit(cluster.ok, *backup)
+            eventually("the freeze has begun", self.awaits_thaw)
+            cluster.ok("vm", "pause", "db")
+            done.result()
+        self.assertFalse(self.awaits_thaw())
+
+    @full
+    def test_a_guest_whose_agent_hangs_in_a_backup_can_be_paused_and_is_thawed_after_a_suspension(self):
+        cluster = self.start_with_a_file_system()
+        self.hang_agent(cluster, 75)  # the suspension waits for a minute of unanswered thaws
+        cluster.ok("backup", "create", "db", str(self.directory / "db.qcow2"), "--freeze-timeout", "2")
+        cluster.ok("vm", "pause", "db")
+        cluster.ok("vm", "resume", "db")
+        cluster.ok("vm", "suspend", "db", "--timeout", "120", timeout=130)
+        cluster.ok("vm", "resume", "db")
+        self.assertTrue(self.awaits_thaw())
+        eventually("the guest is thawed", lambda: not self.awaits_thaw(), hosts.BOOT_SECONDS)
+        cluster.ok("vm", "exec", "db", "--", "touch", "/data/file")
 
     def commands(self):
         self.assertEqual(self.sh(r"cat; printf '\377'; echo no >&2; exit 42", "--input", "in"),
