@@ -43,6 +43,11 @@ class Step:
             reasons = [REASONS[state] for state in states if state not in ALLOWED[row]]
             could_pass = any(state in ALLOWED[row] for state in states if state != "migrating")
             (may if could_pass else must).extend(reasons)
+            # vm-states.md: "given new disks, and not started since". A drain releases a rolled-back VM from its node.
+            if states[0] == "stopped" and "new" not in ALLOWED[row]:
+                shown = self.shown(slot)
+                if not shown["node"] and checks.must_start_to_replicate(shown):
+                    may.append(REASONS["new"])
         answer, deadline = self.rig.run(*words), time.monotonic() + SECONDS
         while answer.get("error", {}).get("hint") == "try again in a few seconds" and time.monotonic() < deadline:
             time.sleep(1)

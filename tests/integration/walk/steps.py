@@ -209,8 +209,7 @@ def migrate_vm(s, *flags):
     # replication.md: "A disk that has yet to be created or rolled back is not copied, migrated or verified"
     answer = s.act("vm migrate", "--no-wait", *flags,
                    may=[s.has_partner() and "no other node can", stays and "is not on a node",
-                        lacks_file and "no in-sync replica", lacks_file and "only on node",
-                        lacks_file and "has no node yet"])  # a drain releases a rolled-back VM from its node
+                        lacks_file and "no in-sync replica", lacks_file and "only on node"])
     if stays:
         s.vm.passing = (*s.vm.passing, "migrating")  # vm-states.md: "the VM is also in another state"
         return False
