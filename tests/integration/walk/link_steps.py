@@ -15,8 +15,12 @@ from step import Refused
 from steps import lose_memory_on, migrate, node_of_vm, operation
 
 MARKS = ", ".join(f"{FIRST_GROUP + number}: {number}" for number in range(1, 100))
+# The kernel remembers a node's failed attempt to connect, with its mark, and may give its port to the walk's client.
 TABLE = f"""table ip walk {{
-    chain opened {{ type filter hook output priority 0; ct state new ct mark set meta skgid map {{ {MARKS} }}; }}
+    chain opened {{
+        type filter hook output priority 0
+        tcp flags & (syn | ack) == syn ct mark set 0 ct mark set meta skgid map {{ {MARKS} }}
+    }}
     chain faults {{ type filter hook input priority 0; }}
 }}"""
 
