@@ -29,7 +29,7 @@ import steps  # noqa: E402
 from expected import SLOTS, World  # noqa: E402
 from rig import Mismatch, Rig  # noqa: E402
 from step import Refused, Step  # noqa: E402
-from suite import SEED, Timeout  # noqa: E402
+from suite import SEED  # noqa: E402
 
 EPISODE_STEPS = 200  # then everything is deleted, and the walk continues on a new cluster
 NAMES = list(steps.OPERATIONS)
@@ -168,8 +168,9 @@ def run(moves, on_step=lambda move, is_done: None):
                 made.append(move)
                 on_step(move, make_move(rig, world, move))
             steps.delete_everything(Step(rig, world, None, None))
-        except (Mismatch, Timeout) as failed:
-            return Failure(getattr(failed, "kind", "timeout"), str(failed), made, [*rig.script, *rig.diagnostics()])
+        except AssertionError as failed:
+            kind = failed.kind if isinstance(failed, Mismatch) else type(failed).__name__
+            return Failure(kind, str(failed), made, [*rig.script, *rig.diagnostics()])
     return None
 
 
