@@ -155,6 +155,7 @@ struct snapshots : ::testing::Test {
   std::optional<mark_step> marking;  // what the relay answers; unset if the VM has none
   std::uint64_t resumes = 0;
   bool is_paused_by_user = false;
+  bool is_pausing = false;
   std::string resumed_at;  // the command before which the guest is resumed
   guest_agent channel{dir.path(), [](int) {}};
 
@@ -181,6 +182,7 @@ struct snapshots : ::testing::Test {
       guest.marking = [this] { return marking; };
     }
     guest.resumes = [this] { return resumes; };
+    guest.is_pausing = [this] { return is_pausing; };
     if (is_paused_by_user) guest.pause_guest = nullptr;
     return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
   }
@@ -262,6 +264,17 @@ TEST_F(snapshots, are_taken_while_the_agent_has_frozen_the_file_systems) {
   EXPECT_EQ(std::erase(qemu.events, "connected to scratch"), 1U);
   EXPECT_EQ(qemu.events, (strings{"guest-fsfreeze-freeze", "connected to snapshot-filter-0",
                                   "guest-fsfreeze-thaw"}));
+}
+
+TEST_F(snapshots, do_not_freeze_a_guest_that_is_about_to_be_paused) {
+  qemu.has_agent = is_pausing = true;
+  fake_agent agent{dir.path(), qemu.events};
+  const auto s = make(1);
+  start(*s);
+  run(*s, &agent);
+  ASSERT_TRUE(result && *result);
+  EXPECT_FALSE((*result)->view.is_frozen);
+  EXPECT_EQ(qemu.events, (strings{"connected to snapshot-filter-0", "connected to scratch"}));
 }
 
 TEST_F(snapshots, do_not_wait_for_an_unresponsive_agent_but_still_thaw_the_guest) {
