@@ -131,7 +131,7 @@ class vm_entry {
   guard_hook guard_{vm_};
   qemu_hook qemu_{vm_, guard_};
   agent_hook agent_{vm_, qemu_};
-  migration_target_hook migration_target_{vm_, guard_, qemu_};
+  migration_target_hook migration_target_{vm_, guard_, qemu_, agent_};
   post_migration_hook post_migration_{vm_, guard_, qemu_, agent_};
   clock_hook guest_clock_{vm_, qemu_, agent_};
   warm_hook warm_{vm_, guard_, qemu_, agent_};
@@ -145,7 +145,7 @@ class vm_entry {
   disks_hook disks_{vm_, guard_, qemu_, snapshots_};
   resize_hook resize_{vm_, qemu_, agent_};
   nat_ports_hook nat_ports_{vm_, qemu_};
-  migration_source_hook migration_source_{vm_, guard_, qemu_,
+  migration_source_hook migration_source_{vm_, guard_, qemu_, agent_,
                                           [this] { return is_being_changed(); }};
   windows_hook windows_{vm_, qemu_, agent_};
   health_hook health_{vm_, make_agent_sender(), agent_.channel()};

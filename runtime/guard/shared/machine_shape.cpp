@@ -158,6 +158,7 @@ std::string encode(const machine_shape& shape) {
   if (shape.vhost_compatible) out["vhost_compatible"] = true;
   if (shape.offers_trim) out["offers_trim"] = true;
   if (shape.has_4k_blocks) out["has_4k_blocks"] = true;
+  if (shape.owes_thaw) out["owes_thaw"] = true;
   if (shape.slots != pci_slots{}) out["slots"] = shape.slots;
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
@@ -177,6 +178,7 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
     s.vhost_compatible = all.value("vhost_compatible", false);
     s.offers_trim = all.value("offers_trim", false);
     s.has_4k_blocks = all.value("has_4k_blocks", false);
+    s.owes_thaw = all.value("owes_thaw", false);
     s.slots = all.value("slots", pci_slots{});
   } catch (const json::exception& e) {
     return malformed(e.what());

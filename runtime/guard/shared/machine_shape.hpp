@@ -117,6 +117,7 @@ struct machine_shape {
     std::uint64_t started_index = 0;
     friend bool operator==(const run_info&, const run_info&) = default;
   } run;
+  bool owes_thaw = false;  // the guest's agent has yet to confirm a thaw of its file systems
   friend bool operator==(const machine_shape&, const machine_shape&) = default;
 };
 

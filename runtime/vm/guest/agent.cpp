@@ -98,17 +98,23 @@ void guest_agent::begin_round() {
   std::erase_if(waiting_, [](const pending_request& one) { return one.is_freeze_or_thaw; });
 }
 
-/// Returns the path of the pending-thaw marker. It is not synced: a power loss stops the guest too.
+/// Returns the path of the pending-thaw marker. It is not synced, to keep the freeze short.
 std::string guest_agent::thaw_marker_path() const { return directory_ + "/thaw-owed"; }
+
+void guest_agent::remember_thaw() const {
+  const unique_fd marker{::open(thaw_marker_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
+}
 
 void guest_agent::forget_thaw() const { ::unlink(thaw_marker_path().c_str()); }
 
+bool guest_agent::owes_thaw() const { return ::access(thaw_marker_path().c_str(), F_OK) == 0; }
+
 void guest_agent::resume(std::uint64_t now_ms) {
-  if (!holds_guest_ && !thaw_ms_ && ::access(thaw_marker_path().c_str(), F_OK) == 0) thaw(now_ms);
+  if (!holds_guest_ && !thaw_ms_ && owes_thaw()) thaw(now_ms);
 }
 
 void guest_agent::freeze(std::uint64_t within_ms, std::uint64_t now_ms) {
-  const unique_fd marker{::open(thaw_marker_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
+  remember_thaw();
   begin_round();
   frozen_.reset();
   send_urgent(

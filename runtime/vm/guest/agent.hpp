@@ -103,8 +103,12 @@ class guest_agent {
   void thaw(std::uint64_t now_ms);
   /// Thaws the guest if an earlier node process froze it and received no response to the thaw.
   void resume(std::uint64_t now_ms);
+  /// Records a pending thaw for resume(), such as that of a guest that migrates to this node.
+  void remember_thaw() const;
   /// Drops a pending thaw, because the guest is about to boot.
   void forget_thaw() const;
+  /// Returns true from freeze() until the agent responds to a thaw, however long that takes.
+  [[nodiscard]] bool owes_thaw() const;
   /// Returns true from freeze() until the agent responds to the thaw or thaws_max attempts fail.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_guest_; }
 

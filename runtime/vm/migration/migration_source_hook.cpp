@@ -101,9 +101,10 @@ void migration_source_hook::describe_machine_now() {
   step_ = step::describing;
   describe_machine(
       qemu_.executor(), vm_.plan, vm_.state,
-      [this, alive = std::weak_ptr{attempt_}](const tl::expected<machine_shape, error>& shape) {
+      [this, alive = std::weak_ptr{attempt_}](tl::expected<machine_shape, error> shape) {
         if (alive.expired()) return;
         if (!shape) return fail(pb::Why::MEMORY_NOT_SENT, shape.error().message);
+        shape->owes_thaw = agent_.channel().owes_thaw();
         shape_ = encode(*shape);
         offer_until_ms_ = vm_.now_ms + offer_timeout_ms;
         offer_delay_ms_ = offer_retry_ms;

@@ -15,6 +15,7 @@
 #include <string>
 
 #include "runtime/guard/shared/machine_shape.hpp"
+#include "runtime/vm/hooks/agent_hook.hpp"
 #include "runtime/vm/hooks/guard_hook.hpp"
 #include "runtime/vm/hooks/qemu_hook.hpp"
 #include "runtime/vm/migration/memory_channel.hpp"
@@ -36,9 +37,9 @@ class migration_source_hook final : public vm_hook {
   static constexpr std::uint64_t progress_every_ms = 1'000;
 
   /// `is_busy` returns true while another operation is using the machine.
-  migration_source_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu,
+  migration_source_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, agent_hook& agent,
                         std::function<bool()> is_busy)
-      : vm_hook(vm), guard_(guard), qemu_(qemu), is_busy_(std::move(is_busy)) {}
+      : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent), is_busy_(std::move(is_busy)) {}
 
   void on_guard_state(const guard_state& before) override;
   void reconcile() override;
@@ -71,6 +72,7 @@ class migration_source_hook final : public vm_hook {
 
   guard_hook& guard_;
   qemu_hook& qemu_;
+  agent_hook& agent_;
   const std::function<bool()> is_busy_;
   /// The VM's generation, which identifies the attempt. Callbacks hold a weak pointer to it, so
   /// that responses to an earlier attempt are dropped.

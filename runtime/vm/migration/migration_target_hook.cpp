@@ -67,6 +67,7 @@ tl::expected<void, error> migration_target_hook::start(const migration_request& 
   vm_.state = {};
   shape_ = std::make_shared<const machine_shape>(std::move(*shape));
   for (auto* hook : vm_.hooks) hook->on_start();
+  if (shape_->owes_thaw) agent_.channel().remember_thaw();
   if (auto stored = store.keep(vm_.files, vm_.info); !stored) return stored;
   for (const char* old :
        {name_of::state, name_of::qmp, name_of::agent, name_of::screen, name_of::errors})

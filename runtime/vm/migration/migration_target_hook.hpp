@@ -32,8 +32,8 @@ class migration_target_hook final : public vm_hook {
   static constexpr std::uint64_t confirmation_timeout_ms = 10'000;
   using responder = std::function<void(memory_response, stream_receiver)>;
 
-  migration_target_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu)
-      : vm_hook(vm), guard_(guard), qemu_(qemu) {}
+  migration_target_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, agent_hook& agent)
+      : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent) {}
 
   /// Handles the source node's offer, or its request for the memory digest, and passes the result
   /// to `answer`. Precondition: authorize_migration_request() has accepted the request, and
@@ -65,6 +65,7 @@ class migration_target_hook final : public vm_hook {
 
   guard_hook& guard_;
   qemu_hook& qemu_;
+  agent_hook& agent_;
   /// Reset when the migration ends, so that late callbacks are dropped.
   std::shared_ptr<const machine_shape> shape_;
   responder offer_responder_;  // set while the source waits for the response to its offer

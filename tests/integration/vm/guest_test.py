@@ -120,8 +120,8 @@ class Guest(Case):
         cluster.ok("wait", "vm", "db", "--for", "stopped", "--timeout", str(TIMEOUT))
         self.assertIn("the guest powered off", str(cluster.ok("vm", "logs", "db")))
 
-    def start_with_a_file_system(self):
-        cluster = self.cluster(1, "--backend", "qemu")
+    def start_with_a_file_system(self, nodes=1):
+        cluster = self.cluster(nodes, "--backend", "qemu")
         cluster.ok("vm", "create", "db", "--memory", "128M", "--disk", "8M", "--track-changes", *self.boot_flags)
         eventually("the agent runs", lambda: cluster.ctl("vm", "exec", "db", "--", "true")[0] == 0, hosts.BOOT_SECONDS)
         cluster.ok("vm", "exec", "db", "--", "sh", "-c", "mke2fs /dev/vda && mkdir /data && mount /dev/vda /data")
@@ -164,6 +164,18 @@ class Guest(Case):
         self.assertTrue(self.awaits_thaw())
         eventually("the guest is thawed", lambda: not self.awaits_thaw(), hosts.BOOT_SECONDS)
         cluster.ok("vm", "exec", "db", "--", "touch", "/data/file")
+
+    @full
+    def test_a_guest_that_migrates_while_its_agent_hangs_in_a_freeze_is_thawed_on_the_new_node(self):
+        cluster = self.start_with_a_file_system(nodes=2)
+        cluster.ok("vm", "exec", "db", "--", "sh", "-c", "(agent=$(pidof qemu-ga); renice 19 $agent;"
+                   "until [ -e /var/run/qga.state.isfrozen ]; do :; done; kill -STOP $agent; echo hangs >/dev/console;"
+                   "sleep 80; kill -CONT $agent; echo goes on >/dev/console) >/dev/null 2>&1 &")
+        cluster.ok("backup", "create", "db", str(self.directory / "db.qcow2"), "--freeze-timeout", "2")
+        eventually("the agent hangs", lambda: "hangs" in str(cluster.ok("vm", "logs", "db")))
+        cluster.ok("vm", "migrate", "db", "--live", "--wait", "--timeout", "120", timeout=130)
+        eventually("the agent goes on", lambda: "goes on" in str(cluster.ok("vm", "logs", "db")), hosts.BOOT_SECONDS)
+        eventually("the guest can write", lambda: cluster.ctl("vm", "exec", "db", "--", "touch", "/data/file")[0] == 0)
 
     def commands(self):
         self.assertEqual(self.sh(r"cat; printf '\377'; echo no >&2; exit 42", "--input", "in"),

@@ -154,7 +154,7 @@ TEST_F(hook_fixture, a_guest_that_is_about_to_resume_has_no_reason_that_looks_li
 }
 
 TEST_F(hook_fixture, a_migration_attempt_waits_for_other_work_only_until_a_timeout) {
-  migration_source_hook source{vm_, guard_, qemu_, [] { return true; }};
+  migration_source_hook source{vm_, guard_, qemu_, agent_, [] { return true; }};
   change().set_node(1);
   change().set_move_to(2);
   change().mutable_moving()->set_live(true);
