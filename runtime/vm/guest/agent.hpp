@@ -101,7 +101,7 @@ class guest_agent {
   /// Returns whether the last freeze() succeeded, or nullopt while it is pending.
   [[nodiscard]] std::optional<bool> is_frozen() const noexcept { return frozen_; }
   void thaw(std::uint64_t now_ms);
-  /// Thaws the guest if an earlier node process froze it and received no response to the thaw.
+  /// Starts a thaw that is still owed after a node restart, a suspension or a migration.
   void resume(std::uint64_t now_ms);
   /// Records a pending thaw for resume(), such as that of a guest that migrates to this node.
   void remember_thaw() const;
