@@ -15,7 +15,7 @@ from step import Refused
 from steps import lose_memory_on, migrate, node_of_vm, operation
 
 MARKS = ", ".join(f"{FIRST_GROUP + number}: {number}" for number in range(1, 100))
-# The kernel remembers a node's failed attempt to connect, with its mark, and may give its port to the walk's client.
+# Every SYN resets the mark. Otherwise a client that reuses the port of a node's failed connection inherits its mark.
 TABLE = f"""table ip walk {{
     chain opened {{
         type filter hook output priority 0
