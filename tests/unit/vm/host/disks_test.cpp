@@ -317,9 +317,11 @@ TEST_F(vm_disks, deleting_a_vm_removes_its_files_but_not_those_of_an_earlier_vm)
   EXPECT_FALSE(fs::exists(dir_ / "vms/5"));
   EXPECT_TRUE(eventually([&] { return fs::is_empty(dir_ / "trash"); }));
   EXPECT_TRUE(fs::is_empty(dir_ / "disks"));
-  ASSERT_TRUE(eventually([&] { return kept().size() == 1; }));
-  EXPECT_EQ(kept()[0].vm(), "older");
-  EXPECT_TRUE(kept()[0].disk()) << "the first release stored disks in the VM's directory";
+  // An earlier scan may have seen the directory while it was being written or set aside.
+  EXPECT_TRUE(eventually([&] {
+    const auto all = kept();
+    return all.size() == 1 && all[0].vm() == "older" && all[0].disk();
+  })) << "the first release stored disks in the VM's directory";
 }
 
 TEST_F(vm_disks, deleting_with_keep_disks_keeps_current_disks_and_removes_abandoned_ones) {
