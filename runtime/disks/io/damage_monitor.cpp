@@ -130,7 +130,7 @@ mend_fn damage_monitor::mender_for(const std::string& disk) {
     auto& pending = damage_[record->id()];
     pending.attempts = 0;
     if (pending.blocks.size() < replication::differences_max)
-      pending.blocks[wanted.found.range] = {wanted.found, good, record->damage_reported_ms()};
+      pending.blocks[wanted.found.range] = {wanted.found, good};
     return is_mended;
   };
 }
@@ -176,7 +176,7 @@ void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
   lock.unlock();
   for (const auto& [range, block] : blocks) {
     if (block.good != 0 && has_checksum(file, disk.bytes(), range, block.good)) {
-      if (block.last_report_ms == disk.damage_reported_ms())
+      if (!block.last_report_ms || block.last_report_ms == disk.damage_reported_ms())
         to.mutable_verified()->set_rewritten(to.verified().rewritten() + 1);
       continue;
     }
@@ -189,8 +189,17 @@ void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
 }
 
 std::vector<pb::CopiesChange> damage_monitor::take_reports() {
-  const std::scoped_lock lock{mutex_};
-  return std::exchange(reports_, {});
+  std::unique_lock lock{mutex_};
+  auto reports = std::exchange(reports_, {});
+  lock.unlock();
+  for (const auto& report : reports) {
+    const auto record = record_of(uuid_text(report.disk_id()));
+    if (!record || (report.damage().empty() && !report.has_verified())) continue;
+    const std::scoped_lock again{mutex_};
+    for (auto& [range, block] : damage_[report.disk_id()].blocks)
+      if (!block.last_report_ms) block.last_report_ms = record->damage_reported_ms();
+  }
+  return reports;
 }
 
 void damage_monitor::run() {

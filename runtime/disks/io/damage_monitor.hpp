@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -44,14 +45,16 @@ class damage_monitor {
 
   /// Returns view_source::mend for the disk with this UUID, or null before set_cluster().
   [[nodiscard]] mend_fn mender_for(const std::string& disk);
-  /// Returns the reports to propose. Each comes again until the cluster has recorded it.
+  /// Returns the reports to propose. Each comes again until the cluster has recorded it, but a
+  /// count of repaired blocks only until the cluster records any report on that disk.
   [[nodiscard]] std::vector<pb::CopiesChange> take_reports();
 
  private:
   struct finding {
     replication::anomaly found;
-    block_sum good = 0;               // the checksum of the right content, if that is known
-    std::int64_t last_report_ms = 0;  // Disk.damage_reported_ms when it was found
+    block_sum good = 0;  // the checksum of the right content, if that is known
+    /// Disk.damage_reported_ms when it was first proposed.
+    std::optional<std::int64_t> last_report_ms = {};
   };
   struct unreported {
     std::map<std::uint64_t, finding> blocks;

@@ -35,7 +35,16 @@ TEST(damage_monitor, lists_damaged_blocks_and_counts_repaired_ones_until_that_is
   disk->add_copies()->set_node(1);
   damage_monitor monitor{local.path(), {node_id{1}, cluster, {}, {}, {}}};
   monitor.set_disks("7", {disk});
-  monitor.set_cluster(cluster, [](node_id) { return std::string{}; });
+  const auto record_report = [&](std::int64_t time_ms) {
+    disk = std::make_shared<pb::Disk>(*disk);
+    disk->set_damage_reported_ms(time_ms);
+    monitor.set_disks("7", {disk});
+  };
+  // Another node's report is recorded while this one looks for a replica of the first block.
+  monitor.set_cluster(cluster, [&](node_id) {
+    if (disk->damage_reported_ms() == 0) record_report(1);
+    return std::string{};
+  });
   const auto mend = monitor.mender_for(disk_uuid);
   ASSERT_TRUE(mend);
   const replication::expectation stored{block_sum_of(good), true};
@@ -55,11 +64,9 @@ TEST(damage_monitor, lists_damaged_blocks_and_counts_repaired_ones_until_that_is
     }
     return blocks;
   };
-  EXPECT_THAT(next_report(1), ::testing::ElementsAre(1U, 2U));
+  ASSERT_THAT(next_report(1), ::testing::ElementsAre(1U, 2U));
   EXPECT_THAT(next_report(1), ::testing::ElementsAre(1U, 2U)) << "the first report was lost";
-  disk = std::make_shared<pb::Disk>(*disk);
-  disk->set_damage_reported_ms(1);
-  monitor.set_disks("7", {disk});
+  record_report(2);
   EXPECT_THAT(next_report(0), ::testing::ElementsAre(1U, 2U));
 }
 
