@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -300,6 +301,17 @@ class site_restore final : public procedure {
                                            worker.vm->is_disk(), context(now)));
   }
 
+  /// Moves the first VM that need not wait to `next_vm_`. Returns false if there is none.
+  bool select_next_vm() {
+    const auto rest = std::span{plan_->vms}.subspan(next_vm_);
+    const auto ready = std::ranges::find_if(rest, [this](const site_vm& vm) {
+      return std::ranges::none_of(workers_, [&](auto& worker) { return vm.waits_for(*worker.vm); });
+    });
+    if (ready == rest.end()) return false;
+    std::rotate(rest.begin(), ready, ready + 1);
+    return true;
+  }
+
   /// Sends one request for each worker. The next round begins when all are answered.
   task::step next_round(task_clock now) {
     auto& vms = plan_->vms;
@@ -307,7 +319,7 @@ class site_restore final : public procedure {
     task::step out{.what = task::step::kind::send};
     for (auto& worker : workers_)
       out.send.push_back(std::move(continue_work(worker, now).send.front()));
-    for (; workers_.size() < restores_at_once && next_vm_ < vms.size(); ++next_vm_)
+    for (; workers_.size() < restores_at_once && select_next_vm(); ++next_vm_)
       if (!vms[next_vm_].result)
         out.send.push_back(
             std::move(begin_work(workers_.emplace_back(site_worker{&vms[next_vm_]})).send.front()));

@@ -50,6 +50,12 @@ std::uint32_t site_vm::priority() const {
   return manifest.spec.has_priority() ? manifest.spec.priority() : default_priority;
 }
 
+bool site_vm::waits_for(const site_vm& other) const {
+  const auto& group = manifest.spec.placement().anti_affinity_group();
+  return is_soft() && !other.is_soft() && !group.empty() && tenant == other.tenant &&
+         group == other.manifest.spec.placement().anti_affinity_group();
+}
+
 site_plan::site_plan(invocation inv, pb::BackupTarget target)
     : inv_(std::move(inv)), target_(std::move(target)), choice_(*backup_choice_of(inv_)) {
   (void)build::add_constraints(inv_, "--label", labels_);
@@ -473,9 +479,11 @@ void site_plan::finish() {
       if (brings_settings(vm) && !is_outdated(vm) && !plan_rule(vm, rule))
         vm.missing_rule = rule.name();
   plan_services();
-  std::ranges::stable_sort(vms, std::greater{}, [](const site_vm& vm) {
-    return std::pair{vm.priority(), !vm.is_soft()};
-  });
+  std::ranges::stable_sort(vms, std::greater{}, &site_vm::priority);
+  for (auto at = vms.begin(); at != vms.end(); ++at) {  // put each VM after those that it waits for
+    const auto strict = std::find_if(at, vms.end(), [&](auto& vm) { return at->waits_for(vm); });
+    if (strict != vms.end()) std::rotate(at, strict, strict + 1);
+  }
   for (auto& vm : vms) {
     vm.fetch.set_tenant(vm.tenant);
     vm.fetch.set_vm(vm.name);

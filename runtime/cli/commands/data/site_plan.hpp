@@ -48,8 +48,10 @@ struct site_vm : chosen_backup {
   [[nodiscard]] bool is_disk() const { return manifest.is_disk || !disk.empty(); }
   [[nodiscard]] std::string shown() const;
   [[nodiscard]] std::uint32_t priority() const;
-  /// VMs with soft anti-affinity are placed last, because only they can join an occupied node.
   [[nodiscard]] bool is_soft() const { return manifest.spec.placement().soft(); }
+  /// A soft member of an anti-affinity group waits for the strict ones. It can join their nodes,
+  /// but they cannot join its node.
+  [[nodiscard]] bool waits_for(const site_vm& other) const;
 };
 
 /// Returns true if the VMs are restored even if this command of site_plan::settings fails.

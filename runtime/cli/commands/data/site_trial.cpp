@@ -17,12 +17,12 @@ constexpr int trial_orders = 16;
 constexpr std::size_t trial_bytes_max = limits::frame_max_bytes / 2;
 constexpr std::size_t trial_answer_bytes = 2 * limits::KiB;
 
-std::uint64_t weight_of(const site_vm& vm, int order) {
+std::uint64_t weight_of(const site_vm& vm, int order, const site_plan& plan) {
   std::uint64_t bytes = 0;
   for (const auto& file : vm.manifest.files) bytes += file.disk_bytes;
   if (order == 0) return bytes;
   if (order == 1) return vm.manifest.spec.memory_bytes();
-  if (order == trial_orders - 1) return vm.priority();
+  if (order == trial_orders - 1) return static_cast<std::uint64_t>(&plan.vms.back() - &vm);
   return bytes * (1 + hash_text(std::to_string(order) + vm.shown()) % 7);
 }
 
@@ -51,7 +51,7 @@ site_trial::site_trial(site_plan& plan) : plan_(plan) {
 request site_trial::next_request(const request_context& c) {
   std::ranges::stable_sort(items_, std::greater{}, [this](const item& one) {
     return std::tuple{attempt_ % 2 == 0 || !one.vm->fetch.restore().stopped(),
-                      attempt_ % 4 != 1 || !one.vm->is_soft(), weight_of(*one.vm, attempt_)};
+                      attempt_ % 4 != 1 || !one.vm->is_soft(), weight_of(*one.vm, attempt_, plan_)};
   });
   auto commands = settings_;
   for (const auto& one : items_) commands.push_back(*one.trial.command());

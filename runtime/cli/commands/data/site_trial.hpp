@@ -3,8 +3,8 @@
 //
 // The planner places one VM after another, so in a nearly full cluster the order decides whether
 // all fit. It tries the largest disks first, then the most memory, then variations of the first
-// order, and at last the highest priority. If no order fits all VMs, the last one applies, so that
-// the least important VMs are left out.
+// order, and at last the order of the restores, which is by priority. If no order fits all VMs, the
+// last one applies, so that the least important VMs are left out.
 #pragma once
 
 #include <cstddef>

@@ -198,6 +198,7 @@ class backed_up_cluster : public applied_stacks {
   bool writes_old_manifests = false;  // as 0.9.0 did
   int restores = 0;
   int restores_left = -1;  // the later ones fail
+  std::string slow_vm;     // its restore ends only when the client has asked about it ten times
 
  private:
   struct stored {
@@ -238,8 +239,16 @@ class backed_up_cluster : public applied_stacks {
 
   std::optional<pb::Answer> intercept(const pb::Query& query) override {
     if (query.store_errand().has_list()) return list(query.store_errand().list());
-    if (query.job_start().has_restore()) return restore(query.job_start().restore(), query.who());
     pb::Answer out;
+    if (const auto& job = query.job_start(); job.has_restore()) {
+      if (job.restore().vm() != slow_vm) return restore(job.restore(), query.who());
+      slow_restore_ = job.restore();
+    }
+    if (query.job_start().has_restore() || query.has_job_show()) {
+      if (++slow_replies_ > 10) return restore(slow_restore_, query.who());
+      out.mutable_job();
+      return out;
+    }
     if (const auto why = query.has_saved_state() ? f.sm.refusal_of(query) : std::nullopt) {
       state::refuse(out, why->code, why->message);
       return out;
@@ -335,6 +344,8 @@ class backed_up_cluster : public applied_stacks {
   std::map<std::string, std::string> files_;  // contents by disk id
   std::vector<stored> target_;
   slice state_;
+  pb::BackupFetch slow_restore_;
+  int slow_replies_ = 0;
 };
 
 }  // namespace blixard::model

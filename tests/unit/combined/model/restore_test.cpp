@@ -173,6 +173,44 @@ TEST_F(restored_cluster, a_vm_without_an_address_on_a_lan_keeps_its_settings_and
   }
 }
 
+class restored_group : public restored_cluster {
+ protected:
+  /// Each node gets a soft member, and one of them shares it with the strict one. Returns the
+  /// output.
+  std::string expect_all_to_return(const std::string& soft_flags) {
+    const std::string member = " --anti-affinity group --replicas 1 --disk ";
+    do_all({"vm create strict" + member + "1G --memory 64M"});
+    for (const std::string name : {"a", "b", "c"})
+      do_all({"vm create " + name + member + "20G --memory 1G --soft" + soft_flags});
+    back_up();
+    lose_site();
+    const auto plan = run(std::string{restore_site} + " --dry-run");
+    EXPECT_THAT(plan, Not(HasSubstr("anti-affinity")));
+    auto output = run(restore_site);
+    for (const auto* name : {"strict", "a", "b", "c"})
+      EXPECT_EQ(f.vm(name).phase(), pb::PHASE_RUNNING) << name << "\n" << output;
+    return output;
+  }
+};
+
+TEST_F(restored_group, soft_members_wait_for_a_strict_one_that_takes_longer) {
+  slow_vm = "strict";
+  do_all({"vm create other --disk 1G --priority 1"});
+  const auto output = expect_all_to_return("");
+  EXPECT_LT(output.find("other: restored"), output.find("strict: restored")) << "no other VM waits";
+}
+
+TEST_F(restored_group, soft_members_wait_for_a_strict_one_of_lower_priority) {
+  expect_all_to_return(" --priority 900");
+}
+
+TEST_F(restored_group, a_strict_member_gets_its_node_although_another_vm_does_not_fit) {
+  do_all({"vm create huge --disk 90G --replicas 1 --priority 1"});
+  pool_bytes[""] = 80 * GiB;
+  expect_all_to_return(" --priority 900");
+  EXPECT_NE(f.vm("huge").phase(), pb::PHASE_RUNNING);
+}
+
 TEST_F(restored_cluster, a_vm_that_the_saved_state_lacks_is_a_problem_until_it_is_restored) {
   do_all({"vm create web --disk 1G", "vm create mail --disk 1G"});
   back_up();
