@@ -31,5 +31,12 @@ TEST(machine_shape, is_read_and_written_with_exactly_the_released_json_keys) {
   EXPECT_EQ(encode(*shape), nlohmann::json::parse(released_shape).dump());
 }
 
+TEST(machine_shape, carries_a_pending_thaw) {
+  auto shape = decode_shape(released_shape).value();
+  EXPECT_FALSE(shape.owes_thaw);
+  shape.owes_thaw = true;
+  EXPECT_TRUE(decode_shape(encode(shape)).value().owes_thaw);
+}
+
 }  // namespace
 }  // namespace blixard::vm
