@@ -101,6 +101,11 @@ def rename_and_back(s):
     s.rig.ok("vm", "rename", "renamed", s.slot.name, *s.slot.of_tenant)
 
 
+def note_deleted_backups(s):
+    if s.world.has_standby:
+        s.world.lost_backups.add(f"{s.slot.tenant}/{s.slot.name}".removeprefix("default/"))
+
+
 @operation
 def undelete_renamed(s):
     """The backups move to the new name. That could uncover those of earlier VMs, which the model has forgotten."""
@@ -113,6 +118,7 @@ def undelete_renamed(s):
         with contextlib.suppress(Refused):
             s.attempt("backup", "delete", *s.slot.words, "--all", "--yes", "--from", str(s.rig.directory / "target"),
                       may=["no backup"])
+            note_deleted_backups(s)
 
 
 @operation
@@ -208,7 +214,6 @@ def backup_delete_all(s):
     s.attempt("backup", "delete", *s.slot.words, "--all", "--yes",
               may=[s.slot not in s.world.backups and "no backup", s.vm and "protected",
                    s.vm and "is kept", s.vm and "earlier VM"])
-    if s.world.has_standby:
-        s.world.lost_backups.add(f"{s.slot.tenant}/{s.slot.name}".removeprefix("default/"))
+    note_deleted_backups(s)
     if not s.vm:
         s.world.backups.pop(s.slot, None)
