@@ -429,7 +429,13 @@ bool vm_commands::fits_only_elsewhere(const pb::Vm& vm) const {
 }
 
 void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
-  if (vm->outgrown() && fits_only_elsewhere(*vm)) return restart_on_other_node(*this, *vm, answer);
+  if (vm->outgrown() && fits_only_elsewhere(*vm)) {
+    restart_on_other_node(*this, *vm, answer);
+    // A restart ends a pause, but a migration alone would keep it.
+    if (answer.has_vm() && vm->desired() == pb::DESIRED_PAUSED && level() >= live_move_level)
+      resume(vms_and_nodes.vm(vm_id{vm->id()}), answer);
+    return;
+  }
   pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_RESTART);
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_restarts(vm->restarts() + 1);

@@ -183,6 +183,16 @@ TEST_F(oversized_vm, migrates_to_another_node_on_restart) {
   EXPECT_EQ(vm().node(), 2u);
 }
 
+TEST_F(oversized_vm, is_no_longer_paused_after_a_restart_on_another_node) {
+  ASSERT_EQ(code_of(f.act("db", pb::VM_PAUSE)), errc::ok);
+  report_phase(pb::PHASE_PAUSED);
+  ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok);
+  report_phase(pb::PHASE_STOPPED);
+  EXPECT_EQ(vm().node(), 2u);
+  EXPECT_EQ(vm().desired(),
+            testing::tested_level() >= live_move_level ? pb::DESIRED_RUNNING : pb::DESIRED_PAUSED);
+}
+
 TEST_F(oversized_vm, boots_elsewhere_only_after_its_node_reports_it_stopped) {
   const bool can_suspend = testing::tested_level() >= suspension_level;
   auto saved = f.vm_report_for("db", pb::PHASE_STOPPED);
