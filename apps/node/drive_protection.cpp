@@ -1,6 +1,5 @@
 #include "apps/node/drive_protection.hpp"
 
-#include <linux/ioprio.h>
 #include <spdlog/spdlog.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -14,8 +13,10 @@ void protect_from_slow_drives(net::loop& wal_loop) {
     spdlog::warn("{}. If the system's drive hangs, a VM may not be frozen in time",
                  locked.error().message);
   wal_loop.post([] {
-    constexpr int best_effort_first = IOPRIO_CLASS_BE << IOPRIO_CLASS_SHIFT;
-    (void)::syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, best_effort_first);  // this thread
+    // See ioprio_set(2). libc lacks these values, and <linux/ioprio.h> is not always valid C++.
+    constexpr int who_process = 1;
+    constexpr int best_effort_first = 2 << 13;
+    (void)::syscall(SYS_ioprio_set, who_process, 0, best_effort_first);  // this thread
   });
 }
 
