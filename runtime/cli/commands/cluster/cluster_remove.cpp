@@ -2,13 +2,12 @@
 //
 //  scan ─► [confirm] ─► drain ─► scan again ─► [confirm what is left] ─► remove
 //
-// The node is drained only if it is up, another node is ready, and the cluster has reached
-// drains_level. A caller::program is never asked to confirm.
+// The node is drained only if it is up and another node is ready. A caller::program is never asked
+// to confirm. A read that fails ends the command, because the node's contents are then unknown.
 #include <algorithm>
 #include <optional>
 #include <utility>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -88,7 +87,6 @@ class removal final : public procedure {
           drain_ ? make_error(errc::cancelled, "the node was drained but not removed",
                               "`node undrain " + inv_.args[0] + " --back` brings its VMs back")
                  : make_error(errc::cancelled, "nothing was done"));
-    until_ = deadline(now, timeout_ms_);  // time spent at the prompt does not count
     return drain_or_remove(now);
   }
 
@@ -102,24 +100,24 @@ class removal final : public procedure {
 
   task::step scan(task_clock now) {
     until_ = deadline(now, timeout_ms_);
-    scan_until_ = deadline(now, timeout_ms_ / 2);  // leave time for the removal
     stage_ = stage::vms;
-    return contents_.emplace(node_id{node_}).vms.ask(now, scan_until_.left_ms(now));
+    return contents_.emplace(node_id{node_}).vms.ask(now, until_.left_ms(now));
   }
 
   task::step on_vms(const reply& r, task_clock now) {
     const bool done = contents_->vms.take(r);
-    if (contents_->vms.page().ok())
-      for (const auto& vm : contents_->vms.page().answer->vms().vms()) add_vm_to_contents(vm);
-    if (!done) return contents_->vms.ask(now, scan_until_.left_ms(now));
+    if (!contents_->vms.page().ok()) return give_up(contents_->vms.page().failure);
+    for (const auto& vm : contents_->vms.page().answer->vms().vms()) add_vm_to_contents(vm);
+    if (!done) return contents_->vms.ask(now, until_.left_ms(now));
     stage_ = stage::disks;
-    return contents_->detached.ask(inv_, now, scan_until_.left_ms(now));
+    return contents_->detached.ask(inv_, now, until_.left_ms(now));
   }
 
   task::step on_disks(const reply& r, task_clock now) {
     const bool done = contents_->detached.take(r);
+    if (!contents_->detached.page().ok()) return give_up(contents_->detached.page().failure);
     contents_->detached.collect_sole_replicas(node_, contents_->disks, contents_->disks);
-    if (!done) return contents_->detached.ask(inv_, now, scan_until_.left_ms(now));
+    if (!done) return contents_->detached.ask(inv_, now, until_.left_ms(now));
     if (drain_) return confirm_or_proceed(now);
     stage_ = stage::members;
     pb::Query q;
@@ -128,7 +126,7 @@ class removal final : public procedure {
   }
 
   task::step on_members(const command_result& r, task_clock now) {
-    if (!r.ok() || r.answer->status().level() < drains_level) return confirm_or_proceed(now);
+    if (!r.ok()) return give_up(r.failure);
     bool is_up = false;
     bool has_other_ready_node = false;
     for (const auto& m : r.answer->status().members()) {
@@ -144,7 +142,7 @@ class removal final : public procedure {
   }
 
   task::step on_trash(const command_result& r, task_clock now) {
-    if (!r.ok()) return confirm_or_proceed(now);
+    if (!r.ok()) return give_up(r.failure);
     const auto& trash = r.answer->trash();
     for (const auto& deleted : trash.items())
       if (has_sole_replica_on_node(deleted.vm()))
@@ -155,13 +153,18 @@ class removal final : public procedure {
     return send(q, now);
   }
 
+  [[nodiscard]] static task::step give_up(error why) {
+    why.message = "the node was not removed: " + why.message;
+    return finish_with(why);
+  }
+
   [[nodiscard]] bool drains_first() const {
     return can_drain_ && !drain_ && !contents_->has_nothing_to_migrate();
   }
 
   task::step confirm_or_proceed(task_clock now) {
     const auto contents = contents_->text();
-    if (contents.empty()) return remove(now);  // also if the scan failed
+    if (contents.empty()) return remove(now);
     const auto node = "node " + inv_.args[0];
     task::step out{.what = kind::ask};
     out.question = drains_first() ? "Drain " + node + " and remove it permanently?"
@@ -186,10 +189,10 @@ class removal final : public procedure {
   task::step after_drain(task::step step, task_clock now) {
     if (step.what != kind::finish) return step;
     if (!step.result->ok()) {
-      const auto& why = step.result->failure;
-      return finish_with(make_error(why.code, "the node was not removed: " + why.message,
-                                    why.hint + (why.hint.empty() ? "" : "; ") +
-                                        "--no-drain removes the node without draining it"));
+      auto why = step.result->failure;
+      why.hint += why.hint.empty() ? "" : "; ";
+      why.hint += "--no-drain removes the node without draining it";
+      return give_up(std::move(why));
     }
     auto out = scan(now);
     out.note = std::move(step.note);
@@ -210,7 +213,7 @@ class removal final : public procedure {
 
   [[nodiscard]] task::step send(const pb::Query& q, task_clock now) const {
     request_context c;
-    c.timeout_ms = scan_until_.left_ms(now);
+    c.timeout_ms = until_.left_ms(now);
     return send_one(build::make_request(frame_kind::query, q, c));
   }
 
@@ -218,7 +221,7 @@ class removal final : public procedure {
     stage_ = stage::removal;
     request_context c;
     c.now_ms = now.wall_ms;
-    c.timeout_ms = until_.left_ms(now);
+    c.timeout_ms = timeout_ms_;
     return send_one(inv_.spec->build(inv_, c));
   }
 
@@ -228,7 +231,6 @@ class removal final : public procedure {
   std::uint64_t node_ = 0;
   stage stage_ = stage::vms;
   deadline until_;
-  deadline scan_until_;
   std::optional<node_contents> contents_;
   bool can_drain_ = false;
   std::unique_ptr<procedure> drain_;  // set once the drain has started

@@ -421,6 +421,24 @@ TEST_F(procedure_test, removing_a_node_warns_about_its_running_vms) {
   EXPECT_EQ(removed, 3);
 }
 
+TEST_F(procedure_test, a_node_is_not_removed_if_one_of_the_reads_before_fails) {
+  for (const auto failing : {pb::Query::kVmList, pb::Query::kDiskList, pb::Query::kClusterStatus,
+                             pb::Query::kTrashList})
+    for (const auto who : {caller::person, caller::program}) {
+      const auto node = [&](const request& q) {
+        pb::Answer a;
+        if (q.kind != frame_kind::query)
+          ADD_FAILURE() << "the node is removed although query " << failing << " has failed";
+        else if (query_of(q).q_case() == failing)
+          a.set_error(static_cast<std::uint32_t>(errc::timeout));
+        return a;
+      };
+      const auto r = run("cluster remove 3 --yes", node, true, who);
+      EXPECT_EQ(r.failure.code, errc::timeout);
+      EXPECT_THAT(r.failure.message, HasSubstr("the node was not removed"));
+    }
+}
+
 TEST_F(procedure_test, removing_a_node_warns_about_its_disks) {
   const auto node = [](const request& q) {
     pb::Answer a;
