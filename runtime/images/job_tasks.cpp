@@ -128,7 +128,9 @@ tl::expected<pb::Image, error> jobs::do_job(const pb::JobStart& wanted, job_watc
   job j;
   j.wanted = wanted;
   j.watcher = std::move(watcher);
-  if (!wanted.has_snapshot()) j.task = board_.begin(task_of(wanted), {});
+  j.who.set_node(self_);
+  j.who.set_via(self_);
+  if (!wanted.has_snapshot()) j.task = board_.begin(task_of(wanted), j.who);
   run(j);
   if (j.shown.error() == 0) return j.shown.image();
   return tl::unexpected(

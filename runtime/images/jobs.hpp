@@ -101,8 +101,8 @@ class jobs {
   [[nodiscard]] pb::Answer upload(const pb::Upload& chunk, const pb::Who& who);
   /// Starts a job. The resulting image is added on behalf of `who`.
   [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const pb::Who& who);
-  /// Runs a job for this node itself, in the calling thread. Thread-safe. A snapshot job gets no
-  /// task.
+  /// Runs a job with this node as its caller, in the calling thread. Thread-safe. A snapshot job
+  /// gets no task.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher);
   /// Captures a VM's disks for this node itself, in the calling thread. Thread-safe.
