@@ -74,7 +74,6 @@ describes each flag.
 - **Changes** is when a change by `vm set` takes effect. `vm show` lists the changes that wait for the next start.
 - **Role** is the role that the setting requires in all tenants, besides the operator role in the VM's tenant.
   `--network` also requires a network that is open to the tenant, and `--mac` on a LAN the operator role in all tenants.
-- **Level** is the lowest feature level for `vm create`, and for `vm set`.
 )";
 
 constexpr std::string_view vm_states_introduction = R"(# VM states
@@ -166,14 +165,10 @@ std::string role_cell(const model::required_role& needs) {
 
 std::string vm_settings_reference() {
   auto out = generated_notice("vm-settings") + std::string(vm_settings_introduction) +
-             table_head({"Flag", "API name", "Default", "Changes", "Role", "Level"});
-  for (const auto& s : model::vm_settings()) {
-    auto levels = std::to_string(s.level);
-    if (s.change != model::effect::never)
-      levels += ", " + std::to_string(std::max(s.level, s.set_level));
+             table_head({"Flag", "API name", "Default", "Changes", "Role"});
+  for (const auto& s : model::vm_settings())
     out += table_row({as_code(s.flag, s.value), as_code(s.api_name()), s.shown_default(),
-                      std::string(model::effect_text(s.change)), role_cell(s.needs), levels});
-  }
+                      std::string(model::effect_text(s.change)), role_cell(s.needs)});
   return out;
 }
 

@@ -86,7 +86,7 @@ void describe(const parameter& m, json& to) {
   add("x-default", m.declared.by_default);
   add("x-effect", m.declared.effect);
   add("x-group", m.declared.group);
-  if (m.declared.level != 0) to["x-feature-level"] = m.declared.level;
+  if (m.declared.level) to["x-feature-level"] = *m.declared.level;
   if (m.type == parameter::value::text_of_file) to["x-text-of-file"] = true;
   if (m.to != parameter::target::flag && m.to != parameter::target::argument)
     to["x-api-only"] = true;
@@ -165,7 +165,7 @@ json operation_of(const route& r, const result_schemas& results) {
            {"summary", follows ? "stream events as they occur" : r.spec->summary}};
   if (!follows) out["x-usage"] = cli::usage_of(*r.spec);
   if (auto name = r.spec->name(); !follows) out["x-command"] = std::move(name);
-  if (const auto level = r.spec->declares.level; level != 0) out["x-feature-level"] = level;
+  if (const auto level = r.spec->declares.level) out["x-feature-level"] = *level;
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
                                          : json::array({reference_to("parameters/IdempotencyKey")});

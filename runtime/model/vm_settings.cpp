@@ -58,7 +58,7 @@ bool vm_setting::is_merged() const noexcept { return !remove.value.empty(); }
 bool vm_setting::is_replaced_by_number() const {
   if (change == effect::never || is_merged() || parser == syntax::health_check) return false;
   const auto* outer = path().outer;
-  if (!path().is_nested()) return set_level >= 2 && !is_never_listed(outer);
+  if (!path().is_nested()) return set_level >= usual_set_level && !is_never_listed(outer);
   return outer->number() == pb::VmSpec::kPlacementFieldNumber ||
          outer->number() == pb::VmSpec::kFirstBootFieldNumber;
 }
@@ -72,7 +72,7 @@ void fill_setting_defaults(pb::VmSpec& spec, std::uint32_t level) {
   }();
   for (const auto& [setting, path] : with_defaults) {
     const bool is_unused =
-        level < setting->level ||
+        level < setting->default_level ||
         (path.outer->number() == pb::VmSpec::kHealthFieldNumber && !spec.has_health());
     if (!is_unused && !is_set(spec, path)) set_number(spec, path, setting->default_value);
   }

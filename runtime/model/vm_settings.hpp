@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -85,7 +86,6 @@ struct undo_flag {
   std::string_view value = {};  // names the list item to remove
   bool is_exclusive = false;    // it cannot be combined with the setting's own flag
   bool in_create = false;       // `vm create` has it too
-  std::uint32_t level = 0;      // if it is higher than that of the setting
 };
 
 /// The headings of settings in help and in forms.
@@ -99,6 +99,9 @@ inline constexpr std::string_view health = "Health check";
 inline constexpr std::string_view networking = "Networking";
 inline constexpr std::string_view login = "Login";
 }  // namespace groups
+
+/// A setting with a lower `set_level` is taken from a pb::VmSet whenever it is set there.
+inline constexpr std::uint32_t usual_set_level = 2;
 
 struct vm_setting {
   std::string_view flag;
@@ -125,9 +128,12 @@ struct vm_setting {
 
   effect change = effect::immediately;
   required_role needs = {};
-  /// The feature levels from which `vm create` and `vm set` support the flag.
-  std::uint32_t level = 0;
-  std::uint32_t set_level = 2;
+  /// The feature level that the client checks first, if the previous release lacks the setting.
+  std::optional<std::uint32_t> level = {};
+  /// The feature levels from which the state machine stores `default_value`, and from which a
+  /// pb::VmSet may list the field. Old logs replay by them, so they never change.
+  std::uint32_t default_level = 0;
+  std::uint32_t set_level = usual_set_level;
 
   backend_rule backend = backend_rule::any;
   copying like = copying::copied;

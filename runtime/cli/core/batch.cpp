@@ -13,7 +13,6 @@
 #include <unordered_set>
 
 #include "messages/domain/firmware.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -65,13 +64,6 @@ class vm_batch final : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     if (std::exchange(awaits_vm_, false)) return classify_disks(result_of(r), now);
-    if (std::exchange(awaits_level_, false)) {
-      const auto status = result_of(r);
-      const bool kept = status.ok() && status.answer->status().level() >= keep_attached_disks_level;
-      if (!kept) kept_disks_.clear();
-      would_lose_disk_ = would_lose_disk_ || !kept;
-      return confirm(now);
-    }
     if (!label_pages_) {
       const auto [vm_task, task_request] = requests_.at(which);
       task::step out{.what = kind::send};
@@ -83,8 +75,7 @@ class vm_batch final : public procedure {
     const auto& found = label_pages_->page();
     if (!found.ok()) return finish_with(found);
     for (const auto& vm : found.answer->vms().vms()) names_.push_back(vm.spec().name());
-    if (names_.size() > items_max || label_pages_->truncated())
-      return finish_with(too_many_vms_error());
+    if (names_.size() > items_max) return finish_with(too_many_vms_error());
     if (!done) return request_page(now);
     label_pages_.reset();
     return confirm(now);
@@ -128,9 +119,8 @@ class vm_batch final : public procedure {
     return send_one(std::move(r));
   }
 
-  /// Sorts the VM's disks into those that are deleted with the VM and attached disks. Attached
-  /// disks are kept only if the cluster's feature level is high enough, so the level is queried
-  /// next.
+  /// Sorts the VM's disks into those that are deleted with the VM and attached disks, which
+  /// are kept.
   task::step classify_disks(const command_result& vm, task_clock now) {
     would_lose_disk_ = false;
     for (int i = 0; vm.ok() && i < vm.answer->vm().disks_size(); ++i) {
@@ -142,10 +132,7 @@ class vm_batch final : public procedure {
       else
         would_lose_disk_ = would_lose_disk_ || disk.image().empty();
     }
-    if (kept_disks_.empty() || inv_.has("--keep-disk")) return confirm(now);
-    awaits_level_ = true;
-    requests_.emplace_back();  // no task owns this request
-    return send_one(build::local_status(deadline_.left_ms(now)));
+    return confirm(now);
   }
 
   task::step request_page(task_clock now) {
@@ -155,7 +142,7 @@ class vm_batch final : public procedure {
 
   /// Returns the error for a --label that matches too many VMs. None of the VMs is changed.
   [[nodiscard]] error too_many_vms_error() const {
-    const auto limit_text = std::to_string(std::min(names_.size(), items_max));
+    const auto limit_text = std::to_string(items_max);
     return make_error(errc::too_large, "more than " + limit_text + " VMs have these labels",
                       "specify the VMs by name, or add another --label");
   }
@@ -240,7 +227,6 @@ class vm_batch final : public procedure {
   std::vector<std::string> names_;
   bool awaits_vm_ = false;               // waiting for the details of the only named VM
   bool would_lose_disk_ = true;          // false once it is known that no disk would be lost
-  bool awaits_level_ = false;            // waiting for the cluster's feature level
   std::vector<std::string> kept_disks_;  // that VM's attached disks, which are kept
   std::map<std::size_t, running_task> running_;  // by index in names_
   std::size_t started_ = 0;

@@ -25,10 +25,6 @@ result list_detached_disks(const invocation& list, std::string_view after,
 /// reads and for the shell's built-in commands.
 [[nodiscard]] bool changes_state(const invocation& i);
 
-/// Applies the filter flags of `list` (a `vm list` command) to its answer. A leader that runs the
-/// first release ignores these filters.
-void filter_vm_list(const invocation& list, pb::VmItems& items);
-
 /// Requests completion candidates from a node: VM names, node names or keys.
 request live_names(const completion& wanted, std::uint32_t timeout_ms);
 /// Returns the `GROUP list` command for completes::listed. The list starts at the first name that

@@ -74,12 +74,12 @@ struct flag_spec {
   std::string_view help;
   completes kind = completes::nothing;
   bool repeated = false;
-  std::string_view choices = {};     // as in arg_spec
-  bool bytes = false;                // the value is a key, which may be any bytes
-  std::string_view by_default = {};  // a value, or a description such as "the newest"
-  std::string_view effect = {};      // when a change takes effect; empty means at once
-  std::string_view group = {};       // its heading in help and in forms
-  std::uint32_t level = 0;           // see contract::level
+  std::string_view choices = {};            // as in arg_spec
+  bool bytes = false;                       // the value is a key, which may be any bytes
+  std::string_view by_default = {};         // a value, or a description such as "the newest"
+  std::string_view effect = {};             // when a change takes effect; empty means at once
+  std::string_view group = {};              // its heading in help and in forms
+  std::optional<std::uint32_t> level = {};  // see contract::level
   offered_in offered = offered_in::all;
   bool was_number = false;  // the API keeps the released type, although names work too
 };
@@ -179,24 +179,22 @@ struct contract {
   impact kind;
   std::string_view result = {};  // the name of its schema (runtime/api/result_schemas.cpp)
   bool has_dry_run = true;       // only for impact::log_entry
-  /// The feature level that `task` checks first. A node of an earlier release would apply the
-  /// command and ignore what it does not know. The level never decreases, so the check is safe.
-  std::uint32_t level = 0;
-  /// Returns a higher level for certain values, or combinations of flags.
-  std::uint32_t (*level_of)(const invocation&) = nullptr;
+  /// The feature level that `task` checks first, if the previous release lacks it. Its nodes would
+  /// apply the command and ignore what they do not know. The level never decreases, so the check is
+  /// safe.
+  std::optional<std::uint32_t> level = {};
   wait_spec wait = {};
   /// The index of the file argument that is the body of a request, or of a response.
   std::optional<std::size_t> upload = {};
   std::optional<std::size_t> download = {};
 
-  // The rows of the command table write a contract as `contract::read("Vm").needs(stacks_level)`.
+  // The rows of the command table write a contract as `contract::read("Vm").waits()`.
   static contract local() { return {impact::local}; }
   static contract read(std::string_view schema = {}) { return {impact::read, schema}; }
   static contract change(std::string_view schema = {}) { return {impact::change, schema}; }
   static contract log_entry(std::string_view schema = {}) { return {impact::log_entry, schema}; }
   contract without_dry_run() { return set(has_dry_run, false); }
   contract needs(std::uint32_t at_least) { return set(level, at_least); }
-  contract needs(decltype(level_of) at_least) { return set(level_of, at_least); }
   contract with(const wait_spec& how) { return set(wait, how); }
   contract waits(std::string_view states = {}, std::string_view help = {}) {
     return with({long_work::waits, states, help});
@@ -273,8 +271,8 @@ struct command_spec {
 /// Returns the usage line, such as "vm stop NAME [--force] [--tenant T]".
 [[nodiscard]] std::string usage_of(const command_spec& c);
 
-/// Returns the feature level that the command and its given flags declare.
-[[nodiscard]] std::uint32_t required_level(const invocation& inv);
+/// Returns the feature level that the command and its given flags declare, if any.
+[[nodiscard]] std::optional<std::uint32_t> required_level(const invocation& inv);
 
 /// Returns the given flag that selects the command's VMs by their labels, or an empty string.
 [[nodiscard]] std::string_view selector_flag(const invocation& inv);

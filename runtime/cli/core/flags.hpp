@@ -5,7 +5,6 @@
 #include <span>
 #include <string_view>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/cli/core/commands.hpp"
 
 namespace blixard::cli {
@@ -33,8 +32,7 @@ inline constexpr flag_spec accept_host_flag{
     .name = "--accept-host-access",
     .help =
         "let a VM from another cluster's copy use the host files, devices and LANs that it names",
-    .group = advanced_group,
-    .level = standby_level};
+    .group = advanced_group};
 inline constexpr flag_spec with_label{.name = "--label",
                                       .value = "K=V",
                                       .help = "filter by label: K=V, K (any value), !K or K!=V",

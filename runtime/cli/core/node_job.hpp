@@ -9,7 +9,6 @@
 #include <string_view>
 #include <vector>
 
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
@@ -29,8 +28,7 @@ inline constexpr flag_spec freeze_flag{
     .help =
         "how long the guest may take to freeze its file systems; after that, the result is only "
         "crash-consistent",
-    .by_default = "60s",
-    .level = layers_level};
+    .by_default = "60s"};
 /// Parses that flag into seconds. Returns 0 if it is not given.
 [[nodiscard]] tl::expected<std::uint32_t, error> freeze_seconds_of(const invocation& i);
 

@@ -414,9 +414,8 @@ tl::expected<invocation, error> parse_command(std::span<const std::string> words
   return out;
 }
 
-std::uint32_t required_level(const invocation& inv) {
-  const auto& declared = inv.spec->declares;
-  auto level = std::max(declared.level, declared.level_of == nullptr ? 0 : declared.level_of(inv));
+std::optional<std::uint32_t> required_level(const invocation& inv) {
+  auto level = inv.spec->declares.level;
   for (const auto& flag : inv.spec->flags)
     if (flag.level > level && inv.has(flag.name)) level = flag.level;
   return level;

@@ -152,21 +152,10 @@ std::unique_ptr<procedure> make_watch(const procedure_plan& plan, std::uint32_t 
   return std::make_unique<watch_procedure>(plan, pause_ms);
 }
 
-error feature_level_error() {
-  return make_error(errc::unsupported,
-                    "some nodes run an earlier release that does not support this command",
-                    "update those nodes; `cluster status` shows the versions");
-}
-
 command_result apply_list_filters(command_result r, const invocation& list) {
   if (list.spec->verb == "list" && list.has("--tenant") && r.ok() && r.answer)
     r.answer =
         std::make_shared<const pb::Answer>(only_of_tenant(*r.answer, build::tenant_of(list)));
-  const bool filters = list.has("--label") || list.has("--node") || list.has("--phase");
-  if (!filters || !r.ok() || !r.answer->has_vms()) return r;
-  auto checked = std::make_shared<pb::Answer>(*r.answer);
-  build::filter_vm_list(list, *checked->mutable_vms());
-  r.answer = std::move(checked);
   return r;
 }
 
@@ -187,7 +176,6 @@ bool pages::take(const reply& r) {
   if (!page_.ok()) return true;
   const auto& got = *page_.answer;
   const auto next = got.nodes().next() != 0 ? std::to_string(got.nodes().next()) : got.vms().next();
-  truncated_ = next.empty() && (got.vms().truncated() || got.nodes().truncated());
   if (next.empty()) return true;
   list_->flags["--after"] = {next};
   return false;
@@ -204,8 +192,6 @@ task::step detached_disks::ask(const invocation& inv, task_clock now,
 
 bool detached_disks::take(const reply& r) {
   page_ = result_of(r);
-  if (page_.failure.code == errc::unsupported)
-    page_ = {.answer = std::make_shared<const pb::Answer>()};
   if (!page_.ok()) return true;
   after_ = page_.answer->disks().next();
   return after_.empty();

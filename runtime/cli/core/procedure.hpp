@@ -102,19 +102,14 @@ class pages {
   [[nodiscard]] bool take(const reply& r);
   /// Returns the current page, with the list's filters applied.
   [[nodiscard]] const command_result& page() const noexcept { return page_; }
-  /// After the last page: returns true if the node has more items but gave no cursor, as nodes of
-  /// the first release do.
-  [[nodiscard]] bool truncated() const noexcept { return truncated_; }
 
  private:
   tl::expected<invocation, error> list_;
   node_id node_;
   command_result page_;
-  bool truncated_ = false;
 };
 
-/// Iterates over the disks that are not attached to any VM, page by page. A node of the first
-/// release reports no such disks.
+/// Iterates over the disks that are not attached to any VM, page by page.
 class detached_disks {
  public:
   [[nodiscard]] task::step ask(const invocation& inv, task_clock now,
@@ -134,7 +129,7 @@ class detached_disks {
   std::string after_;
 };
 
-/// Applies the filter flags of a `list` command to its answer.
+/// Applies the --tenant of a `list` command to its answer.
 [[nodiscard]] command_result apply_list_filters(command_result r, const invocation& list);
 
 // Factories for command_spec::steps (commands.hpp).
@@ -152,9 +147,6 @@ class detached_disks {
 
 /// Saves the cluster state to a file (cluster_backup.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup(const procedure_plan& plan);
-
-/// Returns the error for a command that needs a higher feature level.
-[[nodiscard]] error feature_level_error();
 
 /// Runs `plan.inv` repeatedly, with a pause of `pause_ms` between runs. Each run gets the full
 /// timeout.

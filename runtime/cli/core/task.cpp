@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -53,7 +52,7 @@ bool has_ended(const command_result& r) {
   if (!r.ok() || !r.answer || !r.answer->has_vm()) return false;
   const auto& vm = r.answer->vm();
   if (vm.phase() == pb::PHASE_FAILED) return vm.spec().restart().when() == pb::RESTART_NEVER;
-  // At feature levels 0 and 1, nodes report the reason only as text.
+  // A VM that ended before there were reason codes has only the text.
   const bool is_finished =
       vm.has_why() ? vm.why().code() == pb::Why::FINISHED : vm.reason().starts_with("finished");
   return vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED && is_finished;
@@ -159,7 +158,7 @@ task::step task::start(task_clock now) {
   if (first.what == step::kind::finish) return first;
   for (const auto& warning : unit_warnings(shown_command_))
     first.note += (first.note.empty() ? "" : "; ") + warning;
-  if (typed_command_.is_level_checked || required_level(typed_command_) == 0)
+  if (typed_command_.is_level_checked || !required_level(typed_command_))
     return with_waiting(std::move(first), now);
   auto check = send_one(build::local_status(timeout_ms_));
   check.note = std::exchange(first.note, {});
@@ -170,14 +169,17 @@ task::step task::start(task_clock now) {
 
 task::step task::on_level(command_result status, task_clock now) {
   if (!status.ok()) return finish(std::move(status));
-  const auto level = status.answer->status().level();
-  if (level == 0 && sent_ == 1) {  // a witness does not know the level, but forwards a query
+  const bool is_too_low = status.answer->status().level() < required_level(typed_command_);
+  if (is_too_low && sent_ == 1) {  // a witness does not know the level, but forwards a query
     pb::Query query;
     query.mutable_cluster_status();
     sent_ = sent_before_procedure_ = 2;
     return send_one(build::make_request(frame_kind::query, query, {.timeout_ms = left_ms(now)}));
   }
-  if (level < required_level(typed_command_)) return finish(result_of(feature_level_error()));
+  if (is_too_low)
+    return finish(result_of(make_error(
+        errc::unsupported, "some nodes run an earlier release that does not support this command",
+        "update those nodes; `cluster status` shows the versions")));
   auto first = *std::exchange(held_, std::nullopt);
   for (auto& r : first.send)
     if (build::appends_to_log(r)) r.timeout_ms = std::min(r.timeout_ms, left_ms(now));
@@ -329,8 +331,6 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
 task::step task::on_settling_reply(command_result r, task_clock now) {
   const auto wanted = settled_phase(shown_command_);
   const auto phase = phase_of(r);
-  if (!applied_ && wanted == suspended_phase && r.failure.code == errc::internal)
-    r.failure.hint = "some nodes may run an earlier release; `cluster status` shows the versions";
   const bool waits = caller_ == caller::person && !typed_command_.has("--no-wait");
   if (!applied_ && (!r.ok() || wanted.empty() || !waits)) return finish(std::move(r));
   if (!applied_) index_ = r.index;
@@ -390,7 +390,7 @@ task::step task::on_follow_reply(command_result r) {
                   "); output resumes when a node answers";
     return next;
   }
-  auto next = r.answer->lines().next().empty() ? follow_by_comparison(r) : follow_by_cursor(r);
+  auto next = follow_by_cursor(r);
   if (was_lost && next.note.empty())
     next.note = shown_command_.args[0] + " is reachable again through node " + to_string(r.node);
   return next;
@@ -416,18 +416,6 @@ task::step task::follow_by_cursor(command_result r) {
   return next;
 }
 
-/// Handles an answer from a node of the first release, which has no cursor and repeats the last
-/// lines every time.
-task::step task::follow_by_comparison(const command_result& r) {
-  auto next = poll_after(follow_poll_ms);
-  auto lines = lines_of(r);
-  auto fresh = first_answer_ ? lines : new_lines(previous_lines_, lines);
-  first_answer_ = false;
-  previous_lines_ = std::move(lines);
-  if (!fresh.empty()) next.result = result_of_lines(r, fresh);
-  return next;
-}
-
 task::step task::poll_after(std::uint32_t ms) { return {.what = step::kind::wait, .wait_ms = ms}; }
 
 task::step task::finish(command_result r) {
@@ -436,14 +424,6 @@ task::step task::finish(command_result r) {
 
 std::uint32_t task::left_ms(task_clock now) const {
   return now.mono_ms < deadline_ms_ ? static_cast<std::uint32_t>(deadline_ms_ - now.mono_ms) : 1;
-}
-
-std::vector<std::string> new_lines(const std::vector<std::string>& before,
-                                   const std::vector<std::string>& now) {
-  for (std::size_t n = std::min(before.size(), now.size()); n > 0; --n)
-    if (std::equal(before.end() - static_cast<std::ptrdiff_t>(n), before.end(), now.begin()))
-      return {now.begin() + static_cast<std::ptrdiff_t>(n), now.end()};
-  return now;
 }
 
 }  // namespace blixard::cli

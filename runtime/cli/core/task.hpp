@@ -99,7 +99,6 @@ class task {
   [[nodiscard]] step finish_logs(command_result r);
   [[nodiscard]] step on_follow_reply(command_result r);
   [[nodiscard]] step follow_by_cursor(command_result r);
-  [[nodiscard]] step follow_by_comparison(const command_result& r);
   [[nodiscard]] step on_settling_reply(command_result r, task_clock now);
   [[nodiscard]] std::uint32_t left_ms(task_clock now) const;
 
@@ -117,23 +116,16 @@ class task {
   bool is_following_ = false;  // the command has succeeded, and --wait follows its work
   std::uint64_t deadline_ms_ = 0;
   bool endless_ = false;
-  std::optional<error> flag_error_;          // invalid flags; reported by start()
-  std::vector<std::string> previous_lines_;  // the console lines of the previous --follow answer
-  std::string last_phase_;                   // from the last successful poll of `wait vm`
+  std::optional<error> flag_error_;  // invalid flags; reported by start()
+  std::string last_phase_;           // from the last successful poll of `wait vm`
   std::vector<std::string> notes_;
   std::string last_reason_;
   std::string last_fix_;
-  bool first_answer_ = true;
   bool contact_lost_ = false;     // the last console request failed
   bool line_unfinished_ = false;  // the output shown so far ends in the middle of a line
   node_id console_node_;          // the node that sent the last console output
   bool applied_ = false;          // the command was applied; the task is polling for its effect
   log_index index_;               // the command's log index
 };
-
-/// Returns the lines that `now` adds to `before`, where both are tails of the same growing text.
-/// These are the lines after the longest suffix of `before` that is also a prefix of `now`.
-[[nodiscard]] std::vector<std::string> new_lines(const std::vector<std::string>& before,
-                                                 const std::vector<std::string>& now);
 
 }  // namespace blixard::cli

@@ -78,10 +78,6 @@ void console_link::on_read_reply(const cli::command_result& r) {
   if (!r.ok()) return on_read_failure(r);
   read_by_leader_ = false;
   if (std::exchange(contact_lost_, false)) listener_.on_note(name_ + " is reachable again", 0);
-  if (!r.answer->has_console())
-    return listener_.on_end(
-        cli::result_of(make_error(errc::unsupported, "the VM's node does not support consoles yet",
-                                  "update that node, or use `vm logs NAME`")));
   const auto& chunk = r.answer->console();
   const auto before = std::exchange(console_node_, r.node);
   if (before && before != r.node && next_offset_) {

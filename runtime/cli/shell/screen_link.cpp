@@ -97,7 +97,8 @@ void screen_link::send(direction& l, const pb::ScreenCall& call) {
 }
 
 void screen_link::on_reply(direction& l, const cli::command_result& r) {
-  if (auto why = cli::screen_failure_of(r); why.code != errc::ok) {
+  if (!r.ok()) {
+    auto why = r.failure;
     const bool is_not_located = why.code == errc::not_found || why.code == errc::invalid_state;
     if (is_not_located && !std::exchange(l.by_leader, true)) return;  // retry via the leader
     // While the link is still opening, report any error immediately.

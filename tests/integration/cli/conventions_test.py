@@ -104,7 +104,7 @@ class Conventions(Case):
         self.text("vm delete shop/app web --wait")
         self.assertEqual(re.findall(r"shop/app|web", self.text("trash list --tenant shop")), ["shop/app"])
 
-    def test_the_feature_level_is_known_through_a_witness(self):
+    def test_stacks_and_silences_work_through_a_witness(self):
         witness = self.nodes.add("--witness")
         stack = self.directory / "shop.yaml"
         stack.write_text("stack: shop\nnetworks: {lan: {subnet: 10.9.0.0/24}}\n")

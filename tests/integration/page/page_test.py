@@ -329,7 +329,7 @@ class WebUiTest(PageCase):
         b.keys(":quota list" + ENTER)
         b.sees("shop 7", "dialog table")
 
-    def test_a_command_line_is_parsed_and_formatted_back_with_current_names(self):
+    def test_a_command_line_is_parsed_and_formatted_back(self):
         script = """const [lines, done] = arguments;
             import('/data/commands.js').then(({ commandLine, parseCommand }) => done(lines.map(line => {
               const found = parseCommand(line);

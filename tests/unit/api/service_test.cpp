@@ -238,7 +238,11 @@ TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_tim
   };
   work->turn();
   node.fail(0, errc::not_found);
-  node.fail(0, errc::unsupported);  // whoami
+  pb::Answer whoami;
+  auto& grant = *whoami.mutable_caller()->add_grants();
+  grant.set_tenant("*");
+  grant.set_role(pb::ROLE_OPERATOR);
+  node.answer(0, whoami);
   EXPECT_EQ(pending_query().upload().total(), 5U);
   EXPECT_EQ(client.out, "");
   node_has(0);

@@ -45,8 +45,13 @@ class procedure_test : public testing::Test {
   /// `prompt_delay_ms`.
   command_result run(const std::string& line, const answer_fn& answer, bool yes = true,
                      caller who = caller::person) {
+    return run(*parse_command(*split_words(line)), answer, yes, who);
+  }
+
+  command_result run(invocation command, const answer_fn& answer, bool yes = true,
+                     caller who = caller::person) {
     using kind = task::step::kind;
-    inv = *parse_command(*split_words(line));
+    inv = std::move(command);
     task t(inv, {}, 10'000, who);
     std::deque<std::pair<std::size_t, request>> open;
     std::size_t sent = 0;

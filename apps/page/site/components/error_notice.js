@@ -33,7 +33,3 @@ export function errorNotice({ message, hint, result, mayHaveHappened }) {
     failed.length > 0 && result.vms.length > 1 && lines(failed.map(one => [one.name, messageView(one.error.message)])),
     advice && h('p', result?.fix && h('b', 'Suggested fix: '), sentenceView(advice)));
 }
-
-/** Stands in for data that could not be read. During an update, older nodes do not know every query. */
-export const readFailure = failure => failure.code === 'unsupported'
-  ? h('p.notice.idle', 'This is available once all nodes are updated.') : errorNotice(failure);

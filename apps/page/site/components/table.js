@@ -4,7 +4,7 @@ import { number } from '../lib/format.js';
 import { currentRoute, updateQuery } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { actionButton, changeMenu } from './buttons.js';
-import { readFailure } from './error_notice.js';
+import { errorNotice } from './error_notice.js';
 import { card, emptyNote } from './widgets.js';
 
 const PAGE_SIZE = 20;
@@ -74,7 +74,7 @@ function tableCard(table, items, count, failure, note = null) {
     add.length > 1 ? changeMenu('Add', add, `Add to ${title}`) : add.map(one => actionButton(one)),
   ];
   const content = () => items.length ? tableView(table, items) : emptyNote(isLong || filter ? 'No matches.' : empty);
-  return card(title, header, failure && readFailure(failure),
+  return card(title, header, failure && errorNotice(failure),
     items ? content() : !failure && emptyNote('Loading…'), isLong && pager(id, offset, count ?? 0), note);
 }
 

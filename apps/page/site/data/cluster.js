@@ -31,7 +31,7 @@ export const nodeUsage = () => new Map(nodeTop().value?.nodes.map(node => [node.
 export function unreachableNodes() {
   const { value, failure, at } = nodeTop();
   const isCurrent = value && !failure && outage()?.silent === false && at > outage().since + 2 * TOP_TIMEOUT_MS;
-  return isCurrent ? value.missing.filter(({ code }) => code !== 'unsupported').map(({ node }) => node) : null;
+  return isCurrent ? value.missing.map(({ node }) => node) : null;
 }
 
 const readVmUsage = async command => new Map((await read(command)).vms.map(vm => [fullName(vm), vm.figures]));

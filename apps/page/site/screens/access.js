@@ -1,7 +1,7 @@
 // The Access screen: users and their roles, tokens, quotas and single sign-on.
 import { action, actionButton, changeMenu, taskAction } from '../components/buttons.js';
 import { commandBox } from '../components/command_box.js';
-import { readFailure } from '../components/error_notice.js';
+import { errorNotice } from '../components/error_notice.js';
 import { issueCard, statusHeading } from '../components/heading.js';
 import { listCard } from '../components/table.js';
 import { timeView } from '../components/time.js';
@@ -106,7 +106,7 @@ const quotas = () => listCard({
 
 function singleSignOn() {
   const { value: sso, failure } = cachedQuery('sso show');
-  if (failure && failure.code !== 'not_found') return card('Single sign-on', null, readFailure(failure));
+  if (failure && failure.code !== 'not_found') return card('Single sign-on', null, errorNotice(failure));
   const values = sso ? { ...sso, session: sso.session_seconds, allow_tokens: sso.allow_tokens ? 'on' : 'off' } : {};
   const menu = changeMenu('Change', [
     action(sso ? 'Change the provider' : 'Set up a provider', 'sso set', CLUSTER_ADMIN,

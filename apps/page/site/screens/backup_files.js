@@ -1,7 +1,7 @@
 // The files in a backup, one page of one directory at a time. A backup never changes, and reading it keeps a temporary
 // VM alive, so a page is requested once and not polled.
 import { commandBox } from '../components/command_box.js';
-import { readFailure } from '../components/error_notice.js';
+import { errorNotice } from '../components/error_notice.js';
 import { objectHeading } from '../components/heading.js';
 import { icon } from '../components/icons.js';
 import { notifyFailed } from '../components/run.js';
@@ -50,7 +50,7 @@ export function backupFiles(tenant, name) {
       h('section.card.files', { key: 'files', 'aria-label': 'Files', mount: () => forget },
         h('header', breadcrumbs(path, linkTo), failure && h('button.small', { onclick: forget }, 'Try again')),
         value ? [fileTable(vm, value, linkTo), pager(value, Number(after ?? 0), linkTo)]
-          : failure ? readFailure(failure) : waiting(vm, path)),
+          : failure ? errorNotice(failure) : waiting(vm, path)),
       commandBox(commandLine('backup files', { ...values, taken })),
     ],
   };

@@ -28,7 +28,6 @@ const unavailable = text =>
 export function notificationsScreen() {
   if (!hasRole('admin', '*')) return unavailable('Only admins of all tenants can see the notification targets.');
   const entry = cachedQuery('notify list', {}, { everyMs: 5000 });
-  if (entry.failure?.code === 'unsupported') return unavailable('Update all nodes to use notifications.');
   const targets = entry.value?.targets.filter(target => target.type !== 'heartbeat');
   const issues = allOf(screenIssues('notifications'),
                        entry.failure ? [UNREADABLE] : targets && [!targets.length && NO_TARGET]);

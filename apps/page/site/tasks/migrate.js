@@ -25,7 +25,7 @@ function summaryOf({ node, live, restarts_guest, kills_guest, reason, live_with_
     (live_with_track_changes ? ' With the setting "Track changes", later migrations can be live.' : ''));
 }
 
-/** Lists the suitable nodes first. A leader of an earlier release gives no preview, and none covers over 100 nodes. */
+/** Lists the suitable nodes first. A preview covers at most 100 nodes. */
 function choicesOf(vm, { targets, truncated }) {
   const unknown = nodes().filter(({ id, capacity }) =>
     truncated && id !== vm.node && capacity.vcpus > 0 && !targets.some(({ node }) => node === id));

@@ -1,6 +1,6 @@
 // Restores from one of a VM's backups: files, one disk, a copy of the VM, or the VM's own disks. A dry run checks the
 // choice first, so that a VM is not shut down for a restore that would be refused.
-import { readFailure } from '../components/error_notice.js';
+import { errorNotice } from '../components/error_notice.js';
 import { checkbox, fullWidth, radioCards, selectInput, textInput } from '../components/inputs.js';
 import { notifyDone } from '../components/run.js';
 import { openTask } from '../components/task_form.js';
@@ -103,7 +103,7 @@ function page(form, wanted, taken) {
   const { value: vm, failure: missing } = cachedQuery('vm show', vmParams(wanted));
   if (!list?.backups.length || (!vm && missing?.code !== 'not_found')) {
     const text = list?.backups.length === 0 ? 'No target has a backup of this VM.' : 'Reading the backups…';
-    return { body: fullWidth(failure ? readFailure(failure) : text), button: 'Restore', steps: [], isBlocked: true };
+    return { body: fullWidth(failure ? errorNotice(failure) : text), button: 'Restore', steps: [], isBlocked: true };
   }
   const backups = list.backups.toReversed();
   if (!state.what) {

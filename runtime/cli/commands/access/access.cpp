@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -96,14 +95,6 @@ result whoami(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_whoami();
   return read_request(query, i, c);
-}
-
-std::uint32_t level_of_access(const invocation& i) {
-  return is_group(i.arg(0)) || i.arg(1) == "auditor" ? audit_level : 0;
-}
-
-std::unique_ptr<procedure> make_access_change(const procedure_plan& plan) {
-  return std::make_unique<permissions_procedure>(plan);
 }
 
 /// Runs `access list`. If the user "*" has no entry, it is an admin. Only an admin of all tenants
@@ -226,26 +217,12 @@ checked check_name_or_star(std::string_view what, std::string_view text) {
 }
 
 task::step permissions_procedure::start(task_clock now) {
-  constexpr std::uint32_t timeout_ms = 1000;
   deadline_ = deadline{now, timeout_ms_};
-  retry_until_ = deadline{now, std::min(timeout_ms, timeout_ms_ / 2)};
   return begin(now);
-}
-
-task::step permissions_procedure::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
-  constexpr std::uint32_t pause_ms = 100;
-  auto next = handle_result(result_of(r), now);
-  if (!next.result || next.result->failure.code != errc::unsupported || retry_until_.passed(now))
-    return next;
-  return {.what = task::step::kind::wait, .wait_ms = pause_ms};
 }
 
 task::step permissions_procedure::begin(task_clock now) {
   return send_one(inv_.spec->build(inv_, context(now)));
-}
-
-task::step permissions_procedure::handle_result(command_result got, task_clock /*now*/) {
-  return finish_with(std::move(got));
 }
 
 request_context permissions_procedure::context(task_clock now) const {
@@ -260,25 +237,21 @@ const resource& access_resource() {
   static const resource all{
       .commands = {{"access", "grant", grant_args, grant_flags,
                     "grant a user, or group:NAME, a role in a tenant",
-                    "access grant alice operator --tenant shop",
-                    contract::log_entry("Access").needs(level_of_access), action::request,
-                    set_access, make_access_change},
+                    "access grant alice operator --tenant shop", contract::log_entry("Access"),
+                    action::request, set_access},
                    {"access", "revoke", user_arg, revoke_flags,
                     "revoke a user's roles; '*' means all unlisted users",
-                    "access revoke alice --tenant shop",
-                    contract::log_entry("Access").needs(level_of_access), action::request,
-                    set_access, make_access_change},
+                    "access revoke alice --tenant shop", contract::log_entry("Access"),
+                    action::request, set_access},
                    {"access", "list", no_args, access_list_flags, "list users and their roles",
                     "access list", contract::read("AccessList"), action::request, list_access,
                     make_access_list},
                    {"access", "delete", user_arg, no_flags,
                     "remove a user's own roles, so the default roles apply", "access delete alice",
-                    contract::log_entry().needs(level_of_access), action::request, set_access,
-                    make_access_change},
+                    contract::log_entry(), action::request, set_access},
                    {"access", "offboard", user_arg, no_flags,
                     "remove a person: roles, tokens, sessions, invitations", "access offboard eve",
-                    contract::log_entry("Offboarding").needs(offboarding_level), action::request,
-                    offboard_user, make_access_change},
+                    contract::log_entry("Offboarding"), action::request, offboard_user},
                    {"", "whoami", no_args, stale_flag, "show your identity and roles", "whoami",
                     contract::read("Caller"), action::request, whoami}},
       .views = {{pb::Answer::kAccessFieldNumber, access_text,

@@ -19,21 +19,21 @@ inline constexpr std::string_view star = "*";
 /// empty.
 [[nodiscard]] build::checked check_name_or_star(std::string_view what, std::string_view text);
 
-/// Base class for commands that need permissions_level. A new cluster reaches that level shortly
-/// after it starts, so a command that fails with `unsupported` is retried for up to a second. By
-/// default, the procedure sends the command's single request.
+/// Base class for commands that may also ask who the caller is. By default, the procedure sends the
+/// command's single request.
 class permissions_procedure : public procedure {
  public:
   explicit permissions_procedure(const procedure_plan& plan)
       : inv_(plan.inv), op_(plan.op), timeout_ms_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override;
-  task::step on_reply(const reply& r, task_clock now, std::size_t which) final;
-  task::step on_timer(task_clock now) final { return begin(now); }
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) final {
+    return handle_result(result_of(r), now);
+  }
 
  protected:
   [[nodiscard]] virtual task::step begin(task_clock now);
-  [[nodiscard]] virtual task::step handle_result(command_result got, task_clock now);
+  [[nodiscard]] virtual task::step handle_result(command_result got, task_clock now) = 0;
   [[nodiscard]] request_context context(task_clock now) const;
   [[nodiscard]] task::step send_whoami(task_clock now) const;
 
@@ -43,7 +43,6 @@ class permissions_procedure : public procedure {
  private:
   const std::uint32_t timeout_ms_;
   deadline deadline_;
-  deadline retry_until_;
 };
 
 /// `node invite` and `cluster rekey` are implemented in token.cpp but listed under their own

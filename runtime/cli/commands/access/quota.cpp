@@ -3,7 +3,6 @@
 #include <array>
 #include <utility>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -41,8 +40,7 @@ constexpr std::array quota_set_flags{
     flag_spec{.name = "--pool",
               .value = "POOL=SIZE",
               .help = "maximum total size of the disks in a pool; 'none' removes the limit",
-              .repeated = true,
-              .level = pools_level}};
+              .repeated = true}};
 constexpr std::array quota_list_flags{limit, after, stale};
 
 checked check_tenant(const invocation& i) {

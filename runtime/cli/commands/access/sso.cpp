@@ -4,7 +4,6 @@
 
 #include "messages/check.hpp"
 #include "messages/domain/identities.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -35,13 +34,11 @@ constexpr std::array sso_flags{
     flag_spec{.name = "--cli-client-id",
               .value = "ID",
               .help = "another client for the command line's device flow, as Google requires",
-              .by_default = "that of --client-id",
-              .level = cli_client_level},
+              .by_default = "that of --client-id"},
     flag_spec{.name = "--cli-secret-file",
               .value = "FILE",
               .help = "with --cli-client-id: local file with that client's secret, if it has one",
-              .kind = completes::file,
-              .level = cli_client_level},
+              .kind = completes::file},
     ca_file_flag,
     flag_spec{.name = "--groups-claim",
               .value = "CLAIM",
@@ -194,7 +191,6 @@ class with_provider_check final : public procedure {
       query.mutable_sso_check()->set_ca(command_.sso_set().ca());
       return send_one(make_request(frame_kind::local, query, {}));
     }
-    // A node of an earlier release cannot check.
     const auto code = got.failure.code;
     const bool has_failed = code == errc::unavailable || code == errc::invalid_state ||
                             code == errc::timeout || code == errc::overloaded;
@@ -264,15 +260,13 @@ const resource& sso_resource() {
       .commands = {{"sso", "set", no_args, sso_flags,
                     "let users sign in through an OpenID Connect provider",
                     "sso set --issuer https://id.example.org --client-id blixard",
-                    contract::log_entry("Sso").needs(audit_level), action::request, set_sso,
-                    make_sso_command},
+                    contract::log_entry("Sso"), action::request, set_sso, make_sso_command},
                    {"sso", "show", no_args, stale_flag,
                     "show the provider, and the command to log in", "sso show",
-                    contract::read("Sso").needs(audit_level), action::request, show_sso,
-                    make_sso_command},
+                    contract::read("Sso"), action::request, show_sso, make_sso_command},
                    {"sso", "delete", no_args, no_flags,
                     "turn single sign-on off, and end all sessions", "sso delete",
-                    contract::log_entry().needs(audit_level), action::request, delete_sso}},
+                    contract::log_entry(), action::request, delete_sso}},
       .views = {{pb::Answer::kSsoFieldNumber, sso_text, sso_json}}};
   return all;
 }

@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -103,10 +102,6 @@ result create_token(const invocation& i, const request_context& c) {
 
 bool is_token_id(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
-}
-
-std::uint32_t level_of_revocation(const invocation& i) {
-  return is_token_id(i.arg(0)) ? 0 : offboarding_level;
 }
 
 result revoke_token(const invocation& i, const request_context& c) {
@@ -369,8 +364,7 @@ const resource& token_resource() {
                     contract::read("TokenList"), action::request, list_tokens},
                    {"token", "revoke", token_arg, no_flags,
                     "revoke a token or a session by ID, or all of a user", "token revoke 7f3a9c",
-                    contract::log_entry().needs(level_of_revocation), action::request,
-                    revoke_token}},
+                    contract::log_entry(), action::request, revoke_token}},
       .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;
 }

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
@@ -46,51 +45,42 @@ constexpr std::array cluster_set_flags{
         .name = "--failover-after",
         .value = "TIME",
         .help = "delay before the VMs of an unreachable node restart on other nodes: 8s to 10m",
-        .by_default = "8s",
-        .level = failover_level},
+        .by_default = "8s"},
     flag_spec{.name = "--keep-deleted",
               .value = "TIME",
               .help = "how long deleted VMs stay in the trash; 0 disables the trash",
-              .by_default = "1d",
-              .level = trash_level},
+              .by_default = "1d"},
     flag_spec{.name = "--verify-every",
               .value = "TIME",
               .help = "interval for verifying disk replicas; 0 disables it",
-              .by_default = "30d",
-              .level = verify_level},
+              .by_default = "30d"},
     flag_spec{.name = "--max-migrations",
               .value = "N",
               .help = "parallel migrations per drain: 1 to 32",
               .kind = completes::number,
-              .by_default = "2",
-              .level = drains_level},
+              .by_default = "2"},
     flag_spec{
         .name = "--shutdown-drain",
         .value = "TIME",
         .help =
             "time allowed for migrating VMs when a host shuts down; 0 disables these migrations",
-        .by_default = "2m",
-        .level = drains_level},
+        .by_default = "2m"},
     flag_spec{.name = "--resync-bandwidth",
               .value = "RATE",
               .help = "limit for copying the disks of one VM to a replica, such as 100M/s",
-              .by_default = "none",
-              .level = transfers_level},
+              .by_default = "none"},
     flag_spec{.name = "--node-bandwidth",
               .value = "RATE",
               .help = "limit for all rebuilds and image copies of one node together",
-              .by_default = "none",
-              .level = links_level},
+              .by_default = "none"},
     flag_spec{.name = "--migration-bandwidth",
               .value = "RATE",
               .help = "limit for sending the memory of one VM",
-              .by_default = "none",
-              .level = transfers_level},
+              .by_default = "none"},
     flag_spec{.name = "--notify-after",
               .value = "TIME",
               .help = "how long a problem must last, or be gone, before a notification is sent",
-              .by_default = "30s",
-              .level = notifications_level}};
+              .by_default = "30s"}};
 constexpr std::array backup_args{arg_spec{.name = "FILE", .kind = completes::file}};
 constexpr std::array digest_flags{
     flag_spec{.name = "--at",
@@ -259,14 +249,6 @@ void add_settings(const pb::ClusterSettings& s, text_fields& f) {
     f.add("", "--notify-after " + text_of(s.notify_after_seconds()));
 }
 
-/// Returns the nodes that must be updated before the feature level can rise. The first release does
-/// not report this list; in that case, the node that answered is itself out of date.
-std::vector<std::uint64_t> outdated_nodes(const command_result& r) {
-  const auto& s = r.answer->status();
-  if (s.level() == 0 && s.voters() == 0 && s.behind().empty() && r.node) return {r.node.value()};
-  return {s.behind().begin(), s.behind().end()};
-}
-
 bool is_voter(const pb::MemberStatus& m) { return m.role() != "learner" && m.role() != "none"; }
 
 std::ptrdiff_t voters_in(const pb::ClusterStatus& s) {
@@ -328,21 +310,10 @@ node_names names_in(const pb::ClusterStatus& s) {
   return out;
 }
 
-void add_warnings_of_older_node(const pb::ClusterStatus& s, const node_names& names,
-                                text_fields& f) {
-  for (const auto& n : s.failing_notifiers())
-    f.add("notifications", printable(n.name()) + " has been failing since " +
-                               format_utc(n.failing_ms()) + ": " + printable(n.failure()));
-  for (const auto& m : s.members())
-    if (m.certificate_ends() != 0)
-      f.add("certificate", "node " + names.of(m.id()) + ": expires " +
-                               format_utc(m.certificate_ends() * 1000) + "; replace it");
-}
-
 std::string status_text(const command_result& r, const invocation& inv, std::size_t columns) {
   const auto& s = r.answer->status();
   const auto names = names_in(s);
-  const auto behind = outdated_nodes(r);
+  const auto& behind = s.behind();
   text_fields head;
   head.add("cluster", hex_digits(s.cluster_id()));
   head.add("leader", s.leader() == 0 ? "none" : "node " + names.of(s.leader()));
@@ -356,10 +327,6 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
                            " members" +
                            (s.voters() == 0 ? "" : ", " + std::to_string(s.voters()) + " at most"));
   if (s.reads() == "lease") head.add("reads", "by lease");
-  constexpr auto default_failover_s = limits::failover_after.count();
-  if (!s.has_settings() && s.failover_after_seconds() != 0 &&
-      s.failover_after_seconds() != default_failover_s)
-    head.add("failover delay", std::to_string(s.failover_after_seconds()) + " s");
   if (!behind.empty())
     head.add("level", std::to_string(s.level()) + ", until node " +
                           names.of({behind.begin(), behind.end()}) + " is updated");
@@ -369,7 +336,6 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
       s.maintenance().status() != pb::Maintenance::CANCELLED)
     head.add("maintenance", maintenance_text(s.maintenance(), names));
   if (s.has_settings()) add_settings(s.settings(), head);
-  if (!s.has_problems()) add_warnings_of_older_node(s, names, head);
   constexpr int problems_max = 5;
   const auto problems = problems_text(s, problems_max);
   return problems + (problems.empty() ? "" : "\n") + head.str() + "\n" +
@@ -437,7 +403,7 @@ json status_json(const command_result& r) {
            {"level", s.level()},
            {"voters", s.voters()},
            {"failover_after_seconds", s.failover_after_seconds()},
-           {"behind", json(outdated_nodes(r))},
+           {"behind", std::vector<std::uint64_t>(s.behind().begin(), s.behind().end())},
            {"nodes", std::move(nodes)}};
   if (s.has_summary()) out["summary"] = summary_json(s.summary());
   if (s.has_settings()) out["settings"] = settings_json(s.settings());

@@ -189,7 +189,7 @@ std::string paths_text(const command_result& r, const invocation& inv, std::size
   out += path_rows(all, false, names);
   if (silent.text().empty()) return out;
   return out + "\nno measurements from " + silent.text() + ": out of reach from node " +
-         names.of(r.node.value()) + ", or an earlier release\n";
+         names.of(r.node.value()) + "\n";
 }
 
 json paths_json(const command_result& r, const invocation* /*inv*/) {

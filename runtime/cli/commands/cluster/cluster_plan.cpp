@@ -9,7 +9,6 @@
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/labels.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"
@@ -37,8 +36,7 @@ constexpr std::array what_if_flags{
               .kind = completes::node,
               .repeated = true},
     flag_spec{.name = "--keep-replicas",
-              .help = "with --drain: simulate a drain that keeps the replicas",
-              .level = maintenance_level},
+              .help = "with --drain: simulate a drain that keeps the replicas"},
     flag_spec{.name = "--add",
               .value = "SIZES",
               .help = "simulate adding a node first: vcpus=N,memory=SIZE, and optionally "
@@ -136,7 +134,6 @@ result cluster_plan(const invocation& i, const request_context& c) {
   return read_request(query, i, c);
 }
 
-/// Nodes with an earlier release do not support this query.
 // ---------------------------------------------------------------- answers
 
 /// The labels of one outcome. The table below is indexed by pb::Fate::What.
@@ -295,7 +292,7 @@ command_spec cluster_plan_command() {
           what_if_flags,
           "simulate failing, draining or adding nodes",
           "cluster plan --fail 2",
-          contract::read("Forecast").needs(drains_level),
+          contract::read("Forecast"),
           action::request,
           cluster_plan};
 }

@@ -23,9 +23,9 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/image_holders.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -220,7 +220,7 @@ class drain final : public procedure {
     done
   };
 
-  /// Returns 0 if the drain has not started yet, or if the cluster does not support tasks.
+  /// Returns 0 if the drain has not started yet, or has no task.
   [[nodiscard]] std::uint64_t task_id() const {
     if (!drain_result_.answer || drain_result_.answer->nodes().nodes().empty()) return 0;
     return drain_result_.answer->nodes().nodes(0).drain().index();
@@ -238,8 +238,6 @@ class drain final : public procedure {
   /// next.
   task::step check_majority(const command_result& r, task_clock now) {
     if (!r.ok()) return finish_with(r);
-    has_forecasts_ = r.answer->status().level() >= drains_level;
-    level_ = r.answer->status().level();
     for (const auto& m : r.answer->status().members()) {
       if (m.id() != node_ && m.role() != "witness" && m.state() == "ready")
         other_ready_nodes_.insert(m.id());
@@ -399,8 +397,9 @@ class drain final : public procedure {
     }
     if (keeps_replicas_ && (!needs_its_host(vm) || staying_.contains(name))) return;
     const bool is_being_deleted = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
-    const bool leaves = is_being_deleted || keeps_replicas_ ||
-                        (!other_ready_nodes_.empty() && node_binding_text(vm, level_).empty());
+    const bool leaves =
+        is_being_deleted || keeps_replicas_ ||
+        (!other_ready_nodes_.empty() && node_binding_text(vm, limits::level).empty());
     (leaves ? remaining_ : vm.has_suspension() ? suspended_ : stuck_).add(name);
     if (leaves && departures_.size() < items_max)
       departures_.try_emplace(name, vm, !is_failing(vm)).first->second.update_on_source(vm);
@@ -441,7 +440,7 @@ class drain final : public procedure {
     const bool stays_down =
         vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
     const bool is_idle = vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension();
-    if (is_idle ? level_ < idle_replicas_level || !can_copy_disks(vm) : stays_down) return false;
+    if (is_idle ? !can_copy_disks(vm) : stays_down) return false;
     const auto has_none = [&](std::uint64_t n) { return replica_on(vm, node_id{n}) == nullptr; };
     return has_spare_replicas(vm) || std::ranges::any_of(other_ready_nodes_, has_none);
   }
@@ -462,11 +461,9 @@ class drain final : public procedure {
              " while suspended: run `vm resume NAME` first";
     if (!stuck_replicas_.empty())
       out += (out.empty() ? "disk replicas of " : "; disk replicas of ") + stuck_replicas_.text() +
-             from + ": the VM " +
-             (level_ >= idle_replicas_level
-                  ? "has failed, or must first start to create or roll back its disks"
-                  : "is stopped") +
-             ", or no other node can store a replica";
+             from +
+             ": the VM has failed, or must first start to create or roll back its disks, or no "
+             "other node can store a replica";
     if (const auto full = capacity_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
     return out;
   }
@@ -477,7 +474,7 @@ class drain final : public procedure {
       return finish_with(
           make_error(errc::invalid_state, stays,
                      "`vm explain NAME` shows details; --leave drains everything else"));
-    if (!has_forecasts_ || remaining_.empty()) return send_drain({}, now);
+    if (remaining_.empty()) return send_drain({}, now);
     return ask_forecast();
   }
 
@@ -541,8 +538,7 @@ class drain final : public procedure {
     const bool has_remaining =
         !remaining_.empty() || !unreplicated_disks_.empty() || !replicating_disks_.empty();
     if (!has_remaining && starting_.empty() && (replicas_.empty() || !waits_for_replicas_)) {
-      if (!waits_for_replicas_ || level_ < drained_snapshots_level || task_id() == 0)
-        return fetch_final_node();
+      if (!waits_for_replicas_ || task_id() == 0) return fetch_final_node();
       stage_ = stage::snapshots;
       return poll_task(task_id());
     }
@@ -573,8 +569,6 @@ class drain final : public procedure {
   const bool has_strict_timeout_;  // waits only for `timeout_ms_`
   const bool keeps_replicas_;
   const bool waits_for_replicas_;
-  bool has_forecasts_ = false;  // the cluster supports forecasts and tasks
-  std::uint32_t level_ = 0;     // the feature level of the cluster
   std::uint64_t node_ = 0;
   deadline until_;
   stage stage_ = stage::votes;

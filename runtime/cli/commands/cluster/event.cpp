@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -76,7 +75,6 @@ constexpr auto event_list_flags = with_filters(
                flag_spec{.name = "--until",
                          .value = "TIME",
                          .help = "show only events older than TIME, such as 30m or 12h",
-                         .level = audit_level,
                          .offered = offered_in::calls},
                flag_spec{.name = "--wait",
                          .value = "TIME",

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "messages/domain/drains.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"
@@ -255,9 +254,7 @@ command_spec cluster_maintain_command() {
           maintain_flags,
           "patch and reboot all hosts, or those named, one at a time",
           "cluster maintain 2 3",
-          contract::log_entry("Maintenance")
-              .needs(maintenance_level)
-              .waits("done", "respond when all nodes are maintained"),
+          contract::log_entry("Maintenance").waits("done", "respond when all nodes are maintained"),
           action::request,
           cluster_maintain,
           [](const procedure_plan& plan) -> std::unique_ptr<procedure> {

@@ -2,7 +2,6 @@
 #include <algorithm>
 
 #include "messages/domain/drains.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -29,8 +28,7 @@ constexpr std::array node_list_flags{with_label, wide, limit, after, stale};
 
 constexpr std::array drain_flags{
     flag_spec{.name = "--keep-replicas",
-              .help = "for a reboot: migrate running VMs to their other replica, and copy no disk",
-              .level = maintenance_level},
+              .help = "for a reboot: migrate running VMs to their other replica, and copy no disk"},
     flag_spec{.name = "--for",
               .value = "TIME",
               .help = "with --keep-replicas: how long the node may be off before its replicas are "
@@ -45,9 +43,7 @@ constexpr std::array drain_flags{
               .by_default = "10s after a cold migration of a VM with its own OS, else 0"}};
 
 constexpr std::array undrain_flags{
-    flag_spec{.name = "--back",
-              .help = "bring back the VMs that left in the node's last drain",
-              .level = drains_level}};
+    flag_spec{.name = "--back", .help = "bring back the VMs that left in the node's last drain"}};
 
 template <bool On>
 result cordon(const invocation& i, const request_context& c) {
@@ -158,17 +154,12 @@ std::string confinement_text(const pb::Node& n) {
   if (!n.has_qemu()) return {};
   if (n.qemu().confines()) return "yes";
   const auto& why = n.qemu().why_unconfined();
-  return "no: " + (why.empty() ? "the node runs an older version" : printable(why));
+  return why.empty() ? "no" : "no: " + printable(why);
 }
 
 bool is_drained(const pb::Node& n) { return n.condition() == "draining" && !n.has_drain(); }
 
-/// Nodes of the first releases do not report a condition, so fall back to the stored state.
-std::string shown_state(const pb::Node& n) {
-  if (is_drained(n)) return "drained";
-  if (!n.condition().empty()) return n.condition();
-  return n.state() == pb::NODE_CORDONED && n.draining() ? "draining" : state_name(n.state());
-}
+std::string shown_state(const pb::Node& n) { return is_drained(n) ? "drained" : n.condition(); }
 
 /// Covers all pools. A data directory that is full or read-only has no free space for VMs.
 std::uint64_t usable_disk_bytes(const pb::Node& n) {

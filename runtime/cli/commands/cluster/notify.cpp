@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -46,8 +45,7 @@ constexpr std::array notifier_flags{
               .help = "STARTTLS for smtp://; unverified accepts any certificate",
               .kind = completes::choice,
               .choices = "required|unverified|off",
-              .by_default = "verified, if offered",
-              .level = problems_level},
+              .by_default = "verified, if offered"},
     flag_spec{.name = "--heartbeat",
               .value = "URL",
               .help = "instead of messages, GET this URL while the cluster has a leader"},
@@ -364,18 +362,16 @@ const resource& notify_resource() {
       .commands = {{"notify", "create", new_notifier_arg, notifier_flags,
                     "send what needs a person to a webhook or by mail",
                     "notify create ops --webhook https://chat.example.org/hooks/x --format slack",
-                    contract::log_entry("NotificationTarget").needs(notifications_level),
-                    action::request, create_notifier},
+                    contract::log_entry("NotificationTarget"), action::request, create_notifier},
                    {"notify", "test", notifier_arg, no_flags,
                     "send a test message, and report whether it was accepted", "notify test ops",
-                    contract::log_entry("NotificationTarget").needs(notifications_level),
-                    action::request, act_on_notifier, make_notifier_test},
+                    contract::log_entry("NotificationTarget"), action::request, act_on_notifier,
+                    make_notifier_test},
                    {"notify", "list", no_args, stale_flag,
                     "list notification targets and their status", "notify list",
                     contract::read("NotificationTargetList"), action::request, list_notifiers},
                    {"notify", "delete", notifier_arg, no_flags, "delete a notification target",
-                    "notify delete ops", contract::log_entry().needs(notifications_level),
-                    action::request, act_on_notifier}},
+                    "notify delete ops", contract::log_entry(), action::request, act_on_notifier}},
       .views = {{pb::Answer::kNotifiersFieldNumber, notifiers_text, notifiers_json}}};
   return all;
 }

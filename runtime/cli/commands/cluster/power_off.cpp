@@ -4,7 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/node_job.hpp"
@@ -129,7 +128,7 @@ command_spec cluster_power_off_command() {
           power_off_flags,
           "stop all VMs in reverse start order, until the hosts have been off",
           "cluster power-off --yes",
-          contract::log_entry("PowerOff").needs(host_shutdown_level),
+          contract::log_entry("PowerOff"),
           action::request,
           power_off_request,
           make_power_off};

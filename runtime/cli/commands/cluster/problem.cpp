@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
@@ -73,7 +72,7 @@ class status_reader final : public procedure {
       if (!got.answer->status().has_problems())
         return finish_with(make_error(errc::unsupported,
                                       "the node that answered has no list of problems",
-                                      "it runs an earlier release, or has only just started"));
+                                      "it is a witness, or has only just started"));
       got.exit_code = exit_code_for(got.answer->status().problems());
     }
     const auto code = got.failure.code;
@@ -212,14 +211,14 @@ const resource& problem_resource() {
                     contract::read("ProblemList"), action::request, list_problems, make_status},
                    {"problem", "silence", problem_arg, silence_flags,
                     "keep a problem, or all of a kind, out of notifications and exit codes",
-                    "problem silence node.no_kvm --for 7d",
-                    contract::log_entry().needs(problems_level), action::request, silence_problem,
+                    "problem silence node.no_kvm --for 7d", contract::log_entry(), action::request,
+                    silence_problem,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return std::make_unique<silencer>(plan);
                     }},
                    {"problem", "unsilence", problem_arg, no_flags, "end a silence",
-                    "problem unsilence node.no_kvm", contract::log_entry().needs(problems_level),
-                    action::request, unsilence_problem}},
+                    "problem unsilence node.no_kvm", contract::log_entry(), action::request,
+                    unsilence_problem}},
       .views = {{pb::Answer::kStatusFieldNumber, problem_list_text,
                  [](const command_result& r, const invocation*) {
                    return problems_json(r.answer->status());

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -211,7 +210,7 @@ command_spec cluster_rebalance_command() {
           rebalance_flags,
           "plan or make the moves that even out the nodes",
           "cluster rebalance --apply",
-          contract::change("RebalancePlan").needs(maintenance_level),
+          contract::change("RebalancePlan"),
           action::request,
           cluster_rebalance,
           make_rebalance};

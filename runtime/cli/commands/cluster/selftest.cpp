@@ -30,7 +30,7 @@ constexpr const char* nat_limits =
     "with --network nat, VMs have no names and cannot reach each other";
 constexpr const char* check_speed =
     "check the link speed and the error counters of both hosts with ethtool";
-constexpr const char* no_metric = "the node does not respond, or runs an earlier release";
+constexpr const char* no_metric = "the node does not respond";
 
 // The scripts that run in the guests, with BusyBox.
 /// Prints each address in the arguments that does not answer a ping with $0 bytes less than the
@@ -585,7 +585,7 @@ class selftest {
     if (node.info.state() == pb::NODE_DOWN) return verdict::skipped(no_metric);
     const auto got = ask({"cluster", "network", "--node", node.id(), "--speed"});
     if (!got) return verdict::skipped(no_metric);
-    auto out = verdict::skipped("this needs a second node of this release");
+    auto out = verdict::skipped("this needs a second node");
     for (const auto& path : got->paths().paths()) {
       if (down_.contains(path.to())) continue;
       const auto name = std::string{path.is_second() ? "the second" : "the"} + " path to node " +

@@ -145,12 +145,9 @@ errc missing_error_code(const pb::TopItems::Missing& node) {
 std::string missing_nodes_text(const pb::TopItems& items, const node_names& names,
                                std::string_view consequence) {
   std::string out;
-  for (const auto& node : items.missing()) {
-    const bool is_older = missing_error_code(node) == errc::unsupported;
-    out += "node " + names.of(node.node()) +
-           (is_older ? " runs an older release: " : " does not respond: ") +
-           std::string{consequence} + "\n";
-  }
+  for (const auto& node : items.missing())
+    out +=
+        "node " + names.of(node.node()) + " does not respond: " + std::string{consequence} + "\n";
   return out;
 }
 

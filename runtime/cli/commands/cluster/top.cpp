@@ -243,9 +243,8 @@ std::unique_ptr<procedure> make_top(const procedure_plan& plan) {
   return std::make_unique<top_procedure>(plan);
 }
 
-/// Runs `vm stats`. A node with an earlier release neither supports the query nor forwards it, so
-/// the fallback looks up the VM's node and queries it directly. If the history has gaps, the VM may
-/// have run elsewhere, so the other nodes are asked for their parts. Their errors are ignored.
+/// Runs `vm stats`. If the history has gaps, the VM may have run elsewhere, so the other nodes are
+/// asked for their parts. Their errors are ignored.
 class vm_stats_procedure final : public procedure {
  public:
   explicit vm_stats_procedure(const procedure_plan& plan)
@@ -256,23 +255,16 @@ class vm_stats_procedure final : public procedure {
     return send_one(stats_request(inv_, {.timeout_ms = timeout_ms_}));
   }
 
-  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     if (joined_) return open_queries_ == 0 ? on_nodes(r, now) : on_part(result_of(r), now);
     auto got = result_of(r);
-    if (which == 0 && got.ok() && has_gaps(got.answer->figures())) {
+    if (got.ok() && has_gaps(got.answer->figures())) {
       joined_ = std::make_shared<pb::Answer>(*got.answer);
       result_ = std::move(got);
       result_.answer = joined_;
       return list_.ask(now, std::min(until_.left_ms(now), stats_history_timeout_ms));
     }
-    if (which == 1) return got.ok() ? query_vm_node(got.answer->vm(), now) : finish_with(got);
-    if (got.failure.code != errc::unsupported) return finish_with(std::move(got));
-    if (which == 0) return send_one(build::vm_show(inv_, {.timeout_ms = until_.left_ms(now)}));
-    return finish_with(make_error(errc::unsupported,
-                                  "node " + inv_.names().of(node_) + ", which runs VM '" +
-                                      inv_.args[0] +
-                                      "', has an earlier release that collects no statistics",
-                                  "update that node; `cluster status` shows the versions"));
+    return finish_with(std::move(got));
   }
 
  private:
@@ -304,19 +296,9 @@ class vm_stats_procedure final : public procedure {
     return --open_queries_ == 0 ? finish_with(result_) : task::step{.what = task::step::kind::send};
   }
 
-  task::step query_vm_node(const pb::Vm& vm, task_clock now) {
-    node_ = vm.node();
-    if (node_ == 0)
-      return finish_with(
-          make_error(errc::invalid_state,
-                     "VM '" + inv_.args[0] + "' is not on any node, so it has no statistics"));
-    return send_one(local_query_to(node_id{node_}, stats_query_for(vm), until_.left_ms(now)));
-  }
-
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   deadline until_;
-  std::uint64_t node_ = 0;
   pages list_;
   command_result result_;
   std::shared_ptr<pb::Answer> joined_;  // the answer in result_, while its gaps are being filled

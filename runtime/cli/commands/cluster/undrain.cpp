@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"

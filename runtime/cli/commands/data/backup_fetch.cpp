@@ -7,7 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/standby.hpp"
 #include "runtime/base/text/names.hpp"
@@ -82,16 +81,12 @@ class backup_fetch final : public procedure {
     if (!wanted) return finish_with(wanted.error());
     fetch_ = std::move(*wanted);
     if (!fetch_.has_restore() && !inv_.has("--cluster")) return start_job();
-    if (const auto valid = backup_choice_of(inv_); !valid) return finish_with(valid.error());
-    pb::Query q;
-    q.mutable_cluster_status();
-    return send_one(build::make_request(frame_kind::query, q, {.timeout_ms = timeout_ms_}));
+    const auto choice = backup_choice_of(inv_);
+    return choice ? start_listing(*choice) : finish_with(choice.error());
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
     switch (stage_) {
-      case stage::level:
-        return on_level(result_of(r));
       case stage::listing:
         if (auto next = listing_.on_reply(r)) return std::move(*next);
         return on_listing(listing_.end());
@@ -122,7 +117,7 @@ class backup_fetch final : public procedure {
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  enum class stage : std::uint8_t { level, listing, trial, job, show };
+  enum class stage : std::uint8_t { listing, trial, job, show };
 
   [[nodiscard]] bool is_dry_run() const { return inv_.has("--dry-run"); }
   [[nodiscard]] bool job_finds_the_same() const {
@@ -135,14 +130,10 @@ class backup_fetch final : public procedure {
     return "the backup was taken " + format_utc(fetched().taken_ms());
   }
 
-  task::step on_level(const command_result& got) {
-    if (!got.ok()) return finish_with(got);
-    if (got.answer->status().level() < adoption_level)
-      return is_dry_run() ? finish_with(feature_level_error()) : start_job();
-    stage_ = stage::listing;
+  task::step start_listing(const pb::StoreErrand::Listing& choice) {
     pb::StoreErrand wanted;
     if (fetch_.has_from()) *wanted.mutable_target() = fetch_.from();
-    auto& list = *wanted.mutable_list() = *backup_choice_of(inv_);
+    auto& list = *wanted.mutable_list() = choice;
     list.set_tenant(fetch_.tenant());
     list.set_vm(fetch_.vm());
     auto first = listing_.start(std::move(wanted));
@@ -182,8 +173,6 @@ class backup_fetch final : public procedure {
         !inv_.has("--accept-loss") && !std::exchange(assumes_stop_, true))
       return send_one(trial_after_stop());
     if (!newer_.empty()) planned.warnings.push_back(newer_);
-    // Released scripts get a task, and learn of the refusal from that.
-    if (!planned.ok() && inv_.has("--no-wait") && job_finds_the_same()) return start_job();
     if (!planned.ok() || is_dry_run()) {
       auto end = finish_with(std::move(planned));
       if (assumes_stop_ && end.result->ok()) end.note = "the VM must be stopped first";
@@ -243,7 +232,7 @@ class backup_fetch final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   pb::BackupFetch fetch_;
-  stage stage_ = stage::level;
+  stage stage_ = stage::listing;
   target_request listing_;
   std::optional<restore_trial> trial_;
   bool assumes_stop_ = false;

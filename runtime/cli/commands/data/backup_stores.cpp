@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "messages/domain/disk_as_vm.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -37,8 +36,7 @@ constexpr std::array backup_list_flags{
     from_flag, secrets_flag,
     flag_spec{.name = "--cluster",
               .value = "ID",
-              .help = "list the copies that a policy keeps of this cluster's backups",
-              .level = standby_level},
+              .help = "list the copies that a policy keeps of this cluster's backups"},
     flag_spec{.name = "--tenant",
               .value = "T",
               .help = "tenant whose backups to list",
@@ -460,14 +458,12 @@ const resource& backup_store_resource() {
                     }},
                    {"backup", "protect", one_vm_arg, protect_flags,
                     "keep a backup, whatever its policy's --keep rules say",
-                    "backup protect web --taken 2026-12-26",
-                    contract::change("BackupList").needs(layers_level), action::request,
-                    build_store_request, make_store_command},
+                    "backup protect web --taken 2026-12-26", contract::change("BackupList"),
+                    action::request, build_store_request, make_store_command},
                    {"backup", "unprotect", one_vm_arg, protect_flags,
                     "let a protected backup expire again",
-                    "backup unprotect web --taken 2026-12-26",
-                    contract::change("BackupList").needs(layers_level), action::request,
-                    build_store_request, make_store_command},
+                    "backup unprotect web --taken 2026-12-26", contract::change("BackupList"),
+                    action::request, build_store_request, make_store_command},
                    {"backup", "delete", one_vm_arg, backup_delete_flags,
                     "delete a VM's backups from the backup target",
                     "backup delete web --taken 2026-12-26", contract::change("BackupList"),

@@ -80,9 +80,6 @@ class backup_stream final : public backup_download {
   }
 
   tl::expected<void, error> on_map(const pb::FilePiece& map) {
-    if (!map.data().empty())  // an earlier release ignores `map` and sends data
-      return tl::unexpected(make_error(errc::unsupported, "the VM's node runs an earlier release",
-                                       "update that node, or use `blixard backup create`"));
     if (map.offset() <= offset_) return wrong_chunk();
     for (int i = 0; i + 1 < map.extents_size(); i += 2)
       layouts_[disks_mapped_].add_data(map.extents(i), map.extents(i + 1));

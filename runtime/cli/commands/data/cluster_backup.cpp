@@ -33,13 +33,7 @@ class backup final : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    if (!got.ok()) {
-      if (got.failure.code == errc::unsupported)
-        got.failure.hint =
-            "a node of an earlier release replied: connect to an updated node, and make sure that "
-            "the leader is updated too (`cluster transfer N`)";
-      return finish_with(std::move(got));
-    }
+    if (!got.ok()) return finish_with(std::move(got));
     const auto& chunk = got.answer->backup();
     if (chunk.offset() != bytes_ || chunk.data().empty())
       return finish_with(make_error(errc::unsupported, "a chunk of the backup is missing"));

@@ -6,7 +6,6 @@
 #include <memory>
 #include <string>
 
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -41,8 +40,7 @@ inline constexpr std::array verify_flags{
     flag_spec{.name = "--from",
               .value = "NODE",
               .help = "with --repair: keep this node's data where no checksum decides",
-              .kind = completes::node,
-              .level = evidence_level},
+              .kind = completes::node},
     flag_spec{.name = "--no-wait",
               .help = "start the comparison and return; `disk show` reports the result"},
     flag_spec{.name = "--abort", .help = "cancel the comparison in progress"}, tenant};

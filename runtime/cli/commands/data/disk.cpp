@@ -2,7 +2,6 @@
 // disks, and leftover files on nodes.
 #include <algorithm>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
@@ -35,8 +34,7 @@ constexpr flag_spec disk_protection{
     .help =
         "refuse commands that would delete or replace the disk's data; only an admin can undo it",
     .kind = completes::choice,
-    .choices = "on|off",
-    .level = protection_level};
+    .choices = "on|off"};
 constexpr flag_spec new_disk_size{
     .name = "--size", .value = "SIZE", .help = "new size, such as 50G, or +10G to add that much"};
 constexpr std::array set_disk_flags{new_disk_size, disk_protection,
@@ -48,15 +46,13 @@ constexpr flag_spec pool_flag(std::string_view help, std::string_view by_default
           .help = help,
           .kind = completes::listed,
           .choices = "pool",
-          .by_default = by_default,
-          .level = pools_level};
+          .by_default = by_default};
 }
 constexpr std::array move_disk_flags{
     pool_flag("the pool to move the disk to"),
     flag_spec{
         .name = "--live",
-        .help = "keep the VM running: copy all its disks to a spare node, and migrate it live",
-        .level = live_move_level},
+        .help = "keep the VM running: copy all its disks to a spare node, and migrate it live"},
     tenant};
 constexpr std::array create_disk_flags{
     size, pool_flag("storage pool for the disk", "default"),
@@ -145,11 +141,6 @@ result disk_set(const invocation& i, const request_context& c) {
       [&] { return has_limits ? fill_limits(i, *set.mutable_io()) : checked{}; });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
-}
-
-/// Earlier releases would ignore the limits if the size is given too.
-std::uint32_t level_of_disk_set(const invocation& i) {
-  return i.has("--size") && (i.has("--iops") || i.has("--bandwidth")) ? stacks_level : 0;
 }
 
 tl::expected<std::string, error> progress_of_disk_move(const pb::Answer& shown,
@@ -494,8 +485,7 @@ const resource& disk_resource() {
                         disk_detach},
            command_spec{"disk", "set", disk_arg, set_disk_flags,
                         "enlarge a disk, or set its I/O limits or its protection",
-                        "disk set data --size 100G",
-                        contract::log_entry("Disk").needs(level_of_disk_set), action::request,
+                        "disk set data --size 100G", contract::log_entry("Disk"), action::request,
                         disk_set_request, make_relative_growth},
            command_spec{"disk", "move", disk_arg, move_disk_flags,
                         "move a disk to another pool, live or when no guest uses it",

@@ -6,7 +6,6 @@
 
 #include "messages/domain/disk_description.hpp"
 #include "messages/domain/firmware.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -275,7 +274,7 @@ command_spec disk_recover_command() {
           recover_flags,
           "list disks that the cluster does not know, or recreate a VM from them",
           "disk recover --all",
-          contract::log_entry("Vm|Disk|FoundDisks|EachVm").needs(survey_level),
+          contract::log_entry("Vm|Disk|FoundDisks|EachVm"),
           action::request,
           disk_recover,
           make_disk_recovery};

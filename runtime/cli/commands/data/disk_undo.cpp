@@ -2,7 +2,6 @@
 #include <array>
 #include <string>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/saved_blocks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/units.hpp"
@@ -44,7 +43,7 @@ command_spec disk_undo_command() {
           undo_flags,
           "copy a disk, and put the blocks that a repair overwrote back into the copy",
           "disk undo db db-before",
-          contract::log_entry("Disk").needs(evidence_level),
+          contract::log_entry("Disk"),
           action::request,
           disk_undo};
 }

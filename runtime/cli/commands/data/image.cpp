@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "messages/domain/file_ids.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/checksum_list.hpp"
@@ -70,11 +69,6 @@ std::string known_image_names(const char* separator) {
 /// Returns null unless the command has no source, and the name of a vendor's image.
 const model::known_image* vendor_image_of(const invocation& i) {
   return i.args.size() > 1 || i.has("--on-node") ? nullptr : model::find_known_image(i.arg(0));
-}
-
-std::uint32_t level_of_image(const invocation& i) {
-  if (vendor_image_of(i) != nullptr) return vendor_images_level;
-  return i.value("--tenant").value_or(std::string{star}) == star ? 0 : permissions_level;
 }
 
 checked check_image_name(const invocation& i) {
@@ -307,8 +301,8 @@ const resource& image_resource() {
       .commands = {{"image", "add", add_args, add_flags,
                     "add a known image by name, or a qcow2, raw or ISO file or URL",
                     "image add debian12 ./debian.qcow2",
-                    contract::change("Image").needs(level_of_image).waits().uploads(1),
-                    action::request, add_image, make_image_add},
+                    contract::change("Image").waits().uploads(1), action::request, add_image,
+                    make_image_add},
                    {"image", "show", image_arg, stale_flag,
                     "show an image, its nodes and the VMs that use it", "image show debian12",
                     contract::read("Image"), action::request, show_image},

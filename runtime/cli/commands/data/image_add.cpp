@@ -109,14 +109,14 @@ class image_add final : public procedure {
   }
 
   /// Skips the upload if the caller lacks the required role, so that the node rejects the job
-  /// immediately. Nodes of earlier releases have no roles, so a failed query is ignored.
+  /// immediately.
   task::step on_permissions(const command_result& got) {
+    if (!got.ok()) return finish_with(got);
     const auto is_enough = [&](const pb::Access::Grant& has) {
       return has.role() >= pb::ROLE_OPERATOR &&
              (has.tenant() == "*" || has.tenant() == import_.tenant());
     };
-    if (got.ok() && std::ranges::none_of(got.answer->caller().grants(), is_enough))
-      return begin_job({});
+    if (std::ranges::none_of(got.answer->caller().grants(), is_enough)) return begin_job({});
     if (import_.tenant().empty()) return on_quota({});
     stage_ = stage::quota;
     pb::Query q;

@@ -161,7 +161,7 @@ class sorted_list final : public procedure {
     auto answer = std::make_shared<pb::Answer>();
     auto& items = *answer->mutable_vms();
     for (auto& vm : selected_.take()) *items.add_vms() = std::move(vm);
-    items.set_truncated(selected_.more() || vm_pages_.truncated());
+    items.set_truncated(selected_.more());
     if (selected_.more())
       items.set_next(list_cursor_text(sort_key_of(items.vms(items.vms_size() - 1), sort_by_)));
     out.answer = std::move(answer);
@@ -308,8 +308,7 @@ class disk_list final : public procedure {
     auto items = std::make_shared<disk_items>();
     items->rows = selected_.take();
     if (!cursor_ && !inv_.has("--tenant")) items->found = found_.rows();
-    items->truncated =
-        selected_.more() || vms_.truncated() || nodes_.truncated() || leftovers_truncated_;
+    items->truncated = selected_.more() || leftovers_truncated_;
     if (selected_.more()) items->next = list_cursor_text(items->rows.back());
     auto out = inv_.has("--detached") ? detached_.page() : vms_.page();
     out.disks = std::move(items);

@@ -10,7 +10,6 @@
 #include <set>
 #include <utility>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/standby.hpp"
 #include "runtime/base/text/backup_target.hpp"
 #include "runtime/base/text/calendar.hpp"
@@ -65,8 +64,7 @@ constexpr std::array shared_flags{
         .name = "--every",
         .value = "TIME",
         .help = "also run at this interval from --at, such as 15m or 6h; `day` means once a day",
-        .by_default = "day; with --do follow 15m",
-        .level = policy_intervals_level},
+        .by_default = "day; with --do follow 15m"},
     flag_spec{.name = "--on",
               .value = "DAYS",
               .help = "days on which the policy runs, such as mon-fri or sat,sun",
@@ -115,8 +113,7 @@ constexpr std::array shared_flags{
     flag_spec{.name = "--from",
               .value = "URL",
               .help = "the target that has the backups",
-              .group = standby_group,
-              .level = standby_level},
+              .group = standby_group},
     flag_spec{.name = "--pool",
               .value = "POOL",
               .help = "pool for the copies, and for the disks after a failover; "
@@ -189,8 +186,7 @@ constexpr std::array policy_run_flags{
     full_flag, full_check_flag,
     flag_spec{.name = "--test",
               .help = "with --do follow: test the failover, by booting each VM's newest copy "
-                      "without a network",
-              .level = standby_level}};
+                      "without a network"}};
 constexpr std::array policy_clear_flags{
     flag_spec{.name = "--vm",
               .value = "VM",
@@ -483,12 +479,6 @@ std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
   return names_target(plan.inv) ? std::make_unique<target_check>(plan) : nullptr;
 }
 
-std::uint32_t level_of_policy(const invocation& i) {
-  if (i.value("--check-share").value_or("1/30") != "1/30") return check_share_level;
-  if (i.value("--do") == "follow") return standby_level;
-  return i.value("--unattached-disks") == "on" ? disk_backups_level : 0;
-}
-
 tl::expected<std::string, error> progress_of_policy_run(const pb::Answer& shown, log_index begun) {
   int left = 0;
   name_list failed;
@@ -557,37 +547,33 @@ pb::PolicyRun run_with_options(const invocation& i) {
 
 const resource& policy_resource() {
   static const resource all{
-      .commands = {{"policy", "create", new_policy_arg, policy_create_flags,
-                    "schedule backups, snapshots, starts or stops of VMs, or copies for a standby",
-                    "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
-                    contract::log_entry("Policy").needs(level_of_policy), action::request,
-                    change_policy, make_target_check},
-                   {"policy", "set", policy_arg, policy_set_flags,
-                    "change, pause or resume a policy, or set its secrets",
-                    "policy set nightly --keep 14d,6m",
-                    contract::log_entry("Policy").needs(level_of_policy), action::request,
-                    change_policy, make_target_check},
-                   {"policy", "show", policy_arg, policy_show_flags,
-                    "show a policy and the status of each of its VMs", "policy show nightly",
-                    contract::read("Policy"), action::request, show_policy},
-                   {"policy", "list", no_args, policy_list_flags,
-                    "list all policies and their problems", "policy list",
-                    contract::read("PolicyList"), action::request, list_policies},
-                   {"policy", "run", policy_arg, policy_run_flags,
-                    "run a policy now, in addition to its schedule", "policy run nightly",
-                    contract::log_entry("Policy").followed_by(follow_policy_run), action::request,
-                    run_or_delete_policy},
-                   {"policy", "delete", policy_arg, no_flags,
-                    "delete a policy; its backups and snapshots are kept", "policy delete nightly",
-                    contract::log_entry(), action::request, run_or_delete_policy},
-                   {"policy", "clear", policy_arg, policy_clear_flags,
-                    "delete the copies of a policy that follows backups",
-                    "policy clear site-a --vm web", contract::log_entry().needs(standby_level),
-                    action::request, clear_policy, make_forget_confirmation},
-                   {"policy", "forget", target_arg, forget_flags,
-                    "remove the stored secrets of an unused backup target",
-                    "policy forget /mnt/backups", contract::log_entry(), action::request,
-                    forget_target, make_forget_confirmation}},
+      .commands =
+          {{"policy", "create", new_policy_arg, policy_create_flags,
+            "schedule backups, snapshots, starts or stops of VMs, or copies for a standby",
+            "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
+            contract::log_entry("Policy"), action::request, change_policy, make_target_check},
+           {"policy", "set", policy_arg, policy_set_flags,
+            "change, pause or resume a policy, or set its secrets",
+            "policy set nightly --keep 14d,6m", contract::log_entry("Policy"), action::request,
+            change_policy, make_target_check},
+           {"policy", "show", policy_arg, policy_show_flags,
+            "show a policy and the status of each of its VMs", "policy show nightly",
+            contract::read("Policy"), action::request, show_policy},
+           {"policy", "list", no_args, policy_list_flags, "list all policies and their problems",
+            "policy list", contract::read("PolicyList"), action::request, list_policies},
+           {"policy", "run", policy_arg, policy_run_flags,
+            "run a policy now, in addition to its schedule", "policy run nightly",
+            contract::log_entry("Policy").followed_by(follow_policy_run), action::request,
+            run_or_delete_policy},
+           {"policy", "delete", policy_arg, no_flags,
+            "delete a policy; its backups and snapshots are kept", "policy delete nightly",
+            contract::log_entry(), action::request, run_or_delete_policy},
+           {"policy", "clear", policy_arg, policy_clear_flags,
+            "delete the copies of a policy that follows backups", "policy clear site-a --vm web",
+            contract::log_entry(), action::request, clear_policy, make_forget_confirmation},
+           {"policy", "forget", target_arg, forget_flags,
+            "remove the stored secrets of an unused backup target", "policy forget /mnt/backups",
+            contract::log_entry(), action::request, forget_target, make_forget_confirmation}},
       .views = {policies_view()}};
   return all;
 }

@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -26,13 +25,9 @@ void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f);
 [[nodiscard]] std::vector<std::string> selector_texts(const pb::Policy& p);
 
 inline constexpr flag_spec full_flag{
-    .name = "--full",
-    .help = "read the whole disks, instead of building on the previous backup",
-    .level = disk_backups_level};
+    .name = "--full", .help = "read the whole disks, instead of building on the previous backup"};
 inline constexpr flag_spec full_check_flag{
-    .name = "--full-check",
-    .help = "afterwards, read and check all data in the repository",
-    .level = disk_backups_level};
+    .name = "--full-check", .help = "afterwards, read and check all data in the repository"};
 /// Returns a request that has only the options of these two flags.
 [[nodiscard]] pb::PolicyRun run_with_options(const invocation& i);
 

@@ -4,7 +4,6 @@
 #include <map>
 #include <set>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -233,13 +232,12 @@ const resource& pool_resource() {
   static const resource all{
       .commands = {{"pool", "add", pool_add_args, pool_add_flags,
                     "add a directory on the nodes in which to store disks", "pool add ssd /mnt/ssd",
-                    contract::log_entry("PoolList").needs(pools_level), action::request, pool_add,
-                    make_pool_add},
+                    contract::log_entry("PoolList"), action::request, pool_add, make_pool_add},
                    {"pool", "list", no_args, pool_list_flags, "list the pools and their usage",
                     "pool list", contract::read("PoolList"), action::request, pool_list},
                    {"pool", "remove", pool_arg, pool_remove_flags,
-                    "stop using a pool that has no disks", "pool remove ssd",
-                    contract::log_entry().needs(pools_level), action::request, pool_remove}},
+                    "stop using a pool that has no disks", "pool remove ssd", contract::log_entry(),
+                    action::request, pool_remove}},
       .views = {{pb::Answer::kPoolsFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return pools_text(r.answer->pools(), inv);

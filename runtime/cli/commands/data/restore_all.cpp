@@ -19,8 +19,6 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
-#include "messages/domain/levels.hpp"
-#include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/site_trial.hpp"
@@ -160,15 +158,10 @@ class site_restore final : public procedure {
 
   task::step on_status(const command_result& got, task_clock now) {
     if (!got.ok()) return finish_with(got);
-    can_adopt_ = got.answer->status().level() >= adoption_level;
-    if ((is_dry_run() || plan_->is_failback()) && !can_adopt_)
-      return finish_with(feature_level_error());
-    for (const auto& m : got.answer->status().members()) {
-      if (m.role() != "witness" && m.state() == "ready") ready_nodes_.push_back(m.id());
+    for (const auto& m : got.answer->status().members())
       plan_->add_member(m.id(), is_healthy_state(m.state()));
-    }
     plan_->add_problems(got.answer->status().problems());
-    if (can_adopt_ && inv_.has("--accept-loss") && inv_.has("--others-are-off"))
+    if (inv_.has("--accept-loss") && inv_.has("--others-are-off"))
       return ask_for(stage::saved_state, &pb::Query::mutable_saved_state);
     stage_ = stage::vms;
     return vm_pages_.ask(now, timeout_ms_);
@@ -244,7 +237,6 @@ class site_restore final : public procedure {
     if (!plan_->settings.empty() && !is_dry_run())
       return send_one(
           build::propose(frame_kind::command, plan_->settings.front().second, context(now)));
-    if (!can_adopt_) return begin_restores(now);
     stage_ = stage::trials;
     trial_ = std::make_unique<site_trial>(*plan_);
     return send_one(trial_->next_request(context(now)));
@@ -286,10 +278,7 @@ class site_restore final : public procedure {
     pb::JobStart what;
     what.set_lasts(true);
     *what.mutable_restore() = vm.fetch;
-    const node_id node{can_adopt_ ? vm.fetch.restore().nodes(0)
-                       : ready_nodes_.empty()
-                           ? 0
-                           : ready_nodes_[hash_text(vm.shown()) % ready_nodes_.size()]};
+    const node_id node{vm.fetch.restore().nodes(0)};
     worker.restored_name = !vm.new_name.empty() ? vm.new_name : vm.disk.empty() ? vm.name : vm.disk;
     return worker.job.emplace("restore of " + vm.shown(), timeout_ms_).start(std::move(what), node);
   }
@@ -481,9 +470,7 @@ class site_restore final : public procedure {
   std::unique_ptr<site_plan> plan_;
   std::unique_ptr<site_trial> trial_;
   stage stage_ = stage::status;
-  bool can_adopt_ = false;
   bool restores_site_ = false;  // an admin has said that the former hosts are off
-  std::vector<std::uint64_t> ready_nodes_;
   pages vm_pages_{{"vm", "list"}};
   pages rule_pages_{{"rule", "list"}};
   target_request stores_;

@@ -5,7 +5,6 @@
 
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/image_holders.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -32,19 +31,16 @@ constexpr std::array snapshot_flags{tenant};
 constexpr std::array snapshot_create_flags{
     flag_spec{.name = "--memory",
               .help = "also save the running guest's memory, for warm starts; clones get any "
-                      "secrets in that memory",
-              .level = warm_level},
+                      "secrets in that memory"},
     freeze_flag, tenant, time_limit};
 constexpr std::array snapshot_restore_flags{
     flag_spec{.name = "--restart",
               .help = "shut the VM down first if it runs, and start it again; disks that are newer "
-                      "than the snapshot stay as they are",
-              .level = stacks_level},
+                      "than the snapshot stay as they are"},
     flag_spec{.name = "--save-as",
               .value = "NAME",
               .help = "first save the present state as the snapshot VM@NAME",
-              .kind = completes::name,
-              .level = stacks_level},
+              .kind = completes::name},
     flag_spec{.name = "--cold", .help = "boot normally, even if the snapshot has saved memory"},
     flag_spec{
         .name = "--force",
@@ -171,7 +167,6 @@ class snapshot_create final : public procedure {
   node_job job_;
 };
 
-/// A node of an earlier release would silently ignore the newer flags.
 std::unique_ptr<procedure> make_create(const procedure_plan& plan) {
   return within_time_limit(plan, std::make_unique<snapshot_create>(plan));
 }

@@ -111,7 +111,6 @@ std::optional<task::step> upload::on_reply(const reply& r) {
     const auto done = got.answer->job().done_bytes();
     node_ = got.node;
     tries_ = 0;
-    skips_holes_ = got.answer->job().accepts_zeroes();
     is_in_order_ = is_in_order_ && (!sent_bytes_ || done > confirmed_bytes_);
     confirmed_bytes_ = done;
     if (!sent_bytes_) sent_bytes_ = done;
@@ -180,7 +179,7 @@ task::step upload::send_from_file() {
           make_error(errc::invalid_argument,
                      size ? path_ + ": truncated during the upload" : size.error().message));
     const auto end = offset_ + *sent_bytes_ + data.size();
-    const auto next = skips_holes_ ? std::min(next_data(file_.get(), end), offset_ + size_) : end;
+    const auto next = std::min(next_data(file_.get(), end), offset_ + size_);
     out.send.push_back(chunk_request(std::move(data), next - end));
   }
   out.progress = progress_text("uploading", subject_, confirmed_bytes_, size_);

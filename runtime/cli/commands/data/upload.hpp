@@ -76,7 +76,6 @@ class upload {
   std::uint64_t confirmed_bytes_ = 0;        // bytes that the node has confirmed
   int in_flight_ = 0;                        // requests in flight
   bool is_in_order_ = true;                  // false once a chunk is lost
-  bool skips_holes_ = false;                 // nodes of earlier releases need every zero
   std::optional<command_result> failed_;
   int tries_ = 0;
   command_result end_;

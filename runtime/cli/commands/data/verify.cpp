@@ -101,8 +101,6 @@ std::string verify_progress_text(const pb::NamedDisk& disk) {
   if (std::ranges::count_if(replicas, [](const auto& c) { return is_in_sync(c); }) < 2 &&
       !disk.verifying().may_be_alone())
     return "waiting until another replica is in sync";
-  if (!disk.verifying().begun() && disk.verifying().may_be_alone() && !disk.vm().empty())
-    return "waiting for the node; a VM that release 0.9.0 has started must restart first";
   if (!disk.verifying().begun()) return "waiting for the node that compares them";
   return std::to_string(disk.verifying().percent()) + " %";
 }

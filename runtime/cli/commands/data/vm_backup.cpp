@@ -10,7 +10,6 @@
 #include <optional>
 
 #include "messages/domain/firmware.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/archive/qcow2_file.hpp"
@@ -309,12 +308,6 @@ class backup_create final : public backup_download {
   sha256 hash_;
 };
 
-/// A node of an earlier release would mistake a restore from a target for an import without a file.
-std::uint32_t level_of_restore(const invocation& i) {
-  if (restores_all(i) || i.has("--replace")) return layers_level;
-  return i.has("--vm") ? restores_level : 0;
-}
-
 std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
   auto work =
       plan.inv.stream != nullptr ? make_backup_stream(plan) : std::make_unique<backup_create>(plan);
@@ -348,27 +341,26 @@ const resource& vm_export_resource() {
 
 const resource& backup_resource() {
   static const resource all{
-      .commands =
-          {{"backup", "create", create_args, backup_flags,
-            "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
-            "backup create web web.qcow2", contract::change().downloads(1), action::request,
-            create_backup, make_backup_create},
-           {"backup", "restore", restore_args, restore_flags,
-            "restore a VM from a local file, or VMs from a backup target",
-            "backup restore web.qcow2 web2",
-            contract::change("Vm|Disk|EachVm|Done").needs(level_of_restore).waits().uploads(0),
-            action::request, backup_restore, make_backup_restore},
-           {"backup", "test", test_args, test_flags,
-            "test a VM's backup by booting it without a network", "backup test web",
-            contract::change("BackupTest").needs(restores_level).waits(), action::request,
-            fetch_backup, make_backup_fetch},
-           {"backup", "attach", test_args, attach_flags,
-            "give a running VM a backup as a read-only disk, to get single files back",
-            "backup attach web", contract::change("AttachedBackup").needs(layers_level).waits(),
-            action::request, fetch_backup, make_backup_fetch},
-           {"backup", "detach", test_args, detach_flags, "remove the attached backup from a VM",
-            "backup detach web", contract::change(), action::request, find_attached_backup,
-            make_backup_detach}},
+      .commands = {{"backup", "create", create_args, backup_flags,
+                    "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
+                    "backup create web web.qcow2", contract::change().downloads(1), action::request,
+                    create_backup, make_backup_create},
+                   {"backup", "restore", restore_args, restore_flags,
+                    "restore a VM from a local file, or VMs from a backup target",
+                    "backup restore web.qcow2 web2",
+                    contract::change("Vm|Disk|EachVm|Done").waits().uploads(0), action::request,
+                    backup_restore, make_backup_restore},
+                   {"backup", "test", test_args, test_flags,
+                    "test a VM's backup by booting it without a network", "backup test web",
+                    contract::change("BackupTest").waits(), action::request, fetch_backup,
+                    make_backup_fetch},
+                   {"backup", "attach", test_args, attach_flags,
+                    "give a running VM a backup as a read-only disk, to get single files back",
+                    "backup attach web", contract::change("AttachedBackup").waits(),
+                    action::request, fetch_backup, make_backup_fetch},
+                   {"backup", "detach", test_args, detach_flags,
+                    "remove the attached backup from a VM", "backup detach web", contract::change(),
+                    action::request, find_attached_backup, make_backup_detach}},
       .views = {fetch_view(),
                 {pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) { return r.text; },

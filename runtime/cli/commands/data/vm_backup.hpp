@@ -5,7 +5,6 @@
 #include <array>
 #include <memory>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/cli/commands/data/target_request.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -26,7 +25,6 @@ inline constexpr flag_spec before_flag{
     .name = "--before",
     .value = "TIME",
     .help = "use the newest backups from before this time in UTC, such as '2026-12-24 18:00'",
-    .level = adoption_level,
     .offered = offered_in::calls};
 inline constexpr flag_spec cluster_flag{.name = "--cluster",
                                         .value = "ID",
@@ -34,7 +32,6 @@ inline constexpr flag_spec cluster_flag{.name = "--cluster",
                                             "use the backups of this cluster, or the copies that a "
                                             "policy keeps of them; the start of its id is enough",
                                         .by_default = "this cluster, if it has any",
-                                        .level = adoption_level,
                                         .offered = offered_in::calls};
 
 inline constexpr std::array restore_flags{
@@ -65,14 +62,12 @@ inline constexpr std::array restore_flags{
         .value = "NAME",
         .help =
             "with --vm: restore only this disk, as a detached one; the VM's own disk has its name",
-        .level = adoption_level,
         .offered = offered_in::calls},
     flag_spec{.name = "--pool",
               .value = "POOL",
               .help = "put all restored disks into this pool",
               .kind = completes::name,
-              .by_default = "the pool that each disk had",
-              .level = adoption_level},
+              .by_default = "the pool that each disk had"},
     flag_spec{.name = "--replace",
               .help = "give the existing, stopped VM the backup's disks, and keep its current ones "
                       "as a snapshot; with --all and --cluster, fail back: the VMs also get the "
@@ -80,7 +75,6 @@ inline constexpr std::array restore_flags{
               .offered = offered_in::calls},
     flag_spec{.name = "--start",
               .help = "with --all: also start the VMs that were stopped in their backups",
-              .level = standby_level,
               .offered = offered_in::calls},
     accept_host_flag,
     flag_spec{.name = "--accept-loss",
@@ -91,7 +85,6 @@ inline constexpr std::array restore_flags{
         .name = "--dry-run",
         .help =
             "change nothing, and show what would be restored, where, and with which differences",
-        .level = adoption_level,
         .offered = offered_in::calls},
     flag_spec{.name = "--as",
               .value = "NAME",

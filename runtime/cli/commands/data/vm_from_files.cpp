@@ -159,11 +159,9 @@ command_result vm_from_files::with_file_names(command_result r) const {
 }
 
 task::step vm_from_files::create_vm(const command_result& image, task_clock now) {
-  auto vm = vm_to_create(image.answer->images().items(0), image.node);
-  if (!vm) return roll_back(result_of(vm.error()), now);
   stage_ = stage::create;
   pb::Command c;
-  *c.mutable_vm_create() = std::move(*vm);
+  *c.mutable_vm_create() = vm_to_create(image.answer->images().items(0));
   return send_one(build::propose(frame_kind::planned, c, context(now)));
 }
 

@@ -4,9 +4,9 @@
 //   first query ─► dry run ─► upload the files ─► the node makes them the disks of the new VM
 //
 // The dry run reports any foreseeable failure before the first file is sent, and chooses the node.
-// If it chooses none, as below adoption_level, the node builds an image, and `vm create` follows.
-// That image exists until the VM has written to its disks, and is deleted if the VM cannot be
-// created.
+// If it chooses none, as for a VM whose disks cannot have replicas, the node builds an image, and
+// `vm create` follows. That image exists until the VM has written to its disks, and is deleted if
+// the VM cannot be created.
 #pragma once
 
 #include <cstdint>
@@ -45,10 +45,8 @@ class vm_from_files : public procedure {
   /// Returns the import request for all files, in the order in which they were added. Its hashes
   /// are used only after the files are uploaded.
   [[nodiscard]] virtual pb::ImageImport image_to_add() const = 0;
-  /// Returns the command that creates the VM. `on` is the node that built or found the image. If
-  /// this returns an error, the image is deleted.
-  [[nodiscard]] virtual tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
-                                                                       node_id on) const = 0;
+  /// Returns the command that creates the VM from the image.
+  [[nodiscard]] virtual pb::VmCreate vm_to_create(const pb::Image& image) const = 0;
   /// Returns the VM whose disks the files become without an image.
   [[nodiscard]] virtual pb::VmCreate vm_to_adopt() const = 0;
   /// Returns a warning for the user, in text and JSON, once the VM is created; empty if none.

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <optional>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
@@ -48,18 +47,11 @@ class restore_from_file final : public vm_from_files {
     if (!vm) return finish_with(vm.error());
     create_ = std::move(*vm);
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
-    // A node of an earlier release would store these settings, but not act on them.
-    checks_level_ = manifest_.spec.tracks_changes() || manifest_.spec.out_of_services() ||
-                    manifest_.spec.is_protected();
-    return checks_level_ ? send_one(local_status(context().timeout_ms)) : look_for_vm();
-  }
-
- private:
-  task::step look_for_vm() {
     const auto& spec = create_.spec();
     return send_one(show_vm_or_disk(spec.tenant(), spec.name(), false, context()));
   }
 
+ private:
   /// Validates and opens all files up front, so that each upload reads the validated file even if
   /// its path is replaced later.
   tl::expected<void, error> open_files() {
@@ -84,11 +76,8 @@ class restore_from_file final : public vm_from_files {
     return {};
   }
 
-  /// Checks that the VM's name is free. This check works at every feature level.
+  /// Checks that the VM's name is free.
   task::step on_first_answer(command_result got, task_clock now) override {
-    if (std::exchange(checks_level_, false) && got.ok())
-      return got.answer->status().level() < disk_backups_level ? finish_with(feature_level_error())
-                                                               : look_for_vm();
     if (got.ok())
       return finish_with(make_error(errc::already_exists,
                                     "VM '" + create_.spec().name() + "' already exists",
@@ -101,16 +90,10 @@ class restore_from_file final : public vm_from_files {
   }
 
   task::step on_check(command_result got) override {
-    // Earlier releases have no dry run, so errors appear only when the VM is created. The first
-    // release rejects an unknown command with permission_denied and no log index.
-    const bool supports_check = got.failure.code != errc::unsupported &&
-                                (got.failure.code != errc::permission_denied || got.index);
-    if (!got.ok() && supports_check) return finish_with(std::move(got));
-    // A cluster that supports the dry run also supports images that belong to a tenant.
-    if (supports_check) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
+    if (!got.ok()) return finish_with(std::move(got));
+    image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
     auto next = transfer("backup " + inv().args[0]);
-    next.note = archive::describe_differences(manifest_, create_, image_,
-                                              got.ok() ? &got.answer->vm() : nullptr);
+    next.note = archive::describe_differences(manifest_, create_, image_, &got.answer->vm());
     return next;
   }
 
@@ -139,13 +122,8 @@ class restore_from_file final : public vm_from_files {
     return out;
   }
 
-  [[nodiscard]] tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
-                                                               node_id on) const override {
-    if (image.files_size() == image_.files_size()) return create_;
-    return tl::unexpected(make_error(
-        errc::unsupported,
-        "node " + to_string(on) + " runs an older release, which can restore only one disk",
-        "use --connect to reach a node that has been updated"));
+  [[nodiscard]] pb::VmCreate vm_to_create(const pb::Image& /*image*/) const override {
+    return create_;
   }
 
   [[nodiscard]] pb::VmCreate vm_to_adopt() const override {
@@ -157,7 +135,6 @@ class restore_from_file final : public vm_from_files {
   std::optional<archive_reader> archive_;  // if set, replaces the local files
   archive::manifest manifest_;
   pb::VmCreate create_;
-  bool checks_level_ = false;
   pb::Image image_;
 };
 

@@ -8,7 +8,6 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/identity.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/pci_layout.hpp"
 #include "messages/domain/vm_defaults.hpp"
@@ -59,8 +58,8 @@ pb::Firmware firmware_for(imports::firmware was) {
 
 class import_planner {
  public:
-  import_planner(const invocation& i, const imports::source& from, std::uint32_t level)
-      : inv_(i), level_(level), from_(from), source_vm_(from.vm), spec_(out_.spec) {}
+  import_planner(const invocation& i, const imports::source& from)
+      : inv_(i), from_(from), source_vm_(from.vm), spec_(out_.spec) {}
 
   tl::expected<import_plan, error> plan() {
     import_description();
@@ -265,7 +264,7 @@ class import_planner {
     for (int n = 0; n < std::max(count, 1); ++n) {
       auto name = n < spec_.nics_size() ? spec_.nics(n).name() : "";
       const auto was = card_at(n).name;
-      if (name.empty() && level_ >= pci_layout_level && is_nic_name(was) &&
+      if (name.empty() && is_nic_name(was) &&
           std::ranges::count(spec_.nics(), was, &pb::NicSpec::name) == 0)
         name = was;
       if (n < spec_.nics_size()) spec_.mutable_nics(n)->set_name(name);
@@ -293,11 +292,9 @@ class import_planner {
               name + " is assumed; if the guest has another, " +
                   (inv_.has("--nic-name") || name != "ens192" ? "" : "such as ens160, ") +
                   "add --nic-name");
-    else if (card.name.empty() && level_ >= pci_layout_level)
+    else if (card.name.empty())
       add_row(report_row::TRANSLATED, what, was,
               name + ": if the guest's settings have another name, add --nic-name");
-    else if (level_ < pci_layout_level && is_nic_name(card.name))
-      add_row(report_row::LOST, what, card.name, name + ": update all nodes to keep the name");
     else
       add_row(report_row::LOST, what, was,
               name + ": before the export, match the NIC by MAC address in the guest");
@@ -410,7 +407,6 @@ class import_planner {
   }
 
   const invocation& inv_;
-  const std::uint32_t level_;
   const imports::source& from_;
   imports::description source_vm_;
   import_plan out_;
@@ -419,9 +415,8 @@ class import_planner {
 
 }  // namespace
 
-tl::expected<import_plan, error> plan_import(const invocation& i, const imports::source& from,
-                                             std::uint32_t level) {
-  return import_planner{i, from, level}.plan();
+tl::expected<import_plan, error> plan_import(const invocation& i, const imports::source& from) {
+  return import_planner{i, from}.plan();
 }
 
 void keep_addresses(import_plan& plan, const pb::NetworkItems& networks) {

@@ -8,7 +8,6 @@
 #include <tl/expected.hpp>
 #include <vector>
 
-#include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/cli/core/commands.hpp"
@@ -31,10 +30,8 @@ struct import_plan {
 };
 
 /// Flags override the source's settings. Fails with invalid_argument if a flag is invalid.
-/// `level` is the cluster's feature level.
 [[nodiscard]] tl::expected<import_plan, error> plan_import(const invocation& i,
-                                                           const imports::source& from,
-                                                           std::uint32_t level = limits::level);
+                                                           const imports::source& from);
 
 /// Assigns the source's static addresses to those NICs whose network is a LAN with that subnet.
 void keep_addresses(import_plan& plan, const pb::NetworkItems& networks);

@@ -15,7 +15,6 @@
 #include <utility>
 #include <vector>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
@@ -36,17 +35,6 @@
 
 namespace blixard::cli {
 namespace {
-
-/// Returns the feature level that the import needs.
-std::uint32_t import_level_for(const import_plan& plan) {
-  const auto& spec = plan.spec;
-  // An older node would call such a file damaged, after the whole upload.
-  if (std::ranges::any_of(plan.files, &imports::layer::has_footer)) return adoption_level;
-  if (!std::ranges::all_of(spec.nics(), &std::string::empty, &pb::NicSpec::name))
-    return pci_layout_level;
-  if (spec.is_protected()) return 4;
-  return spec.pool().empty() && spec.first_boot().network_config().empty() ? 2 : pools_level;
-}
 
 constexpr std::array import_args{
     arg_spec{.name = "FILE", .kind = completes::file},
@@ -85,7 +73,6 @@ std::span<const flag_spec> import_flags() {
                    "--node --require --label --tenant --pool --protection --hostname --password "
                    "--user --ssh-key --password-hash --ssh-password --user-data --network-config"))
         continue;
-      flag.level = 0;  // the import checks the level of the whole VM
       out.push_back(flag);
     }
     out.push_back(time_limit);
@@ -180,6 +167,7 @@ class vm_import final : public vm_from_files {
     if (!plan_.report.problems().empty())
       return end_with_report(result_of(failure_of(plan_.report)));
     if (const auto files = open_files(); !files) return finish_with(files.error());
+    // The answer identifies the connected node, which is preferred for the upload.
     return send_one(build::local_status(context().timeout_ms));
   }
 
@@ -262,16 +250,8 @@ class vm_import final : public vm_from_files {
   /// node can start is pointless.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (!got.ok()) return end_with_report(std::move(got));
-    if (got.answer->has_status() && got.answer->status().level() < pci_layout_level) {
-      auto planned = plan_import(inv(), source_, got.answer->status().level());
-      if (!planned) return finish_with(planned.error());
-      plan_ = std::move(*planned);
-      plan_.spec.set_image(image_.name());
-    }
     if (got.answer->has_networks())
       keep_addresses(plan_, got.answer->networks());
-    else if (got.answer->status().level() < import_level_for(plan_))
-      return finish_with(feature_level_error());
     else if (!plan_.addresses.empty())
       return ask_for_networks();
     pb::VmCheck wanted;
@@ -305,8 +285,7 @@ class vm_import final : public vm_from_files {
 
   [[nodiscard]] pb::ImageImport image_to_add() const override { return image_; }
 
-  [[nodiscard]] tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
-                                                               node_id /*on*/) const override {
+  [[nodiscard]] pb::VmCreate vm_to_create(const pb::Image& image) const override {
     auto out = vm_to_adopt();
     auto& spec = *out.mutable_spec();
     if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image.firmware() == pb::FIRMWARE_UEFI)

@@ -1,7 +1,6 @@
 // The `network` commands, which manage the networks of VMs.
 #include <algorithm>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"
@@ -42,39 +41,29 @@ constexpr flag_spec network_tenant_flag{
     .value = "T",
     .help = "tenant that may use the network, '*' for all, or none; replaces the current list",
     .kind = completes::name,
-    .repeated = true,
-    .level = permissions_level};
-constexpr flag_spec subnet6{.name = "--subnet6",
-                            .value = "RANGE",
-                            .help = "IPv6 subnet of a LAN, such as 2001:db8:1::/64",
-                            .level = lans_level};
-constexpr flag_spec gateway{.name = "--gateway",
-                            .value = "ADDRESS",
-                            .help = "default gateway of a LAN, or none",
-                            .level = lans_level};
-constexpr flag_spec gateway6{.name = "--gateway6",
-                             .value = "ADDRESS",
-                             .help = "IPv6 default gateway of a LAN, or none",
-                             .level = lans_level};
+    .repeated = true};
+constexpr flag_spec subnet6{
+    .name = "--subnet6", .value = "RANGE", .help = "IPv6 subnet of a LAN, such as 2001:db8:1::/64"};
+constexpr flag_spec gateway{
+    .name = "--gateway", .value = "ADDRESS", .help = "default gateway of a LAN, or none"};
+constexpr flag_spec gateway6{
+    .name = "--gateway6", .value = "ADDRESS", .help = "IPv6 default gateway of a LAN, or none"};
 constexpr flag_spec vm_range{
     .name = "--range",
     .value = "RANGE",
     .help = "addresses (A-B or A/BITS) of a LAN that the cluster assigns to VMs, or none",
-    .repeated = true,
-    .level = lans_level};
+    .repeated = true};
 constexpr flag_spec floating_range{
     .name = "--floating",
     .value = "RANGE",
     .help = "addresses (A-B or A/BITS) of a LAN that the cluster assigns to services, or none",
-    .repeated = true,
-    .level = lans_level};
+    .repeated = true};
 constexpr flag_spec firewall{.name = "--firewall",
                              .value = "on|off",
                              .help = "apply rules and policies to the VMs on a LAN",
                              .kind = completes::choice,
                              .choices = "on|off",
-                             .by_default = "off",
-                             .level = lans_level};
+                             .by_default = "off"};
 constexpr flag_spec inbound_policy{.name = "--inbound",
                                    .value = "POLICY",
                                    .help =
@@ -82,15 +71,13 @@ constexpr flag_spec inbound_policy{.name = "--inbound",
                                        "those from the tenant's VMs on this network",
                                    .kind = completes::choice,
                                    .choices = "allow|tenant|deny",
-                                   .by_default = "tenant",
-                                   .level = lans_level};
+                                   .by_default = "tenant"};
 constexpr flag_spec outbound_policy{.name = "--outbound",
                                     .value = "POLICY",
                                     .help = "connections from VMs that no rule matches",
                                     .kind = completes::choice,
                                     .choices = "allow|tenant|deny",
-                                    .by_default = "allow",
-                                    .level = lans_level};
+                                    .by_default = "allow"};
 constexpr std::array new_network_flags{
     subnet,
     dns,
@@ -217,10 +204,6 @@ result set_network(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::uint32_t level_of_network(const invocation& i) {
-  return i.has("--bridge") && i.has("--subnet") ? lans_level : 0;
-}
-
 result delete_network(const invocation& i, const request_context& c) {
   if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
@@ -337,8 +320,7 @@ const resource& network_resource() {
   static const resource all{
       .commands = {{"network", "create", new_network_arg, new_network_flags,
                     "create a network for VMs", "network create shop --subnet 10.88.0.0/24",
-                    contract::log_entry("Network").needs(level_of_network), action::request,
-                    create_network},
+                    contract::log_entry("Network"), action::request, create_network},
                    {"network", "set", network_arg, network_set_flags, "change a network's settings",
                     "network set default --dns 9.9.9.9", contract::log_entry("Network"),
                     action::request, set_network},

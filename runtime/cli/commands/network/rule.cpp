@@ -1,5 +1,4 @@
 // The `rule` commands, which manage the firewall rules for VMs.
-#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/names.hpp"
@@ -42,8 +41,7 @@ constexpr std::array rule_flags{
             "source: an address or range instead of VMs, such as 192.168.0.0/16, fd00::/8 or any"},
     flag_spec{.name = "--outbound",
               .help = "filter what the tenant's VMs send, by default to any address; without this "
-                      "flag, the rule filters what they receive",
-              .level = lans_level},
+                      "flag, the rule filters what they receive"},
     flag_spec{.name = "--to-tenant",
               .value = "T",
               .help = "with --outbound: tenant of the destination VMs",
@@ -174,11 +172,6 @@ result create_rule(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::uint32_t level_of_rule(const invocation& i) {
-  const auto source = i.value("--from-address").value_or("");
-  return source == any_address || source.find(':') != std::string::npos ? lans_level : 0;
-}
-
 result delete_rule(const invocation& i, const request_context& c) {
   if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
@@ -254,8 +247,8 @@ const resource& rule_resource() {
   static const resource all{
       .commands = {{"rule", "create", new_rule_arg, rule_flags,
                     "create a firewall rule that allows or denies traffic",
-                    "rule create web-in --to team=shop --port 443",
-                    contract::log_entry("Rule").needs(level_of_rule), action::request, create_rule},
+                    "rule create web-in --to team=shop --port 443", contract::log_entry("Rule"),
+                    action::request, create_rule},
                    {"rule", "list", no_args, rule_list_flags, "list firewall rules", "rule list",
                     contract::read("RuleList"), action::request, list_rules},
                    {"rule", "delete", rule_arg, no_flags, "delete a firewall rule",

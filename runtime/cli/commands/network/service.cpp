@@ -1,5 +1,4 @@
 // The `service` commands, which manage ports and addresses that several VMs share.
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/network/selectors.hpp"
@@ -163,19 +162,18 @@ const resource& service_resource() {
       .commands = {{"service", "create", new_service_arg, new_service_flags,
                     "share ports, and optionally an address, among several VMs",
                     "service create web --select app=web --publish 8080:80",
-                    contract::log_entry("Service").needs(lans_level), action::request,
-                    create_service},
+                    contract::log_entry("Service"), action::request, create_service},
                    {"service", "set", service_arg, service_set_flags,
                     "replace a service's labels or ports", "service set web --select app=web-v2",
-                    contract::log_entry("Service").needs(lans_level), action::request, set_service},
+                    contract::log_entry("Service"), action::request, set_service},
                    {"service", "show", service_arg, service_show_flags,
                     "show a service and the state of its VMs", "service show web",
                     contract::read("Service"), action::request, show_service},
                    {"service", "list", no_args, service_list_flags, "list services", "service list",
                     contract::read("ServiceList"), action::request, list_services},
                    {"service", "delete", service_arg, service_delete_flags,
-                    "delete a service; its VMs stay", "service delete web",
-                    contract::log_entry().needs(lans_level), action::request, delete_service}},
+                    "delete a service; its VMs stay", "service delete web", contract::log_entry(),
+                    action::request, delete_service}},
       .views = {{pb::Answer::kServicesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return services_text(r.answer->services(), inv);

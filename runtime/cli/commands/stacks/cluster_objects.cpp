@@ -46,8 +46,8 @@ task::step cluster_objects::start(std::uint32_t timeout_ms, const stack_definiti
   timeout_ms_ = timeout_ms;
   task::step out{.what = task::step::kind::send};
   for (const auto field :
-       {q::kClusterStatus, q::kNodeList, q::kVmList, q::kDiskList, q::kImageList, q::kNetworkList,
-        q::kRuleList, q::kServiceList, q::kPolicyList, q::kQuotaList, q::kAccessList, q::kWhoami}) {
+       {q::kNodeList, q::kVmList, q::kDiskList, q::kImageList, q::kNetworkList, q::kRuleList,
+        q::kServiceList, q::kPolicyList, q::kQuotaList, q::kAccessList, q::kWhoami}) {
     pb::Query query;
     request_in(query, field);
     if (query.has_node_list()) query.mutable_node_list()->set_names(true);
@@ -66,12 +66,10 @@ void cluster_objects::ask(const pb::Query& query, task::step& out) {
 
 std::optional<task::step> cluster_objects::on_reply(const reply& r, std::size_t which) {
   auto got = result_of(r);
-  if (got.failure.code == errc::unsupported) return finish_with(feature_level_error());
   if (!got.ok()) return finish_with(got.failure);
   task::step out{.what = task::step::kind::send};
   if (got.answer->has_nodes()) nodes_ = node_names{got};
   if (got.answer->has_caller()) caller_ = got.answer->caller();
-  if (got.answer->has_status()) level_ = got.answer->status().level();
   add_page(*pages_.emplace_back(got.answer));
   if (all_.size() > items_max)
     return finish_with(make_error(

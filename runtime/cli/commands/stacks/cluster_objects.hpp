@@ -44,7 +44,6 @@ class cluster_objects {
   /// Returns the caller's role in a tenant, or in "*".
   [[nodiscard]] pb::Role role_in(std::string_view tenant) const;
   [[nodiscard]] const node_names& nodes() const noexcept { return nodes_; }
-  [[nodiscard]] std::uint32_t level() const noexcept { return level_; }
 
  private:
   void ask(const pb::Query& query, task::step& out);
@@ -61,7 +60,6 @@ class cluster_objects {
   std::map<std::string, const pb::Image*> images_;
   node_names nodes_;
   pb::Caller caller_;
-  std::uint32_t level_ = 0;
 };
 
 }  // namespace blixard::cli

@@ -5,7 +5,6 @@
 #include <array>
 #include <map>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -599,12 +598,12 @@ const resource& stack_resource() {
   static const resource all{
       .commands = {{"", "diff", stack_path_arg, stack_diff_flags,
                     "show what applying the stack's files would change", "diff shop.yaml",
-                    contract::change("Plan").needs(stacks_level), action::request,
-                    stack_request<frame_kind::query>, make_stack_procedure<stack_procedure>},
+                    contract::change("Plan"), action::request, stack_request<frame_kind::query>,
+                    make_stack_procedure<stack_procedure>},
                    {"", "apply", stack_path_arg, stack_apply_flags,
                     "make the cluster match the stack's files", "apply shop.yaml --prune",
-                    contract::change("Plan").needs(stacks_level), action::request,
-                    stack_request<frame_kind::command>, make_stack_procedure<stack_procedure>},
+                    contract::change("Plan"), action::request, stack_request<frame_kind::command>,
+                    make_stack_procedure<stack_procedure>},
                    {"", "export", no_args, stack_export_flags,
                     "print the cluster's objects as a stack file", "export --tenant shop",
                     contract::read("Export"), action::request, stack_request<frame_kind::query>,

@@ -93,7 +93,6 @@ class screenshot_download final : public procedure {
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
     auto got = result_of(r);
     if (!got.ok()) return finish_with(std::move(got));
-    if (const auto why = screen_failure_of(got); why.code != errc::ok) return finish_with(why);
     const auto ok = write_chunk(got.answer->screen());
     return ok ? next_chunk() : finish_with(ok.error());
   }
@@ -170,13 +169,6 @@ tl::expected<pb::ScreenCall, error> screen_call_of(const invocation& i) {
   call.set_tenant(build::tenant_of(i));
   call.set_name(i.args[0]);
   return call;
-}
-
-error screen_failure_of(const command_result& r) {
-  if (!r.ok()) return r.failure;
-  if (r.answer->has_screen()) return make_error(errc::ok, {});
-  return make_error(errc::unsupported, "the VM's node does not support screens yet",
-                    "update that node");
 }
 
 const resource& screen_resource() {

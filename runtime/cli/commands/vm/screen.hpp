@@ -12,7 +12,5 @@ namespace blixard::cli {
 [[nodiscard]] bool is_vm_screen(const command_spec& c);
 /// Builds the screen request for the VM that the command names. Fails with errc::invalid_argument.
 [[nodiscard]] tl::expected<pb::ScreenCall, error> screen_call_of(const invocation& i);
-/// Returns the error in a reply to a pb::ScreenCall, or errc::ok if the reply is valid.
-[[nodiscard]] error screen_failure_of(const command_result& r);
 
 }  // namespace blixard::cli

@@ -7,7 +7,6 @@
 #include <charconv>
 
 #include "messages/domain/labels.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/limits.hpp"
@@ -55,9 +54,7 @@ constexpr std::array vm_delete_flags{
     flag_spec{.name = "--keep-disk",
               .help = "keep the VM's disks as detached disks; the VM does not go to the trash"},
     flag_spec{.name = "--now", .help = "delete permanently instead of moving the VM to the trash"},
-    flag_spec{.name = "--trash-only",
-              .help = "fail if the trash cannot keep the VM's data",
-              .level = stacks_level},
+    flag_spec{.name = "--trash-only", .help = "fail if the trash cannot keep the VM's data"},
     by_label,
     yes,
     tenant};
@@ -151,7 +148,6 @@ result act(const invocation& i, const request_context& c) {
   action.set_discard_memory(i.has("--discard-memory"));
   action.set_accepts_host(i.has(accept_host_flag.name));
   action.set_keep_disks(i.has("--keep-disk"));
-  // Earlier releases ignore this field, but they always delete permanently.
   action.set_now(i.has("--now"));
   if (i.has("--dry-run")) {
     if (i.has("--wait")) return refuse("--dry-run starts nothing to wait for");
@@ -351,18 +347,6 @@ result build::vm_show(const invocation& i, const request_context& c) {
   return read_request(query, i, c);
 }
 
-void build::filter_vm_list(const invocation& list, pb::VmItems& items) {
-  pb::VmList wanted;
-  if (!fill_list(list, wanted)) return;  // invalid flags: no request was sent
-  const auto is_filtered_out = [&](const pb::Vm& vm) {
-    return (wanted.node() != 0 && wanted.node() != vm.node()) ||
-           (!wanted.tenant().empty() && wanted.tenant() != vm.spec().tenant()) ||
-           !is_in_phases(vm, wanted) || !satisfies(vm.spec().labels(), wanted.labels());
-  };
-  auto& vms = *items.mutable_vms();
-  vms.erase(std::remove_if(vms.begin(), vms.end(), is_filtered_out), vms.end());
-}
-
 namespace {
 
 std::vector<view> vm_views() {
@@ -402,8 +386,7 @@ std::vector<command_spec> vm_changes() {
   return {
       {"vm", "create", new_vm_arg, create_flags(),
        "create and start a VM, or several as in job-{1..50}",
-       "vm create web --vcpus 2 --memory 512M",
-       contract::log_entry("Vm").needs(level_of_addresses).with(vm_wait("running")),
+       "vm create web --vcpus 2 --memory 512M", contract::log_entry("Vm").with(vm_wait("running")),
        action::request, vm_create, make_vm_creation},
       {"vm", "start", vms_arg, start_flags, "start stopped VMs", "vm start web",
        contract::log_entry("Vm").with(vm_wait("running")), action::several, act<pb::VM_START>},
@@ -421,12 +404,10 @@ std::vector<command_spec> vm_changes() {
        contract::log_entry("Vm").with(vm_wait("running", long_work::waits)), action::several,
        act<pb::VM_RESUME>},
       {"vm", "set", vms_arg, set_flags(), "change VMs' settings; some apply only at the next start",
-       "vm set db --memory 2G",
-       contract::log_entry("Vm").needs(level_of_addresses).with(vm_wait({}, long_work::none)),
+       "vm set db --memory 2G", contract::log_entry("Vm").with(vm_wait({}, long_work::none)),
        action::request, vm_set, make_vm_update},
       {"vm", "rename", rename_args, rename_flags, "rename a VM, even while it runs",
-       "vm rename web www",
-       contract::log_entry("Vm").needs(stacks_level).with(vm_wait({}, long_work::none)),
+       "vm rename web www", contract::log_entry("Vm").with(vm_wait({}, long_work::none)),
        action::request, vm_rename},
       {"vm", "migrate", vm_arg, migrate_flags, "migrate a VM to another node, live if possible",
        "vm migrate db --to 2",
@@ -462,7 +443,7 @@ std::vector<command_spec> vm_commands() {
         contract::read(), action::console},
        {"vm", "explain", vm_arg, explain_flags,
         "explain which nodes can run a VM, and why others cannot", "vm explain web",
-        contract::read("Explanation|Lines").needs(level_of_reach), action::request, vm_explain}});
+        contract::read("Explanation|Lines"), action::request, vm_explain}});
   return all;
 }
 

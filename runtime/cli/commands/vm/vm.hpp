@@ -36,8 +36,8 @@ result vm_list(const invocation& i, const request_context& c);
 /// are "backup-" or "import-" followed by 16 hex digits.
 [[nodiscard]] bool is_temporary_image(std::string_view image);
 
-/// Returns the procedure for `vm create`, or null if one request is enough. Several names, --like,
-/// --if-missing and flags that need a feature level check require the procedure (vm_create.cpp).
+/// Returns the procedure for `vm create`, or null if one request is enough. Several names, --like
+/// and --if-missing require the procedure (vm_create.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan);
 /// Returns the procedure for `vm set`, which applies the changes and reports those that wait for
 /// the VM's next start (vm_set.cpp).

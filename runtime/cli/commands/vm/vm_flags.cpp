@@ -6,7 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "runtime/base/text/ipv4.hpp"
@@ -38,14 +37,6 @@ completes completion_of(syntax parser) {
   return is_local_file ? completes::file : completes::nothing;
 }
 
-/// The releases up to level 1 need no check: those at level 0 refuse `vm set` altogether.
-constexpr std::uint32_t first_checked_level = set_all_level;
-
-std::uint32_t level_to_check(const vm_setting& setting, spec_kind what) {
-  const auto level = std::max(setting.level, what == spec_kind::change ? setting.set_level : 0);
-  return level < first_checked_level ? 0 : level;
-}
-
 /// A list of flags that owns the texts which they refer to.
 class flag_list {
  public:
@@ -66,19 +57,19 @@ class flag_list {
          .by_default = texts_.emplace_back(is_change ? "" : setting.shown_default()),
          .effect = is_delayed ? model::effect_text(setting.change) : "",
          .group = setting.group,
-         .level = level_to_check(setting, what)});
+         .level = setting.level});
     if (setting.parser == syntax::password_hash)
       flags_.emplace_back(ask_password).group = setting.group;
   }
 
-  void add(const model::undo_flag& undo, std::string_view group, std::uint32_t level) {
+  void add(const model::undo_flag& undo, const vm_setting& setting) {
     if (undo.flag.empty()) return;
     add({.name = undo.flag,
          .value = undo.value,
          .help = undo.help,
          .repeated = !undo.value.empty(),
-         .group = group,
-         .level = std::max(level, undo.level)});
+         .group = setting.group,
+         .level = setting.level});
   }
 
   [[nodiscard]] std::span<const flag_spec> flags() const { return flags_; }
@@ -99,7 +90,7 @@ flag_list make_create_flags() {
                     .help = "succeed if the VM already exists with matching settings"});
   for (const auto& setting : model::vm_settings()) {
     out.add(setting, spec_kind::new_vm);
-    if (setting.clear.in_create) out.add(setting.clear, setting.group, 0);
+    if (setting.clear.in_create) out.add(setting.clear, setting);
   }
   out.add(flag_spec{.name = "--cold",
                     .help = "boot normally, even if --image is a snapshot with saved memory",
@@ -121,18 +112,16 @@ flag_list make_set_flags() {
   for (const auto& setting : model::vm_settings()) {
     if (setting.change == effect::never) continue;
     out.add(setting, spec_kind::change);
-    out.add(setting.remove, setting.group, std::max(setting.level, first_checked_level));
-    out.add(setting.clear, setting.group, level_to_check(setting, spec_kind::change));
+    out.add(setting.remove, setting);
+    out.add(setting.clear, setting);
   }
   out.add(flag_spec{
       .name = "--renew-keys",
       .help = "add Microsoft's 2023 secure boot keys; BitLocker then asks for its recovery key",
-      .group = model::groups::hardware,
-      .level = firmware_level});
+      .group = model::groups::hardware});
   out.add(flag_spec{.name = "--reset-variables",
                     .help = "reset the UEFI variables: boot entries, settings and added keys",
-                    .group = model::groups::hardware,
-                    .level = firmware_level});
+                    .group = model::groups::hardware});
   out.add(tenant);
   return out;
 }
@@ -237,12 +226,6 @@ std::span<const flag_spec> create_flags() {
 std::span<const flag_spec> set_flags() {
   static const auto list = make_set_flags();
   return list.flags();
-}
-
-std::uint32_t level_of_addresses(const invocation& i) {
-  for (const auto& address : i.values("--ip"))
-    if (!parse_ipv4(address) && !address.ends_with("/32")) return lans_level;
-  return 0;
 }
 
 checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_kind what) {

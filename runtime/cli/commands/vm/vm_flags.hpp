@@ -22,9 +22,6 @@ namespace blixard::cli {
 /// change may rely on settings that the VM already has.
 enum class spec_kind : bool { change, new_vm };
 
-/// Returns the feature level that the values of --ip need.
-[[nodiscard]] std::uint32_t level_of_addresses(const invocation& i);
-
 namespace build {
 
 /// Parses all flags into `spec`, and checks that they fit together. Errors mention the flag.

@@ -12,7 +12,6 @@
 #include <utility>
 
 #include "messages/domain/idle_disks.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_stops.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -195,8 +194,7 @@ class migration_watch final : public procedure {
     return command_about(command, request_.tenant(), request_.name());
   }
 
-  /// The command is sent even if there is no plan: it then reports the error itself, or runs on a
-  /// cluster of an earlier release.
+  /// The command is sent even if there is no plan: it then reports the error itself.
   task::step announce(const command_result& planned, task_clock now) {
     const auto plan = planned.ok() ? planned.answer->move_plan() : pb::MovePlan{};
     if (plan.to() == plan.from()) return send_migration(now);
@@ -224,7 +222,7 @@ class migration_watch final : public procedure {
 
   task::step check_progress(command_result got, task_clock now) {
     const auto& vm = got.answer->vm();
-    // Below feature level 2, migrations have no id.
+    // A migration that was stored without an id cannot be followed.
     if (migration_id_ == 0) return finish_with(std::move(got));
     if (vm.move().index() == migration_id_ && is_stuck(vm))
       return finish_with(

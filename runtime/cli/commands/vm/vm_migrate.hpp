@@ -5,7 +5,6 @@
 #include <memory>
 #include <string>
 
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -25,17 +24,14 @@ inline constexpr std::array migrate_flags{
     flag_spec{
         .name = "--cold",
         .help = "shut down the VM and start it on the target, even if live migration is possible"},
-    flag_spec{.name = "--live",
-              .help = "fail if live migration is not possible",
-              .level = live_migration_level},
-    flag_spec{.name = "--verify",
-              .help = "migrate live, and compare the memory on both nodes before the guest resumes",
-              .level = live_migration_level},
+    flag_spec{.name = "--live", .help = "fail if live migration is not possible"},
+    flag_spec{
+        .name = "--verify",
+        .help = "migrate live, and compare the memory on both nodes before the guest resumes"},
     flag_spec{.name = "--max-downtime",
               .value = "DURATION",
               .help = "migrate live, and fail if a guest under KVM needs a longer pause",
-              .by_default = "1s",
-              .level = downtime_limit_level},
+              .by_default = "1s"},
     flag_spec{.name = "--abort",
               .help = "cancel the migration, if the VM is still on the source node"},
     flag_spec{.name = "--until-done", .help = "wait for the migration to finish, like --wait"},
@@ -44,7 +40,6 @@ inline constexpr std::array migrate_flags{
     flag_spec{
         .name = "--dry-run",
         .help = "change nothing; show whether the migration would be live, and which nodes suit",
-        .level = live_move_level,
         .offered = offered_in::terminals},
     yes,
     tenant};

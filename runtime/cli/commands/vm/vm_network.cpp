@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "messages/domain/identity.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -66,13 +65,6 @@ build::checked build::fill_reach(const invocation& i, pb::VmReach& query) {
                   "such as db:5432, 192.0.2.1:443 or [2001:db8::1]:443");
   query.set_to(std::string{text});
   return {};
-}
-
-std::uint32_t level_of_reach(const invocation& i) {
-  pb::VmReach q;
-  const bool is_new = i.has("--reach") && build::fill_reach(i, q) &&
-                      (q.ipv6() || !q.to_address().empty() || !q.from_address().empty());
-  return is_new ? lans_level : 0;
 }
 
 bool guest_has_nics(const pb::Vm& vm) {

@@ -26,9 +26,6 @@ inline constexpr flag_spec reach_ipv6{.name = "--ipv6", .help = "with --reach: c
 
 using published_ports = google::protobuf::RepeatedPtrField<pb::PublishedPort>;
 
-/// Returns the feature level that `vm explain --reach` needs for IPv6 and for addresses.
-[[nodiscard]] std::uint32_t level_of_reach(const invocation& i);
-
 namespace build {
 /// Parses --reach into a reachability query.
 [[nodiscard]] checked fill_reach(const invocation& i, pb::VmReach& query);

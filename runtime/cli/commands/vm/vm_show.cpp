@@ -50,7 +50,7 @@ std::string backend_text(const pb::Vm& vm) {
 std::string_view reason_cell(const pb::Vm& vm) {
   const std::string_view reason = vm.reason();
   if (reason.empty()) return vm.health_reason();
-  // Feature levels 0 and 1 have no reason code, so the text is matched instead.
+  // A reason that was stored before there were reason codes has only the text.
   const bool was_given_up = vm.has_why() ? vm.why().code() == pb::Why::NODE_GAVE_UP
                                          : reason.starts_with("node ") &&
                                                reason.find(" gave it up: ") != std::string::npos;

@@ -100,43 +100,55 @@ TEST(contracts, what_a_command_declares_matches_its_request) {
   }
 }
 
-using declared_levels = procedure_test;
+/// Runs a copy of `vm create` that a test can give the next feature level.
+struct declared_levels : procedure_test {
+  static constexpr std::uint32_t next_level = limits::level + 1;
+  command_spec create = *test::command("vm create a").spec;
+  std::vector<flag_spec> flags{create.flags.begin(), create.flags.end()};
+  std::uint32_t local_level = limits::level;
+  std::uint32_t leader_level = limits::level;
+  std::string requests;
+
+  errc result_of_create(const std::string& rest) {
+    auto command = test::command("vm create " + rest);
+    create.flags = flags;
+    command.spec = &create;
+    requests.clear();
+    const auto node = [this](const request& r) {
+      auto a = test::good();
+      const bool is_local = r.kind == frame_kind::local;
+      const bool is_check =
+          (is_local || r.kind == frame_kind::query) && query_of(r).has_cluster_status();
+      requests += !is_check ? "create " : is_local ? "local " : "leader ";
+      if (is_check) a.mutable_status()->set_level(is_local ? local_level : leader_level);
+      return a;
+    };
+    return run(std::move(command), node).failure.code;
+  }
+};
 
 TEST_F(declared_levels, a_command_above_the_clusters_level_sends_only_the_check) {
-  int checked = 0;
-  for (const auto& c : command_table()) {
-    const auto example = test::command(std::string{c.example});
-    const auto level = required_level(example);
-    if (level == 0 || task(example, {}, 1000).start({}).result) continue;
-    ASSERT_LE(level, limits::level);
-    int requests = 0;
-    const auto end = run(std::string{c.example}, [&](const request& r) {
-      ++requests;
-      EXPECT_TRUE(query_of(r).has_cluster_status()) << c.name();
-      pb::Answer a;
-      a.mutable_status()->set_level(level - 1);
-      return a;
-    });
-    EXPECT_EQ(end.failure.code, errc::unsupported) << c.name();
-    EXPECT_EQ(requests, 1) << c.name();
-    ++checked;
-  }
-  EXPECT_GT(checked, 20);
+  create.declares = create.declares.needs(next_level);
+  EXPECT_EQ(result_of_create("a"), errc::unsupported);
+  EXPECT_EQ(requests, "local leader ");
 }
 
-TEST_F(declared_levels, the_level_is_checked_once_for_several_vms_and_not_without_need) {
-  const auto checks_of = [this](const std::string& line) {
-    int checks = 0;
-    EXPECT_TRUE(run(line, [&](const request& r) {
-                  auto a = test::good();
-                  checks += r.kind == frame_kind::local ? 1 : 0;
-                  if (r.kind == frame_kind::local) a.mutable_status()->set_level(limits::level);
-                  return a;
-                }).ok());
-    return checks;
-  };
-  EXPECT_EQ(checks_of("vm create a b c --watchdog"), 1);
-  EXPECT_EQ(checks_of("vm create a b c"), 0);
+TEST_F(declared_levels, the_leader_is_asked_if_the_node_does_not_know_the_level) {
+  create.declares = create.declares.needs(next_level);
+  local_level = 0;
+  leader_level = next_level;
+  EXPECT_EQ(result_of_create("a"), errc::ok);
+  EXPECT_EQ(requests, "local leader create ");
+}
+
+TEST_F(declared_levels, the_level_of_a_flag_is_checked_once_and_only_if_the_flag_is_given) {
+  std::ranges::find(flags, "--watchdog", &flag_spec::name)->level = next_level;
+  EXPECT_EQ(result_of_create("a b"), errc::ok);
+  EXPECT_EQ(requests, "create create ");
+  EXPECT_EQ(result_of_create("a b --watchdog"), errc::unsupported);
+  local_level = next_level;
+  EXPECT_EQ(result_of_create("a b --watchdog"), errc::ok);
+  EXPECT_EQ(requests, "local create create ");
 }
 
 }  // namespace

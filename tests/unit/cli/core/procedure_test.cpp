@@ -65,14 +65,15 @@ TEST_F(procedure_test, at_most_32_commands_are_in_flight) {
   EXPECT_EQ(most_open, 32u);
 }
 
-TEST_F(procedure_test, a_label_selects_matching_vms_even_if_the_leader_ignores_the_filter) {
+TEST_F(procedure_test, a_label_selects_the_vms_that_the_leader_lists_for_it) {
   std::vector<std::string> stopped;
   const auto r = run("vm stop --label tier=web", [&](const request& q) {
     if (q.kind == frame_kind::query) {
-      pb::Answer a;  // like the first release: ignores the filter and returns all VMs
+      pb::Answer a;
+      EXPECT_THAT(query_of(q).vm_list().ShortDebugString(),
+                  HasSubstr(R"(key: "tier" value: "web")"));
       EXPECT_EQ(query_of(q).vm_list().tenant(), "default");
       add_vm(a, "a");
-      add_vm(a, "precious", "db");
       add_vm(a, "b");
       return a;
     }
@@ -97,12 +98,13 @@ TEST_F(procedure_test, a_label_selects_vms_beyond_the_first_page) {
   EXPECT_EQ(r.each->size(), 2u);
 }
 
-TEST_F(procedure_test, no_vm_is_changed_if_the_list_is_incomplete) {
+TEST_F(procedure_test, no_vm_is_changed_if_a_label_matches_too_many) {
   const auto r = run("vm delete --label tier --yes", [&](const request& q) {
     EXPECT_EQ(q.kind, frame_kind::query);
     pb::Answer a;
-    add_vm(a, "a");
-    a.mutable_vms()->set_truncated(true);  // without a cursor for the next page
+    for (int i = 0; i < 1000; ++i) add_vm(a, "a");
+    a.mutable_vms()->set_truncated(true);
+    a.mutable_vms()->set_next("default/a");
     return a;
   });
   EXPECT_EQ(r.failure.code, errc::too_large);
@@ -154,14 +156,9 @@ TEST_F(procedure_test, deleting_a_vm_with_a_disk_needs_confirmation) {
 }
 
 TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
-  std::uint32_t level = 2;
   bool has_main_disk = true;
-  const auto node = [&](const request& q) {
+  const auto node = [&](const request&) {
     pb::Answer a;
-    if (q.kind == frame_kind::local) {
-      a.mutable_status()->set_level(level);
-      return a;
-    }
     pb::Answer list;
     add_vm(list, "db");
     *a.mutable_vm() = list.vms().vms(0);
@@ -175,9 +172,6 @@ TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
   has_main_disk = false;
   EXPECT_TRUE(run("vm delete db", node, false).ok()) << "nothing is lost";
   EXPECT_EQ(questions.size(), 1U);
-  level = 1;  // a member runs the previous release, which deletes attached disks too
-  EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(questions.at(1), ::testing::EndsWith("Delete db, with its disk?"));
 }
 
 TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {

@@ -245,19 +245,6 @@ TEST(watch, refuses_what_cannot_be_watched) {
     EXPECT_EQ(make(line).start(at(0)).result->failure.code, errc::invalid_argument) << line;
 }
 
-TEST(follow, shows_each_line_once) {
-  auto t = make("vm logs web --follow");
-  ASSERT_EQ(t.start(at(0)).what, kind::send);
-  auto s = answer(t, lines({"a", "b"}), at(1));
-  EXPECT_EQ(lines_of(*s.result), (std::vector<std::string>{"a", "b"}));
-  (void)t.on_timer(at(301));
-  s = answer(t, lines({"a", "b"}), at(302));
-  EXPECT_FALSE(s.result);
-  (void)t.on_timer(at(602));
-  s = answer(t, lines({"b", "c", "d"}), at(603));
-  EXPECT_EQ(lines_of(*s.result), (std::vector<std::string>{"c", "d"}));
-}
-
 pb::Answer console(const std::vector<std::string>& text, const std::string& next,
                    std::uint64_t node = 1) {
   auto a = lines(text);
@@ -322,16 +309,6 @@ TEST(logs, truncated_logs_have_a_note) {
   EXPECT_EQ(answer(t, lines({"a"}), at(1)).note, "");
   const auto full = answer(t, lines(std::vector<std::string>(41'930, std::string(68, 'x'))), at(1));
   EXPECT_EQ(full.note, "only the last 41930 lines fit in one answer");
-}
-
-TEST(new_lines, are_what_follows_the_longest_overlap) {
-  using v = std::vector<std::string>;
-  EXPECT_EQ(new_lines({}, {"a"}), v{"a"});
-  EXPECT_EQ(new_lines({"a"}, {"a"}), v{});
-  EXPECT_EQ(new_lines({"a", "b", "a"}, {"a", "b", "a", "c"}), v{"c"});
-  EXPECT_EQ(new_lines({"x", "a", "b"}, {"a", "b", "c"}), v{"c"});
-  EXPECT_EQ(new_lines({"a", "b"}, {"c", "d"}), (v{"c", "d"}));
-  EXPECT_EQ(new_lines({"a"}, {}), v{});
 }
 
 }  // namespace

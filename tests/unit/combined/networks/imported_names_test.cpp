@@ -10,11 +10,10 @@ namespace blixard::cli {
 namespace {
 
 /// Returns the last NIC's name in the spec, and its row of the report.
-std::string imported_name(std::string_view descriptor, const std::string& flags = {},
-                          std::uint32_t level = limits::level) {
+std::string imported_name(std::string_view descriptor, const std::string& flags = {}) {
   const auto plan =
       plan_import(parse_command(*split_words("vm import a --network default " + flags)).value(),
-                  {.vm = imports::describe(descriptor).value()}, level)
+                  {.vm = imports::describe(descriptor).value()})
           .value();
   auto out = plan.spec.nics().rbegin()->name();
   for (const auto& row : plan.report.rows())
@@ -62,8 +61,6 @@ TEST(imported_names, that_cannot_be_kept_are_reported_with_the_new_name_and_a_st
   const std::string step = ": before the export, match the NIC by MAC address in the guest";
   EXPECT_EQ(imported_name(q35), "|LOST|enp0s2" + step);
   EXPECT_EQ(imported_name(q35, "--hostname www"), "|LOST|eth0" + step);
-  EXPECT_EQ(imported_name(imports::samples::proxmox, "", 4),
-            "|LOST|enp0s2: update all nodes to keep the name");
 }
 
 }  // namespace

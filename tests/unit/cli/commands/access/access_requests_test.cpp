@@ -18,9 +18,7 @@ struct permissions_requests : ::testing::Test {
   pb::Caller caller;
   pb::AccessItems rows;
   pb::Offboarding offboarding;
-  std::uint32_t level = 2;
-  int unsupported = 0;                // number of commands to reject as unsupported
-  errc refusal = errc::ok;            // error code for all later commands
+  errc refusal = errc::ok;            // error code for all commands
   std::vector<pb::Command> commands;  // the commands that were accepted
   std::vector<pb::Query> queries;
   invocation inv;
@@ -43,13 +41,12 @@ struct permissions_requests : ::testing::Test {
       EXPECT_TRUE(q.ParseFromArray(r.body.data(), size));
       if (q.has_whoami()) *a.mutable_caller() = caller;
       if (q.has_access_list()) *a.mutable_access() = rows;
-      if (q.has_cluster_status()) a.mutable_status()->set_level(level);
       if (q.has_vm_show()) a.mutable_vm();
       if (!q.image_show().empty()) a.set_error(static_cast<std::uint32_t>(errc::not_found));
       if (q.has_job_start()) a.set_error(static_cast<std::uint32_t>(errc::permission_denied));
       return a;
     }
-    a.set_error(static_cast<std::uint32_t>(unsupported-- > 0 ? errc::unsupported : refusal));
+    a.set_error(static_cast<std::uint32_t>(refusal));
     if (a.error() != 0) return a;
     auto& c = commands.emplace_back();
     EXPECT_TRUE(c.ParseFromArray(r.body.data(), size));
@@ -93,14 +90,8 @@ TEST_F(permissions_requests, sends_a_grant_and_the_three_kinds_of_revocation) {
   EXPECT_EQ(sent("access delete alice"), R"(name: "alice" forget: true)");
 }
 
-TEST_F(permissions_requests, commands_for_a_whole_user_need_level_5) {
+TEST_F(permissions_requests, offboarding_and_revocation_can_name_a_whole_user) {
   for (const std::string name : {"eve", "sso:Eve@example.com:01"}) {
-    level = 4;
-    commands.clear();
-    EXPECT_FALSE(run("access offboard " + name).ok());
-    EXPECT_FALSE(run("token revoke " + name).ok());
-    EXPECT_TRUE(commands.empty());
-    level = 5;
     ASSERT_TRUE(run("access offboard " + name).ok());
     EXPECT_EQ(commands.back().access_set().ShortDebugString(),
               "name: \"" + name + "\" forget: true offboards: true");
@@ -110,7 +101,6 @@ TEST_F(permissions_requests, commands_for_a_whole_user_need_level_5) {
 }
 
 TEST_F(permissions_requests, offboarding_says_what_has_ended_and_what_is_left) {
-  level = 5;
   offboarding.set_name("eve");
   offboarding.add_revoked()->set_id("aaaaaa");
   EXPECT_EQ(text_of("access offboard eve"),
@@ -137,14 +127,6 @@ TEST_F(permissions_requests, invalid_input_is_not_sent) {
     EXPECT_EQ(run(line).failure.code, errc::invalid_argument) << line;
   EXPECT_EQ(run("token create alice", {"me", 1}).failure.code, errc::unsupported);
   EXPECT_TRUE(commands.empty() && queries.empty());
-}
-
-TEST_F(permissions_requests, retries_for_a_second_until_a_new_cluster_supports_permissions) {
-  unsupported = 3;
-  EXPECT_TRUE(run("access revoke '*'").ok());
-  unsupported = 100;
-  EXPECT_EQ(run("token create alice").failure.code, errc::unsupported);
-  EXPECT_EQ(unsupported, 89);
 }
 
 TEST_F(permissions_requests, prints_only_the_token_and_sends_only_its_hash) {
@@ -195,14 +177,9 @@ TEST_F(permissions_requests, list_shows_the_default_role_only_to_callers_who_can
   EXPECT_EQ(text_of("access list"), "NAME  ROLES\nbob   no role\n");
 }
 
-TEST_F(permissions_requests, tenants_on_images_and_networks_require_feature_level_2) {
+TEST_F(permissions_requests, images_and_networks_can_have_tenants) {
   const auto* image = "image add a --on-node /a --tenant shop";
   const auto* network = "network set lab --tenant shop --tenant '*'";
-  level = 1;
-  EXPECT_EQ(run(image).failure.code, errc::unsupported);
-  EXPECT_EQ(run(network).failure.code, errc::unsupported);
-  EXPECT_TRUE(commands.empty());
-  level = 2;
   (void)run(image);
   EXPECT_EQ(queries.back().job_start().image().tenant(), "shop");
   ASSERT_TRUE(run(network).ok());

@@ -39,7 +39,7 @@ TEST_F(cluster_network, shows_the_matrix_the_faults_and_who_has_not_answered) {
             "FROM  TO  NETWORK  STATE  RTT  LOSS  PACKET  SPEED  DISKS\n"
             "1     3   first    down     -     -       -      -  no\n"
             "2     3   first    down     -     -       -      -  no\n\n"
-            "no measurements from 3: out of reach from node 1, or an earlier release\n");
+            "no measurements from 3: out of reach from node 1\n");
   EXPECT_EQ(text_of(" --speed", 3), "--speed needs --node");
 }
 

@@ -147,13 +147,13 @@ TEST_F(top_test, reports_unresponsive_nodes_but_not_nodes_that_cannot_run_vms) {
   add_node(2).set_name("rack-7");
   add_node(3, pb::NODE_DOWN);
   add_node(4);
-  node_answers[4] = test::failed(errc::unsupported);
+  node_answers[4] = test::failed(errc::timeout);
   add_node(5, pb::NODE_LEFT);
   add_node(6, pb::NODE_JOINING).set_incarnation(0);
   EXPECT_EQ(text("node top"),
             "node rack-7 does not respond: it is not shown\n"
             "node 3 does not respond: it is not shown\n"
-            "node 4 runs an older release: it is not shown\n"
+            "node 4 does not respond: it is not shown\n"
             "NODE  VMS     CPU  MEMORY  DISK  FULL  READ/s  WRITE/s  IN/s  OUT/s\n"
             "1       3  2.00/8       -     -     -       -        -     -      -\n");
   ASSERT_EQ(node_requests.size(), 3U) << "a node that is down must not be queried";
@@ -210,23 +210,6 @@ TEST(top, refreshes_only_on_a_terminal_and_with_valid_arguments) {
     EXPECT_THAT(runs(line, {.terminal = true}), ElementsAre()) << line;
   EXPECT_THAT(runs("vm top", {}), ElementsAre());
   EXPECT_THAT(runs("vm top", {.json = true, .terminal = true}), ElementsAre());
-}
-
-TEST(vm_stats, queries_the_vms_node_directly_if_an_older_release_rejects_the_query) {
-  pb::Answer unknown;
-  unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
-  auto shown = test::good();
-  shown.mutable_vm()->set_node(3);
-  task t(test::command("vm stats web"), {}, 10'000);
-  const auto answer = [&t](const pb::Answer& a, std::size_t which) {
-    const auto bytes = a.SerializeAsString();
-    return t.on_reply(std::as_bytes(std::span(bytes)), {}, which);
-  };
-  ASSERT_EQ(t.start({}).send.size(), 1U);
-  ASSERT_EQ(answer(unknown, 0).send.size(), 1U);
-  EXPECT_EQ(answer(shown, 1).send.at(0).target, node_id{3});
-  EXPECT_EQ(answer(unknown, 2).result.value().failure.message,
-            "node 3, which runs VM 'web', has an earlier release that collects no statistics");
 }
 
 }  // namespace

@@ -114,16 +114,6 @@ TEST_F(backup_test, sends_no_request_if_the_file_cannot_be_written) {
   EXPECT_THAT(files(), testing::ElementsAre("device"));
 }
 
-TEST_F(backup_test, suggests_a_leadership_transfer_if_the_leader_runs_the_first_release) {
-  const auto r = run(directory + "/b", [](const request&, std::size_t) {
-    pb::Answer a;
-    a.set_error(static_cast<std::uint32_t>(errc::unsupported));
-    a.set_message("the replicated state cannot answer this query");
-    return a;
-  });
-  EXPECT_THAT(r.failure.hint, HasSubstr("cluster transfer"));
-}
-
 TEST_F(backup_test, concurrent_cluster_backups_cannot_write_the_same_file) {
   const auto r = run(directory + "/b", [&](const request&, std::size_t) {
     const auto unused_node = [](const request&, std::size_t) { return pb::Answer{}; };

@@ -4,7 +4,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "messages/domain/levels.hpp"
 #include "messages/uuid.hpp"
 #include "tests/unit/cli/procedure_fixture.hpp"
 
@@ -36,7 +35,6 @@ TEST_F(disk_recover_test, warns_if_fewer_than_two_replicas_are_on_nodes_that_are
   for (const std::uint64_t nodes_up : {0U, 1U, 2U}) {
     const auto answer = [&](const request& r) {
       pb::Answer a;
-      if (query_of(r).has_cluster_status()) a.mutable_status()->set_level(survey_level);
       if (query_of(r).has_vm_list()) a.mutable_vms();
       if (query_of(r).has_disk_list()) a.mutable_disks();
       if (!query_of(r).has_node_list()) return a;

@@ -174,24 +174,16 @@ TEST_F(restore_test, uploads_each_disk_with_its_recorded_hash) {
   EXPECT_EQ(note, "") << "the VM should lose no settings";
 }
 
-TEST_F(restore_test, the_image_belongs_to_the_tenant_if_the_cluster_supports_that) {
+TEST_F(restore_test, the_image_belongs_to_the_tenant_and_a_denied_check_ends_the_restore) {
   back_up();
   ASSERT_TRUE(run({"--tenant", "shop"}).ok());
   EXPECT_EQ(import.tenant(), "shop");
-  const auto denies = [](std::uint64_t index) {
-    return [index](const std::string& label, pb::Answer& a) {
-      if (label != "check") return false;
-      a.set_error(static_cast<std::uint32_t>(errc::permission_denied));
-      a.set_index(index);
-      return true;
-    };
+  const auto denies = [](const std::string& label, pb::Answer& a) {
+    if (label == "check") a.set_error(static_cast<std::uint32_t>(errc::permission_denied));
+    return label == "check";
   };
-  uploads.clear();
-  ASSERT_TRUE(run({"--tenant", "shop"}, denies(0)).ok())
-      << "the first release denies the check without an index";
-  EXPECT_EQ(import.tenant(), "");
   requests.clear();
-  EXPECT_EQ(run({"--tenant", "shop"}, denies(7)).failure.code, errc::permission_denied);
+  EXPECT_EQ(run({"--tenant", "shop"}, denies).failure.code, errc::permission_denied);
   EXPECT_THAT(requests, ElementsAre("show", "check"));
 }
 

@@ -123,24 +123,20 @@ TEST_F(vm_migrate_test, does_not_wait_for_the_disk_if_the_vm_is_stopped_during_m
   EXPECT_EQ(last.result->failure.message, "web was stopped before its disk was copied to node 2");
 }
 
-TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_earlier_releases) {
-  const auto as_released = R"(tenant: "default" name: "web" anywhere: true)";
-  const auto unsupported = "error: " + std::to_string(static_cast<int>(errc::unsupported));
+TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_without_a_plan) {
+  const auto unplanned = R"(tenant: "default" name: "web" anywhere: true)";
   type("vm move web -o json");
-  EXPECT_EQ(command(), as_released);
+  EXPECT_EQ(command(), unplanned);
   type("vm move web", {.terminal = false});
-  EXPECT_EQ(command(), as_released);
+  EXPECT_EQ(command(), unplanned);
   answer(migrating_live_to_2);
   ASSERT_EQ(last.what, task::step::kind::finish);
   EXPECT_TRUE(last.result->ok());
   type("vm move web");
-  answer(unsupported);
-  EXPECT_EQ(command(), as_released);
+  answer("error: " + std::to_string(static_cast<int>(errc::timeout)));
+  EXPECT_EQ(command(), unplanned);
   answer("vm { node: 1 move_to: 2 }");
   EXPECT_TRUE(last.result->ok());
-  type("vm move web --verify");
-  answer("status { level: 1 }");
-  EXPECT_THAT(last.result->failure.message, HasSubstr("earlier release"));
 }
 
 TEST_F(vm_migrate_test, rejects_contradictory_flags) {

@@ -18,7 +18,6 @@ constexpr std::uint64_t GiB = 1ULL << 30;
 /// A fake node with one VM, `web1`.
 struct vm_requests : ::testing::Test {
   pb::Vm web1;
-  std::uint32_t level = 2;
   std::vector<pb::Command> commands;  // the commands received
   std::vector<operation_id> ids;      // their operation IDs
   invocation inv;
@@ -57,7 +56,6 @@ struct vm_requests : ::testing::Test {
     if (r.kind == frame_kind::query || r.kind == frame_kind::local) {
       pb::Query q;
       EXPECT_TRUE(q.ParseFromArray(r.body.data(), size));
-      if (q.has_cluster_status()) a.mutable_status()->set_level(level);
       if (q.has_vm_show() && q.vm_show().name() != "web1")
         return refuse(errc::not_found, "there is no VM");
       if (q.has_vm_show()) *a.mutable_vm() = web1;
@@ -97,14 +95,7 @@ struct vm_requests : ::testing::Test {
   [[nodiscard]] const pb::VmSpec& created() const { return commands.back().vm_create().spec(); }
 };
 
-TEST_F(vm_requests, start_order_and_zones_require_feature_level_2) {
-  level = 1;
-  for (const auto* line : {"vm create web9 --after web1", "vm create web9 --like web1 --after web1",
-                           "vm create web9 --anti-affinity web --spread zone",
-                           "vm set web1 --no-after", "cluster plan --fail 1"})
-    EXPECT_EQ(run(line).failure.code, errc::unsupported) << line;
-  EXPECT_TRUE(commands.empty());
-  level = 2;
+TEST_F(vm_requests, create_sends_the_start_order_with_the_operation_id) {
   ASSERT_TRUE(run("vm create web9 --after web1", {"me", 7}).ok());
   EXPECT_EQ(created().after(0), "web1");
   EXPECT_EQ(ids[0].client, "me");
@@ -215,14 +206,7 @@ TEST_F(vm_requests, if_missing_lists_the_differences_from_an_existing_vm) {
   EXPECT_EQ(run("vm create web1 --if-missing").failure.code, errc::already_exists);
 }
 
-TEST_F(vm_requests, settings_that_earlier_releases_do_not_support_are_not_sent) {
-  level = 1;
-  const auto r = run("vm set web1 --publish 80:80");
-  EXPECT_EQ(r.failure.code, errc::unsupported);
-  EXPECT_THAT(r.failure.hint, HasSubstr("`cluster status`"));
-  EXPECT_TRUE(commands.empty());
-  EXPECT_TRUE(run("vm set web1 --memory 2G").ok());
-  level = 2;
+TEST_F(vm_requests, set_sends_the_operation_id) {
   EXPECT_TRUE(run("vm set web1 --publish 80:80", {"me", 8}).ok());
   EXPECT_EQ(ids.back().seq, 8u);
 }

@@ -57,12 +57,11 @@ class warm_commands : public procedure_test {
       return a;
     });
   }
-  /// Takes a memory snapshot on a fake cluster at the given feature level.
-  command_result take_snapshot(std::uint32_t level, bool prepared) {
+  /// Takes a memory snapshot on a fake cluster.
+  command_result take_snapshot(bool prepared) {
     return run("snapshot create base warm --memory", [&](const request& r) {
       pb::Answer a;
       const auto q = body_of<pb::Query>(r);
-      if (q.has_cluster_status()) a.mutable_status()->set_level(level);
       if (q.has_image_show()) a.set_error(static_cast<std::uint32_t>(errc::not_found));
       if (!q.has_job_start()) return a;
       EXPECT_TRUE(q.job_start().snapshot().memory());
@@ -133,14 +132,12 @@ TEST_F(warm_commands, a_snapshot_follows_a_vm_that_migrates_up_to_twice) {
 }
 
 TEST_F(warm_commands, a_memory_snapshot_warns_about_secrets) {
-  auto done = take_snapshot(2, true);
+  auto done = take_snapshot(true);
   EXPECT_THAT(render_text(done, inv), HasSubstr("128M"));
   EXPECT_THAT(render_text(done, inv), HasSubstr("must not contain keys, tokens or open sessions"));
   EXPECT_THAT(render_json(done, &inv), HasSubstr("\"for_copies\":true"));
-  done = take_snapshot(2, false);
+  done = take_snapshot(false);
   EXPECT_THAT(render_text(done, inv), HasSubstr("Only VM base can resume"));
-  EXPECT_EQ(take_snapshot(1, true).failure.code, errc::unsupported)
-      << "an older cluster would omit the memory";
 }
 
 }  // namespace
