@@ -31,7 +31,6 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/node_number.hpp"
-#include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/net/io/socket.hpp"
@@ -76,11 +75,11 @@ or_error<typed_flags> split_flags(const std::string& command, const strings& arg
       continue;
     }
     const auto equals = at->find('=');
-    auto flag = at->substr(0, equals);
+    const auto flag = at->substr(0, equals);
     const auto* s = flag.starts_with("--") ? find_setting(flag.substr(2)) : nullptr;
-    if (s != nullptr && flag.substr(2) == s->alias) flag = "--" + std::string(s->name);
     if (std::ranges::find(known, flag) == known.end()) {
-      const auto meant = flag == "--bind" ? "did you mean --address?" : did_you_mean(flag, known);
+      const auto meant =
+          flag == "--bind" ? "did you mean --address?" : hint_for_unknown(flag, known);
       return usage_error("unknown flag " + flag, meant.empty() ? help : meant);
     }
     std::string value = "true";

@@ -212,7 +212,7 @@ std::string settings_reference() {
       out += "\n## " + std::string(heading) + "\n" + table_head({"Flag", "Description"});
     const bool is_list = s.kind == setting_kind::list || s.kind == setting_kind::table;
     const auto value = std::string(s.value) + (is_list ? "..." : "");
-    out += table_row({as_code("--" + std::string(s.name), value), help_of(s)});
+    out += table_row({as_code("--" + std::string(s.name), value), std::string(s.help)});
   }
   return out;
 }

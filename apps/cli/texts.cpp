@@ -94,7 +94,7 @@ std::string node_page() {
       "the file (data_dir). Flags override variables, and variables override the file.\n";
   for (const auto& s : setting_table())
     out += item("--" + std::string(s.name) + (s.value.empty() ? "" : " ") + std::string(s.value),
-                help_of(s));
+                std::string(s.help));
   return out + ".SH FILES\n" +
          item("/etc/blixard/node.toml",
               "the settings of this host's node; without it the "

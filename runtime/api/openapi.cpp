@@ -80,7 +80,6 @@ void describe(const parameter& m, json& to) {
   };
   add("description", m.help);
   add("x-flag", m.flag);
-  add("x-alias-of", m.alias_of);
   add("x-value", m.declared.value);
   add("x-help", m.declared.help);
   add("x-default", m.declared.by_default);

@@ -64,7 +64,7 @@ const command_spec& find_command_spec(std::string_view name) {
 /// `placeholder` is the name of the parameter's value in the usage.
 void add(route& r, parameter m, std::string_view placeholder = {}) {
   if (m.choices.empty() && m.type != parameter::value::text_of_file)
-    m.format = format_of({r.spec->group, m.alias_of.empty() ? m.name : m.alias_of, placeholder});
+    m.format = format_of({r.spec->group, m.name, placeholder});
   if (std::ranges::find(r.parameters, m.name, &parameter::name) == r.parameters.end())
     r.parameters.push_back(std::move(m));
 }
@@ -85,13 +85,6 @@ void add_flag(route& r, const cli::flag_spec& flag) {
   auto own = parameter_of(flag);
   own.undo_flag = undo_flag_of(*r.spec, flag);
   add(r, std::move(own), flag.value);
-  const auto alias = cli::alias_of(flag.name);
-  if (alias.empty()) return;
-  auto other = parameter_of(
-      {.name = alias, .value = flag.value, .help = {}, .kind = flag.kind, .choices = flag.choices});
-  other.alias_of = cli::key_of_flag(flag.name);
-  other.help = "alias of " + other.alias_of;
-  add(r, std::move(other), flag.value);
 }
 
 void add_api_parameters(route& r) {

@@ -43,7 +43,6 @@ struct parameter {
   bool required = false;
   bool repeated = false;
   cli::flag_spec declared = {};     // for target::flag
-  std::string alias_of = {};        // the parameter that this is another name for
   std::string_view undo_flag = {};  // for a switch: the flag that `false` stands for, if any
   value_format format = {};         // empty for a switch, a choice and the text of a file
 };

@@ -52,7 +52,7 @@ tl::unexpected<config_error> unknown_flag(const std::string& argument) {
   std::vector<std::string> names{"--config", "--check", "--rejoin", "--help"};
   for (const auto& s : setting_table()) names.push_back("--" + std::string(s.name));
   const auto flag = argument.substr(0, argument.find('='));
-  auto hint = did_you_mean(flag, names);
+  auto hint = hint_for_unknown(flag, names);
   if (hint.empty()) hint = "see blixard node --help";
   return config_failure(exit_code::usage, "unknown flag " + flag, std::move(hint));
 }
@@ -69,8 +69,7 @@ void declare_flag(flag_parser& parser, const setting& s, settings_map& out) {
   if (s.kind == setting_kind::toggle)
     parser.toggle(flag, [add] { add("true"); });
   else
-    parser.option(s.alias.empty() ? flag : flag + ",--" + std::string(s.alias),
-                  s.kind == setting_kind::single ? repeats::no : repeats::yes, add);
+    parser.option(flag, s.kind == setting_kind::single ? repeats::no : repeats::yes, add);
 }
 
 tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string> args) {
@@ -106,9 +105,7 @@ std::string override_warning(const setting_values& by, const setting_values& in_
 void read_variables(const config_sources& sources, settings_map& out,
                     std::map<std::string_view, std::string>& overrides) {
   for (const auto& s : setting_table()) {
-    auto at = sources.variables.find(variable_of(s.name));
-    if (at == sources.variables.end() && !s.alias.empty())
-      at = sources.variables.find(variable_of(s.alias));
+    const auto at = sources.variables.find(variable_of(s.name));
     if (at == sources.variables.end()) continue;
     const auto& [name, value] = *at;
     setting_values g{{}, name, exit_code::configuration};
@@ -131,10 +128,7 @@ void read_variables(const config_sources& sources, settings_map& out,
 /// because other programs share the environment.
 std::vector<std::string> unknown_variables(const config_sources& sources) {
   std::vector<std::string> known;
-  for (const auto& s : setting_table()) {
-    known.push_back(variable_of(s.name));
-    if (!s.alias.empty()) known.push_back(variable_of(s.alias));
-  }
+  for (const auto& s : setting_table()) known.push_back(variable_of(s.name));
   for (const char* other : {"ACCEL", "CONFIG", "CONFINE", "CONNECT", "FAULTS", "GUEST_DIR",
                             "HISTORY", "OVMF_DIR", "QEMU", "TOKEN", "RUN_DIR", "RUN_PROFILE",
                             "VIEWER", "VM"})  // variables that other components read
@@ -192,7 +186,7 @@ tl::unexpected<config_error> unknown_key(const std::string& where, std::string_v
   std::vector<std::string> names;
   for (const auto& s : setting_table()) names.push_back(key_of(s));
   return config_failure(exit_code::configuration, where + "unknown key " + std::string(key),
-                        did_you_mean(key, names));
+                        hint_for_unknown(key, names));
 }
 
 tl::expected<void, config_error> read_key(const std::string& file, const toml::key& key,
@@ -338,6 +332,9 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
   node_request out;
   out.help = flags->help;
   if (out.help) return out;
+  if (sources.variables.contains("BLIXARD_COPIES_AFTER"))
+    return config_failure(exit_code::configuration, "unknown variable BLIXARD_COPIES_AFTER",
+                          "it is now called BLIXARD_REPLICAS_AFTER");
 
   if (flags->config_file.empty())
     if (const auto at = sources.variables.find("BLIXARD_CONFIG"); at != sources.variables.end())
@@ -404,7 +401,7 @@ std::string node_usage() {
     const bool many = s.kind == setting_kind::list || s.kind == setting_kind::table;
     row("--" + std::string(s.name) + (s.value.empty() ? "" : " ") + std::string(s.value) +
             (many ? "..." : ""),
-        help_of(s));
+        s.help);
   }
   out +=
       "\nThe variable for --data-dir is BLIXARD_DATA_DIR, and its key in the file is data_dir. "

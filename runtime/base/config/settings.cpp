@@ -250,8 +250,7 @@ constexpr std::array settings{
             }},
     setting{"replicas-after", "DURATION", single,
             "replace a node's disk replicas after it has been down this long [10m]",
-            [](cfg& c, str v) { return store(c.replicas_after_ms, parse_duration_ms(v)); },
-            "copies-after"},
+            [](cfg& c, str v) { return store(c.replicas_after_ms, parse_duration_ms(v)); }},
     setting{"keep-unused-images", "DURATION", single,
             "keep the files of deleted images and snapshots this long, at least 10s [10m]",
             store_keep_unused_images},
@@ -483,9 +482,7 @@ std::span<const setting> setting_table() { return settings; }
 const setting* find_setting(std::string_view key) {
   std::string name(key);
   std::ranges::replace(name, '_', '-');
-  const auto* const at = std::ranges::find_if(settings, [&](const setting& s) {
-    return s.name == name || (!s.alias.empty() && s.alias == name);
-  });
+  const auto* const at = std::ranges::find(settings, name, &setting::name);
   return at == settings.end() ? nullptr : at;
 }
 
@@ -500,8 +497,10 @@ std::string_view heading_before(const setting& s) {
   return {};
 }
 
-std::string help_of(const setting& s) {
-  return std::string(s.help) + (s.alias.empty() ? "" : " (alias: --" + std::string(s.alias) + ")");
+std::string hint_for_unknown(std::string_view name, std::span<const std::string> known) {
+  if (name == "--copies-after") return "it is now called --replicas-after";
+  if (name == "copies_after" || name == "copies-after") return "it is now called replicas_after";
+  return did_you_mean(name, known);
 }
 
 std::string variable_of(std::string_view name) {

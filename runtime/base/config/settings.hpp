@@ -26,21 +26,21 @@ struct setting {
   /// Stores one value. For lists and tables, it is called once per value, starting from an empty
   /// list.
   tl::expected<void, error> (*apply)(node_config&, const std::string& value) = nullptr;
-  /// An earlier name that keeps working as a flag, a variable and a key; empty if there is none.
-  std::string_view alias = {};
 };
 
 /// Returns all settings, in the order of the help text.
 [[nodiscard]] std::span<const setting> setting_table();
-/// Returns the setting with this name or alias, treating '_' as '-', or nullptr.
+/// Returns the setting with this name, treating '_' as '-', or nullptr.
 [[nodiscard]] const setting* find_setting(std::string_view key);
 /// Returns the section heading that precedes this setting in the help and the manual, or an empty
 /// string.
 [[nodiscard]] std::string_view heading_before(const setting& s);
-/// Returns the environment variable for a setting's name or alias: "BLIXARD_DATA_DIR".
+/// Returns the environment variable for a setting's name: "BLIXARD_DATA_DIR".
 [[nodiscard]] std::string variable_of(std::string_view name);
-/// Returns the description of a setting, with its alias.
-[[nodiscard]] std::string help_of(const setting& s);
+/// Returns the new name of a flag or key that was renamed, or suggests one of `known`. May be
+/// empty.
+[[nodiscard]] std::string hint_for_unknown(std::string_view name,
+                                           std::span<const std::string> known);
 /// Returns the setting's key in the file, such as "data_dir".
 [[nodiscard]] std::string key_of(const setting& s);
 

@@ -265,7 +265,7 @@ struct command_spec {
 
 /// Returns a flag's help with its default, and with the time at which it takes effect.
 [[nodiscard]] std::string description_of(const flag_spec& f);
-/// Like description_of(), with the flag's alias and whether it may be repeated.
+/// Like description_of(), and says whether the flag may be repeated.
 [[nodiscard]] std::string help_of(const flag_spec& f);
 
 /// Returns the usage line, such as "vm stop NAME [--force] [--tenant T]".

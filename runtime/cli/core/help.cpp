@@ -187,8 +187,6 @@ std::string description_of(const flag_spec& f) {
 std::string help_of(const flag_spec& f) {
   auto out = description_of(f);
   if (f.repeated) out += " (may be repeated)";
-  if (const auto alias = alias_of(f.name); !alias.empty())
-    out += " (alias: " + std::string(alias) + ")";
   return out;
 }
 

@@ -80,6 +80,7 @@ constexpr auto guessed_commands = std::to_array<std::pair<std::string_view, std:
     {"vm clone",
      "`snapshot create VM base` and `vm create NAME --image VM@base` clone a VM with its disks; "
      "`vm create NAME --like VM` copies only its settings"},
+    {"vm move", "`vm migrate NAME` moves a VM to another node"},
     {"vm snapshot", "`snapshot create VM NAME` takes a snapshot"},
     {"vm edit", "`vm set NAME` changes settings; see `help vm set`"},
     {"vm ssh", "`vm show NAME` shows the address for ssh; `vm console NAME` needs no network"},
@@ -156,7 +157,7 @@ const command_spec* find_command(std::span<const std::string> words) {
 const flag_spec* find_flag(const command_spec& c, std::string_view name) {
   for (const auto flags : {c.flags, common_flags()})
     for (const auto& f : flags)
-      if (f.name == current_name(name)) return &f;
+      if (f.name == name) return &f;
   return nullptr;
 }
 

@@ -123,7 +123,7 @@ class EveryOperation(Case):
             self.assertEqual((response.status, response.body["result"]["name"]), (200, "old"), response.body)
         for path in ("vm/list", "vm/ls", "vm/search", "vm/top"):
             ok(path)
-        for path in ("vm/show", "vm/stats", "vm/figures", "vm/logs", "vm/explain", "wait/vm"):
+        for path in ("vm/show", "vm/stats", "vm/logs", "vm/explain", "wait/vm"):
             ok(path, name="web")
         ok("vm/explain", name="web", reach="idle:80")
 
@@ -143,7 +143,7 @@ class EveryOperation(Case):
         ok("vm/migrate", name="web", dry_run=True)
         ok("vm/migrate", name="web", until_done=True)
         self.wait_until_in_sync("web")
-        ok("vm/move", name="web", no_wait=True)
+        ok("vm/migrate", name="web", no_wait=True)
         eventually("it has arrived", lambda: not ok("vm/show", name="web")["move_to"], SLOW)
         ok("snapshot/create", vm="web@now", memory=True)
         self.assertEqual(len(ok("snapshot/list")["snapshots"]), 1)

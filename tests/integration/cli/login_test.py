@@ -116,7 +116,6 @@ class Login(Person):
         kept = self.file.read_text()
         expired = self.node.ok("token", "create", "alice", "--days", "0.00002")["token"]
         revoked = self.node.ok("token", "create", "alice")
-        self.assertEqual(revoked["word"], revoked["token"], "the released key must have the same value")
         self.node.ok("token", "revoke", revoked["id"])
         eventually("the token has expired", lambda: run("whoami", env={"BLIXARD_TOKEN": expired})[0] != 0)
         for token, code, message in (

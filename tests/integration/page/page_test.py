@@ -216,16 +216,6 @@ class WebUiTest(PageCase):
         b.sees(r"^vms: draft: memory: 300M command: \S*sleep 1000.* label: b: .2. c: .3. stop_timeout: 1s$",
                ".document pre")
 
-    def test_bookmarks_that_use_host_for_node_still_work(self):
-        b = self.b
-        self.open("hosts")
-        b.sees("3 nodes ready", "h1")
-        b.sees("^Nodes", "nav [aria-current]")
-        self.open("activity?only=hosts")
-        b.sees("^Nodes$", "main [aria-pressed=true]")
-        self.open("vms?sort=-host")
-        eventually("the list is sorted by node", lambda: b.count(".head .col-node [data-shape=up]") == 1)
-
     def test_a_node_is_drained_after_a_preview(self):
         b = self.b
         self.open("nodes")
@@ -338,10 +328,8 @@ class WebUiTest(PageCase):
         known = ["blixard vm stop a b --force --tenant shop", "blixard vm exec db --tenant shop -- df -h",
                  "blixard vm set db --label 'a=it'\\''s' --label b=2", "blixard vm logs db -n 5"]
         unknown = ["vm stop a --fast", "vm fly a", "node uncordon 1 2", "blixard guest"]
-        aliases = {"vm move db --cold": "blixard vm migrate db --cold",
-                   "vm set db --copies 2": "blixard vm set db --replicas 2"}
-        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [[*known, *unknown, *aliases]]}),
-                         [*known, *[None] * len(unknown), *aliases.values()])
+        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [[*known, *unknown]]}),
+                         [*known, *[None] * len(unknown)])
 
     def test_a_hidden_tab_catches_up_and_a_revoked_token_signs_the_user_out(self):
         b, nodes = self.b, self.demo.nodes

@@ -268,8 +268,7 @@ class Machines(MigrationCase):
         return source, 3 - source
 
     def test_hot_plugged_devices_are_migrated_and_a_paused_guest_stays_paused(self):
-        # --copies is the released name of --replicas.
-        source, target = self.start("--memory", "2816M", "--vcpus", "1", "--disk", "64M", "--copies", "2")
+        source, target = self.start("--memory", "2816M", "--vcpus", "1", "--disk", "64M", "--replicas", "2")
         self.nodes.ok("disk", "create", "data", "--size", "32M")
         self.nodes.ok("disk", "attach", "data", "web")
         vcpus = min(2, os.cpu_count())
@@ -318,7 +317,7 @@ class Machines(MigrationCase):
         self.nodes.ok("vm", "pause", "web")
         self.wait_for_phase("paused")
         pid = self.vm()["pid"]
-        self.nodes.ok("vm", "move", "web", "--to", str(source), "--verify")  # the released name of `vm migrate`
+        self.nodes.ok("vm", "migrate", "web", "--to", str(source), "--verify")
         self.await_step("memory is complete", target, source)
         self.nodes.ctl("vm", "migrate", "web", "--abort")  # during the memory comparison, or too late
         vm = eventually("the migration ends", lambda: (lambda v: v["move"] is None and v)(self.vm()))

@@ -75,7 +75,7 @@ class Screen(Case):
         self.tokens = {}
         for name, role in (("olga", "operator"), ("vic", "viewer")):
             self.nodes.ok("access", "grant", name, role, "--tenant", "default")
-            self.tokens[name] = self.nodes.ok("token", "create", name)["word"]
+            self.tokens[name] = self.nodes.ok("token", "create", name)["token"]
         self.tls = tls_context(self.nodes.client_env["BLIXARD_TLS_CA"])
         (self.directory / "paints.raw").write_bytes(painting_disk.image())
         self.nodes.ok("image", "add", "paints", str(self.directory / "paints.raw"))

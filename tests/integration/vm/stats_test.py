@@ -72,7 +72,7 @@ class Tenants(tls_test.TlsCase):
         self.assertEqual(screen.signalstatus, signal.SIGINT)
 
         nodes.ok("access", "grant", "alice", "viewer", "--tenant", "shop")
-        alice = {"BLIXARD_TOKEN": nodes.ok("token", "create", "alice")["word"]}
+        alice = {"BLIXARD_TOKEN": nodes.ok("token", "create", "alice")["token"]}
         code, out, _ = run(*at, "vm", "top", "--timeout", "30", env=alice)
         self.assertEqual((code, "shop/db" in out, "ledger" in out), (0, True, False))
         hidden, absent = (run(*at, "vm", "stats", name, "--tenant=bank", env=alice) for name in ("ledger", "absent"))

@@ -47,7 +47,7 @@ class Takeover(Case):
         self.assertEqual(self.wait_until_running(cluster)["pid"], before["pid"])
 
         def stats():
-            return cluster.ok("vm", "figures", "db")["figures"]
+            return cluster.ok("vm", "stats", "db")["figures"]
         eventually("the VM has statistics", lambda: "cpu" in stats())
         self.assertNotIn("guest_memory_bytes", stats(), "its QEMU has no balloon")
 

@@ -62,11 +62,9 @@ TEST(routes, every_list_in_a_request_is_bounded) {
       << "commas in strings are not items";
 }
 
-TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
-  EXPECT_EQ(route_at("/v1/vm/move").spec, route_at("/v1/vm/migrate").spec);
-  EXPECT_TRUE(route_at("/v1/vm/figures").reads);  // released name
-  for (const auto* body : {R"({"name": "db", "copies": 3})", R"({"name": "db", "replicas": 3})"})
-    EXPECT_EQ(parse_body_request(route_at("/v1/vm/set"), body)->command.value("--replicas"), "3");
+TEST(routes, an_alias_of_a_command_has_a_route) {
+  EXPECT_EQ(route_at("/v1/vm/reboot").spec, route_at("/v1/vm/restart").spec);
+  EXPECT_TRUE(route_at("/v1/vm/ls").reads);
 }
 
 TEST(routes, each_argument_and_flag_maps_to_one_member) {

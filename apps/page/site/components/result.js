@@ -10,16 +10,20 @@ import { emptyNote } from './widgets.js';
 const ROWS_MAX = 200;
 const COLUMNS_MAX = 10;
 
-/** Returns true if the result must be shown because it cannot be retrieved later. The JSON key `word` holds a token. */
-export const hasContent = result => ['word', 'invitations', 'exit_code', 'moves'].some(key => key in (result ?? {}));
+/** In other results, such as that of `whoami`, `token` is the id of a token and not its secret. */
+const isNewToken = result => Boolean(result?.id && result.token);
+
+/** Returns true if the result must be shown because it cannot be retrieved later. */
+export const hasContent = result =>
+  isNewToken(result) || ['invitations', 'exit_code', 'moves'].some(key => key in (result ?? {}));
 
 const output = text => h('pre.output', { tabindex: 0 }, text);
 
 export function resultView(result) {
-  if (result.word) return [h('p', 'Copy the token now. It will not be shown again.'), commandBox(result.word)];
+  if (isNewToken(result)) return [h('p', 'Copy the token now. It will not be shown again.'), commandBox(result.token)];
   if (result.invitations) {
     return [h('p', 'Run this command on the new host. It will not be shown again.'),
-      result.invitations.map(({ word: token }) => commandBox(`sudo blixard join ${token}`))];
+      result.invitations.map(({ token }) => commandBox(`sudo blixard join ${token}`))];
   }
   if ('exit_code' in result) {
     return [output(result.stdout + result.stderr), h('small', `Exit code ${result.exit_code}`)];

@@ -11,9 +11,6 @@ export const commands = new Map();
 /** The vendors' images that `image add` downloads by name. */
 export const knownImages = [];
 
-/** Maps the alias of a command to its current name. An alias gets no form, but messages may contain it. */
-const aliases = new Map();
-
 export async function loadCommands() {
   if (commands.size) return;
   const { paths, 'x-known-images': images = [] } = await (await fetch('/v1/openapi.json')).json();
@@ -22,12 +19,9 @@ export async function loadCommands() {
     const words = path.split('/').slice(2).join(' ');
     if (WITHOUT_FORM.includes(words)) continue;
     for (const [method, operation] of Object.entries(operations)) {
-      if (operation['x-command'] === words) {
-        const command = commandOf(words, method, operation);
-        commands.set(command.name, command);
-      } else {
-        aliases.set(words, operation['x-command']);
-      }
+      if (operation['x-command'] !== words) continue;  // an alias gets no form
+      const command = commandOf(words, method, operation);
+      commands.set(command.name, command);
     }
   }
 }
@@ -36,9 +30,7 @@ function commandOf(words, method, operation) {
   const { summary, 'x-file-argument': fileAt } = operation;
   const members = method === 'post' ? membersOfBody(operation)
     : operation.parameters.map(one => ({ ...one.schema, ...one }));
-  const aliasOf = ({ name }) => members.find(other => other['x-alias-of'] === name)?.['x-flag'];
-  const fields = members.filter(one => !one['x-api-only'] && !one['x-alias-of'])
-    .map(one => ({ ...fieldOf(one), aliasFlag: aliasOf(one) }));
+  const fields = members.filter(one => !one['x-api-only']).map(one => fieldOf(one));
   if (fileAt === undefined) return { name: words, words, summary, reads: method === 'get', fields };
   const file = method === 'put' ? 'upload' : 'download';
   if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }), isUpload: true });
@@ -97,14 +89,14 @@ export function commandLine(name, values) {
 export function parseCommand(line) {
   const words = split(line.replace(/^(sudo )?blixard /, ''));
   const name = words.splice(0, 2).join(' ');
-  const command = commands.get(aliases.get(name) ?? name);
+  const command = commands.get(name);
   if (!command) return null;
   const args = command.fields.filter(field => !field.flag);
   const values = {};
   const rest = words.includes('--') ? words.splice(words.indexOf('--')).slice(1) : [];
   while (words.length || rest.length) {
     const flag = words[0]?.startsWith('-') && words.shift();
-    const field = flag ? command.fields.find(one => one.flag === flag || one.aliasFlag === flag)
+    const field = flag ? command.fields.find(one => one.flag === flag)
       : args[0]?.repeated ? args[0] : args.shift();
     if (!field || field.isFile) return null;
     const value = field.isSwitch || (words.shift() ?? rest.shift() ?? '');

@@ -12,15 +12,7 @@ function decoded(part) {
 /** Returns the current route. For "#/vm/shop/web?tab=log", the path is ['vm', 'shop', 'web']. */
 export function currentRoute() {
   const [, path, query] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/s);
-  return resolveAliases(path.split('/').map(decoded), Object.fromEntries(new URLSearchParams(query)));
-}
-
-/** Bookmarks may use "host" for "node": #/hosts, #/vms?sort=host and #/activity?only=hosts. */
-function resolveAliases(path, query) {
-  if (query.sort) query.sort = query.sort.replace(/^(-?)host$/, '$1node');
-  if (query.only === 'hosts') query.only = 'nodes';
-  if (path[0] === 'hosts') path[0] = 'nodes';
-  return { path, query };
+  return { path: path.split('/').map(decoded), query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 export function link(path, query = {}) {

@@ -30,6 +30,6 @@ export const openAddHost = () => openTask('Add a host', { kind: 'node', hours: '
     badge('warn', 'warning', 'With two hosts, all VMs freeze if either fails. Add a third host or a witness too.'),
   done: ({ invitations }) => {
     const before = nodes();
-    return () => instructions(invitations[0].word, form.state.kind === 'witness', before);
+    return () => instructions(invitations[0].token, form.state.kind === 'witness', before);
   },
 }));

@@ -57,7 +57,7 @@ function addPage(form) {
     check: name && step,
     summary: exists ? badge('warn', 'warning', `There is already a user called ${name}. Choose another name.`)
       : form.checked.value && badge('good', 'check', `${name} becomes ${roleText(grant)}.`),
-    done: ({ word: token }) => () => welcome(name, grant, token),
+    done: ({ token }) => () => welcome(name, grant, token),
   };
 }
 

@@ -292,10 +292,7 @@ json tokens_json(const command_result& r, const invocation* inv) {
   auto& created = out.front();
   auto printed = printed_tokens(r);
   printed.resize(created.size());
-  for (std::size_t i = 0; i < printed.size(); ++i) {
-    created[i]["token"] = printed[i];
-    created[i]["word"] = printed[i];  // released name
-  }
+  for (std::size_t i = 0; i < printed.size(); ++i) created[i]["token"] = printed[i];
   return is_node_invite(*inv) ? out : created.front();
 }
 

@@ -102,7 +102,7 @@ TEST(config, every_flag_is_parsed) {
                                       "2=127.0.0.1:7",
                                       "--dial",
                                       "3=127.0.0.1:8",
-                                      "--copies-after",
+                                      "--replicas-after",
                                       "30s",
                                       "--tick-ms",
                                       "5",
@@ -566,20 +566,22 @@ TEST(config, every_setting_is_in_the_help_and_has_a_flag_a_key_and_a_variable) {
   }
 }
 
-TEST(config, an_alias_works_as_a_flag_a_variable_and_a_key) {
+TEST(config, copies_after_is_refused_with_its_new_name) {
   auto in_variable = sources({});
   in_variable.variables["BLIXARD_COPIES_AFTER"] = "3m";
-  auto in_file = sources({});
-  in_file.read_file = [](const std::string&) { return std::string("copies_after = '3m'"); };
-  for (const auto& c :
-       {parse(with_required({"--replicas-after", "3m"})),
-        parse(with_required({"--copies-after", "3m"})), parse(with_required({}), in_variable),
-        parse(with_required({"--config", "f"}), in_file)}) {
-    ASSERT_TRUE(c) << c.error().message;
-    EXPECT_EQ(c->replicas_after_ms, 180'000U);
+  const auto in_file = [](const std::string& key) {
+    auto all = sources({});
+    all.read_file = [key](const std::string&) { return key + " = '3m'"; };
+    return parse(with_required({"--config", "f"}), all);
+  };
+  for (const auto& [refused, new_name] :
+       {std::pair{parse(with_required({"--copies-after=3m"})), "--replicas-after"},
+        std::pair{parse(with_required({}), in_variable), "BLIXARD_REPLICAS_AFTER"},
+        std::pair{in_file("copies_after"), "replicas_after"},
+        std::pair{in_file("copies-after"), "replicas_after"}}) {
+    ASSERT_FALSE(refused) << new_name;
+    EXPECT_EQ(refused.error().hint, std::string{"it is now called "} + new_name);
   }
-  EXPECT_THAT(parse_node_config(with_required({}), in_variable)->warnings, testing::IsEmpty());
-  EXPECT_THAT(node_usage(), testing::HasSubstr("--copies-after"));
 }
 
 TEST(dns_label, edge_cases) {

@@ -372,7 +372,7 @@ TEST(build, vm_set_sends_replaced_and_removed_settings) {
   EXPECT_EQ(connected.spec().nics_size(), 2);
   EXPECT_TRUE(connected.fields().empty()) << "the VM keeps its networks";
   EXPECT_EQ(numbers(set_of("--network lab").fields()), (std::vector<std::uint32_t>{22}));
-  EXPECT_EQ(numbers(set_of("--copies 1").fields()), (std::vector<std::uint32_t>{17}));
+  EXPECT_EQ(numbers(set_of("--replicas 1").fields()), (std::vector<std::uint32_t>{17}));
   EXPECT_EQ(numbers(set_of("--user me").first_boot()), (std::vector<std::uint32_t>{2, 5}))
       << "custom user data is cleared too, because it defines the logins";
   EXPECT_FALSE(build_line("vm set db"));

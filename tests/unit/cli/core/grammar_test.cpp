@@ -19,22 +19,19 @@ tl::expected<invocation, error> parse(const std::string& line) {
 }
 
 TEST(aliases, parse_like_the_current_names_and_have_help) {
-  for (const auto& [old_line, line] : std::vector<std::pair<std::string, std::string>>{
-           {"vm move db --to 2", "vm migrate db --to 2"},
-           {"vm figures db", "vm stats db"},  // released name
-           {"vm set db --copies 3 --copy-lag=5", "vm set db --replicas 3 --replica-lag 5"},
-           {"disk create d --copies 1", "disk create d --replicas 1"},
-           {"cluster set --moves-at-once 2", "cluster set --max-migrations 2"}}) {
-    const auto got = parse(old_line);
+  for (const auto& [alias_line, line] : std::vector<std::pair<std::string, std::string>>{
+           {"vm ls --node 2", "vm list --node 2"},
+           {"vm reboot db", "vm restart db"},
+           {"vm shutdown db --force", "vm stop db --force"},
+           {"node evacuate 2", "node drain 2"}}) {
+    const auto got = parse(alias_line);
     const auto wanted = parse(line);
     ASSERT_TRUE(got && wanted) << line;
     EXPECT_EQ(std::tie(got->spec, got->args, got->flags),
               std::tie(wanted->spec, wanted->args, wanted->flags));
   }
-  EXPECT_EQ(parse("vm set db --replicas 2 --copies 3").error().message, "--copies is given twice");
-  EXPECT_EQ(parse("move db").error().hint, "did you mean vm migrate?");
-  EXPECT_THAT(*help_text(strings{"vm", "move"}), testing::HasSubstr("alias: vm move"));
-  EXPECT_THAT(*help_text(strings{"vm", "set"}), testing::HasSubstr("--copies"));
+  EXPECT_EQ(parse("reboot db").error().hint, "did you mean vm restart?");
+  EXPECT_THAT(*help_text(strings{"vm", "ls"}), testing::HasSubstr("alias: vm ls"));
 }
 
 TEST(words, split_like_a_shell) {

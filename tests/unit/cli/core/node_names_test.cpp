@@ -27,8 +27,9 @@ TEST(node_names, an_unnamed_node_is_shown_by_its_id) {
 }
 
 TEST(node_names, are_accepted_wherever_a_node_id_is) {
-  for (const std::string line : {"node drain rack-7", "vm move web --to rack-7", "node show Rack-7",
-                                 "vm list --node rack-7", "disk list --node=rack-7"}) {
+  for (const std::string line :
+       {"node drain rack-7", "vm migrate web --to rack-7", "node show Rack-7",
+        "vm list --node rack-7", "disk list --node=rack-7"}) {
     auto inv = command(line);
     EXPECT_TRUE(has_node_names(inv)) << line;
     ASSERT_TRUE(resolve_node_names(sample_names(), inv)) << line;
@@ -78,7 +79,7 @@ TEST(node_names, replace_ids_in_messages_from_nodes) {
   auto a = test::failed(errc::invalid_state);
   a.set_message("VM 'web' is pinned to node 2");
   const auto r = test::result_from(a);
-  auto inv = command("vm move web");
+  auto inv = command("vm migrate web");
   inv.nodes = std::make_shared<const node_names>(sample_names());
   EXPECT_THAT(render_failure(r, &inv), HasSubstr("is pinned to node rack-7"));
 }

@@ -148,13 +148,13 @@ TEST_F(permissions_requests, each_node_gets_a_separate_join_token) {
   ASSERT_EQ(made.size(), 2U);
   std::string lines;
   for (std::size_t i = 0; i < 2; ++i) {
-    const auto token = net::token::parse(made[i]["word"].get<std::string>()).value();
+    const auto token = net::token::parse(made[i]["token"].get<std::string>()).value();
     EXPECT_EQ(token.is, net::token::kind::invitation);
     EXPECT_EQ(commands.at(i).token_create().hash(), net::hash_of_secret(token.secret));
     EXPECT_EQ(commands[i].token_create().lasts_seconds(), 3600U);
     lines += "sudo blixard join " + token.text() + "\n";
   }
-  EXPECT_NE(made[0]["word"], made[1]["word"]);
+  EXPECT_NE(made[0]["token"], made[1]["token"]);
   EXPECT_EQ(render_text(r, inv), lines);
 }
 

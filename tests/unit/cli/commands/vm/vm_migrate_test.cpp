@@ -36,7 +36,7 @@ struct vm_migrate_test : testing::Test {
     last = work->on_reply(std::as_bytes(std::span(bytes)), {3, 0}, replies++);
   }
   void begin_live() {
-    type("vm move web");
+    type("vm migrate web");
     answer("move_plan { from: 1 to: 2 live: true }");
     answer(migrating_live_to_2);
   }
@@ -49,15 +49,15 @@ struct vm_migrate_test : testing::Test {
 };
 
 TEST_F(vm_migrate_test, prints_the_plan_first_and_requests_exactly_that_plan) {
-  type("vm move web");
+  type("vm migrate web");
   answer("move_plan { from: 1 to: 2 live: true disk_bytes: 1073741824 }");
   EXPECT_EQ(last.note, "migrating web live from node 1 to node 2; its disk (1G) is copied first");
   EXPECT_EQ(command(), R"(tenant: "default" name: "web" to: 2 only_live: true)");
-  type("vm move web");
+  type("vm migrate web");
   answer("move_plan { from: 1 to: 2 disk_bytes: 1024 why { code: COLD_ONE_COPY } }");
   EXPECT_TRUE(
       last.note.ends_with("is copied first, which requires an extra restart on the source node"));
-  type("vm move web");
+  type("vm migrate web");
   answer("move_plan { from: 1 to: 2 reason: 'it is a process' }");
   EXPECT_EQ(last.note,
             "migrating web cold from node 1 to node 2 (shutdown and restart): it is a process");
@@ -110,8 +110,8 @@ TEST_F(vm_migrate_test, wait_flags_override_the_default_for_the_output_type) {
     answer(migrating_live_to_2);
     return last.what == task::step::kind::finish;
   };
-  EXPECT_FALSE(returns_immediately("vm move web --until-done", {.terminal = false}));
-  EXPECT_TRUE(returns_immediately("vm move web --no-wait", {.terminal = true}));
+  EXPECT_FALSE(returns_immediately("vm migrate web --until-done", {.terminal = false}));
+  EXPECT_TRUE(returns_immediately("vm migrate web --no-wait", {.terminal = true}));
 }
 
 TEST_F(vm_migrate_test, does_not_wait_for_the_disk_if_the_vm_is_stopped_during_migration) {
@@ -125,14 +125,14 @@ TEST_F(vm_migrate_test, does_not_wait_for_the_disk_if_the_vm_is_stopped_during_m
 
 TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_without_a_plan) {
   const auto unplanned = R"(tenant: "default" name: "web" anywhere: true)";
-  type("vm move web -o json");
+  type("vm migrate web -o json");
   EXPECT_EQ(command(), unplanned);
-  type("vm move web", {.terminal = false});
+  type("vm migrate web", {.terminal = false});
   EXPECT_EQ(command(), unplanned);
   answer(migrating_live_to_2);
   ASSERT_EQ(last.what, task::step::kind::finish);
   EXPECT_TRUE(last.result->ok());
-  type("vm move web");
+  type("vm migrate web");
   answer("error: " + std::to_string(static_cast<int>(errc::timeout)));
   EXPECT_EQ(command(), unplanned);
   answer("vm { node: 1 move_to: 2 }");
@@ -140,7 +140,7 @@ TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_without_a_plan) {
 }
 
 TEST_F(vm_migrate_test, rejects_contradictory_flags) {
-  type("vm move web --cold --verify");
+  type("vm migrate web --cold --verify");
   EXPECT_EQ(last.result->failure.message, "--cold and --verify cannot be combined");
 }
 

@@ -122,7 +122,7 @@ TEST_F(vm_requests, like_copies_the_spec_of_another_vm) {
 
 TEST_F(vm_requests, flags_override_the_spec_copied_by_like) {
   ASSERT_TRUE(run("vm create web9 --like web1 --memory 2G --label tier=test --label x=1 --ip "
-                  "10.88.0.10 --anti-affinity other --port 81:80 --copies 1")
+                  "10.88.0.10 --anti-affinity other --port 81:80 --replicas 1")
                   .ok());
   const auto& spec = created();
   EXPECT_EQ(spec.vcpus(), 2u);
@@ -176,7 +176,7 @@ TEST_F(vm_requests, if_missing_succeeds_when_a_matching_vm_exists) {
   EXPECT_TRUE(run("vm create web1 --if-missing").ok());
   const auto same =
       run("vm create web1 --if-missing --memory 1G --image debian12 --label tier=web "
-          "--disk 5G --network lab --copies 3");
+          "--disk 5G --network lab --replicas 3");
   EXPECT_TRUE(same.ok()) << same.failure.message;
   EXPECT_EQ(same.answer->vm().phase(), pb::PHASE_RUNNING);
   EXPECT_TRUE(run("vm create web2 --if-missing").ok()) << "a missing VM is created";
