@@ -122,6 +122,7 @@ class vm_batch final : public procedure {
   /// Sorts the VM's disks into those that are deleted with the VM and attached disks, which
   /// are kept.
   task::step classify_disks(const command_result& vm, task_clock now) {
+    if (!vm.ok() && vm.failure.code != errc::not_found) return finish_with(vm);
     would_lose_disk_ = false;
     for (int i = 0; vm.ok() && i < vm.answer->vm().disks_size(); ++i) {
       const auto& disk = vm.answer->vm().disks(i);

@@ -313,6 +313,9 @@ class drain final : public procedure {
   }
 
   task::step on_capacity(const reply& r, task_clock now) {
+    if (const auto got = result_of(r);
+        stage_ == stage::capacity && !got.ok() && got.failure.code != errc::not_found)
+      return finish_with(got);
     if (!capacity_.take(r)) return capacity_.ask(until_.left_ms(now));
     if (stage_ == stage::capacity) return begin(now);
     stage_ = stage::polling_vms;

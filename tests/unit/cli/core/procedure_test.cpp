@@ -155,6 +155,39 @@ TEST_F(procedure_test, deleting_a_vm_with_a_disk_needs_confirmation) {
   EXPECT_TRUE(questions.empty());
 }
 
+TEST_F(procedure_test, a_vm_is_not_deleted_without_the_question_if_it_cannot_be_read) {
+  const auto node = [](const request& q) {
+    EXPECT_EQ(q.kind, frame_kind::query);
+    pb::Answer a;
+    a.set_error(static_cast<std::uint32_t>(errc::timeout));
+    return a;
+  };
+  EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::timeout);
+}
+
+TEST_F(procedure_test, a_drain_does_not_begin_if_the_room_for_its_vms_cannot_be_checked) {
+  int checks = 0;
+  const auto node = [&](const request& q) {
+    pb::Answer a;
+    EXPECT_NE(q.kind, frame_kind::command);
+    if (q.kind == frame_kind::command || query_of(q).has_vm_explain()) {
+      ++checks;
+      a.set_error(static_cast<std::uint32_t>(errc::timeout));
+    } else if (query_of(q).has_cluster_status()) {
+      for (const std::uint64_t id : {1, 3}) {
+        auto& member = *a.mutable_status()->add_members();
+        member.set_id(id);
+        member.set_state("ready");
+      }
+    } else if (query_of(q).has_vm_list()) {
+      add_vm(a, "web", "web", 3);
+    }
+    return a;
+  };
+  EXPECT_EQ(run("node drain 3", node).failure.code, errc::timeout);
+  EXPECT_EQ(checks, 1);
+}
+
 TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
   bool has_main_disk = true;
   const auto node = [&](const request&) {
