@@ -2,6 +2,8 @@
 // from EDK II (firmware volume, authenticated variable store).
 #include "runtime/vm/qemu/uefi_variables.hpp"
 
+#include <utf8cpp/utf8.h>
+
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -71,15 +73,11 @@ std::string bytes_of_name(std::u16string_view name) {
 
 /// Converts UTF-8 to UEFI's 16-bit characters. Any other character becomes '?'.
 std::u16string ucs2_of(std::string_view text) {
-  constexpr std::array<unsigned, 4> first_bits{0, 0x7f, 0x1f, 0x0f};
   std::u16string out;
   while (!text.empty()) {
     const auto length = utf8_length(text);
-    const bool fits = length != 0 && length < first_bits.size();
-    unsigned c = fits ? static_cast<unsigned char>(text[0]) & first_bits.at(length) : unsigned{'?'};
-    for (std::size_t i = 1; fits && i < length; ++i)
-      c = c << 6U | (static_cast<unsigned char>(text[i]) & 0x3fU);
-    out += static_cast<char16_t>(c);
+    const bool fits = length != 0 && length < 4;
+    out += fits ? static_cast<char16_t>(utf8::unchecked::peek_next(text.begin())) : u'?';
     text.remove_prefix(std::max<std::size_t>(length, 1));
   }
   return out;
