@@ -1,11 +1,14 @@
 #include "runtime/sso/sign_in.hpp"
 
+#include <cjose/cjose.h>
+
 #include <algorithm>
+#include <memory>
 #include <utility>
 #include <vector>
 
+#include "messages/check.hpp"
 #include "messages/domain/identities.hpp"
-#include "runtime/base/text/base64.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -37,11 +40,11 @@ std::string digest_of(const std::string& text) {
 }
 
 std::string base64_url(std::string_view bytes) {
-  auto out = base64_encode(bytes);
-  std::erase(out, '=');
-  std::ranges::replace(out, '+', '-');
-  std::ranges::replace(out, '/', '_');
-  return out;
+  char* text = nullptr;
+  std::size_t size = 0;
+  CHECK(cjose_base64url_encode(reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size(),
+                               &text, &size, nullptr));
+  return std::unique_ptr<char, cjose_dealloc_fn_t>{text, cjose_get_dealloc()}.get();
 }
 
 std::string encoded_form(const form& values) {
