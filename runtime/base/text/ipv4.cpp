@@ -1,5 +1,7 @@
 #include "runtime/base/text/ipv4.hpp"
 
+#include <arpa/inet.h>
+
 #include <bit>
 #include <charconv>
 
@@ -19,16 +21,11 @@ std::optional<std::uint32_t> parse_decimal(std::string_view text, std::uint32_t 
 }  // namespace
 
 std::optional<ipv4> parse_ipv4(std::string_view text) noexcept {
-  ipv4 out = 0;
-  for (int i = 0; i < 4; ++i) {
-    const auto dot = i == 3 ? text.size() : text.find('.');
-    if (dot == std::string_view::npos) return std::nullopt;
-    const auto part = parse_decimal(text.substr(0, dot), 255);
-    if (!part) return std::nullopt;
-    out = out << 8U | *part;
-    text.remove_prefix(i == 3 ? dot : dot + 1);
-  }
-  return out;
+  in_addr out{};
+  if (text.size() >= INET_ADDRSTRLEN || text.find('\0') != std::string_view::npos ||
+      ::inet_pton(AF_INET, std::string{text}.c_str(), &out) != 1)
+    return std::nullopt;
+  return ntohl(out.s_addr);
 }
 
 std::string to_text(ipv4 address) {

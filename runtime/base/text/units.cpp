@@ -1,5 +1,7 @@
 #include "runtime/base/text/units.hpp"
 
+#include <date/date.h>
+
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -257,16 +259,7 @@ std::string format_age(std::uint64_t ms) {
 std::string format_utc(std::int64_t unix_ms) {
   constexpr std::int64_t year_9999_ms = 253'402'300'799'999;
   if (unix_ms <= 0 || unix_ms > year_9999_ms) return "-";
-  const std::chrono::sys_seconds when{std::chrono::seconds{unix_ms / 1000}};
-  const auto day = std::chrono::floor<std::chrono::days>(when);
-  const std::chrono::year_month_day date{day};
-  const std::chrono::hh_mm_ss time{when - day};
-  char text[32];
-  std::snprintf(text, sizeof text, "%04d-%02u-%02u %02d:%02d:%02dZ", static_cast<int>(date.year()),
-                static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
-                static_cast<int>(time.hours().count()), static_cast<int>(time.minutes().count()),
-                static_cast<int>(time.seconds().count()));
-  return text;
+  return date::format("%F %TZ", date::sys_seconds{std::chrono::seconds{unix_ms / 1000}});
 }
 
 tl::expected<std::uint64_t, error> parse_unsigned(std::string_view text, std::uint64_t max) {

@@ -157,6 +157,10 @@ TEST(utc, is_formatted_to_the_second_or_as_a_dash_if_out_of_range) {
   EXPECT_EQ(format_utc(1'795'485'423'609), "2026-11-24 01:57:03Z");
   EXPECT_EQ(format_utc(1), "1970-01-01 00:00:00Z");
   EXPECT_EQ(format_utc(951'782'400'000), "2000-02-29 00:00:00Z");
+  EXPECT_EQ(format_utc(1'483'228'799'999), "2016-12-31 23:59:59Z") << "before a leap second";
+  EXPECT_EQ(format_utc(4'107'542'400'000), "2100-03-01 00:00:00Z");
+  EXPECT_EQ(format_utc(253'402'300'799'999), "9999-12-31 23:59:59Z");
+  EXPECT_EQ(format_utc(253'402'300'800'000), "-");
   for (const std::int64_t none : {INT64_MIN, std::int64_t{0}, INT64_MAX})
     EXPECT_EQ(format_utc(none), "-");
 }
