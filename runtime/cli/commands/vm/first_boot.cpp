@@ -25,47 +25,7 @@ namespace {
 using build::checked;
 using build::refuse;
 
-// ---------------------------------------------------------------- text encodings
-
-void append_utf8(std::string& to, std::uint32_t c) {
-  const auto rest = [&](int shift) { to += static_cast<char>(0x80 | (c >> shift & 0x3F)); };
-  if (c < 0x80) {
-    to += static_cast<char>(c);
-  } else if (c < 0x800) {
-    to += static_cast<char>(0xC0 | c >> 6);
-    rest(0);
-  } else if (c < 0x10000) {
-    to += static_cast<char>(0xE0 | c >> 12);
-    rest(6);
-    rest(0);
-  } else {
-    to += static_cast<char>(0xF0 | c >> 18);
-    rest(12);
-    rest(6);
-    rest(0);
-  }
-}
-
-/// Converts UTF-16 to UTF-8. An unpaired surrogate is encoded as it is, so that the result fails
-/// UTF-8 validation.
-std::string from_utf16(std::string_view bytes, bool little) {
-  std::string out;
-  const auto unit = [&](std::size_t i) {
-    const auto a = static_cast<unsigned char>(bytes[i]);
-    const auto b = static_cast<unsigned char>(bytes[i + 1]);
-    return static_cast<std::uint32_t>(little ? b << 8 | a : a << 8 | b);
-  };
-  for (std::size_t i = 0; i + 1 < bytes.size(); i += 2) {
-    auto c = unit(i);
-    const bool pair = c >= 0xD800 && c < 0xDC00 && i + 3 < bytes.size();
-    if (pair && unit(i + 2) >= 0xDC00 && unit(i + 2) < 0xE000) {
-      c = 0x10000 + ((c - 0xD800) << 10) + (unit(i + 2) - 0xDC00);
-      i += 2;
-    }
-    append_utf8(out, c);
-  }
-  return out;
-}
+// ---------------------------------------------------------------- line endings
 
 /// Converts Windows (\r\n) and classic Mac OS (\r) line endings to \n.
 std::string with_unix_line_endings(std::string_view text) {
@@ -181,13 +141,7 @@ tl::expected<std::string, error> text_of_file(const invocation& i, std::string_v
 }
 
 tl::expected<std::string, error> plain_text(std::string_view bytes) {
-  std::string text;
-  if (bytes.starts_with("\xFF\xFE"))
-    text = from_utf16(bytes.substr(2), true);
-  else if (bytes.starts_with("\xFE\xFF"))
-    text = from_utf16(bytes.substr(2), false);
-  else
-    text = bytes.substr(bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0);
+  const auto text = bytes.substr(bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0);
   if (!is_utf8(text) || text.find('\0') != std::string::npos)
     return refuse("is not UTF-8", "save the file as UTF-8");
   return with_unix_line_endings(text);

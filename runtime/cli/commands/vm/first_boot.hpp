@@ -24,9 +24,8 @@ namespace blixard::cli {
                                                             std::string_view flag,
                                                             const std::string& name);
 
-/// Converts file contents to UTF-8 with Unix line endings and no byte-order mark. UTF-16 is
-/// recognised by its byte-order mark. Fails with errc::invalid_argument for any other encoding.
-/// Does no I/O.
+/// Returns file contents with Unix line endings and no byte-order mark. Fails with
+/// errc::invalid_argument if they are not UTF-8. Does no I/O.
 [[nodiscard]] tl::expected<std::string, error> plain_text(std::string_view bytes);
 
 /// Parses public keys in the format of ~/.ssh/authorized_keys: one per line, with optional options

@@ -19,19 +19,11 @@ std::string key_error_of(std::string_view text) {
   return keys ? "" : keys.error().message;
 }
 
-/// Encodes `ascii` as UTF-16 with a byte order mark, as older Windows shells do.
-std::string utf16(std::string_view ascii) {
-  std::string out = "\xFF\xFE";
-  for (const char c : ascii) out.append({c, '\0'});
-  return out;
-}
-
-TEST(first_boot, keys_are_found_regardless_of_encoding_and_line_endings) {
+TEST(first_boot, keys_are_found_regardless_of_a_bom_and_line_endings) {
   const std::string file = "\xEF\xBB\xBF# mine\r\n" + key + " me@home\r\n\r\n" +
                            "from=\"10.0.0.0/8\",command=\"echo hi\" " + key + "\r\n";
   EXPECT_THAT(*public_keys(*plain_text(file)),
               ElementsAre(key + " me@home", "from=\"10.0.0.0/8\",command=\"echo hi\" " + key));
-  EXPECT_THAT(*public_keys(*plain_text(utf16(key + "\r\n"))), ElementsAre(key));
   EXPECT_THAT(*public_keys(*plain_text("# mine\r" + key + "\r")), ElementsAre(key));
 }
 
@@ -42,7 +34,15 @@ TEST(first_boot, input_that_is_not_a_public_key_is_rejected_with_a_reason) {
               HasSubstr("not in OpenSSH format"));
   EXPECT_THAT(key_error_of("\n# none\n"), HasSubstr("has no public key"));
   EXPECT_THAT(key_error_of("\n" + key.substr(0, key.size() - 8)), HasSubstr("line 2"));
-  EXPECT_FALSE(plain_text("caf\xE9"));
+}
+
+TEST(first_boot, text_that_is_not_utf8_is_rejected) {
+  using namespace std::string_view_literals;
+  for (const auto bytes : {"caf\xE9"sv, "\xFF\xFEk\0"sv, "\xFE\xFF\0k"sv, "k\0"sv}) {
+    const auto text = plain_text(bytes);
+    ASSERT_FALSE(text) << *text;
+    EXPECT_EQ(text.error().message, "is not UTF-8");
+  }
 }
 
 TEST(first_boot, user_data_that_the_guest_would_ignore_is_rejected) {
