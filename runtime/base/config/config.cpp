@@ -206,30 +206,23 @@ tl::expected<void, config_error> read_key(const std::string& file, const toml::k
   return {};
 }
 
-/// Returns true if the text looks like UTF-16: it has a byte-order mark, or one of its first two
-/// bytes is 0.
-bool is_utf16(std::string_view text) {
-  return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") ||
-         (text.size() >= 2 && (text[0] == '\0') != (text[1] == '\0'));
-}
-
 tl::expected<settings_map, config_error> read_settings_file(const std::string& path,
                                                             const config_sources& sources) {
   const auto text = sources.read_file(path);
   if (!text)
     return config_failure(exit_code::configuration, path + ": " + text.error().message,
                           "--config expects the path of a TOML file");
-  if (is_utf16(*text))
-    return config_failure(exit_code::configuration, path + " is UTF-16 text", "save it as UTF-8");
   settings_map out;
   try {
     const toml::table root = toml::parse(*text, path);
     for (const auto& [key, node] : root)
       if (auto ok = read_key(path, key, node, out); !ok) return tl::unexpected(ok.error());
   } catch (const toml::parse_error& e) {
-    return config_failure(exit_code::configuration,
-                          position(path, e.source()) + std::string(e.description()),
-                          is_utf8(*text) ? "" : "save it as UTF-8");
+    const auto where = position(path, e.source());
+    if (!is_utf8(*text) || text->find('\0') != std::string::npos)
+      return config_failure(exit_code::configuration, where + "the file is not UTF-8",
+                            "save it as UTF-8");
+    return config_failure(exit_code::configuration, where + std::string(e.description()));
   }
   return out;
 }

@@ -178,7 +178,7 @@ void jsonl_session::end_of_input(task_clock now) {
   input_ended_ = true;
   process_buffered_lines(now);
   if (!wants_input()) return;  // turn() retries when a slot is free
-  if (!skipping_ && !is_rest_of_line_end(input_)) process_line(std::exchange(input_, {}), now);
+  if (!skipping_ && !input_.empty()) process_line(std::exchange(input_, {}), now);
   input_.clear();
 }
 

@@ -1,9 +1,8 @@
-// Accepts script lines in the encodings that common editors produce.
+// Accepts script lines as common editors save them.
 //
 // A UTF-8 byte-order mark is removed from the start of any line, because files may have been
-// concatenated. The grammar treats a carriage return before the newline as whitespace. UTF-16 is
-// rejected with its own error, because such a line would look correct when quoted in a syntax
-// error.
+// concatenated. The grammar treats a carriage return before the newline as whitespace. Arguments
+// may contain any bytes, as keys and values do.
 #pragma once
 
 #include <string_view>
@@ -13,12 +12,8 @@
 
 namespace blixard::shell {
 
-/// Removes byte-order marks from a line that has no newline. Errors: errc::invalid_argument for
-/// UTF-16.
+/// Removes byte-order marks from a line that has no newline. Fails with errc::invalid_argument if
+/// its first word is not UTF-8 text.
 [[nodiscard]] tl::expected<std::string_view, error> decode_script_line(std::string_view line);
-
-/// Returns true if the bytes after the last newline are not a line: they are empty, or the second
-/// byte of a UTF-16 newline.
-[[nodiscard]] bool is_rest_of_line_end(std::string_view rest) noexcept;
 
 }  // namespace blixard::shell

@@ -110,7 +110,7 @@ class script_reader {
         return line;
       }
       if (text_.size() <= line_max_bytes && read_more()) continue;
-      if (stopped_ || is_rest_of_line_end(text_)) return std::nullopt;
+      if (stopped_ || text_.empty()) return std::nullopt;
       return std::exchange(text_, {});
     }
   }

@@ -311,7 +311,7 @@ TEST(config, the_file_may_have_a_bom_and_crlf_but_not_be_utf16) {
   for (const auto& utf16 : {"\xff\xfev\0c\0"s, "\xfe\xff\0v\0c"s, "v\0c\0"s, "\0v\0c"s}) {
     const auto wide = parse(with_required({"--config", "b.toml"}), sources({}, utf16));
     ASSERT_FALSE(wide);
-    EXPECT_EQ(wide.error().message, "b.toml is UTF-16 text");
+    EXPECT_EQ(wide.error().message, "b.toml:1: the file is not UTF-8");
     EXPECT_EQ(wide.error().hint, "save it as UTF-8");
   }
 }

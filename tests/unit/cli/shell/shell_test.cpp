@@ -126,6 +126,8 @@ TEST_F(shell_test, accepts_a_bom_and_crlf_but_rejects_utf16) {
   EXPECT_EQ(run(wide), 2);
   EXPECT_NE(read("err").find("hint: save it as UTF-8"), std::string::npos) << read("err");
   EXPECT_EQ(run(wide.substr(2)), 2) << "UTF-16 without a byte order mark";
+  EXPECT_NE(read("err").find("the line is not UTF-8"), std::string::npos) << read("err");
+  EXPECT_EQ(run("#caf\xE9\nkv get a\n"), 0) << "a comment may contain any bytes";
 }
 
 TEST_F(shell_test, a_sourced_file_needs_no_final_newline) {
