@@ -247,24 +247,20 @@ std::string vmware_nic_after(std::string_view name) {
   return {};
 }
 
-bool is_descriptor(std::string_view bytes) { return syntax_of(decoded(bytes)) != syntax::none; }
+bool is_descriptor(std::string_view bytes) { return syntax_of(ascii_part(bytes)) != syntax::none; }
 
 tl::expected<description, error> describe(std::string_view bytes, std::string_view vm) {
   if (bytes.size() > descriptor_max_bytes)
     return tl::unexpected(make_error(errc::invalid_argument, "is too large for a descriptor"));
   const auto text = decoded(bytes);
-  const auto finish = [bytes](description d) {
-    if (const auto encoding = unusable_encoding(bytes); !encoding.empty())
-      d.report_dropped("encoding", encoding, "read as windows-1252: save the descriptor as UTF-8");
-    return within_limits(std::move(d));
-  };
-  switch (syntax_of(text)) {
+  if (!text) return tl::unexpected(text.error());
+  switch (syntax_of(*text)) {
     case syntax::xml:
-      return read_xml(text, vm).and_then(finish);
+      return read_xml(*text, vm).and_then(within_limits);
     case syntax::vmx:
-      return finish(read_vmx(text));
+      return within_limits(read_vmx(*text));
     case syntax::proxmox:
-      return read_proxmox(text).and_then(finish);
+      return read_proxmox(*text).and_then(within_limits);
     case syntax::none:
       break;
   }

@@ -273,16 +273,17 @@ tl::expected<disk_header, error> header_of(const readable& file, std::string_vie
 
 bool is_vmdk_text(const readable& file) {
   return file.size <= head_bytes && format_of(file) == "raw" &&
-         contains(lower(decoded(file.read(0, head_bytes))), "createtype");
+         contains(lower(ascii_part(file.read(0, head_bytes))), "createtype");
 }
 
 tl::expected<std::vector<vmdk_extent>, error> extents_of(const readable& file) {
   auto text = decoded(file.read(0, head_bytes));
-  std::ranges::replace(text, '\t', ' ');
-  if (auto self_contained = check_self_contained(text); !self_contained)
+  if (!text) return tl::unexpected(text.error());
+  std::ranges::replace(*text, '\t', ' ');
+  if (auto self_contained = check_self_contained(*text); !self_contained)
     return tl::unexpected(self_contained.error());
   std::vector<vmdk_extent> out;
-  for (const auto line : split(text, '\n')) {
+  for (const auto line : split(*text, '\n')) {
     if (!is_one_of(line.substr(0, line.find(' ')), "RW RDONLY NOACCESS")) continue;
     auto one = parse_extent(line);
     if (!one) return tl::unexpected(one.error());

@@ -110,7 +110,7 @@ class fat {
                                   .append(bytes.substr(28, 4)));
         continue;
       }
-      auto name = from_utf16(std::exchange(long_name, {}), false);
+      auto name = converted(std::exchange(long_name, {}), "UTF-16LE").value_or("");
       name.resize(std::min(name.find('\0'), name.size()));
       if (is_deleted || (kind & label) != 0 || bytes[0] == '.') continue;
       if (const auto suffix = trimmed(bytes.substr(8, 3)); name.empty())

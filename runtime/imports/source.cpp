@@ -11,6 +11,7 @@
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
+#include "runtime/base/text/utf8.hpp"
 #include "runtime/imports/disk_format.hpp"
 #include "runtime/imports/swtpm_state.hpp"
 #include "runtime/imports/tar.hpp"
@@ -64,8 +65,9 @@ class source_builder {
     const auto file = find({name});
     if (!file) return;
     const auto text = decoded(open_range(*file).read(0, descriptor_max_bytes));
+    if (!text) return out_.vm.stop(file->name + " " + text.error().message, text.error().hint);
     bool has_others = false;
-    for (const auto line : split(text, '\n')) {
+    for (const auto line : split(*text, '\n')) {
       const auto open = line.find('(');
       const auto close = line.rfind(')');
       if (open == line.npos || close == line.npos || close < open) continue;
@@ -339,6 +341,9 @@ tl::expected<source, error> open_ova(const file_range& archive, std::string_view
     const file_range file{as_utf8(base_name(member.name), file_name_max_bytes), archive.path,
                           archive.offset + member.offset, member.bytes, archive.remote};
     if (file.name.starts_with("._")) continue;  // macOS adds these to archives
+    if (!is_utf8(base_name(member.name)))
+      return invalid_source(archive.name + " contains '" + file.name + "', whose name is not UTF-8",
+                            "unpack it, rename the file, and import the directory");
     files.push_back(file);
     directories[file.offset] = directory_of(member.name);
     if (suffix_of(file.name) == ".ovf") descriptors.push_back(file);

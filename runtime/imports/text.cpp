@@ -1,6 +1,7 @@
 #include "runtime/imports/text.hpp"
 
 #include <iconv.h>
+#include <utf8cpp/utf8.h>
 
 #include <algorithm>
 #include <array>
@@ -12,147 +13,95 @@
 namespace blixard::imports {
 namespace {
 
-constexpr char32_t no_character = 0xFFFD;
-
-void put_character(std::string& out, char32_t c) {
-  const unsigned more = c < 0x80 ? 0 : c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
-  const unsigned lead = more == 0 ? 0 : 0xFF80U >> more;
-  out.push_back(static_cast<char>(lead | c >> (6 * more)));
-  for (unsigned i = more; i-- > 0;) out.push_back(static_cast<char>(0x80U | (c >> (6 * i) & 63U)));
-}
-
-std::string from_1252(std::string_view bytes) {
-  // The characters 0x80 to 0x9F. All other bytes equal their Unicode code points.
-  constexpr std::u16string_view others =
-      u"€\uFFFD‚ƒ„…†‡ˆ‰Š‹Œ\uFFFDŽ\uFFFD\uFFFD‘’“”•–—˜™š›œ\uFFFDžŸ";
-  static_assert(others.size() == 32);
-  std::string out;
-  for (const char c : bytes) {
-    const char32_t byte = static_cast<unsigned char>(c);
-    put_character(out, byte >= 0x80 && byte < 0xA0 ? others[byte - 0x80] : byte);
-  }
-  return out;
-}
-
 /// Returns the encoding from an XML declaration, or from the `.encoding` or `encoding` line of a
-/// VMware file, in lower case. Returns an empty string if there is none.
+/// VMware file, in lower case. Without a declaration, a file is UTF-8.
 std::string declared_encoding(std::string_view bytes) {
-  auto text = lower(bytes);
-  std::ranges::replace(text, '\r', '\n');
+  auto text = lower(ascii_part(bytes));
   std::ranges::replace(text, '\'', '"');
-  for (auto line : split(text, '\n')) {
-    if (line.starts_with("<?xml"))
-      line = line.substr(0, line.find('>'));
-    else if (!line.starts_with("encoding") && !line.starts_with(".encoding"))
-      continue;
-    if (const auto equals = line.find('=', line.find("encoding")); equals != line.npos)
-      return std::string{unquoted(line.substr(equals + 1))};
-  }
-  return {};
+  if (trimmed(text).starts_with('<')) text = text.substr(0, text.find('>'));
+  for (const auto line : split(text, '\n'))
+    if (line.starts_with("<?xml") || line.starts_with("encoding") || line.starts_with(".encoding"))
+      if (const auto equals = line.find('=', line.find("encoding")); equals != line.npos)
+        return std::string{unquoted(line.substr(equals + 1))};
+  return "utf-8";
 }
 
-/// Returns iconv's name for a Chinese, Japanese or Korean encoding, or else null. Windows writes
-/// its own supersets under the standard names.
-const char* multibyte_encoding(std::string_view declared) {
-  constexpr std::array<std::array<const char*, 2>, 6> all{
+/// Returns the encoding that a file states with a byte-order mark, or else with a declaration. The
+/// first character of XML also serves as a mark (XML 1.0, appendix F).
+std::string stated_encoding(std::string_view bytes) {
+  using namespace std::string_view_literals;
+  if (bytes.starts_with("\xef\xbb\xbf")) return "utf-8";
+  if (bytes.starts_with("\xff\xfe") || bytes.starts_with("<\0"sv)) return "utf-16le";
+  if (bytes.starts_with("\xfe\xff") || bytes.starts_with("\0<"sv)) return "utf-16be";
+  return declared_encoding(bytes);
+}
+
+/// Returns iconv's name for an encoding, or null if it is not supported. The stated name is
+/// untrusted, and iconv loads a module for it. Windows writes its supersets under standard names.
+const char* iconv_name(const std::string& stated) {
+  constexpr std::array<std::array<const char*, 2>, 4> supersets{
       {{"gbk gb2312 gb18030 cp936 windows-936 windows-936-2000", "GB18030"},
        {"big5 cp950 windows-950 windows-950-2000", "CP950"},
-       {"big5-hkscs", "BIG5-HKSCS"},
        {"shift_jis shift-jis sjis cp932 windows-31j windows-932", "CP932"},
-       {"euc-jp", "EUC-JP"},
        {"euc-kr ks_c_5601-1987 cp949 windows-949 windows-949-2000", "CP949"}}};
-  for (const auto& [names, name] : all)
-    if (is_one_of(declared, names)) return name;
-  return nullptr;
+  for (const auto& [names, name] : supersets)
+    if (is_one_of(stated, names)) return name;
+  const bool is_supported =
+      is_one_of(without_number(stated), "windows- cp iso-8859-") ||
+      is_one_of(stated, "utf-8 utf8 utf-16le utf-16be big5-hkscs euc-jp koi8-r koi8-u macintosh");
+  return is_supported ? stated.c_str() : nullptr;
 }
 
-/// Returns nullopt if the encoding is unknown, or if `bytes` is not valid in it.
-std::optional<std::string> from_declared(std::string_view bytes, const std::string& declared) {
-  if (is_one_of(declared, "windows-1252 iso-8859-1")) return from_1252(bytes);
-  const char* name = multibyte_encoding(declared);
-  // The name is untrusted, and iconv loads a module for it.
-  if (name == nullptr && (is_one_of(without_number(declared), "windows- cp iso-8859-") ||
-                          is_one_of(declared, "koi8-r koi8-u macintosh")))
-    name = declared.c_str();
-  if (name == nullptr) return std::nullopt;
-  auto* const converter = ::iconv_open("UTF-8", name);
+}  // namespace
+
+std::optional<std::string> converted(std::string bytes, const char* encoding) {
+  auto* const converter = ::iconv_open("UTF-8", encoding);
   if (reinterpret_cast<std::intptr_t>(converter) == -1) return std::nullopt;
-  std::string in{bytes};
-  std::string out(4 * in.size(), '\0');
-  auto* from = in.data();
+  std::string out(4 * bytes.size(), '\0');
+  auto* from = bytes.data();
   auto* to = out.data();
-  auto in_left = in.size();
+  auto in_left = bytes.size();
   auto out_left = out.size();
   ::iconv(converter, &from, &in_left, &to, &out_left);
   ::iconv(converter, nullptr, nullptr, &to, &out_left);  // flushes a pending character
   ::iconv_close(converter);
   out.resize(out.size() - out_left);
-  return in_left == 0 ? std::optional{std::move(out)} : std::nullopt;
+  // iconv lets code points above U+10FFFF pass.
+  return in_left == 0 && is_utf8(out) ? std::optional{std::move(out)} : std::nullopt;
 }
 
-/// Editors convert a file to UTF-8 without updating its declaration, so valid UTF-8 takes priority.
-/// The exception is a short Chinese, Japanese or Korean text that is valid UTF-8 by chance: in real
-/// UTF-8, it would have three-byte characters.
-std::string from_bytes(std::string_view bytes) {
-  const auto declared = declared_encoding(bytes);
-  const bool is_valid = is_utf8(bytes);
-  const auto starts_long_character = [](char c) { return static_cast<unsigned char>(c) >= 0xE0; };
-  if (!is_valid || (multibyte_encoding(declared) != nullptr &&
-                    std::ranges::none_of(bytes, starts_long_character)))
-    if (auto text = from_declared(bytes, declared)) return std::move(*text);
-  return is_valid ? std::string{bytes} : from_1252(bytes);
-}
-
-std::string any_as_utf8(std::string_view bytes) {
-  if (bytes.starts_with("\xff\xfe")) return from_utf16(bytes.substr(2), false);
-  if (bytes.starts_with("\xfe\xff")) return from_utf16(bytes.substr(2), true);
-  // Every descriptor starts with an ASCII character, so a zero byte indicates UTF-16.
-  if (bytes.size() >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0'))
-    return from_utf16(bytes, bytes[0] == '\0');
-  if (bytes.starts_with("\xef\xbb\xbf")) return as_utf8(bytes.substr(3), SIZE_MAX);
-  return from_bytes(bytes);
-}
-
-}  // namespace
-
-std::string from_utf16(std::string_view bytes, bool is_big_endian) {
-  const auto unit = [&](std::size_t at) -> char32_t {
-    if (at + 1 >= bytes.size()) return 0;
-    const char32_t first = static_cast<unsigned char>(bytes[at]);
-    const char32_t second = static_cast<unsigned char>(bytes[at + 1]);
-    return is_big_endian ? first << 8U | second : second << 8U | first;
+tl::expected<std::string, error> decoded(std::string_view bytes) {
+  const auto refuse = [](std::string why) {
+    return tl::unexpected(make_error(errc::invalid_argument, std::move(why),
+                                     "save it as UTF-8, and declare no other encoding in it"));
   };
+  const auto stated = stated_encoding(bytes);
+  const char* name = iconv_name(stated);
+  // A file that has only ASCII characters needs no support for its encoding.
+  const auto text = converted(std::string{bytes}, name != nullptr ? name : "ASCII");
+  if (!text && stated == "utf-8") return refuse("is not UTF-8");
+  if (!text)
+    return refuse("states the encoding '" + as_utf8(stated, 40) + "', " +
+                  (name != nullptr ? "but cannot be read in it" : "which is not supported"));
   std::string out;
-  for (std::size_t at = 0; at + 1 < bytes.size(); at += 2) {
-    auto c = unit(at);
-    if (c >> 10U == 0x36 && unit(at + 2) >> 10U == 0x37) {  // a surrogate pair
-      at += 2;
-      c = 0x10000 + ((c & 0x3FFU) << 10U | (unit(at) & 0x3FFU));
-    }
-    put_character(out, c >= 0xD800 && c < 0xE000 ? no_character : c);
-  }
-  return out;
-}
-
-std::string decoded(std::string_view bytes) {
-  const auto text = any_as_utf8(bytes);
-  std::string out;
-  for (std::size_t at = 0; at < text.size(); ++at) {
-    if (text[at] == '\r' && text[at + 1] == '\n') continue;
-    out.push_back(text[at] == '\r' ? '\n' : text[at]);
-  }
+  for (std::size_t at = text->starts_with("\ufeff") ? 3 : 0; at < text->size(); ++at)
+    if (text->compare(at, 2, "\r\n") != 0) out.push_back((*text)[at] == '\r' ? '\n' : (*text)[at]);
   // VMware pads the last sector with zeroes, and DOS ends a file with Ctrl-Z.
   while (!out.empty() && (out.back() == '\0' || out.back() == '\x1a')) out.pop_back();
+  // QEMU can leave old text after a zero byte, but never in the first line.
+  if (out.find('\0') < out.find('\n', 1)) return refuse("is not UTF-8");
   return out;
 }
 
-std::string unusable_encoding(std::string_view bytes) {
-  const auto declared = declared_encoding(bytes);
-  return is_utf8(bytes) || declared == "utf-8" || from_declared(bytes, declared) ? "" : declared;
+std::string ascii_part(std::string_view bytes) {
+  std::string out{bytes};
+  std::erase_if(out, [](char c) { return c == '\0' || static_cast<unsigned char>(c) >= 0x80; });
+  std::ranges::replace(out, '\r', '\n');
+  return out;
 }
 
 std::string as_utf8(std::string_view bytes, std::size_t max_bytes) {
-  auto out = is_utf8(bytes) ? std::string{bytes} : from_1252(bytes);
+  auto out = utf8::replace_invalid(bytes);
   if (out.size() <= max_bytes) return out;
   while (max_bytes > 0 && (static_cast<unsigned char>(out[max_bytes]) & 0xC0U) == 0x80) --max_bytes;
   return out.substr(0, max_bytes) + "...";

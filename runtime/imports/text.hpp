@@ -7,19 +7,22 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tl/expected.hpp>
 #include <vector>
+
+#include "messages/errc.hpp"
 
 namespace blixard::imports {
 
-/// Converts a file to UTF-8 with \n line ends. The input is UTF-8 or UTF-16, with or without a BOM,
-/// or has the encoding that it declares. Anything else is read as windows-1252.
-[[nodiscard]] std::string decoded(std::string_view bytes);
-/// Returns the encoding that a file declares if decoded() needed it but could not use it.
-[[nodiscard]] std::string unusable_encoding(std::string_view bytes);
-/// Keeps valid UTF-8 and decodes anything else as windows-1252. Truncates the result to about
-/// `max_bytes` bytes.
+/// Converts a file to UTF-8 with \n line ends, from the encoding that its byte-order mark or its
+/// declaration states. A file with neither must be UTF-8. An error continues the file's name.
+[[nodiscard]] tl::expected<std::string, error> decoded(std::string_view bytes);
+/// Converts to UTF-8. Returns nullopt if iconv lacks `encoding`, or if `bytes` is not valid in it.
+[[nodiscard]] std::optional<std::string> converted(std::string bytes, const char* encoding);
+/// Returns the ASCII characters, with \n for \r. They show the keywords of a file in any encoding.
+[[nodiscard]] std::string ascii_part(std::string_view bytes);
+/// Replaces invalid UTF-8 with U+FFFD, and truncates the result to about `max_bytes` bytes.
 [[nodiscard]] std::string as_utf8(std::string_view bytes, std::size_t max_bytes = 200);
-[[nodiscard]] std::string from_utf16(std::string_view bytes, bool is_big_endian);
 
 [[nodiscard]] std::string_view trimmed(std::string_view text);
 /// Trims the text. If it starts with a quote, returns only the part between the quotes.

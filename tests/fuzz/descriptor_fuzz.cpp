@@ -16,7 +16,7 @@ namespace {
 /// All strings must be valid UTF-8, because Protobuf rejects a whole message for one invalid
 /// string.
 void check_descriptor(std::string_view bytes) {
-  CHECK(is_utf8(imports::decoded(bytes)));
+  CHECK(is_utf8(imports::decoded(bytes).value_or("")));
   const auto d = imports::describe(bytes);
   if (!d) {
     CHECK(!d.error().message.empty());

@@ -194,15 +194,14 @@ TEST(descriptors, libvirt_names_a_nic_after_its_address) {
   EXPECT_EQ(name("pc-q35-7.2", ""), "");
 }
 
-TEST(descriptors, parse_the_same_for_any_encoding_and_line_ending) {
+TEST(descriptors, parse_the_same_for_any_byte_order_mark_and_line_ending) {
   for (const auto sample : {samples::ovf, samples::vmx, samples::proxmox, samples::libvirt}) {
     const auto expected = all_of(describe(sample).value());
     const auto windows = replaced(sample, "\n", " \r\n");
     for (const auto& saved :
          {windows, replaced(sample, "\n", "\r"), "\xef\xbb\xbf" + windows,
           "\n\n" + windows + "\x1a", std::string{sample.substr(0, sample.size() - 1)},
-          encoded(windows, "WINDOWS-1252"), encoded("\ufeff" + windows, "UTF-16LE"),
-          encoded("\ufeff" + windows, "UTF-16BE"), encoded(windows, "UTF-16LE")}) {
+          encoded("\ufeff" + windows, "UTF-16LE"), encoded("\ufeff" + windows, "UTF-16BE")}) {
       const auto got = describe(saved);
       ASSERT_TRUE(got) << got.error().message << ": " << saved;
       EXPECT_EQ(all_of(*got), expected) << saved;
@@ -217,16 +216,43 @@ TEST(descriptors, are_read_in_the_encoding_that_they_declare) {
                                        {"Shift_JIS", "表示"},
                                        {"EUC-KR", "서버"},
                                        {"windows-1251", "Сервер"},
+                                       {"windows-1252", "Café € 1"},
                                        {"ISO-8859-2", "Łódź"}}) {
     const auto vmx = replaced(replaced(samples::vmx, "Büro € 1", name), "Büro", name);
     const auto ovf = replaced(replaced(samples::ovf, "Büro € 1", name), "UTF-8", encoding);
-    for (const auto& text : {replaced(vmx, "windows-1252", encoding), ovf}) {
+    for (const auto& text : {replaced(vmx, "UTF-8", encoding), ovf}) {
       EXPECT_EQ(describe(encoded(text, encoding)).value().name, name) << encoding;
-      EXPECT_EQ(describe(text).value().name, name) << encoding << ", saved again as UTF-8";
+      EXPECT_EQ(describe("\ufeff" + text).value().name, name) << "a mark overrides " << encoding;
     }
   }
-  const auto unknown = encoded(replaced(samples::vmx, "windows-1252", "x-other"), "WINDOWS-1252");
-  EXPECT_THAT(lost(describe(unknown).value()), testing::Contains("encoding: x-other"));
+  for (const char* encoding : {"UTF-16LE", "UTF-16BE"}) {
+    const auto ovf = replaced(samples::ovf, "UTF-8", encoding);
+    EXPECT_EQ(describe(encoded(ovf, encoding)).value().name, "Büro € 1") << encoding;
+  }
+  const auto vmx = [](const std::string& encoding, const std::string& name) {
+    return ".encoding = \"" + encoding + "\"\nconfig.version = 8\ndisplayName = " + name;
+  };
+  EXPECT_EQ(describe(vmx("windows-1252", "ü")).value().name, "Ã¼") << "although it is valid UTF-8";
+  EXPECT_EQ(describe(vmx("x-other", "ascii")).value().name, "ascii");
+}
+
+TEST(descriptors, are_recognised_but_refused_if_they_are_not_in_their_encoding) {
+  const std::string vmx{samples::vmx};
+  const std::pair<std::string, std::string> cases[] = {
+      {encoded(vmx, "WINDOWS-1252"), "is not UTF-8"},
+      {encoded(std::string{samples::libvirt}, "WINDOWS-1252"), "is not UTF-8"},
+      {encoded(std::string{samples::proxmox}, "UTF-16LE"), "is not UTF-8"},
+      {encoded(std::string{samples::proxmox}, "UTF-16BE"), "is not UTF-8"},
+      {vmx + "# \xf4\x90\x80\x80", "is not UTF-8"},
+      {replaced(vmx, "UTF-8", "x-other"), "states the encoding 'x-other', which is not supported"},
+      {replaced(vmx, "UTF-8", "GBK") + "\xff",
+       "states the encoding 'gbk', but cannot be read in it"}};
+  for (const auto& [bytes, message] : cases) {
+    EXPECT_TRUE(is_descriptor(bytes)) << bytes;
+    const auto got = describe(bytes);
+    ASSERT_FALSE(got) << bytes;
+    EXPECT_EQ(got.error().message, message);
+  }
 }
 
 std::string ovf_with(const std::string& items, const std::string& sections = {}) {

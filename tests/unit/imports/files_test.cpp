@@ -110,6 +110,27 @@ TEST_F(import_files, an_ova_provides_only_its_regular_members) {
   EXPECT_THAT(problem_of("none.ova"), HasSubstr("without an .ovf"));
 }
 
+TEST_F(import_files, text_that_is_not_utf8_is_refused_unless_it_declares_its_encoding) {
+  put("Büro.vmdk", sector);
+  put("a.vmdk", vmdk_descriptor_for("B\xfcro.vmdk"));
+  EXPECT_THAT(problem_of("a.vmdk"), EndsWith("a.vmdk is not UTF-8"));
+  put("a.vmdk", "encoding=\"windows-1252\"\n" + vmdk_descriptor_for("B\xfcro.vmdk") + '\0' + "\n");
+  EXPECT_EQ(problem_of("a.vmdk"), "");
+
+  put("vm/box.vmdk", sector);
+  put("vm/box.conf", "scsi0: local:box.vmdk\nname: B\xfcro");
+  EXPECT_THAT(problem_of("vm"), EndsWith("box.conf is not UTF-8"))
+      << "the descriptor must not be skipped";
+
+  put("box.ovf", samples::virtualbox);
+  put("box.vmdk", sector);
+  put("box.mf", "SHA256(B\xfcro.vmdk)= 00\n");
+  EXPECT_THAT(problem_of("box.ovf"), EndsWith("box.mf is not UTF-8"));
+  shell("tar cf a.ova --xform 's|box.vmdk|B\xfcro.vmdk|' box.ovf box.vmdk");
+  EXPECT_THAT(problem_of("a.ova"),
+              EndsWith("a.ova contains 'B\ufffdro.vmdk', whose name is not UTF-8"));
+}
+
 TEST_F(import_files, a_raw_disk_stays_raw_whatever_the_guest_wrote_to_it) {
   shell("qemu-img create -f qcow2 -u -F raw -b other vm-1-disk-0 1M; truncate -s 1M vm-1-disk-0");
   put("1.conf", "scsi0: local-lvm:vm-1-disk-0");

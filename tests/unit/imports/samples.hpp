@@ -60,7 +60,7 @@ inline constexpr std::string_view virtualbox = R"(<Envelope>
 </Envelope>
 )";
 
-inline constexpr std::string_view vmx = R"(.encoding = "windows-1252"
+inline constexpr std::string_view vmx = R"(.encoding = "UTF-8"
 config.version = "8"
 virtualHW.version = "11"
 displayName = "Büro € 1"
