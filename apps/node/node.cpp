@@ -5,7 +5,7 @@
 //   I/O loop        transport; router, Raft, node-state, cache and lease actors
 //   WAL loop        WAL actor
 //   CAF scheduler   planner, VM and REPL actors
-//   other threads   VM supervisor, metrics exposer, HTTP server (API and web UI)
+//   other threads   VM supervisor, HTTP server (one for the metrics, one for the API and web UI)
 #include "apps/node/node.hpp"
 
 #include <fmt/format.h>
@@ -186,7 +186,7 @@ class node {
   std::unique_ptr<net::transport> io_;
   std::vector<metrics::registry::binding> bindings_;
   stats::recorder recorder_{config_.data_dir};
-  std::unique_ptr<metrics::exposer> exposer_;
+  http_ptr exposer_;
   node_network network_;
   std::unique_ptr<disks::detached_replicator> detached_;
   std::unique_ptr<vm::memory_channel> memory_;
@@ -385,13 +385,14 @@ start_result<void> node::start_metrics() {
   bindings_.push_back(registry_.bind<metrics::metric::status_rereads>(
       [this, as_double] { return as_double(status_page_->rereads()); }));
   registry_.gauge<metrics::metric::wal_truncated>().set(disk_.truncated_bytes);
-  auto started = metrics::exposer::start(
-      to_string(config_.metrics),
+  auto started = serve_metrics(
+      config_,
       {.live = [this] { return liveness(); },
        .metrics = [this] { return registry_.text(); },
        .ready = [this] { return readiness_of(info_, config_); },
-       .vms = [this] { return vm_page(config_, recorder_, info_.backup_status.load().get()); }});
-  if (!started) return listen_error("metrics", started.error());
+       .vms = [this] { return vm_page(config_, recorder_, info_.backup_status.load().get()); }},
+      *loop_, *io_);
+  if (!started) return tl::unexpected(started.error());
   exposer_ = std::move(*started);
   return {};
 }
@@ -525,7 +526,7 @@ void node::report_ready() {
                {"id", config_.id.value()},
                {"pid", getpid()},
                {"bind", bound_.to_string()},
-               {"metrics", exposer_->address()},
+               {"metrics", exposer_->address().to_string()},
                {"http", url_of(http_.get(), config_)},
                {"last_index", disk_.last_index.value()},
                {"term", std::max(disk_.raft.hard.term, disk_.last_term).value()},

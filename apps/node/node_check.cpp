@@ -1,7 +1,6 @@
 #include "apps/node/node_check.hpp"
 
 #include <fmt/format.h>
-#include <netdb.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
@@ -105,21 +104,6 @@ bool overlap(const net::address& a, const net::address& b) {
   return proc_text(a) == proc_text(b) || is_wildcard(proc_text(a)) || is_wildcard(proc_text(b));
 }
 
-/// Resolves a host name. Only the metrics address may contain one.
-endpoint resolved(endpoint e) {
-  if (net::address::parse(to_string(e))) return e;
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  if (::getaddrinfo(e.host.c_str(), nullptr, &hints, &found) != 0) return e;
-  std::array<char, NI_MAXHOST> host{};
-  if (::getnameinfo(found->ai_addr, found->ai_addrlen, host.data(), host.size(), nullptr, 0,
-                    NI_NUMERICHOST) == 0)
-    e.host = host.data();
-  ::freeaddrinfo(found);
-  return e;
-}
-
 start_result<void> check_ports(const node_config& config) {
   const auto node = running_node(config.data_dir);
   const auto bind = net::address::parse(to_string(config.bind));
@@ -127,9 +111,8 @@ start_result<void> check_ports(const node_config& config) {
   if (auto ok = check_port("bind", *bind, node); !ok) return ok;
   if (const auto second = second_address_of(config); second.valid())
     if (auto ok = check_port("second-address", second, node); !ok) return ok;
-  const auto metrics = net::address::parse(to_string(resolved(config.metrics)));
-  if (!metrics)
-    return check_error(exit_code::bind, "metrics: cannot resolve " + config.metrics.host);
+  const auto metrics = metrics_address(config);
+  if (!metrics) return tl::unexpected(metrics.error());
   if (overlap(*bind, *metrics))
     return check_error(exit_code::bind, "metrics: " + metrics->to_string() +
                                             " is also used by bind. Each needs its own port");

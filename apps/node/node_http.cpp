@@ -1,5 +1,6 @@
 #include "apps/node/node_http.hpp"
 
+#include <netdb.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
@@ -72,7 +73,42 @@ api::server_limits limits_of(const node_config& config) {
   return out;
 }
 
+/// Resolves a host name. Only the metrics address may contain one.
+endpoint resolved(endpoint e) {
+  if (net::address::parse(to_string(e))) return e;
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  if (::getaddrinfo(e.host.c_str(), nullptr, &hints, &found) != 0) return e;
+  std::array<char, NI_MAXHOST> host{};
+  if (::getnameinfo(found->ai_addr, found->ai_addrlen, host.data(), host.size(), nullptr, 0,
+                    NI_NUMERICHOST) == 0)
+    e.host = host.data();
+  ::freeaddrinfo(found);
+  return e;
+}
+
 }  // namespace
+
+start_result<net::address> metrics_address(const node_config& config) {
+  if (const auto where = net::address::parse(to_string(resolved(config.metrics)))) return *where;
+  return listen_error("metrics",
+                      make_error(errc::invalid_argument, "cannot resolve " + config.metrics.host));
+}
+
+start_result<http_ptr> serve_metrics(const node_config& config, metrics::exposer_sources sources,
+                                     net::loop& io_loop, net::transport& io) {
+  const auto where = metrics_address(config);
+  if (!where) return tl::unexpected(where.error());
+  api::server_options options{.bind = *where, .limits = api::metrics_limits};
+  options.answer_all = [pages = std::move(sources)](const http_request& request) {
+    return metrics::handle_request(request, pages);
+  };
+  auto opened = api::server::open(std::move(options), io_loop, io);
+  if (!opened) return listen_error("metrics", opened.error());
+  (*opened)->start();
+  return std::move(*opened);
+}
 
 start_result<void> check_http(const node_config& config) {
   const auto& http = config.http;

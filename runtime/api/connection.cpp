@@ -17,7 +17,6 @@
 namespace blixard::api {
 namespace {
 
-constexpr std::uint64_t drain_ms = 2'000;
 /// Reading pauses while this much input is buffered after the current request.
 constexpr std::size_t read_ahead_max_bytes = websocket::frame_max_bytes;
 
@@ -224,7 +223,7 @@ void connection::tick() {
   if ((phase_ == phase::head && !has_partial_head &&
        elapsed_ms > (awaits_first_request_ ? most.head_ms : most.idle_ms)) ||
       (phase_ == phase::exchange && input_ended_ && elapsed_ms > most.answer_ms) ||
-      (phase_ == phase::draining && elapsed_ms > drain_ms))
+      (phase_ == phase::draining && elapsed_ms > most.drain_ms))
     enter(phase::closed);
 }
 
@@ -259,7 +258,8 @@ bool connection::read_head() {
   wants_head_only_ = request.method == "HEAD";
   keeps_alive_ = request.keep_alive;
   accepts_chunks_ = request.accepts_chunks;
-  auto admitted = shared_.requests.admit(request, certificate());
+  auto admitted = shared_.answer_all ? tl::unexpected(shared_.answer_all(request))
+                                     : shared_.requests.admit(request, certificate());
   if (!admitted) {
     keeps_alive_ = keeps_alive_ && !request.has_body();
     answer(admitted.error());

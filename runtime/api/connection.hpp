@@ -33,6 +33,7 @@ struct server_shared {
   const server_limits limits;
   node_gateway& gateway;
   service& requests;
+  std::function<http_answer(const http_request&)> answer_all;  // if set, replaces `requests`
   server_counters& counters;
   std::function<void(std::uint64_t id)>
       wake;  // calls proceed() on that connection later in this turn

@@ -23,7 +23,11 @@ class server::listener final : net::io_handler {
         certificate_(options_.certificate),
         gateway_{loop_, io_loop, io, options_.limits.answers_max_bytes},
         service_(page_files(options_.page, options_.page_dir), options_.version, options_.leader),
-        shared_{options_.limits, gateway_, service_, counters_,
+        shared_{options_.limits,
+                gateway_,
+                service_,
+                options_.answer_all,
+                counters_,
                 [this](std::uint64_t id) { loop_.run_later([this, id] { proceed(id); }); }} {}
 
   tl::expected<void, error> open() {
@@ -150,8 +154,10 @@ class server::listener final : net::io_handler {
   }
 
   bool drop_idlest() {
-    return drop_heaviest(
-        [](const connection& c) { return UINT64_MAX - c.idle_since_ms().value_or(UINT64_MAX); });
+    return drop_heaviest([this](const connection& c) -> std::uint64_t {
+      if (options_.limits.closes_readers_last && c.unsent() != 0) return 1;
+      return UINT64_MAX - c.idle_since_ms().value_or(UINT64_MAX);
+    });
   }
 
   /// Closes the slowest readers while unsent responses fill their budget, because the node then
@@ -191,7 +197,7 @@ tl::expected<std::unique_ptr<server>, error> server::open(server_options options
 }
 
 server::server(std::unique_ptr<listener> l) noexcept : listener_(std::move(l)) {}
-server::~server() = default;
+server::~server() { stop(); }
 void server::start() { listener_->start(); }
 void server::stop() { listener_->stop(); }
 const net::address& server::address() const noexcept { return listener_->address(); }

@@ -2,6 +2,8 @@
 //
 // TLS handshakes, JSON and slow clients use that thread's time, not the time of the I/O loop, which
 // runs Raft. The I/O loop receives only the frames that a native client would have sent.
+//
+// A node runs one instance for the API and the web UI, and another for its metrics address.
 #pragma once
 
 #include <functional>
@@ -11,6 +13,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
+#include "messages/http.hpp"
 #include "messages/ids.hpp"
 #include "runtime/api/transport/certificate.hpp"
 #include "runtime/api/transport/limits.hpp"
@@ -37,6 +40,9 @@ struct server_options {
   std::function<node_id()> leader;
   logger log = {};
   server_limits limits;
+  /// If set, it answers every request from its headers, and the API is not served. Such a server
+  /// never uses the I/O loop.
+  std::function<http_answer(const http_request&)> answer_all = {};
 };
 
 class server {
@@ -47,7 +53,7 @@ class server {
   [[nodiscard]] static tl::expected<std::unique_ptr<server>, error> open(server_options options,
                                                                          net::loop& io_loop,
                                                                          net::transport& io);
-  /// @pre The server was never started, or has been stopped.
+  /// Stops the server.
   ~server();
   server(const server&) = delete;
   server& operator=(const server&) = delete;

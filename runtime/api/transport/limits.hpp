@@ -20,11 +20,22 @@ struct server_limits {
   std::uint64_t body_ms = 20'000;
   std::uint64_t answer_ms = 30'000;  // to send a response, or one chunk of a stream
   std::uint64_t idle_ms = 60'000;    // between two requests
+  std::uint64_t drain_ms = 2'000;    // for the client to close after the last response
   std::uint64_t tick_ms = 500;       // resolution of these timeouts
+  bool closes_readers_last = false;  // at connections_max, spares those that receive a response
 
   /// The remaining connections are reserved for short requests.
   [[nodiscard]] std::size_t streams_max() const noexcept { return connections_max * 3 / 4; }
 };
+
+/// The limits on the metrics address. Each connection holds at most one page.
+inline constexpr server_limits metrics_limits{.connections_max = 64,
+                                              .head_max_bytes = 8 * limits::KiB,
+                                              .answers_max_bytes = SIZE_MAX / 2,
+                                              .head_ms = 5'000,
+                                              .answer_ms = 10'000,
+                                              .drain_ms = 1'000,
+                                              .closes_readers_last = true};
 
 /// Written by the server thread; any thread may read.
 struct server_counters {

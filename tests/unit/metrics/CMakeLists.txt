@@ -1,1 +1,1 @@
-blixard_test(metrics_test LINK blixard_metrics blixard_net)
+blixard_test(metrics_test LINK blixard_metrics blixard_api blixard_net)

@@ -17,6 +17,8 @@
 #include <vector>
 
 #include "metrics/registry.hpp"
+#include "runtime/api/server.hpp"
+#include "runtime/net/transport/transport.hpp"
 
 namespace blixard::metrics {
 namespace {
@@ -28,12 +30,11 @@ using ::testing::StartsWith;
 /// A blocking client connection.
 class client {
  public:
-  explicit client(const std::string& address) {
+  explicit client(const net::address& address) {
     fd_ = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     sockaddr_in to{};
     to.sin_family = AF_INET;
-    to.sin_port =
-        htons(static_cast<std::uint16_t>(std::stoi(address.substr(address.rfind(':') + 1))));
+    to.sin_port = htons(address.port());
     to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     EXPECT_EQ(::connect(fd_, reinterpret_cast<sockaddr*>(&to), sizeof to), 0);
   }
@@ -63,11 +64,11 @@ class client {
     while (!out.ends_with(end) && ::recv(fd_, &byte, 1, 0) == 1) out += byte;
     return out;
   }
-  /// Waits, without reading, for the server to reset the connection by closing it with unread
-  /// requests.
+  /// Waits, without reading, for the server to close. A byte that is sent then causes a reset.
   [[nodiscard]] bool is_reset() const {
     pollfd waiting{fd_, 0, 0};
-    return ::poll(&waiting, 1, 30'000) == 1 && (waiting.revents & (POLLERR | POLLHUP)) != 0;
+    for (int i = 0; i < 600 && ::poll(&waiting, 1, 50) == 0; ++i) send("x");
+    return (waiting.revents & (POLLERR | POLLHUP)) != 0;
   }
   void half_close() const { ::shutdown(fd_, SHUT_WR); }
   void close() {
@@ -78,28 +79,42 @@ class client {
   int fd_ = -1;
 };
 
-struct exposer_test : ::testing::Test {
+/// The node's I/O loop never runs here, as in a node that is starting or hung.
+struct exposer_test : ::testing::Test, net::transport_handler {
   registry numbers{"test"};
   std::atomic<bool> has_leader{true};
+  exposer_sources sources{
+      .metrics = [this] { return numbers.text(); },
+      .ready =
+          [this] {
+            return has_leader ? readiness{} : readiness{{"no leader", "apply lag 2000"}};
+          }};
+  api::server_limits limits = api::metrics_limits;
+  routing::buffer_pool pool;
+  net::loop loop;
+  net::transport io{loop, pool, *this, {.self = node_id{1}}};
 
-  std::unique_ptr<exposer> start(exposer_limits limits = {}) {
-    exposer_sources sources;
-    sources.metrics = [this] { return numbers.text(); };
-    sources.ready = [this] {
-      return has_leader ? readiness{} : readiness{{"no leader", "apply lag 2000"}};
-    };
-    auto started = exposer::start("127.0.0.1:0", std::move(sources), limits);
-    EXPECT_TRUE(started) << started.error().message;
-    return std::move(*started);
+  void on_frames(const net::connection_info&, std::span<const frame_ptr>) override {}
+
+  auto open(const net::address& where) {
+    api::server_options options{.bind = where, .limits = limits};
+    options.limits.tick_ms = 10;
+    options.answer_all = [pages = sources](const auto& r) { return handle_request(r, pages); };
+    return api::server::open(std::move(options), loop, io);
   }
-  static std::string get(const exposer& e, const std::string& path) {
+  std::unique_ptr<api::server> start() {
+    auto out = open(net::address::loopback(0)).value();
+    out->start();
+    return out;
+  }
+  static std::string get(const api::server& e, const std::string& path) {
     const client c(e.address());
     c.send("GET " + path + " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     return c.read_all();
   }
   /// Sends `request` and reads until the server closes the connection. Tries again if there is no
   /// response, because a short request timeout can expire between connecting and sending.
-  static std::string send_in_time(const exposer& e, std::string_view request) {
+  static std::string send_in_time(const api::server& e, std::string_view request) {
     std::string answer;
     for (int tries = 0; answer.empty() && tries < 10; ++tries) {
       const client c(e.address());
@@ -109,16 +124,6 @@ struct exposer_test : ::testing::Test {
     return answer;
   }
 };
-
-TEST_F(exposer_test, reports_the_port_it_bound) {
-  const auto e = start();
-  EXPECT_THAT(e->address(), StartsWith("127.0.0.1:"));
-  const auto by_name = exposer::start("localhost:0", {.metrics = [] { return ""; }});
-  ASSERT_TRUE(by_name);
-  EXPECT_THAT((*by_name)->address(), StartsWith("127.0.0.1:"))
-      << "localhost resolves as it does for --bind";
-  EXPECT_THAT(e->address(), ::testing::Not(EndsWith(":0")));
-}
 
 TEST_F(exposer_test, serves_the_registrys_metrics) {
   const auto e = start();
@@ -131,12 +136,11 @@ TEST_F(exposer_test, serves_the_registrys_metrics) {
 
 TEST_F(exposer_test, serves_vm_metrics_or_403_with_a_reason) {
   using page = tl::expected<std::string, std::string>;
-  const auto open = exposer::start("127.0.0.1:0", {.vms = [] { return page{"web 1\n"}; }});
-  const auto shut = exposer::start("127.0.0.1:0", {.vms = [] { return page{tl::unexpect, "no"}; }});
-  ASSERT_TRUE(open && shut);
-  EXPECT_THAT(get(**open, "/metrics/vms"), EndsWith("\r\n\r\nweb 1\n"));
-  EXPECT_THAT(get(**shut, "/metrics/vms"), StartsWith("HTTP/1.1 403 "));
-  EXPECT_THAT(get(**shut, "/metrics/vms"), EndsWith("\r\n\r\nno\n"));
+  sources.vms = [] { return page{"web 1\n"}; };
+  EXPECT_THAT(get(*start(), "/metrics/vms"), EndsWith("\r\n\r\nweb 1\n"));
+  sources.vms = [] { return page{tl::unexpect, "no"}; };
+  EXPECT_THAT(get(*start(), "/metrics/vms"), StartsWith("HTTP/1.1 403 "));
+  EXPECT_THAT(get(*start(), "/metrics/vms"), EndsWith("\r\n\r\nno\n"));
 }
 
 TEST_F(exposer_test, readyz_gives_the_reasons) {
@@ -154,6 +158,9 @@ TEST_F(exposer_test, other_paths_and_methods_are_refused) {
   const auto e = start();
   EXPECT_THAT(get(*e, "/"), StartsWith("HTTP/1.1 404 "));
   EXPECT_THAT(get(*e, "/metrics/"), StartsWith("HTTP/1.1 404 "));
+  EXPECT_THAT(get(*e, "/v1/openapi.json"), StartsWith("HTTP/1.1 404 ")) << "the API is not served";
+  EXPECT_THAT(send_in_time(*e, "GET /livez HTTP/1.1\r\nContent-Length: 1\r\n\r\nx"),
+              StartsWith("HTTP/1.1 413 "));
   const client c(e->address());
   c.send("DELETE /metrics HTTP/1.0\r\n\r\n");
   const auto answer = c.read_all();
@@ -196,7 +203,7 @@ TEST_F(exposer_test, an_invalid_request_gets_400_and_the_connection_is_closed) {
 TEST_F(exposer_test, an_endless_request_is_answered_with_431) {
   const auto e = start();
   const client c(e->address());
-  c.send("GET /metrics HTTP/1.1\r\nX: " + std::string(20'000, 'a'));
+  c.send("GET /metrics HTTP/1.1\r\nX: " + std::string(9'000, 'a'));
   EXPECT_THAT(c.read_all(), StartsWith("HTTP/1.1 431 "));
 }
 
@@ -209,19 +216,18 @@ TEST_F(exposer_test, a_half_closed_client_still_gets_its_answer) {
 }
 
 TEST_F(exposer_test, a_client_that_sends_half_a_request_is_closed_and_others_are_served) {
-  exposer_limits limits;
-  limits.request_timeout = std::chrono::milliseconds(50);
-  const auto e = start(limits);
+  limits.head_ms = 50;
+  const auto e = open(net::address::loopback(0)).value();
   const client stalled(e->address());
   stalled.send("GET /metr");
+  e->start();  // only now, so that the timeout cannot expire before the bytes are sent
   EXPECT_THAT(send_in_time(*e, "GET /livez HTTP/1.0\r\n\r\n"), StartsWith("HTTP/1.1 200 OK"));
-  EXPECT_EQ(stalled.read_all(), "");  // returns when the server closes the connection
+  EXPECT_THAT(stalled.read_all(), StartsWith("HTTP/1.1 408 "));
 }
 
 TEST_F(exposer_test, a_client_that_never_reads_responses_is_closed) {
-  exposer_limits limits;
-  limits.answer_timeout = std::chrono::milliseconds(50);
-  const auto e = start(limits);
+  limits.answer_ms = 50;
+  const auto e = start();
   client greedy(e->address());
   // Request more data than the socket buffers can hold, and read none of it.
   std::string many;
@@ -232,19 +238,17 @@ TEST_F(exposer_test, a_client_that_never_reads_responses_is_closed) {
 }
 
 TEST_F(exposer_test, the_request_timeout_also_applies_to_a_partial_second_request) {
-  exposer_limits limits;
-  limits.request_timeout = std::chrono::milliseconds(50);
-  limits.idle_timeout = std::chrono::hours(1);
-  const auto e = start(limits);
+  limits.head_ms = 50;
+  limits.idle_ms = 3'600'000;
+  const auto e = start();
   // returns when the server closes the connection
   EXPECT_THAT(send_in_time(*e, "GET /livez HTTP/1.1\r\n\r\nGET /metr"), HasSubstr("200 OK"));
 }
 
 TEST_F(exposer_test, new_requests_are_served_when_idle_clients_reach_the_connection_limit) {
-  exposer_limits limits;
-  limits.request_timeout = limits.idle_timeout = std::chrono::hours(1);
+  limits.head_ms = limits.idle_ms = 3'600'000;
   limits.connections_max = 8;
-  const auto e = start(limits);
+  const auto e = start();
   const client scraper(e->address());
   scraper.send("GET /livez HTTP/1.1\r\n\r\n");
   EXPECT_THAT(scraper.read_until("}\n"), HasSubstr("200 OK"));
@@ -261,12 +265,28 @@ TEST_F(exposer_test, new_requests_are_served_when_idle_clients_reach_the_connect
       << "the newest connections stay open";
 }
 
+TEST_F(exposer_test, a_client_that_receives_a_response_outlasts_idle_clients) {
+  limits.head_ms = limits.answer_ms = 3'600'000;
+  limits.connections_max = 4;
+  const std::string page(16 << 20, 'x');  // more than the socket buffers hold
+  sources.metrics = [&page] { return page; };
+  const auto e = start();
+  const client scraper(e->address());
+  scraper.send("GET /metrics HTTP/1.1\r\n\r\n");
+  scraper.half_close();
+  EXPECT_THAT(scraper.read_until("\r\n\r\n"), StartsWith("HTTP/1.1 200 OK"));
+  std::vector<client> crowd;
+  for (int i = 0; i < 8; ++i) crowd.emplace_back(e->address());
+  EXPECT_EQ(crowd.front().read_all(), "");
+  EXPECT_EQ(scraper.read_all().size(), page.size());
+}
+
 TEST_F(exposer_test, the_error_for_a_port_in_use_includes_the_address) {
   const auto e = start();
-  const auto second = exposer::start(e->address(), {});
+  const auto second = open(e->address());
   ASSERT_FALSE(second);
   EXPECT_EQ(second.error().code, errc::unavailable);
-  EXPECT_THAT(second.error().message, HasSubstr(e->address()));
+  EXPECT_THAT(second.error().message, HasSubstr(e->address().to_string()));
   EXPECT_THAT(second.error().message, HasSubstr("in use"));
 }
 
@@ -275,26 +295,15 @@ TEST_F(exposer_test, the_port_is_released_when_the_exposer_is_destroyed) {
   const auto address = e->address();
   EXPECT_THAT(get(*e, "/livez"), StartsWith("HTTP/1.1 200 OK"));
   e.reset();
-  const auto again = exposer::start(address, {});
+  const auto again = open(address);
   EXPECT_TRUE(again) << again.error().message;
 }
 
-TEST_F(exposer_test, an_invalid_address_is_an_error) {
-  for (const char* address : {"", "9464", ":9464", "127.0.0.1", "127.0.0.1:", "127.0.0.1:x",
-                              "127.0.0.1:65536", "::1:9464", "999.1.1.1:1"}) {
-    const auto refused = exposer::start(address, {});
-    ASSERT_FALSE(refused) << address;
-    EXPECT_EQ(refused.error().code, errc::invalid_argument) << address;
-  }
-}
-
 TEST_F(exposer_test, a_source_that_fails_is_answered_with_500) {
-  exposer_sources sources;
   sources.metrics = []() -> std::string { throw std::runtime_error("broken"); };
-  const auto e = exposer::start("127.0.0.1:0", sources);
-  ASSERT_TRUE(e);
-  EXPECT_THAT(get(**e, "/metrics"), StartsWith("HTTP/1.1 500 "));
-  EXPECT_THAT(get(**e, "/livez"), StartsWith("HTTP/1.1 200 "));
+  const auto e = start();
+  EXPECT_THAT(get(*e, "/metrics"), StartsWith("HTTP/1.1 500 "));
+  EXPECT_THAT(get(*e, "/livez"), StartsWith("HTTP/1.1 200 "));
 }
 
 }  // namespace
