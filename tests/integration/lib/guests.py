@@ -5,6 +5,7 @@ import pathlib
 import subprocess
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "scripts/guest"
+KERNEL_ARGUMENTS = "cryptomgr.notests"  # the kernel's cryptographic self-tests take a seventh of an emulated boot
 
 
 @functools.cache
@@ -30,7 +31,7 @@ def make_browser():
 def with_agent():
     """Returns the `vm create` flags that boot the guest with the agent."""
     made = make(agent=True)
-    return "--kernel", str(made / "vmlinuz"), "--initrd", str(made / "initrd.img")
+    return "--kernel", str(made / "vmlinuz"), "--initrd", str(made / "initrd.img"), "--append", KERNEL_ARGUMENTS
 
 
 if __name__ == "__main__":

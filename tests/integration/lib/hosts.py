@@ -57,7 +57,7 @@ def guest(directory):
         init = init.replace("httpd -h", CGI_SETUP + "httpd -h")
         more = cpio_entry("init", init, 0o100755) + cpio_entry("TRAILER!!!", "", 0)
         initrd.write_bytes((guest_dir / "initrd.img").read_bytes() + gzip.compress(more))
-    return "--kernel", str(guest_dir / "vmlinuz"), "--initrd", str(initrd)
+    return "--kernel", str(guest_dir / "vmlinuz"), "--initrd", str(initrd), "--append", guests.KERNEL_ARGUMENTS
 
 
 def run_on_host(node, *words):

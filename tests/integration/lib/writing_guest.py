@@ -79,8 +79,8 @@ def flags(directory, files=None):
     plain = (guest / "initrd.img").read_bytes()
     initrd.write_bytes(plain + b"\0" * (-len(plain) % 4) + gzip.compress(extra))
     return (
-        "--kernel", str(guest / "vmlinuz"), "--initrd", str(initrd), "--append", "ENV=/writer",
-        "--memory", "160M",
+        "--kernel", str(guest / "vmlinuz"), "--initrd", str(initrd),
+        "--append", f"{guests.KERNEL_ARGUMENTS} ENV=/writer", "--memory", "160M",
     )  # fmt: skip
 
 
