@@ -301,7 +301,7 @@ class Guest(Case):
         eventually("the published port is open again", is_published)
 
     def without_agent(self):
-        self.nodes.ok("vm", "set", "db", "--health", "agent")
+        self.nodes.ok("vm", "set", "db", "--health", "agent", "--health-timeout", "5")
         wait_for_health(self.nodes, "db", "well")
         self.sh("kill $(ps | awk '/etc.agen[t]/ { print $1 }') $PPID")
         self.assertIn("apt-get install -y qemu-guest-agent",
