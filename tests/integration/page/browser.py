@@ -18,7 +18,8 @@ from harness import TIMEOUT, eventually, fetch, free_port
 ENTER, ESCAPE, DOWN, END, BACKSPACE, CONTROL = "\ue007", "\ue00c", "\ue015", "\ue010", "\ue003", "\ue009"
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
-         "--disable-lcd-text"]
+         "--disable-lcd-text",
+         "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup"]  # hidden pages that double the time to start
 NAVIGATION_ERRORS = "script timeout|navigat|unloaded|context|belong to the document"
 # Finds a visible, enabled element by its label. If a dialog is open, searches only that dialog.
 FIND = """
