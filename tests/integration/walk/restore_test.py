@@ -232,6 +232,7 @@ class Restore(unittest.TestCase):
     def test_every_other_change_of_a_disk_just_before_and_after_the_backup(self):
         self.check_groups(range(1, len(CHANGES) // 3))
 
+    @full
     def test_a_backup_at_a_random_step_of_a_known_walk(self):
         self.check_walk(1, 30)
 
