@@ -3,6 +3,7 @@
 The tenant "shop" has a viewer, vera. The guests with disks are boot sectors that only count.
 """
 import counting_disk
+import restic
 from demo_cluster import DemoCluster
 from harness import eventually, free_port
 
@@ -14,12 +15,13 @@ class FurnishedCluster(DemoCluster):
         super().__init__(directory)
         self.directory = directory
         self.nodes.flags += ["--backend", "qemu", "--disk", "200G", "--network", "off"]
+        self.restic = restic.Restic(directory)
+        self.nodes.env = self.restic.env
 
     def start(self):
         super().start()
-        image, secrets = self.directory / "counter.raw", self.directory / "secrets"
+        image, secrets = self.directory / "counter.raw", self.restic.secrets
         image.write_bytes(counting_disk.image())
-        secrets.write_text("RESTIC_PASSWORD=correct horse battery staple\n")
         (self.directory / "backups").mkdir()
         for line in (
             f"image add debian-12 {image}",
