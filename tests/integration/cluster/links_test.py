@@ -66,7 +66,7 @@ class Hosts(Case):
             lan.add_node(self, self.nodes, has_real_packets=True)
             self.addCleanup(lan.sh, "ip", "link", "del", f"p{number}")
         self.nodes.wait_ready().wait_voters().make_leader(self.nodes[0])
-        (self.directory / "counts.raw").write_bytes(counting_disk.image())
+        (self.directory / "counts.raw").write_bytes(counting_disk.image(is_slow=True))
         self.nodes.ok("image", "add", "counts", str(self.directory / "counts.raw"))
 
     def guest(self, number, replica, *flags):

@@ -5,6 +5,9 @@ after each value is written. A test can therefore see which disk a VM has, and t
 
     loop: read sector 1 (int 13h, 42h); add 1 to the six digits in it; write it back (43h)
           print it to COM1 (port 3f8h); wait for one clock tick; repeat
+
+Under emulation the BIOS calls take a fifth of a core. A test that runs the guest for long, and does not depend on its
+rate, uses the slow variant, which waits for four ticks.
 """
 import re
 
@@ -13,14 +16,16 @@ CODE = bytes.fromhex(
     "84c07406baf803eeebf58b1e6c04f43b1e6c0474f9ebc9be517c8a16617ccd13c3100001000080000001000000000000"
     "0000"
 )
+WAIT = bytes.fromhex("8b1e6c04f43b1e6c0474f9")  # the part of CODE that halts until the BIOS clock has changed
+SLOW_WAIT = bytes.fromhex("b90400f4e2fd").ljust(len(WAIT), b"\x90")  # mov cx, 4; hlt; loop; nop
 SECTOR = 512
 BYTES = 1 << 20
 
 
-def image(begin=0):
+def image(begin=0, is_slow=False):
     """Returns a raw disk image whose counter starts at `begin`."""
     disk = bytearray(BYTES)
-    disk[: len(CODE)] = CODE
+    disk[: len(CODE)] = CODE.replace(WAIT, SLOW_WAIT) if is_slow else CODE
     disk[SECTOR - 2 : SECTOR] = b"\x55\xaa"
     text = b"done %06d\n\0" % begin
     disk[SECTOR : SECTOR + len(text)] = text

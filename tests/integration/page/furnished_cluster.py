@@ -21,7 +21,7 @@ class FurnishedCluster(DemoCluster):
     def start(self):
         super().start()
         image, secrets = self.directory / "counter.raw", self.restic.secrets
-        image.write_bytes(counting_disk.image())
+        image.write_bytes(counting_disk.image(is_slow=True))
         (self.directory / "backups").mkdir()
         for line in (
             f"image add debian-12 {image}",

@@ -19,7 +19,7 @@ KEY = "ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + byt
 
 class Tasks(TaskCase):
     def test_a_distribution_is_downloaded_for_the_first_vm(self):
-        b, image = self.b, counting_disk.image(7000)
+        b, image = self.b, counting_disk.image(7000, is_slow=True)
         vendor = self.demo.served / "cloud.debian.org/images/cloud/trixie/latest"
         vendor.mkdir(parents=True)
         (vendor / "debian-13-generic-amd64.qcow2").write_bytes(image)

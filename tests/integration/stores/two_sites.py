@@ -89,7 +89,7 @@ class TwoSites(BackedUp):
     def add_counter(self, site, name, *flags, mib=4):
         """Creates a VM whose guest keeps counting in its first sectors, in front of random data."""
         path = self.directory / "counter.raw"
-        path.write_bytes(counting_disk.image() + self.random.randbytes((mib - 1) * MIB))
+        path.write_bytes(counting_disk.image(is_slow=True) + self.random.randbytes((mib - 1) * MIB))
         site.ok("image", "add", f"image-{name}", path)
         site.ok("vm", "create", name, "--image", f"image-{name}", "--memory", "32M", "--replicas", 1,
                 "--track-changes", *flags, "--wait")
