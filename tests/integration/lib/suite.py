@@ -5,6 +5,10 @@ scripts/test.
     TEST_TIER=list    runs nothing, and prints for each case whether it is in the quick tier, as JSON
     TEST_SLICE=FILE   runs only the cases that this JSON file lists for the test (scripts/slices.py)
     TEST_SEED=N       the seed for all randomness; by default a random seed is chosen and printed
+    TEST_OWN_SESSION  runs in a new session; scripts/test sets it
+
+Linux divides CPU time equally between sessions, and each VM has its own. In a shared session, the nodes of all running
+tests together would get only as much as one busy guest, and would be the first to miss their deadlines.
 
 A failed case is retried once, with the same seed, only if it timed out and its `may_retry` is true. harness.Case
 sets that if no node has crashed. After any other failure, nothing in the file is retried.
@@ -135,6 +139,8 @@ def cases_in_slice(report):
 def main():
     report = os.environ.pop("GTEST_OUTPUT", "").removeprefix("xml:")
     is_retry = os.environ.pop("TEST_IS_RETRY", None)
+    if os.environ.pop("TEST_OWN_SESSION", None) and os.getpgrp() != os.getpid():
+        os.setsid()
     print(f"seed {SEED}", file=sys.stderr)
     runner = unittest.TextTestRunner(verbosity=2, resultclass=Result, warnings="default")
     loader = Loader(cases_in_slice(report))

@@ -110,6 +110,9 @@ class Runner(unittest.TestCase):
         self.check(cases, 0, "reason 6\n  and more; see build/skipped-tests.txt\nFailed", "20 skipped")
         self.assertIn("One.test_19: reason 19", (self.root / "build/skipped-tests.txt").read_text())
 
+    def test_a_test_runs_in_its_own_session(self):
+        self.check("def test_leads(self): import os; self.assertEqual(os.getsid(0), os.getpid())\n", 0)
+
     def test_ctrl_c_also_ends_a_process_in_another_session(self):
         file = self.write("pid", "")
         cases = f"""def test_waits(self):
