@@ -65,4 +65,5 @@ set_tests_properties(cluster/links_test package/first_vm_test stores/incremental
 # Start the longest tests first, so that the run does not end by waiting for one of them.
 set_tests_properties(vm/cloud_init_test vm/guest_test vm/lan_test package/package_test PROPERTIES COST 1000)
 set_tests_properties(page/page_test page/screens_test readme/readme_test vm/firmware_test vm/nat_test vm/network_test
+  terraform/provider_test vm/maintain_test vm/power_test vm/selftest_test vm/stats_test walk/restore_test walk/walk_test
   PROPERTIES COST 100)
