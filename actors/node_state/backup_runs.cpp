@@ -164,11 +164,6 @@ void sync_backup_runs(const state::machine& machine, const shared_info& info,
   if (run->kind() == pb::Run::TEST) sync_backup_targets(machine, info);
   blixard::backups::assignment work;
   work.run = *run;
-  machine.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
-    const auto& version = n.info->version();
-    work.has_other_versions = !n.info->removed() && !version.empty() && version != self->version();
-    return !work.has_other_versions;
-  });
   if (const auto* target = policies.target(*run)) work.target = *target;
   add_followed_vms(policies.tables(), info, work);
   if (const auto vm = policies.subject(*run)) {

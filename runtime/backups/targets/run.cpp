@@ -16,7 +16,6 @@
 #include "runtime/backups/layers/layer_writer.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/follow.hpp"
-#include "runtime/backups/targets/packing.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -251,7 +250,7 @@ class backup_run {
     backup_.mutable_provenance()->set_blixard(view->blixard_version);
     backup_.mutable_provenance()->set_qemu(view->qemu_version);
     has_damage_ = view->has_damage;
-    backup_.set_has_layers(run_.writes_layers());
+    backup_.set_has_layers(true);
     return create_directory(disks::pool_of_disk(environment_.data_dir, view->disks.front().id))
         .map([&] { return std::move(*view); });
   }
@@ -273,25 +272,6 @@ class backup_run {
     backup_.clear_bytes();
     for (const auto& file : about.files) backup_.set_bytes(backup_.bytes() + file.bytes);
     return write_file(directory_ + "/" + manifest_file(backup_), archive::text_of(about), false);
-  }
-
-  upload_result add_qcow2_files(const store& to) {
-    const auto packed = open_view({}).and_then([this](const disks::vm_view& view) {
-      return pack_disks(view, directory_, environment_.free_bytes(directory_),
-                        options_.should_continue)
-          .and_then([&](const std::vector<std::uint64_t>& sizes) {
-            std::vector<archive::manifest::file> files;
-            files.reserve(sizes.size());
-            for (const auto& disk : view.disks)
-              files.push_back({.disk = disk.name,
-                               .path = disk_file(disk.name),
-                               .disk_bytes = disk.bytes,
-                               .bytes = sizes[files.size()]});
-            return write_manifest(std::move(files));
-          });
-    });
-    return packed ? to.add(directory_, run_.vm(), backup_, {}, work_.has_other_versions)
-                  : replica_failure(packed.error());
   }
 
   /// Returns an empty index, and records why, if the backup cannot be based on the last good one.
@@ -321,8 +301,7 @@ class backup_run {
   /// the placeholder and then reports a failure. A backup in which a placeholder was read for any
   /// reason must never be marked good.
   upload_result add_batch(const store& to, const std::string& parent, std::uint64_t placeholders) {
-    auto added = to.add(directory_, run_.vm(), backup_, placeholders == 0 ? std::string{} : parent,
-                        work_.has_other_versions);
+    auto added = to.add(directory_, run_.vm(), backup_, placeholders == 0 ? std::string{} : parent);
     if (added && added->unread != placeholders)
       added =
           local_failure(make_error(errc::invalid_state, "restic did not reuse the earlier layers"));
@@ -366,7 +345,6 @@ class backup_run {
 
   upload_result add_files(const store& to) {
     if (run_.vm_id() == 0) return add_state(to);
-    if (!run_.writes_layers()) return add_qcow2_files(to);
     const bool may_repeat = !is_parent_unusable_;
     auto added = add_layers(to);
     if (added || !may_repeat || !is_parent_unusable_) return added;

@@ -42,7 +42,6 @@ struct assignment {
   std::vector<pb::Rule> rules;        // those of its tenant, on these networks
   std::vector<pb::Service> services;  // those that select the VM
   pb::BackupTest test;                // the VM's last restore test on this target
-  bool has_other_versions = false;    // some node runs another version of Blixard
   // For a policy that follows:
   pb::Policy policy;
   std::vector<pb::Cover> followed;      // the run's row; for PLACE, those of all VMs

@@ -53,7 +53,7 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   pb::StoredBackup out;
   out.set_id(snapshot.id);
   out.set_taken_ms(static_cast<std::int64_t>(snapshot.number("taken")));
-  for (const auto* tag : {"policy", "owner"})
+  for (const auto* tag : {"policy", "owner"})  // earlier releases wrote either
     if (const auto policy = snapshot.value(tag); is_dns_label(policy)) out.set_policy(policy);
   out.set_date(static_cast<std::uint32_t>(snapshot.number("date")));
   out.set_bytes(snapshot.number("bytes"));
@@ -74,16 +74,15 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   return out;
 }
 
-std::string tags_of(const pb::StoredBackup& b, bool hides_policy) {
+std::string tags_of(const pb::StoredBackup& b) {
   const auto if_known = [](const char* tag, const std::string& value) {
     return value.empty() ? value : tag + value;
   };
   return "taken=" + std::to_string(b.taken_ms()) + ",run=" + std::to_string(b.run()) +
-         (hides_policy ? ",owner=" : ",policy=") + b.policy() +
-         ",date=" + std::to_string(b.date()) + ",bytes=" + std::to_string(b.bytes()) +
-         (b.frozen() ? ",frozen" : "") + (b.asked() ? ",asked" : "") +
-         (b.has_layers() ? ",layers" : "") + (b.stopped() ? ",stopped" : "") +
-         if_known(",blixard=", b.provenance().blixard()) +
+         ",policy=" + b.policy() + ",date=" + std::to_string(b.date()) +
+         ",bytes=" + std::to_string(b.bytes()) + (b.frozen() ? ",frozen" : "") +
+         (b.asked() ? ",asked" : "") + (b.has_layers() ? ",layers" : "") +
+         (b.stopped() ? ",stopped" : "") + if_known(",blixard=", b.provenance().blixard()) +
          if_known(",qemu=", b.provenance().qemu()) +
          (b.provenance().replicas_differed() ? ",unequal" : "");
 }
@@ -311,14 +310,14 @@ store::done store::create() const { return change({{"init"}}); }
 tl::expected<store::added, failure> store::add(const std::string& directory,
                                                const std::string& host,
                                                const pb::StoredBackup& about,
-                                               const std::string& parent, bool hides_policy) const {
+                                               const std::string& parent) const {
   restic_call call{.words = {"backup", "--json"}, .timeout = long_timeout, .directory = directory};
   call.cpus = cpus_for_backup(std::thread::hardware_concurrency());
   if (parent.empty())
     call.words.emplace_back("--force");
   else
     call.words.insert(call.words.end(), {"--parent", parent, "--ignore-inode", "--ignore-ctime"});
-  call.words.insert(call.words.end(), {"--host", host, "--tag", tags_of(about, hides_policy), "."});
+  call.words.insert(call.words.end(), {"--host", host, "--tag", tags_of(about), "."});
   const auto output = write(call);
   if (!output) return tl::unexpected(output.error());
   const auto at = std::min(output->rfind(R"({"message_type":"summary")"), output->size());

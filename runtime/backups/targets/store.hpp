@@ -111,13 +111,11 @@ class store {
   };
   /// Backs up all files in `directory`. The backup is not marked good yet. restic takes files with
   /// unchanged size and time from the backup with the id `parent`; if that is empty, it reads all
-  /// files. `hides_policy` uses a tag for the policy that earlier releases do not know. They then
-  /// never delete this backup to make room for their own, which may be suspect.
+  /// files.
   [[nodiscard]] tl::expected<added, failure> add(const std::string& directory,
                                                  const std::string& host,
                                                  const pb::StoredBackup& about,
-                                                 const std::string& parent,
-                                                 bool hides_policy = false) const;
+                                                 const std::string& parent) const;
   /// Adds a snapshot whose only purpose is to carry `tags`.
   [[nodiscard]] done note(const std::vector<std::string>& tags) const;
   /// Checks that no backup lacks data. Also reads subset `part` of `parts`, counted from 1; 0 reads

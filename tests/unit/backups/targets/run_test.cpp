@@ -482,14 +482,11 @@ TEST_F(vm_runs, record_the_version_and_build_on_a_backup_that_has_one) {
   EXPECT_THAT(calls(), HasSubstr(",stopped,blixard=1.2+3 .\n"));
 }
 
-TEST_F(vm_runs, write_qcow2_files_while_some_nodes_cannot_read_layers) {
+TEST_F(vm_runs, write_layers_also_for_a_run_that_an_earlier_release_has_begun) {
   work.run.set_writes_layers(false);
   restic_with("");
   EXPECT_EQ(run().said(), "");
-  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* Q\n"));
-  EXPECT_THAT(calls(), Not(HasSubstr("layers")));
-  free_bytes = 0;
-  EXPECT_THAT(run().said(), HasSubstr("not enough free space"));
+  EXPECT_THAT(calls(), HasSubstr("layers"));
 }
 
 TEST_F(vm_runs, check_the_free_space_first_and_store_one_batch_at_a_time) {
