@@ -97,13 +97,6 @@ move_result copy_data(const disk_move& move, const std::string& to,
       .and_then([&] { return has_lost_blocks ? keep_source(move) : move_result{}; });
 }
 
-/// The hard link in the VM's directory (runtime/vm/host/disks.hpp) would keep the old file.
-void drop_link_to(const std::string& data, const std::string& vm_directory) {
-  std::error_code missing;
-  const auto link = vm_directory + "/disk.raw";
-  if (std::filesystem::equivalent(data, link, missing)) (void)::unlink(link.c_str());
-}
-
 }  // namespace
 
 move_result move_disk(const disk_move& move, const std::function<bool(std::uint32_t)>& progress) {
@@ -132,10 +125,7 @@ move_result move_disk(const disk_move& move, const std::function<bool(std::uint3
                   .and_then([&] { return copy_saved_blocks(from, to); })
                   .and_then([&] { return copy_records(from, to); })
                   .and_then([&] { return copy_stamp(from, to); })
-                  .and_then([&] {
-                    drop_link_to(from + "/data", vm_directory);
-                    return switch_disk(move.data_dir, move.disk, move.pool);
-                  });
+                  .and_then([&] { return switch_disk(move.data_dir, move.disk, move.pool); });
   clear();
   return done;
 }

@@ -105,26 +105,40 @@ directory_name parse_name(const std::string& name) {
   return result;
 }
 
-/// Creates a hard link, or renames the file if the file system does not support hard links.
-tl::expected<void, error> link_or_rename(const std::string& path, const std::string& name) {
-  if (::link(path.c_str(), name.c_str()) == 0) return {};
-  return rename_to(path, name);
+/// Releases up to 0.10.0 linked each VM's disk into its directory. Such a link would keep the old
+/// file when the disk is deleted, replaced or moved to a pool.
+tl::expected<void, error> remove_old_links(const std::string& data_dir) {
+  std::multimap<ino_t, std::string> links;
+  for (const auto& name : names_in(data_dir + "/vms")) {
+    auto path = data_dir + "/vms/" + name + "/" + old_disk_name;
+    if (const auto file = stat_of(path)) links.emplace(file->st_ino, std::move(path));
+  }
+  if (links.empty()) return {};
+  for (const auto& name : names_in(data_dir + "/disks")) {
+    if (!disks::pool_of_disk(data_dir, name).empty()) continue;
+    const auto disk = stat_of(data_dir + "/disks/" + name + "/" + data_name);
+    if (!disk) continue;
+    for (auto [at, end] = links.equal_range(disk->st_ino); at != end; ++at)
+      if (const auto link = stat_of(at->second);
+          link && same_file(*link, *disk) && ::unlink(at->second.c_str()) != 0)
+        return tl::unexpected(system_error("cannot remove the hard link " + at->second));
+  }
+  return {};
 }
 
-/// Returns the space allocated below a directory. A hard-linked disk.raw counts under disks/.
+/// Returns the space allocated below a directory.
 std::uint64_t bytes_below(const std::string& directory, const std::atomic<bool>& stop) {
   std::uint64_t bytes = 0;
   std::error_code failed;
   for (fs::recursive_directory_iterator at{directory, failed}, end; !failed && at != end && !stop;
        at.increment(failed)) {
-    const auto file = stat_of(at->path().string());
-    if (file && (file->st_nlink == 1 || at->path().filename() != old_disk_name))
-      bytes += held_bytes(*file);
+    if (const auto file = stat_of(at->path().string())) bytes += held_bytes(*file);
   }
   return bytes;
 }
 
-/// Returns the space allocated by a directory's disk. A hard-linked disk.raw counts under disks/.
+/// Returns the space allocated by a directory's disk. Until the store has started, disk.raw can
+/// be a second link to a disk.
 std::uint64_t disk_bytes_in(const std::string& directory) {
   std::uint64_t bytes = 0;
   if (const auto own = stat_of(directory); own && S_ISLNK(own->st_mode)) return 0;  // in a pool
@@ -184,6 +198,7 @@ tl::expected<void, error> vm_store::start() {
     if (auto made = make_directory(data_dir_ + name); !made) return made;
   // Make the removals of an earlier node process durable before they are reported.
   if (auto synced = sync_path(data_dir_ + "/trash"); !synced) return synced;
+  if (auto removed = remove_old_links(data_dir_); !removed) return removed;
   stopping_ = false;
   thread_ = std::thread{[this] { work(); }};
   return {};
@@ -307,8 +322,7 @@ tl::expected<unique_fd, error> vm_store::open_directory(const vm_files& files) {
     lock = take_lock(directory + "/" + name_of::lock);
   }
   if (!lock) return lock;
-  if (auto taken = adopt_first_release_directory(files); !taken)
-    return tl::unexpected(taken.error());
+  if (auto taken = adopt_directory(files); !taken) return tl::unexpected(taken.error());
   return lock;
 }
 
@@ -316,7 +330,7 @@ tl::expected<void, error> vm_store::adopt(const vm_files& files) {
   const std::scoped_lock names{rename_mutex_};
   const std::string directory = directory_of(files.vm);
   if (!stat_of(directory) || is_foreign(directory, files)) return {};
-  return adopt_first_release_directory(files);
+  return adopt_directory(files);
 }
 
 vm_info vm_store::info_of(const vm_files& files) const {
@@ -345,34 +359,9 @@ tl::expected<void, error> vm_store::set_aside(const std::string& directory) {
 tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std::uint64_t bytes) {
   const std::scoped_lock names{rename_mutex_};
   if (auto placed = place_disks(files); !placed) return tl::unexpected(placed.error());
-  const std::string directory = data_dir_ + "/disks/" + files.own_disk;
-  const std::string path = directory + "/" + data_name;
-  const std::string second = directory_of(files.vm) + "/" + old_disk_name;
-  const bool was_written = files.written == vm_files::place::disk;
-  const auto disk = stat_of(path);
-  auto other = stat_of(second);
-  // disk.raw links to a different disk: one that was given up or has been replaced.
-  if (other && (disk ? !same_file(*disk, *other) : !was_written)) {
-    if (auto dropped = drop_hard_link(second, *other, files); !dropped)
-      return tl::unexpected(dropped.error());
-    other.reset();
-  }
-  if (!disk && !other && was_written) return tl::unexpected(disk_lost_error(files, path));
-  if (auto made = make_disk_directory(directory, files); !made) return tl::unexpected(made.error());
-  if (!disk && other)
-    if (auto named = link_or_rename(second, path); !named) return tl::unexpected(named.error());
-  if (!disk && !other)
-    if (auto taken = install_created_disk(files, files.own_disk, path); !taken)
-      return tl::unexpected(taken.error());
-  if (!disk || disk->st_size == 0)
-    if (auto made = disks::grow_data_file(directory, bytes); !made)
-      return tl::unexpected(made.error());
-  if (!other && disks::pool_of_disk(data_dir_, files.own_disk).empty())
-    std::ignore = ::link(path.c_str(), second.c_str());
-  if (!disk)
-    if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
-  if (files.unrelayed_at) disks::record_opened(directory, *files.unrelayed_at);
-  return path;
+  return open_managed_disk(
+      files,
+      {.id = files.own_disk, .bytes = bytes, .written = files.written == vm_files::place::disk});
 }
 
 tl::expected<void, error> vm_store::grow(const std::string& disk, std::uint64_t bytes) const {
@@ -392,15 +381,15 @@ tl::expected<std::vector<qemu_disk>, error> vm_store::open_attached(const vm_fil
   if (auto placed = place_disks(files); !placed) return tl::unexpected(placed.error());
   std::vector<qemu_disk> out;
   for (const auto& disk : files.attached) {
-    auto path = open_attached_disk(files, disk);
+    auto path = open_managed_disk(files, disk);
     if (!path) return tl::unexpected(path.error());
     out.push_back({std::move(*path), disk.name, disk.id});
   }
   return out;
 }
 
-tl::expected<std::string, error> vm_store::open_attached_disk(const vm_files& files,
-                                                              const attached_disk& disk) const {
+tl::expected<std::string, error> vm_store::open_managed_disk(const vm_files& files,
+                                                             const attached_disk& disk) const {
   const std::string directory = data_dir_ + "/disks/" + disk.id;
   const std::string path = directory + "/" + data_name;
   const auto file = stat_of(path);
@@ -419,42 +408,32 @@ tl::expected<std::string, error> vm_store::open_attached_disk(const vm_files& fi
   return path;
 }
 
-/// Removes a stale disk.raw. If that is the disk's only link, moves the disk to a new directory,
-/// where it is set aside.
-tl::expected<void, error> vm_store::drop_hard_link(const std::string& path, const struct stat& disk,
-                                                   const vm_files& files) {
-  if (disk.st_nlink > 1 || held_bytes(disk) == 0) {
-    if (::unlink(path.c_str()) != 0)
-      return tl::unexpected(system_error("cannot remove the hard link " + path));
-    return {};
-  }
-  const std::string directory = data_dir_ + "/disks/" + random_uuid();
-  if (auto made = make_disk_directory(directory, files); !made) return made;
-  if (auto moved = rename_to(path, directory + "/" + data_name); !moved) return moved;
-  wake();
-  return sync_disk(directory);
-}
-
-/// Takes over a directory without vm.json, in which the first release has run the VM (perhaps after
-/// a downgrade). Its disk.raw becomes the VM's disk; a replaced disk is set aside.
-tl::expected<void, error> vm_store::adopt_first_release_directory(const vm_files& files) {
+/// Takes over the VM's directory from an earlier release. Its disk.raw becomes the VM's disk if the
+/// first release has run the VM there last, or if the disk is missing. Whichever file is not used
+/// is set aside, unless it is empty.
+tl::expected<void, error> vm_store::adopt_directory(const vm_files& files) {
   const std::string work = directory_of(files.vm);
-  if (read_record(work)) return {};
-  const std::string second = work + "/" + old_disk_name;
-  const std::string directory = data_dir_ + "/disks/" + files.own_disk;
-  const auto used = stat_of(second);
-  const auto disk = stat_of(directory + "/" + data_name);
-  if (used && !(disk && (same_file(*disk, *used) || held_bytes(*used) == 0))) {
-    if (disk) {
-      if (auto moved = rename_to(directory, data_dir_ + "/disks/" + random_uuid()); !moved)
-        return moved;
-      wake();
-    }
-    if (auto made = make_disk_directory(directory, files); !made) return made;
-    if (auto named = link_or_rename(second, directory + "/" + data_name); !named) return named;
-    if (auto synced = sync_disk(directory); !synced) return synced;
+  const std::string old_path = work + "/" + old_disk_name;
+  const bool is_of_first_release = !read_record(work);
+  if (const auto old = stat_of(old_path)) {
+    const std::string own = data_dir_ + "/disks/" + files.own_disk;
+    const std::string aside = data_dir_ + "/disks/" + random_uuid();
+    const bool has_disk = stat_of(own + "/" + data_name).has_value();
+    const bool is_empty = held_bytes(*old) == 0;
+    const bool is_used = has_disk ? is_of_first_release && !is_empty
+                                  : is_of_first_release || files.written == vm_files::place::disk;
+    const auto& to = is_used ? own : aside;
+    auto done = is_used && has_disk ? rename_to(own, aside) : tl::expected<void, error>{};
+    if (is_used || !is_empty)
+      done = done.and_then([&] { return make_disk_directory(to, files); })
+                 .and_then([&] { return rename_to(old_path, to + "/" + data_name); })
+                 .and_then([&] { return sync_disk(to); });
+    else
+      done = discard(old_path);
+    wake();
+    if (!done) return done;
   }
-  return write_record(work, files, {});
+  return is_of_first_release ? write_record(work, files, {}) : tl::expected<void, error>{};
 }
 
 tl::expected<void, error> vm_store::sync_disk(const std::string& directory) const {
@@ -520,8 +499,8 @@ std::optional<vm_store::stored_directory> vm_store::scan_vm_directory(
   const bool old = !stat_of(path + "/" + record_name);
   const bool used = parsed.uuid.empty() && in_use(owner, old ? std::string{} : id);
   if (id.empty() && !used) return std::nullopt;  // just created, or never used
-  const auto disk = stat_of(path + "/" + old_disk_name);
-  return stored_directory{path, id, std::move(owner), disk && disk->st_nlink == 1, used};
+  const bool has_disk = stat_of(path + "/" + old_disk_name).has_value();
+  return stored_directory{path, id, std::move(owner), has_disk, used};
 }
 
 std::optional<vm_store::stored_directory> vm_store::scan_disk_directory(
@@ -615,19 +594,7 @@ void vm_store::discard_set_aside(const stored_directory& one, bool is_replica) {
   const std::string lock_path = one.path + "/" + name_of::lock;
   const auto lock = stat_of(lock_path) ? take_lock(lock_path) : unique_fd{};
   if (!lock) return wake();
-  drop_hard_links(one);
   (void)(is_replica ? disks::discard_replica(data_dir_, one.id) : discard(one.path));
-}
-
-/// Removes the disk.raw links to a disk, because its space is freed only with the last link.
-void vm_store::drop_hard_links(const stored_directory& disk) const {
-  const auto data = stat_of(disk.path + "/" + data_name);
-  if (!data) return;
-  const std::string work = directory_of(vm_id{disk.owner.vm});
-  for (const auto& directory : {work, work + "." + disk.owner.uuid}) {
-    const std::string path = directory + "/" + old_disk_name;
-    if (const auto other = stat_of(path); other && same_file(*data, *other)) ::unlink(path.c_str());
-  }
 }
 
 void vm_store::list() {

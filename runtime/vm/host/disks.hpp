@@ -1,8 +1,7 @@
 // The files that a node stores for VMs, and the rules for removing them.
 //
 //   vms/ID/           a VM's records, console and work directory; vm.json names the owner
-//   vms/ID/disk.raw   a hard link to the VM's disk, where the first release expects it. That
-//                     release removes vms/ID when a VM leaves, which leaves the disk intact
+//   vms/ID/disk.raw   the disk of a VM from the first release, until the VM is assigned here
 //   vms/ID.UUID/      the directory of an earlier VM that had the same id
 //   disks/UUID/data   a managed disk, sparse and raw; vm.json next to it names the owner
 //   disks/UUID        may be a link into a pool (runtime/disks/pools/pool_files.hpp)
@@ -13,8 +12,6 @@
 // removal by id. They are first moved durably to trash/, so a file under its usual name is always
 // complete.
 #pragma once
-
-#include <sys/stat.h>
 
 #include <atomic>
 #include <condition_variable>
@@ -139,7 +136,8 @@ class vm_store {
   vm_store(const vm_store&) = delete;
   vm_store& operator=(const vm_store&) = delete;
 
-  /// Creates the directories and resumes any interrupted deletions. Errors: those of system_error.
+  /// Creates the directories, removes the hard links of earlier releases, and resumes any
+  /// interrupted deletions. Errors: those of system_error.
   [[nodiscard]] tl::expected<void, error> start();
   void stop();
 
@@ -209,13 +207,10 @@ class vm_store {
   [[nodiscard]] tl::expected<void, error> install_created_disk(const vm_files& files,
                                                                const std::string& disk,
                                                                const std::string& path) const;
-  [[nodiscard]] tl::expected<std::string, error> open_attached_disk(
-      const vm_files& files, const attached_disk& disk) const;
+  [[nodiscard]] tl::expected<std::string, error> open_managed_disk(const vm_files& files,
+                                                                   const attached_disk& disk) const;
   [[nodiscard]] tl::expected<void, error> set_aside(const std::string& directory);
-  [[nodiscard]] tl::expected<void, error> adopt_first_release_directory(const vm_files& files);
-  [[nodiscard]] tl::expected<void, error> drop_hard_link(const std::string& path,
-                                                         const struct stat& disk,
-                                                         const vm_files& files);
+  [[nodiscard]] tl::expected<void, error> adopt_directory(const vm_files& files);
   [[nodiscard]] tl::expected<void, error> sync_disk(const std::string& directory) const;
   [[nodiscard]] tl::expected<void, error> discard(const std::string& path);
   [[nodiscard]] bool in_use(const vm_record& owner, const std::string& id) const;
@@ -225,7 +220,6 @@ class vm_store {
   void work();
   void run_removals();
   void discard_set_aside(const stored_directory& one, bool is_replica);
-  void drop_hard_links(const stored_directory& disk) const;
   void list();
   void examine_disks(std::vector<pb::KeptFiles>& all);
   void scan_trash(set_aside_files& into);

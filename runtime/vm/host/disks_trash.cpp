@@ -43,8 +43,7 @@ std::uint64_t allocated_size_of(const std::string& directory, const std::atomic<
   for (std::filesystem::recursive_directory_iterator at{directory, failed}, end;
        !failed && at != end && !stop; at.increment(failed)) {
     struct stat file {};
-    // disk.raw is a hard link to a disk that is counted separately.
-    if (at->path().filename() == "disk.raw" || ::lstat(at->path().c_str(), &file) != 0) continue;
+    if (::lstat(at->path().c_str(), &file) != 0) continue;
     bytes += static_cast<std::uint64_t>(file.st_blocks) * unit_bytes;
   }
   return bytes;

@@ -41,7 +41,7 @@ class Probe:
     def orders(self, key, port):
         """Returns the actions that a confined program must be refused."""
         own, other = self.state(self.own), self.state(self.neighbour)
-        disk = self.shell(f"find {self.data}/disks -samefile {self.neighbour}/disk.raw").strip()
+        disk = f"{self.data}/disks/{other['disks'][0]}/data"
         empty = f"{self.neighbour}/lock"
         cgroup = self.shell(f"ls {own['cgroup']}/cgroup.procs {own['cgroup']}/*.max 2>/dev/null; true").split()
         return [

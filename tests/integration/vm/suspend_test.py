@@ -123,7 +123,7 @@ class Suspend(Case):
         self.flip(10 << 20)
         self.assertIn("stays suspended: its memory file is damaged", self.refusal("resume")["message"])
         self.flip(10 << 20)
-        os.utime(self.files / "disk.raw")
+        os.utime(self.host.data / "disks" / self.host.ok("disk", "show", "db")["id"] / "data")
         for refused in (self.refusal("resume"), self.refusal("start", "--wait")):
             self.assertEqual(refused["code"], "invalid_state")
             self.assertIn("was changed after its memory was saved", refused["message"])

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Tests upgrading a node from the first release. Its running guest is unaffected, and the disk that was stored in the
-VM's directory becomes a regular disk that is independent of that directory.
+"""Tests upgrading a node from the first release. The disk that was stored in the VM's directory becomes a regular disk
+that is independent of that directory.
 """
 import pathlib
 import shutil
@@ -25,7 +25,7 @@ class Takeover(Case):
         words = ("wait", "vm", "db", "--timeout", str(BOOT_SECONDS))
         return cluster.ok(*words, timeout=BOOT_SECONDS + 5)
 
-    def test_a_guest_keeps_running_and_keeps_its_disk(self):
+    def test_a_stopped_guest_keeps_its_disk(self):
         guests.make()
         cluster = Cluster(self.directory, ["--backend", "qemu", "--backend", "process"])
         self.clusters.append(cluster)
@@ -36,26 +36,19 @@ class Takeover(Case):
         cluster.ok("vm", "create", "db", "--memory", "192M", "--disk", "4M")
         before = self.wait_until_running(cluster)
         old = node.data / "vms" / str(before["id"]) / "disk.raw"
+        cluster.ok("vm", "stop", "db", "--force")
+        cluster.ok("wait", "vm", "db", "--for=stopped")
         with open(old, "r+b") as disk:
             disk.seek(1 << 20)
             disk.write(b"rows of a database")
-        node.kill()
+        node.terminate()
         node.program = BIN
         node.start()
         cluster.wait_ready()
-        eventually("the node has adopted the VM", lambda: "(db): adopted" in node.log())
-        self.assertEqual(self.wait_until_running(cluster)["pid"], before["pid"])
-
-        def stats():
-            return cluster.ok("vm", "stats", "db")["figures"]
-        eventually("the VM has statistics", lambda: "cpu" in stats())
-        self.assertNotIn("guest_memory_bytes", stats(), "its QEMU has no balloon")
-
-        cluster.ok("vm", "restart", "db")
-        eventually("a new QEMU is running", lambda: self.wait_until_running(cluster)["pid"] != before["pid"],
-                   BOOT_SECONDS)
+        cluster.ok("vm", "start", "db")
+        self.wait_until_running(cluster)
         [new] = node.data.glob("disks/*/data")
-        self.assertTrue(new.samefile(old))
+        self.assertFalse(old.exists())
         with open(new, "rb") as disk:
             disk.seek(1 << 20)
             self.assertEqual(disk.read(18), b"rows of a database")

@@ -110,7 +110,7 @@ TEST_F(vm_disks, a_lost_disk_that_a_vm_has_written_to_is_never_recreated) {
   EXPECT_TRUE(store_->open_directory(files_of(vm, test_cluster)));
 }
 
-TEST_F(vm_disks, a_disk_is_sparse_private_and_hard_linked_for_the_first_release) {
+TEST_F(vm_disks, a_disk_is_sparse_and_private) {
   const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto path = open(files, limits::GiB);
   EXPECT_EQ(path, dir_ / ("disks/" + files.disks[0] + "/data"));
@@ -119,8 +119,7 @@ TEST_F(vm_disks, a_disk_is_sparse_private_and_hard_linked_for_the_first_release)
   EXPECT_EQ(disk.st_size, static_cast<off_t>(limits::GiB));
   EXPECT_LT(disk.st_blocks, 100);
   EXPECT_EQ(disk.st_mode & 0777U, 0600U);
-  EXPECT_TRUE(fs::equivalent(path, dir_ / "vms/5/disk.raw"));
-  // The first release removes vms/ID when the VM leaves the node.
+  EXPECT_EQ(disk.st_nlink, 1U);
   write(path, "rows");
   fs::remove_all(dir_ / "vms/5");
   EXPECT_EQ(open(files), path);
@@ -133,7 +132,7 @@ TEST_F(vm_disks, a_disk_from_the_first_release_is_adopted_with_its_data) {
   const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto path = open(files);
   EXPECT_EQ(head(path, 18), "rows of a database");
-  EXPECT_TRUE(fs::equivalent(path, old));
+  EXPECT_FALSE(fs::exists(old));
   ASSERT_TRUE(store_->grow(files.own_disk, limits::MiB));
   EXPECT_EQ(fs::file_size(path), limits::MiB);
 }
@@ -168,7 +167,6 @@ TEST_F(vm_disks, an_abandoned_disk_is_never_mistaken_for_its_replacement_on_the_
   EXPECT_NE(head(now, 4), "rows");
   EXPECT_FALSE(fs::equivalent(now, old));
   EXPECT_EQ(head(old, 4), "rows");
-  EXPECT_TRUE(fs::equivalent(now, dir_ / "vms/5/disk.raw"));
 }
 
 TEST_F(vm_disks, a_manually_restored_disk_is_used_and_the_file_it_replaced_is_kept) {
@@ -179,6 +177,7 @@ TEST_F(vm_disks, a_manually_restored_disk_is_used_and_the_file_it_replaced_is_ke
   store_->hold(files.vm, &files);
   const auto path = open(files);
   write(path, "wrong");
+  fs::create_hard_link(path, dir_ / "vms/5/disk.raw");  // as releases up to 0.10.0 did
   ASSERT_TRUE(write_file(path + ".backup", "right", false));
   fs::rename(path + ".backup", path);
   files.written = vm_files::place::disk;
@@ -187,9 +186,23 @@ TEST_F(vm_disks, a_manually_restored_disk_is_used_and_the_file_it_replaced_is_ke
   EXPECT_EQ(head(dir_ / ("disks/" + uuid_text(kept()[0].id()) + "/data"), 5), "wrong");
 }
 
-TEST_F(vm_disks, a_lost_hard_link_is_recreated_from_the_other_one) {
+TEST_F(vm_disks, the_links_of_earlier_releases_are_removed_but_no_only_copy) {
+  const auto path = open(files_of(vm_with_disk(5, "db"), test_cluster));
+  write(path, "rows");
+  fs::create_hard_link(path, dir_ / "vms/5/disk.raw");
+  const auto only = old_disk(6, "web", "pages");
+  fs::create_hard_link(only, dir_ / "made by cp -al");
+  store_->stop();
+  ASSERT_TRUE(store_->start());
+  EXPECT_FALSE(fs::exists(dir_ / "vms/5/disk.raw"));
+  EXPECT_EQ(head(path, 4), "rows");
+  EXPECT_EQ(head(only, 5), "pages");
+}
+
+TEST_F(vm_disks, a_lost_disk_is_recreated_from_the_link_of_an_earlier_release) {
   auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto path = open(files);
+  fs::create_hard_link(path, dir_ / "vms/5/disk.raw");
   write(path, "rows");
   fs::remove_all(fs::path{path}.parent_path());
   files.written = vm_files::place::disk;
@@ -257,7 +270,6 @@ TEST_F(vm_disks, files_without_a_vm_on_this_node_are_listed_and_removed_on_reque
   EXPECT_LT(kept()[1].bytes(), 100'000U) << "the disk is counted only once";
 
   EXPECT_TRUE(removes({uuid_of(db.disks[0])}));
-  EXPECT_FALSE(fs::exists(dir_ / "vms/5/disk.raw")) << "the hard link would keep the space in use";
   EXPECT_TRUE(fs::exists(dir_ / "vms/5"));
   EXPECT_TRUE(removes({uuid_of(db.uuid)}));
   EXPECT_FALSE(fs::exists(dir_ / "vms/5"));
