@@ -4,7 +4,7 @@
 # scripts/build selects the compiler and the profile; scripts/cmake/Targets.cmake has the functions that declare
 # targets.
 cmake_minimum_required(VERSION 3.25)
-project(blixard VERSION 0.10.0 LANGUAGES CXX)
+project(blixard VERSION 0.11.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

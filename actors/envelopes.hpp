@@ -293,8 +293,7 @@ struct lease_terms {
   std::uint64_t incarnation = 0;  // 0 until the node is registered
   bool has_stale_vms = false;     // they may run elsewhere, and a lease would thaw them
   std::uint64_t usual_ns = 0;
-  std::size_t vms = 0;                         // for the log
-  std::vector<std::uint64_t> old_guards = {};  // see host_report
+  std::size_t vms = 0;  // for the log
   friend bool operator==(const lease_terms&, const lease_terms&) = default;
 };
 struct logs_request {

@@ -140,7 +140,7 @@ struct shared_info {
   /// When this node's lease expires (CLOCK_BOOTTIME); 0 if it has no lease. Writer: lease actor.
   std::atomic<std::uint64_t> lease_ends_ns{0};
   /// The cluster's feature level (runtime/state/core/level.hpp). Writer: node-state.
-  std::atomic<std::uint32_t> level{0};
+  std::atomic<std::uint32_t> level{limits::level};
   /// The limit for image copies in bytes per second, or 0. Writer: node-state.
   std::atomic<std::uint64_t> image_bandwidth{0};
   /// Whether the default guest is installed on this host. Writer: VM actor.

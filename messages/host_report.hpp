@@ -31,11 +31,7 @@ struct drive_status {
 };
 
 struct host_report {
-  static constexpr std::size_t old_guards_max = 20;
-
   drive_status drive = {};
-  /// The ids of VMs whose guards are from release 0.9.0 or earlier; at most old_guards_max.
-  std::vector<std::uint64_t> old_guards = {};
   path_report paths = {};
   /// Set by the leader: it has delayed the drop of a replica for nearly as long as it may.
   bool is_drop_overdue = false;

@@ -84,8 +84,11 @@ inline constexpr std::size_t kept_files_max = 100;   // leftover files listed pe
 inline constexpr std::size_t removals_max = 10'000;  // pending file deletions per node
 
 /// The highest feature level that this program supports (runtime/state/README.md, "Versions side by
-/// side"). Release d13cc1e supports 0, f3ebe34 1, 343664e 2, eb9338e 3, and 69aca02 4.
-inline constexpr std::uint32_t level = 5;
+/// side").
+inline constexpr std::uint32_t level = 6;
+/// The lowest level at which a node works: that of the previous release. Lower levels exist only in
+/// the replay of old logs.
+inline constexpr std::uint32_t level_min = 5;
 
 /// The default and maximum number of voters, regardless of cluster size. Each write waits for a
 /// majority of them.

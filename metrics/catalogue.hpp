@@ -69,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 52> values;
+  std::array<std::string_view, 51> values;
   std::size_t count;
 };
 
@@ -141,7 +141,6 @@ inline constexpr std::array<label_info, label_count> labels{{
       "token.expiring",
       "access.open",
       "node.drive_slow",
-      "vm.old_guard",
       "disk.lost",
       "disk.copy_kept",
       "node.link_bad",
@@ -155,7 +154,7 @@ inline constexpr std::array<label_info, label_count> labels{{
       "standby.late",
       "standby.does_not_fit",
       "standby.split_brain"},
-     52},
+     51},
     {"peer", {}, 0},
 }};
 

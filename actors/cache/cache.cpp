@@ -148,14 +148,6 @@ void cache::plan_create(const plan_command& command) {
                                               info_.self)}}});
     return;
   }
-  if (inventory_->level == 0 && !c->vm_create().spec().image().empty()) {
-    const auto why = make_error(errc::unsupported,
-                                "some members run an older version, which does not support images",
-                                "update them first: see `cluster status`");
-    send(to_.router,
-         answers{{{command.from, error_answer(command.from.request, why, info_.self)}}});
-    return;
-  }
   c->mutable_vm_create()->clear_decision();  // never trust a decision from the client
   auto spec = c->vm_create().spec();
   state::fill_defaults(spec);

@@ -10,7 +10,6 @@
 
 #include "actors/frames.hpp"
 #include "actors/watchdog.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/client/client.hpp"
@@ -282,7 +281,7 @@ std::optional<error> enrollment::rekey(const origin& from) {
 
 void enrollment::sync_with_state() {
   const auto permissions_state = info_.permissions.load();
-  if (!permissions_state || permissions_state->nodes->level < permissions_level ||
+  if (!permissions_state || permissions_state->nodes->level < limits::level_min ||
       !proposed_.empty())
     return;
   const auto raft = info_.raft.load();

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/io/damage_monitor.hpp"
@@ -64,9 +63,7 @@ void idle_disks::on_task_done(const replication::idle_task& what, bool unfit) {
 std::optional<pb::Command> idle_disks::progress_report(const replication::idle_task& what,
                                                        const replication::idle_progress& progress) {
   const auto change = replicas_.report(what, progress);
-  if (!change || incarnation_ == 0 || nodes_->level < transfers_level ||
-      (!change->failure().empty() && nodes_->level < damage_level))
-    return {};
+  if (!change || incarnation_ == 0) return {};
   return command_for(*change);
 }
 
@@ -101,8 +98,7 @@ void idle_disks::plan() {
   const auto usability_of = [this](const pb::Disk& disk, const pb::Disk::Copy& replica) {
     return state::usability_of(*nodes_, disk, replica);
   };
-  if (nodes_) replicas_.set_level(nodes_->level);
-  if (nodes_ && nodes_->level >= evidence_level && info_.detached != nullptr)
+  if (nodes_ && info_.detached != nullptr)
     info_.detached->monitor().set_cluster(
         info_.cluster, [nodes = nodes_, via = detours_](node_id id) {
           const auto* n = nodes->find(id);
@@ -113,11 +109,6 @@ void idle_disks::plan() {
   auto next = incarnation_ == 0 ? replication::idle_replicas::plan{}
                                 : replicas_.next(address_of, usability_of);
   changes_ = std::move(next.changes);
-  // An older version would take a change of an idle VM for one from its guard.
-  if (!changes_.empty() && nodes_->level < replica_repair_level)
-    std::erase_if(changes_, [](const pb::CopiesChange& c) { return c.disk().empty(); });
-  if (!changes_.empty() && nodes_->level < damage_level)
-    std::erase_if(changes_, [](const auto& c) { return c.what() == pb::CopiesChange::CHECKED; });
   is_copying_ =
       !next.tasks.empty() && (next.tasks.back().to || next.tasks.back().rules.verify != 0);
   if (info_.detached != nullptr) info_.detached->set(info_.cluster, std::move(next.tasks));

@@ -8,7 +8,6 @@
 
 #include "actors/frames.hpp"
 #include "actors/watchdog.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/images/chunk.hpp"
 #include "runtime/net/io/loop.hpp"
@@ -86,8 +85,6 @@ void image_manager::answer(const local_query& q) {
     return;
   }
   if (query.has_file_read()) return read_file(q.from, query.file_read());
-  open_tasks();
-  store_.set_level(info_.level.load(std::memory_order_relaxed));
   auto a = store_.answer(query);
   a.set_node(info_.self.value());
   send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
@@ -124,14 +121,6 @@ request_id image_manager::send_request(frame_kind kind, slice body) {
 }
 
 void image_manager::propose(const image_command& c) {
-  if (info_.level.load(std::memory_order_relaxed) == 0) {
-    pb::Answer unknown;
-    unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
-    unknown.set_message("some members run an older version, which does not support images");
-    unknown.set_hint("update them first: see `cluster status`");
-    if (c.done) c.done(unknown);
-    return;
-  }
   pb::Command command = *c.command;
   command.set_time_ms(unix_time_ms());
   proposed_[send_request(frame_kind::command, encode_command(command, encodes_))] = c.done;
@@ -154,8 +143,6 @@ void image_manager::tick() {
   if (!info_.witness && !page_request_ && (due_proposals || store_.needs_refresh())) refresh();
   const bool was_answered = proposed_.empty();
   store_.limit().set(info_.image_bandwidth.load(std::memory_order_relaxed));
-  store_.set_level(info_.level.load(std::memory_order_relaxed));
-  open_tasks();
   report_tasks();
   refresh_tasks();
   if (!due_proposals) return;
@@ -178,10 +165,6 @@ void image_manager::schedule_verification(std::uint64_t now_ns) {
     store_.verify_due_files(std::chrono::seconds{a.status().settings().verify_every_seconds()},
                             std::chrono::seconds{unix_time_ms() / 1000});
   };
-}
-
-void image_manager::open_tasks() {
-  if (info_.level.load(std::memory_order_relaxed) >= tasks_level) store_.tasks().open();
 }
 
 void image_manager::report_tasks() {

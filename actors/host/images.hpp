@@ -40,7 +40,6 @@ class image_manager final : public images_actor::base {
   void on_answer(const local_answer& a);
   void tick();
   void schedule_verification(std::uint64_t now_ns);
-  void open_tasks();
   void report_tasks();
   void refresh_tasks();
   void refresh();

@@ -60,7 +60,7 @@ void lease_keeper::tick() {
 }
 
 host_report lease_keeper::report(std::uint64_t now_ns) const {
-  host_report out{.old_guards = terms_.old_guards};
+  host_report out;
   if (const auto view = info_.links.load()) out.paths = view->paths;
   out.paths.is_unsteady = out.paths.is_unsteady || contact_.is_unsteady(now_ns);
   if (const auto raft = info_.raft.load()) {

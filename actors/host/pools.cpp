@@ -7,7 +7,6 @@
 
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/disk_description.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
@@ -74,8 +73,6 @@ void pools::set_node(const pb::Node& node) {
 }
 
 void pools::set_members(const state::inventory& nodes) {
-  if (nodes.level >= rescue_level) info_.pools->report_losses();
-  if (nodes.level < survey_level) return;
   std::set<node_id> members;
   nodes.nodes.for_each([&](const state::node_usage& n) {
     if (n.info->state() != pb::NODE_LEFT) members.insert(n.id);
@@ -139,8 +136,7 @@ std::optional<pb::Command> pools::tick(std::uint64_t incarnation, std::uint64_t 
   filling_.set(static_cast<std::size_t>(std::ranges::count_if(all, &pb::Pool::is_filling)));
   unavailable_.set(static_cast<std::size_t>(
       std::ranges::count_if(all, [](const auto& pool) { return !pool.problem().empty(); })));
-  if (incarnation == 0 || info_.level.load(std::memory_order_relaxed) < pools_level) return {};
-  if (info_.level.load(std::memory_order_relaxed) >= rescue_level) info_.pools->report_losses();
+  if (incarnation == 0) return {};
   pb::Command c;
   if (auto page = info_.pools->next_page()) {
     page->set_node(info_.self.value());

@@ -6,7 +6,6 @@
 #include "actors/frames.hpp"
 #include "actors/host/remote_console.hpp"
 #include "actors/watchdog.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_incoming.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -112,11 +111,9 @@ void vm_manager::pass_to_supervisor(const std::shared_ptr<const pb::Vm>& vm) {
   if (!others.empty()) needs_addresses_[id] = vm;
   auto passed = vm;
   const bool waits = nodes_ && waits_for_pool_move(*vm, *nodes_);
-  const bool records_damage = nodes_ && nodes_->level >= evidence_level;
-  if (!others.empty() && (waits || resync_bandwidth_ != 0 || records_damage)) {
+  if (!others.empty() && (waits || resync_bandwidth_ != 0)) {
     auto annotated = std::make_shared<pb::Vm>(*vm);
     annotated->set_resync_bandwidth(resync_bandwidth_);
-    annotated->set_records_damage(records_damage);
     annotated->set_waits_for_pool_move(waits);
     passed = std::move(annotated);
   }
@@ -131,7 +128,7 @@ void vm_manager::update_nodes(std::shared_ptr<const state::inventory> nodes,
                               std::uint64_t resync_bandwidth) {
   if (!nodes) return;
   nodes_ = std::move(nodes);
-  resync_bandwidth_ = nodes_->level >= transfers_level ? resync_bandwidth : 0;
+  resync_bandwidth_ = resync_bandwidth;
   if (info_.detached != nullptr) info_.detached->set_bandwidth(resync_bandwidth_);
   const auto all = needs_addresses_;
   for (const auto& [id, vm] : all) pass_to_supervisor(vm);
@@ -218,11 +215,6 @@ void vm_manager::observe(const vm_observed& o) {
 /// state machine rejects one that is stale.
 void vm_manager::propose_replica_change(const replica_proposal& w) {
   if (terms_.incarnation == 0 || !assigned_.contains(w.vm)) return;
-  const bool is_failure_report =
-      w.change.what == replication::change::progress && !w.change.failure.empty();
-  if ((is_failure_report || w.change.diskless) &&
-      info_.level.load(std::memory_order_relaxed) < damage_level)
-    return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   *c.mutable_copies_change() = replication::change_of(w.change, w.vm, info_.self);
@@ -303,9 +295,7 @@ void vm_manager::apply_removals(const pb::Node& node) {
 void vm_manager::report_files() {
   const auto files = supervisor_.kept();
   const auto now = net::monotonic_ns();
-  if (!files || !node_ || info_.level.load(std::memory_order_relaxed) == 0 ||
-      (files_sent_ns_ != 0 && now - files_sent_ns_ < files_interval_ns))
-    return;
+  if (!files || !node_ || (files_sent_ns_ != 0 && now - files_sent_ns_ < files_interval_ns)) return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   auto& file_report = *c.mutable_node_files();
@@ -316,7 +306,6 @@ void vm_manager::report_files() {
     const cluster_id by{kept.found().cluster()};
     if (kept.has_found() && (by ? by != info_.cluster : node_->has_survey()))
       kept.mutable_found()->set_is_foreign(true);
-    if (info_.level.load(std::memory_order_relaxed) < survey_level) kept.clear_found();
     *file_report.add_kept() = std::move(kept);
   }
   for (const auto& id : files->removed)
@@ -412,7 +401,6 @@ bool vm_manager::has_lease() const {
 void vm_manager::send_lease_terms() {
   if (terms_.has_stale_vms && supervisor_.stale_vms_stopped()) terms_.has_stale_vms = false;
   terms_.vms = assigned_.size();
-  terms_.old_guards = supervisor_.old_guards();
   if (std::exchange(sent_terms_, terms_) != terms_) send(to_.lease, terms_);
 }
 
@@ -420,12 +408,6 @@ void vm_manager::tick() {
   if (const auto now = info_.detours.load(); std::exchange(detours_, now) != now)
     update_nodes(nodes_, resync_bandwidth_);
   send_lease_terms();
-  // Resend all reports when the feature level rises: a higher level records more of each report,
-  // and the supervisor reports only changes.
-  const auto level = info_.level.load(std::memory_order_relaxed);
-  if (std::exchange(level_, level) < level)
-    for (const auto& [id, last] : last_reports_)
-      if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
   report();
   report_files();
   if (const auto command = pools_.tick(terms_.incarnation, net::monotonic_ns()))

@@ -93,7 +93,6 @@ class vm_manager final : public vm_actor::base {
   trash_monitor trash_;
   vm_operations operations_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> last_reports_;
-  std::uint32_t level_ = 0;  // the cluster's feature level at the last tick
   std::vector<metrics::gauge> by_phase_;
   std::set<vm_id> unhealthy_;
   std::map<vm_id, std::uint64_t> suspended_;  // bytes of saved memory

@@ -388,7 +388,7 @@ void node_state::request_longer_lease() {
   });
   auto& registration = replica_.registration();
   const bool evacuates = info_.evacuates.load(std::memory_order_acquire);
-  if (evacuates) send_command(registration.host_shutdown(machine_, moment()), report_request);
+  if (evacuates) send_command(registration.host_shutdown(moment()), report_request);
   const std::chrono::seconds time{state::shutdown_drain_seconds(machine_.settings())};
   const bool is_needed =
       evacuates ? time.count() != 0 && state::can_evacuate(machine_, info_.self) : has_running_vms;

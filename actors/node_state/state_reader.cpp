@@ -12,7 +12,6 @@
 #include "actors/node_state/explanation.hpp"
 #include "actors/node_state/status.hpp"
 #include "actors/post.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/guest_limits.hpp"
 #include "metrics/registry.hpp"
@@ -78,7 +77,6 @@ pb::Answer status_for_non_member(pb::Answer a, std::uint64_t node) {
 
 /// Removes the VM's previous nodes from `traces` if they report that they no longer hold its files.
 void drop_stale_traces(const state::inventory& nodes, pb::Vm& vm) {
-  if (nodes.level == 0) return;  // at feature level 0, nodes do not report their files
   const auto has_none = [&](std::uint64_t id) {
     const auto* node = nodes.find(node_id{id});
     return node != nullptr && !may_keep_files(*node->info, vm.spec());
@@ -500,12 +498,12 @@ void state_reader::forward_to_node(const origin& from, const pb::Vm& vm, const f
   post(to_.router, reroute{from, frame->with_header(header), where});
 }
 
-bool state_reader::is_reachable(node_id node, std::uint32_t level_min) const {
+bool state_reader::is_reachable(node_id node) const {
   if (node == info_.self) return true;
   const auto view = info_.links.load();
   if (!view) return false;
   const auto link = std::ranges::find(view->links, node, &link_view::one::node);
-  return link != view->links.end() && link->connected && !link->silent && link->level >= level_min;
+  return link != view->links.end() && link->connected && !link->silent;
 }
 
 /// Answers `vm explain --reach` from the state. If the connection is allowed, the destination VM's
@@ -643,27 +641,18 @@ void state_reader::start_job_near_disks(const origin& from, const std::string& t
   if (is_forwarded(*frame) && std::ranges::count(usable, info_.self.value()) != 0)
     return take_on(info_.self);
   for (const auto healthy : idle)
-    if (const node_id node{healthy};
-        is_reachable(node, node == own ? 0 : unassigned_snapshots_level))
-      return take_on(node);
+    if (const node_id node{healthy}; is_reachable(node)) return take_on(node);
   if (own && (is_reachable(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
   if (locations.empty()) return take_on(own ? own : info_.self);
   if (std::ranges::find(locations, info_.self.value()) != locations.end())
     return take_on(info_.self);
-  const auto fail = [&](std::uint64_t node, const char* why, const char* hint) {
-    refuse(from, make_error(errc::unavailable,
-                            "the disks of VM '" + name + "' are on node " +
-                                state::names_of(*machine_.inventory())(node) + ", which " + why,
-                            hint));
-  };
   for (const auto location : locations)
-    if (is_reachable(node_id{location}, unassigned_snapshots_level))
-      return take_on(node_id{location});
-  const auto older = std::ranges::find_if(
-      locations, [&](std::uint64_t location) { return is_reachable(node_id{location}); });
-  if (older == locations.end())
-    return fail(locations.front(), "does not respond", "see `node list`");
-  fail(*older, "runs an older version", "update that node, or start the VM first");
+    if (const node_id node{location}; is_reachable(node)) return take_on(node);
+  refuse(from, make_error(errc::unavailable,
+                          "the disks of VM '" + name + "' are on node " +
+                              state::names_of(*machine_.inventory())(locations.front()) +
+                              ", which does not respond",
+                          "see `node list`"));
 }
 
 /// Handles queries about image files and image jobs.

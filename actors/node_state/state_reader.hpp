@@ -119,7 +119,7 @@ class state_reader {
   void digest(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void send_digest(const origin& to);
   void explain(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  [[nodiscard]] bool is_reachable(node_id node, std::uint32_t level_min = 0) const;
+  [[nodiscard]] bool is_reachable(node_id node) const;
   void explain_reach(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void leftover_logs(const origin& from, const pb::Query& q, const frame_ptr& frame);

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/level.hpp"
@@ -145,12 +144,11 @@ void identify(const authenticator_state& info, std::int64_t now_ms, client_ident
   v.who.set_via(info.self.value());
   v.since_ms = now_ms;
   v.ends_ms = 0;
-  const bool supports_users = info.known && info.known->nodes->level >= permissions_level;
   if (!v.credentials) {
     v.category = client_identity::kind::named;
     v.global_role = pb::ROLE_ADMIN;
     v.who.set_node(info.self.value());
-    v.sends_identity = supports_users && info.are_permissions_in_force();
+    v.sends_identity = info.are_permissions_in_force();
     v.signature = v.who.SerializeAsString();
     return;
   }
@@ -159,7 +157,7 @@ void identify(const authenticator_state& info, std::int64_t now_ms, client_ident
   const auto has = info.known ? info.known->of(v.who) : state::permissions{};
   v.global_role =
       v.category == client_identity::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
-  v.sends_identity = supports_users && !info.witness;
+  v.sends_identity = !info.witness;
   v.signature = v.who.SerializeAsString();
 }
 

@@ -424,6 +424,7 @@ void router::start_local(local_request& request) {
                     .request = h.request,
                     .deadline_ns = deadline,
                     .ticket = local_.add({std::move(request.reply_to), h.request}, deadline)};
+  if (needs_higher_level(*request.frame)) return refuse(from, not_caught_up());
   dispatch_batch out;
   dispatch_request(from, with_node_identity(std::move(request.frame)), out);
   send_collected(out);

@@ -215,7 +215,9 @@ class router final : public hosted<router_actor::base> {
   client_session& refresh_session(client_session& session);
   void handle_client_frame(client_session& session, received_frame a);
   [[nodiscard]] std::optional<error> check_proposal(const frame& f, state::subject about) const;
-  [[nodiscard]] bool has_to_wait(client_session& session, frame_kind kind);
+  [[nodiscard]] bool needs_higher_level(const frame& f) const;
+  [[nodiscard]] static error not_caught_up();
+  [[nodiscard]] bool has_to_wait(client_session& session, const frame& f);
   void accept_request(client_session& session, received_frame a, state::subject about);
   [[nodiscard]] std::optional<error> authorize(client_session& session, const frame& f,
                                                state::subject about);

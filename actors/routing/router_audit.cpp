@@ -7,7 +7,6 @@
 #include "actors/frames.hpp"
 #include "actors/routing/router.hpp"
 #include "messages/domain/identities.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
@@ -36,7 +35,7 @@ void router::note_denial(const client_identity& v, const frame& f, state::subjec
 }
 
 void router::record_note(const pb::Event& note) {
-  if (info_.witness || info_.level.load(std::memory_order_relaxed) < events_level) return;
+  if (info_.witness) return;
   const bool had_space =
       std::exchange(notes_have_space_, notes_.offer(note, now(), unix_time_ms()));
   if (had_space && !notes_have_space_)
@@ -48,7 +47,7 @@ void router::record_note(const pb::Event& note) {
 void router::note_token_use(client_identity& v, std::int64_t now_ms) {
   constexpr auto interval_ms = static_cast<std::int64_t>(audit_notes::repeat_after_ns / 1'000'000);
   if (v.category != client_identity::kind::named || v.who.token().empty() ||
-      now_ms - v.used_ms < interval_ms || info_.level.load(std::memory_order_relaxed) < audit_level)
+      now_ms - v.used_ms < interval_ms)
     return;
   v.used_ms = now_ms;
   pb::Command command;

@@ -12,7 +12,6 @@
 
 #include "actors/frames.hpp"
 #include "actors/routing/router.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/net/tls/tls_credentials.hpp"
 #include "runtime/state/core/level.hpp"
@@ -36,16 +35,25 @@ bool is_about_keys(subject about) {
   return about == subject::key_write || about == subject::key_read;
 }
 
-/// A witness does not know the cluster's feature level. It refuses what needs a higher level than
-/// the leader's program has. A leader of level 4 or later checks the rest; an older one does not.
-std::uint32_t level_supported_by(node_id leader, const shared_info& info) {
-  if (const auto view = info.links.load())
-    for (const auto& link : view->links)
-      if (link.node == leader && link.connected) return link.level;
-  return limits::level;
+}  // namespace
+
+// ---------------------------------------------------------------- old logs
+
+/// Below limits::level_min, a node only replays its log until the leader has raised the level.
+/// Meanwhile it serves local reads, membership changes and `cluster status`.
+bool router::needs_higher_level(const frame& f) const {
+  if (info_.level.load(std::memory_order_relaxed) >= limits::level_min || info_.witness)
+    return false;
+  const auto kind = f.header().kind;
+  if (pb::Command c; is_command(kind)) return !parse(c, f.body()) || !c.has_cluster_level();
+  pb::Query q;
+  return kind == frame_kind::query && !(parse(q, f.body()) && q.has_cluster_status());
 }
 
-}  // namespace
+error router::not_caught_up() {
+  return make_error(errc::unavailable, "this node has not caught up with the cluster",
+                    "try again, or ask another node");
+}
 
 // ---------------------------------------------------------------- peers
 
@@ -64,6 +72,10 @@ bool router::is_from_member(const received_frame& a) {
     return false;
   }
   if (!auth_.conf.is_witness(a.peer)) return true;
+  if (needs_higher_level(*a.frame)) {
+    refuse(origin_of(a), not_caught_up());
+    return false;
+  }
   if (!auth_.are_permissions_in_force()) {
     const auto why = is_command(a.frame->header().kind) ? check_proposal(*a.frame, subject::other)
                                                         : std::nullopt;
@@ -127,10 +139,10 @@ std::optional<error> router::check_proposal(const frame& f, subject about) const
                                            " bytes; at most " + std::to_string(command_max_bytes) +
                                            " can be replicated");
   if (about == subject::key_write && kind == frame_kind::command) return std::nullopt;
+  // A witness does not know the cluster's feature level, so the leader checks that.
+  const auto level = info_.witness ? limits::level : info_.level.load(std::memory_order_relaxed);
   const auto verdict =
-      state::check_client_command(kind, f.body(),
-                                  info_.witness ? level_supported_by(leader_, info_)
-                                                : info_.level.load(std::memory_order_relaxed));
+      state::check_client_command(kind, f.body(), std::max(level, limits::level_min));
   if (verdict == errc::ok) return std::nullopt;
   if (verdict == errc::permission_denied)
     return make_error(verdict, "only a node of the cluster may propose this command");
@@ -150,7 +162,7 @@ void router::handle_client_frame(client_session& session, received_frame a) {
       invalid_count_.add();
       return reject_request(a, *why);
     }
-  if (session.waiting == 0 && !has_to_wait(session, kind))
+  if (session.waiting == 0 && !has_to_wait(session, *a.frame))
     return accept_request(session, std::move(a), about);
   if (auth_queue_.size() >= held_max ||
       (session.may_be_too_new() && a.frame->body().size() > unauthenticated_request_max_bytes)) {
@@ -164,8 +176,10 @@ void router::handle_client_frame(client_session& session, received_frame a) {
   auth_queue_.push_back({std::move(a), about, until});
 }
 
-bool router::has_to_wait(client_session& session, frame_kind kind) {
+bool router::has_to_wait(client_session& session, const frame& f) {
+  if (needs_higher_level(f)) return true;
   if (!session.credentials || info_.witness) return false;
+  const auto kind = f.header().kind;
   has_caught_up_ = has_caught_up_ || info_.flags->state().initialized != 0;
   if (!has_caught_up_) {
     // Without a majority the node never catches up. It then serves local reads using the
@@ -196,8 +210,7 @@ void router::accept_request(client_session& session, received_frame a, subject a
           admin_with_identity(session.sends_identity ? &session.who : nullptr, std::move(a.frame));
     else if (session.sends_identity && !is_about_keys(about))
       a.frame = with_identity(session.signature, unix_time_ms(), *a.frame);
-    else if (!session.credentials && is_command(kind) && about == subject::other &&
-             info_.level >= permissions_level)
+    else if (!session.credentials && is_command(kind) && about == subject::other)
       a.frame = with_identity({}, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return reject_request(
@@ -258,9 +271,7 @@ void router::record_denied_command(connection_id of) {
 frame_ptr router::with_node_identity(frame_ptr f) {
   refresh_permissions();
   const auto kind = f->header().kind;
-  const auto level = info_.level.load(std::memory_order_relaxed);
-  const bool sends_identity =
-      level >= permissions_level && (auth_.has_tls || auth_.are_permissions_in_force());
+  const bool sends_identity = auth_.has_tls || auth_.are_permissions_in_force();
   pb::Who itself;
   itself.set_node(info_.self.value());
   itself.set_via(info_.self.value());
@@ -269,7 +280,7 @@ frame_ptr router::with_node_identity(frame_ptr f) {
   if (!sends_identity) return f;
   const auto about = state::subject_of(kind, f->body());
   if ((about != subject::other && about != subject::permissions) ||
-      (is_command(kind) && state::check_client_command(kind, f->body(), level) != errc::ok))
+      (is_command(kind) && state::check_client_command(kind, f->body(), limits::level) != errc::ok))
     return f;
   return with_identity(itself.SerializeAsString(), unix_time_ms(), *f);
 }
@@ -308,8 +319,7 @@ void router::process_auth_queue() {
     const auto it = sessions_.find(w.what.connection);
     if (it == sessions_.end()) continue;
     auto& session = refresh_session(it->second);
-    const bool waits =
-        blocked.contains(session.connection) || has_to_wait(session, w.what.frame->header().kind);
+    const bool waits = blocked.contains(session.connection) || has_to_wait(session, *w.what.frame);
     if (waits && t < w.until_ns) {
       blocked.insert(session.connection);
       auth_queue_.push_back(std::move(w));
@@ -319,9 +329,7 @@ void router::process_auth_queue() {
     if (!waits)
       accept_request(session, std::move(w.what), w.about);
     else if (leader_)
-      reject_request(w.what,
-                     make_error(errc::unavailable, "this node has not caught up with the cluster",
-                                "try again, or ask another node"));
+      reject_request(w.what, not_caught_up());
     else
       reject_request(w.what, no_leader(w.what.frame->header().kind));
   }

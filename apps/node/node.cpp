@@ -314,7 +314,6 @@ start_result<void> node::start_vms() {
   options.link_mtu = network_.link_mtu;
   options.has_ipv6 = network_.has_ipv6;
   options.has_nat = network_.has_nat;
-  options.level = &info_.level;
   options.devices = config_.devices;
   options.network_space = network_.space;
   detached_ = make_detached_replicator(config_, tls_, links_);

@@ -13,6 +13,7 @@
 #include "apps/node/node_addresses.hpp"
 #include "apps/node/node_http.hpp"
 #include "apps/node/node_tls.hpp"
+#include "apps/node/update_check.hpp"
 #include "runtime/base/os/status_page.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/consensus/storage/data_dir.hpp"
@@ -194,7 +195,9 @@ start_result<void> check_start(const node_config& config) {
   if (!tls) return tl::unexpected(tls.error());
   const auto cluster = check_data(config);
   if (!cluster) return tl::unexpected(cluster.error());
-  for (const auto check : {check_ports, check_advertised, check_dial_overrides})
+  if (running_node(config.data_dir) != 0)
+    if (auto ok = check_running_cluster(config); !ok) return ok;
+  for (const auto check : {check_guards, check_ports, check_advertised, check_dial_overrides})
     if (auto ok = check(config); !ok) return ok;
   if (signs) return {};
   if (*cluster && !config.join.empty())

@@ -10,7 +10,7 @@
 
 namespace blixard::apps {
 
-/// Blocks for at most three seconds if other members do not respond.
+/// Blocks for at most five seconds if other members do not respond.
 [[nodiscard]] start_result<void> check_start(const node_config& config);
 
 /// Refuses a new data directory on a network file system, and warns about an existing one.

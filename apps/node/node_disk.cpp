@@ -14,6 +14,7 @@
 #include "actors/frames.hpp"
 #include "apps/node/cluster_files.hpp"
 #include "apps/node/node_check.hpp"
+#include "apps/node/update_check.hpp"
 #include "messages/generation.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/entropy.hpp"
@@ -44,12 +45,15 @@ tl::unexpected<start_error> fail(const storage::storage_error& e) {
   return tl::unexpected(start_error{storage::exit_code(e.code), e.message});
 }
 
-// Writes the first snapshot of a new cluster: an empty state machine that has applied one empty
-// entry.
+// Writes the first snapshot of a new cluster: an empty state machine at the current feature level.
 start_result<void> bootstrap(const node_config& config, node_disk& disk) {
   disk.cluster = cluster_id{random_bits()};
   if (auto r = disk.store->set_cluster(disk.cluster); !r) return fail(r.error());
-  disk.machine.apply(entry{.term = term{1}, .index = log_index{1}});
+  pb::Command c;
+  c.set_time_ms(unix_time_ms());
+  c.mutable_cluster_level()->set_level(limits::level);
+  c.mutable_cluster_level()->set_cluster_id(disk.cluster.value());
+  disk.machine.apply(entry{.term = term{1}, .index = log_index{1}, .data = to_slice(c)});
   snapshot first{.index = log_index{1}, .term = term{1}, .conf = {.voters = {config.id}}};
   first.data = disk.machine.view().encode({disk.cluster, first.conf});
   disk.raft.hard = {.term = term{1}, .vote = node_id{}, .commit = log_index{1}};
@@ -218,6 +222,7 @@ admission_ticket ticket_from(const pb::Answer& a, bool was_member) {
 }  // namespace
 
 start_result<node_disk> open_disk(const node_config& config) {
+  if (auto ok = check_guards(config); !ok) return tl::unexpected(ok.error());
   if (auto ok = check_data_is_local(config); !ok) return tl::unexpected(ok.error());
   if (are_cluster_files_half_moved(config.data_dir))
     return fail(exit_code::corruption,
@@ -323,6 +328,23 @@ start_result<void> start_over(node_disk& disk, blixard::term known) {
     return fail(r.error());
   disk.repair = random_bits();
   return {};
+}
+
+std::optional<std::uint32_t> level_of_cluster(const node_config& config, const tls_ptr& tls) {
+  const std::vector own{config.advertise.value_or(config.bind)};
+  pb::Query q;
+  q.mutable_cluster_status();
+  q.set_stale(true);
+  auto got = query_members({own, tls}, frame_kind::local, to_slice(q), 1000);
+  if (!got.answer) return std::nullopt;
+  // A witness has no state, so only its leader knows the level.
+  if (std::ranges::any_of(got.answer->status().members(), [&](const pb::MemberStatus& m) {
+        return node_id{m.id()} == config.id && m.role() == "witness";
+      })) {
+    q.clear_stale();
+    got = query_members({own, tls}, frame_kind::query, to_slice(q), 1000);
+  }
+  return got.answer ? std::optional{got.answer->status().level()} : std::nullopt;
 }
 
 start_result<void> check_join(const node_config& config, const tls_ptr& tls,

@@ -101,6 +101,11 @@ struct admission_ticket {
 /// configuration.
 [[nodiscard]] start_result<void> start_over(node_disk& disk, blixard::term known);
 
+/// Asks the node that runs with these settings for its cluster's feature level. Returns nullopt if
+/// no answer arrives in a second.
+[[nodiscard]] std::optional<std::uint32_t> level_of_cluster(const node_config& config,
+                                                            const tls_ptr& tls);
+
 /// Checks --join on a node that is already a member, which may keep the flag. Fails with exit code
 /// 6 if the node at that address belongs to a different cluster. No response is not an error.
 [[nodiscard]] start_result<void> check_join(const node_config& config, const tls_ptr& tls,

@@ -23,17 +23,8 @@ bool has_lease(const actors::shared_info& info) {
   return net::boottime_ns() < info.lease_ends_ns.load(std::memory_order_relaxed);
 }
 
-/// The only member of a new cluster immediately raises the feature level to its own. A VM created
-/// before that would get no address.
-bool has_current_level(const actors::shared_info& info) {
-  const auto raft = info.raft.load();
-  return !raft || raft->conf.voters.size() != 1 ||
-         info.level.load(std::memory_order_relaxed) >= limits::level;
-}
-
 bool can_run_vms(const actors::shared_info& info) {
-  return info.registered.load(std::memory_order_acquire) && has_lease(info) &&
-         has_current_level(info);
+  return info.registered.load(std::memory_order_acquire) && has_lease(info);
 }
 
 /// Returns true if enough voters are connected to elect a leader. If no voters are known yet, any

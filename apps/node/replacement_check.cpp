@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "actors/frames.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/generation.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/net/io/loop.hpp"
@@ -189,7 +188,7 @@ bool replacement_check::update_name() const {
   pb::Query q;
   q.mutable_cluster_status();
   const auto seen = query_member(*where, as, to_slice(q));
-  if (!seen || seen->status().level() < witness_name_level) return false;
+  if (!seen || seen->status().level() < limits::level_min) return false;
   const auto& members = seen->status().members();
   const auto self = std::ranges::find(members, info_.self.value(), &pb::MemberStatus::id);
   if (self == members.end()) return false;

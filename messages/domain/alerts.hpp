@@ -68,7 +68,6 @@ inline constexpr alert_kind quota_reached{"quota.reached", pb::SEVERITY_INFO};
 inline constexpr alert_kind token_expiring{"token.expiring", pb::SEVERITY_INFO};
 inline constexpr alert_kind access_open{"access.open", pb::SEVERITY_INFO};
 inline constexpr alert_kind drive_slow{"node.drive_slow", pb::SEVERITY_WARNING};
-inline constexpr alert_kind old_guard{"vm.old_guard", pb::SEVERITY_WARNING};
 inline constexpr alert_kind disk_lost{"disk.lost", pb::SEVERITY_CRITICAL};
 inline constexpr alert_kind copy_kept{"disk.copy_kept", pb::SEVERITY_WARNING};
 inline constexpr alert_kind link_bad{"node.link_bad", pb::SEVERITY_WARNING};
@@ -84,17 +83,17 @@ inline constexpr alert_kind standby_misfit{"standby.does_not_fit", pb::SEVERITY_
 inline constexpr alert_kind split_brain{"standby.split_brain", pb::SEVERITY_CRITICAL};
 /// In the order of the label of the metric blixard_problems.
 inline constexpr std::array all{
-    no_majority,     maintenance_failed, node_down,      node_disk_full,   certificate_expiring,
-    pool_filling,    pool_unavailable,   vm_failed,      vm_pending,       vm_unhealthy,
-    redundancy_lost, disk_damaged,       backup_failed,  backup_late,      backup_test_failed,
-    no_reserve,      power_off_planned,  memory_held,    node_recovering,  network_conflict,
-    network_limited, bridge_missing,     bridge_stp,     no_kvm,           unconfined,
-    vm_degraded,     vm_interrupted,     image_damaged,  snapshot_suspect, policy_broken,
-    service_down,    network_full,       rule_idle,      notify_failing,   quota_reached,
-    token_expiring,  access_open,        drive_slow,     old_guard,        disk_lost,
-    copy_kept,       link_bad,           path_bad,       two_voters,       ca_expiring,
-    image_lost,      restore_unfinished, backup_missing, policy_paused,    standby_late,
-    standby_misfit,  split_brain};
+    no_majority,        maintenance_failed, node_down,     node_disk_full,   certificate_expiring,
+    pool_filling,       pool_unavailable,   vm_failed,     vm_pending,       vm_unhealthy,
+    redundancy_lost,    disk_damaged,       backup_failed, backup_late,      backup_test_failed,
+    no_reserve,         power_off_planned,  memory_held,   node_recovering,  network_conflict,
+    network_limited,    bridge_missing,     bridge_stp,    no_kvm,           unconfined,
+    vm_degraded,        vm_interrupted,     image_damaged, snapshot_suspect, policy_broken,
+    service_down,       network_full,       rule_idle,     notify_failing,   quota_reached,
+    token_expiring,     access_open,        drive_slow,    disk_lost,        copy_kept,
+    link_bad,           path_bad,           two_voters,    ca_expiring,      image_lost,
+    restore_unfinished, backup_missing,     policy_paused, standby_late,     standby_misfit,
+    split_brain};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

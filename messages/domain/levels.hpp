@@ -1,6 +1,7 @@
 // The feature levels: each constant is the first level at which the described behaviour applies.
 // runtime/state/core/level.hpp explains how a cluster reaches a level. The constants of a released
-// level never change, because old logs must replay as before.
+// level never change, because old logs must replay as before. Only the state machine may use those
+// up to limits::level_min, which scripts/rules checks.
 #pragma once
 
 #include <cstdint>
@@ -221,5 +222,11 @@ inline constexpr std::uint32_t live_move_level = 5;
 inline constexpr std::uint32_t rescue_level = 5;
 /// A policy can follow a cluster's backups, and VMs can be restored from its copies.
 inline constexpr std::uint32_t standby_level = 5;
+
+// ---------------------------------------------------------------- level 6
+
+/// The snapshots of policies expire even if an earlier release has recovered the cluster from a
+/// state below retention_records_level.
+inline constexpr std::uint32_t recovered_retention_level = 6;
 
 }  // namespace blixard

@@ -15,7 +15,6 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/image_holders.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/standby.hpp"
 #include "messages/proto.hpp"
@@ -69,8 +68,8 @@ bool is_first_up_holder(const pb::ImageFile& file, const up_nodes& up, std::uint
 /// between files. Memory files are only useful next to the disk, so they are ranked as `ranked_as`.
 std::uint64_t next_holder(const pb::Image& image, const pb::ImageFile& file,
                           const std::string& ranked_as, const up_nodes& up,
-                          const up_nodes& rebooting, std::uint32_t level) {
-  const bool avoids_drains = image.has_source() && level >= drained_snapshots_level;
+                          const up_nodes& rebooting) {
+  const bool avoids_drains = image.has_source();
   std::size_t holders = 0;
   std::uint64_t best = 0;
   std::pair<bool, std::uint64_t> best_rank;
@@ -92,10 +91,9 @@ std::uint64_t next_holder(const pb::Image& image, const pb::ImageFile& file,
 
 /// Returns true if `node` is being drained, and the snapshot has enough holders that are not.
 bool is_surplus_on(std::uint64_t node, const pb::Image& image, const pb::ImageFile& file,
-                   const up_nodes& up, std::uint32_t level) {
+                   const up_nodes& up) {
   const auto stays = [&](std::uint64_t id) { return up.contains(id) && !up.at(id)->draining(); };
-  return image.has_source() && level >= drained_snapshots_level && up.contains(node) &&
-         evicts_replicas(*up.at(node)) &&
+  return image.has_source() && up.contains(node) && evicts_replicas(*up.at(node)) &&
          std::cmp_greater_equal(std::ranges::count_if(file.nodes(), stays), holders_wanted);
 }
 
@@ -289,13 +287,13 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
       const auto kind = kind_of_file(file.hash());
       if (file.sparse_digest() || kind == file_kind::reflinked) k.kind = digest_kind::sparse;
       k.checksum = kind == file_kind::hashed ? file.hash() : file.checksum();
-      k.is_surplus = k.is_surplus && is_surplus_on(self, image, file, up, jobs_.level());
+      k.is_surplus = k.is_surplus && is_surplus_on(self, image, file, up);
       if (up.contains(self) && pool_on(*up.at(self), file.pool()) != nullptr) k.pool = file.pool();
       if (!file.disk_id().empty()) k.disk = uuid_text(file.disk_id());
       if (!image.source().stopped()) k.mark = file.mark();
       if (kind == file_kind::reflinked && is_first_up_holder(file, up, self)) {
         k.own_bytes = file.own_bytes();
-        k.needs_checksum = k.checksum.empty() && jobs_.level() >= checksums_level;
+        k.needs_checksum = k.checksum.empty();
       }
       k.is_listed_damaged = k.is_listed_damaged || std::ranges::count(file.damaged_on(), self) != 0;
       const auto listings = std::ranges::count(file.nodes(), self);
@@ -310,7 +308,7 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
           k.sources.push_back(*where);
       }
       if (!is_short_lived && !k.sources.empty() &&
-          next_holder(image, file, ranked_as, up, rebooting, jobs_.level()) == self)
+          next_holder(image, file, ranked_as, up, rebooting) == self)
         missing.push_back(file.hash());
     }
   }

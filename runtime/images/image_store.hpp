@@ -87,7 +87,6 @@ class image_store {
   /// day. 0 means never.
   void verify_due_files(std::chrono::seconds every, std::chrono::seconds unix_time);
   [[nodiscard]] copy_limit& limit() noexcept { return limit_; }
-  void set_level(std::uint32_t level) noexcept { jobs_.set_level(level); }
   /// Runs a job for this node itself, in the calling thread. Thread-safe.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher) {

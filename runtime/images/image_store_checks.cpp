@@ -13,7 +13,6 @@
 #include <utility>
 
 #include "messages/domain/file_ids.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/text/hash_text.hpp"
@@ -117,8 +116,7 @@ checked image_store::check_recoverable(const std::string& hash) const {
 /// The check waits until the file's checksum is known.
 void image_store::check_later(const std::string& hash, const std::string& clone) {
   const auto kind = kind_of_file(hash);
-  const bool gets_checksum = kind == file_kind::hashed ||
-                             (kind == file_kind::reflinked && jobs_.level() >= checksums_level);
+  const bool gets_checksum = kind == file_kind::hashed || kind == file_kind::reflinked;
   if (!gets_checksum || !store_.has(hash)) return;
   const std::scoped_lock lock{mutex_};
   auto& clones = pending_checks_[hash];
@@ -202,9 +200,7 @@ void image_store::report_damage() {
   std::vector<std::pair<pb::Command, std::shared_ptr<std::atomic<bool>>>> due;
   {
     const std::scoped_lock lock{mutex_};
-    std::erase_if(damage_reports_, [this](const auto& one) {
-      return *one.second.is_recorded || jobs_.level() < checksums_level;
-    });
+    std::erase_if(damage_reports_, [](const auto& one) { return one.second.is_recorded->load(); });
     for (auto& [hash, one] : damage_reports_) {
       if (incarnation_ == 0 || clock::now() < one.not_before) continue;
       one.not_before = clock::now() + damage_report_interval;

@@ -1,5 +1,5 @@
 // The node's side of `vm import`: turns the uploaded files into raw disks. Those become the
-// VM (job_adoption.cpp), or below adoption_level a temporary image.
+// VM (job_adoption.cpp), or a temporary image.
 //
 //   verify checksums ─► convert to raw ─► find the boot disk ─► build the firmware disk ─► hash
 #include <fcntl.h>

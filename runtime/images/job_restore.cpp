@@ -24,7 +24,6 @@
 #include <vector>
 
 #include "messages/domain/file_ids.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/standby.hpp"
@@ -71,8 +70,6 @@ checked jobs::backup_restorer::check_request() const {
   if (!is_dns_label(tenant_) || !is_dns_label(wanted_.vm()) || !is_in_bounds(wanted_.test()))
     return tl::unexpected(make_error(errc::invalid_argument,
                                      "the request has an invalid tenant, VM name or test option"));
-  if ((wanted_.has_attach() || wanted_.restore().replace()) && all_.level() < file_ids_level)
-    return tl::unexpected(make_error(errc::unsupported, "some nodes run an earlier release"));
   return {};
 }
 
@@ -152,7 +149,6 @@ tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() co
   const auto shown = all_.find_vm(job_, tenant_, wanted_.vm());
   if (shown) return shown->id();
   if (shown.error().code != errc::not_found) return tl::unexpected(shown.error());
-  if (all_.level() < disk_backups_level) return 0;
   const auto disk = all_.find_disk(job_, tenant_, wanted_.vm());
   return disk && !disk->policies().empty() ? disk->id() : 0;
 }
@@ -205,15 +201,6 @@ checked jobs::backup_restorer::read_manifest() {
   if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
   if (wanted_.copy().is_selected()) archive::apply_mapping(wanted_.copy().mapping(), manifest_);
-  const auto& spec = manifest_.spec;
-  const bool is_of_level_4 =
-      manifest_.is_disk || spec.tracks_changes() || spec.out_of_services() || spec.is_protected();
-  if (all_.level() < (is_of_level_4          ? disk_backups_level
-                      : manifest_.has_layers ? file_ids_level
-                                             : 0))
-    return tl::unexpected(make_error(errc::unsupported,
-                                     "the backup has a format that some nodes do not support",
-                                     "update them first: see `cluster status`"));
   if (manifest_.is_disk && wanted_.has_test())
     return tl::unexpected(
         make_error(errc::invalid_argument, "the backup is of a detached disk, and not of a VM",
@@ -240,12 +227,10 @@ checked jobs::backup_restorer::read_manifest() {
   });
 }
 
-/// A released client has not chosen this node. If the disks do not belong here, they go through an
-/// image.
+/// If the request names no nodes and the disks do not belong here, they go through an image.
 checked jobs::backup_restorer::check_vm() {
   auto command = restore_command_;
-  command.set_adopts(!command.nodes().empty() ||
-                     (!wanted_.has_test() && all_.level() >= adoption_level));
+  command.set_adopts(!command.nodes().empty() || !wanted_.has_test());
   if (command.adopts())
     for (auto& file : *command.mutable_image()->mutable_files()) file.set_disk_id(random_id());
   auto plan = all_.check_return(job_, command);

@@ -13,7 +13,6 @@
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/freeze_limit.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_suspension.hpp"
@@ -239,11 +238,10 @@ tl::expected<disks::vm_view, error> jobs::open_view(const pb::SnapshotTake& what
 // ------------------------------------------------------------------ the snapshot
 
 tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTake& what) const {
-  const bool records_disks = level_ >= file_ids_level && !what.name().empty();
+  const bool records_disks = !what.name().empty();
   // Even a temporary snapshot needs a mark, which shows exactly which checksums are still valid.
   const auto mark = disks::new_kept_mark(records_disks ? "" : "temporary snapshots");
-  auto info =
-      capture_disks(j, what, {.mark = records_disks || level_ >= evidence_level ? mark : 0});
+  auto info = capture_disks(j, what, {.mark = mark});
   if (!info) return tl::unexpected(info.error());
   pb::Image image;
   image.set_name(what.name());

@@ -9,7 +9,6 @@
 #include <cstdlib>
 #include <optional>
 
-#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/background.hpp"
@@ -180,8 +179,6 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   if (const auto ok = check_image_pool(pool); !ok) return error_answer(ok.error());
   for (const auto& more : wanted.image().more())
     if (const auto ok = check_image_pool(more.pool()); !ok) return error_answer(ok.error());
-  if (!wanted.image().create().empty() && level_ < adoption_level)
-    return error_answer(make_error(errc::unsupported, "some nodes run an earlier release"));
   tidy();
   if (const auto* same = find_identical_job(wanted, who)) {
     ::unlink(path_of_upload(wanted.image().upload(), pool).c_str());
@@ -388,8 +385,7 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
 
 checked jobs::identify(const std::string& path, const progress_fn& progress, pb::ImageFile& as,
                        bool is_converted) const {
-  as.set_sparse_digest(level_ >= sparse_digest_level &&
-                       (is_converted || is_mostly_holes(size_of(path), allocated_bytes_of(path))));
+  as.set_sparse_digest(is_converted || is_mostly_holes(size_of(path), allocated_bytes_of(path)));
   return hash_file(path, progress, as.sparse_digest() ? digest_kind::sparse : digest_kind::sha256)
       .map([&](const std::string& hash) { as.set_hash(hash); });
 }

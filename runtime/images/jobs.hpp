@@ -125,9 +125,6 @@ class jobs {
   [[nodiscard]] std::optional<error> why_removed(const pb::FileRead& chunk) const;
   /// Ends cancelled tasks, and removes jobs that ended a while ago.
   void tidy();
-  /// Passes in the cluster's feature level.
-  void set_level(std::uint32_t level) noexcept { level_ = level; }
-  [[nodiscard]] std::uint32_t level() const noexcept { return level_; }
   [[nodiscard]] task_board& board() noexcept { return board_; }
 
  private:
@@ -278,7 +275,6 @@ class jobs {
   const std::chrono::milliseconds timeout_;
   task_board board_;
   std::atomic<bool> stopping_{false};
-  std::atomic<std::uint32_t> level_{0};  // read by the jobs' threads
   /// By job id. Accessed by the same thread as `all_`.
   std::map<std::uint64_t, upload_task> uploads_;
   std::map<std::uint64_t, std::unique_ptr<job>> all_;  // only for the thread that handles requests

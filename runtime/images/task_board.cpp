@@ -47,7 +47,6 @@ task_board::task_board(node_id self)
     : tasks_(std::make_shared<locked_tasks>(local_tasks{self, random_bits(), {}})) {}
 
 running_task task_board::begin(pb::Task what, const pb::Who& who) {
-  if (!is_open_) return {};
   const auto number = with([&](local_tasks& all) { return all.begin(std::move(what), who); });
   return number == 0 ? running_task{} : running_task{tasks_, number};
 }

@@ -48,8 +48,6 @@ class task_board {
  public:
   explicit task_board(node_id self);
 
-  /// Enables tasks, once the cluster supports them. Work that started earlier has no task.
-  void open() noexcept { is_open_ = true; }
   /// See local_tasks::begin. Thread-safe.
   [[nodiscard]] running_task begin(pb::Task what, const pb::Who& who);
 
@@ -62,7 +60,6 @@ class task_board {
 
  private:
   const std::shared_ptr<locked_tasks> tasks_;  // running tasks may outlive the board
-  std::atomic<bool> is_open_{false};           // written by the images actor
 };
 
 }  // namespace blixard::images

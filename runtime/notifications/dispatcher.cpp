@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/base/os/log.hpp"
 #include "runtime/notifications/message.hpp"
 #include "runtime/state/core/level.hpp"
@@ -142,8 +141,8 @@ bool dispatcher::serve(const state::machine& m, const pb::Notifier& target, chan
   } else if (is_repeat) {
     if (c.last->attempts() == message.attempts()) return true;
     // Another refusal moves the message out of the way of those that wait.
-    const bool is_in_the_way = c.last->is_refused() && m.inventory()->level >= problems_level &&
-                               state::backlog_of(m.contents(), target.name()) > 1;
+    const bool is_in_the_way =
+        c.last->is_refused() && state::backlog_of(m.contents(), target.name()) > 1;
     if (!is_in_the_way && idle_ns < pause_ns(message.attempts())) return false;
   }
   if (!is_repeat) c.remaining.clear();

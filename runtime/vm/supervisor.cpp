@@ -67,10 +67,6 @@ class supervisor::impl final : public vm_environment {
   [[nodiscard]] bool stale_vms_stopped() const noexcept {
     return cleared_.load(std::memory_order_acquire) == expected_.load(std::memory_order_relaxed);
   }
-  [[nodiscard]] std::vector<std::uint64_t> old_guards() {
-    const std::scoped_lock lock{mutex_};
-    return old_guards_;
-  }
   void report_host_stop(std::uint64_t now_ms);
   /// Passes the request to the VM that it names.
   template <class Request>
@@ -102,7 +98,6 @@ class supervisor::impl final : public vm_environment {
   void on_time(std::uint64_t now_ms);
   void sweep();
   void check_stale_vms();
-  void list_old_guards();
   [[nodiscard]] int wait_ms(std::uint64_t now_ms) const;
   tl::expected<void, error> adopt_all();
   /// Makes data_dir absolute, because guards and QEMU have other working directories.
@@ -130,7 +125,6 @@ class supervisor::impl final : public vm_environment {
   std::map<std::uint64_t, incoming_vm> incoming_;
 
   std::mutex mutex_;  // protects the next two; held only to append, copy or swap
-  std::vector<std::uint64_t> old_guards_;
   std::vector<std::function<void(impl&, std::uint64_t)>> posted_;
 
   // Counts of retain() calls: requested, executed, and those whose killed VMs have all exited.
@@ -208,16 +202,7 @@ void supervisor::impl::run() {
     on_time(now_ms);
     sweep();
     check_stale_vms();
-    list_old_guards();
   }
-}
-
-void supervisor::impl::list_old_guards() {
-  std::vector<std::uint64_t> found;
-  for (const auto& [id, entry] : entries_)
-    if (found.size() < host_report::old_guards_max && entry->has_old_guard()) found.push_back(id);
-  const std::scoped_lock lock{mutex_};
-  old_guards_.swap(found);
 }
 
 int supervisor::impl::wait_ms(std::uint64_t now_ms) const {
@@ -510,8 +495,6 @@ void supervisor::retain(placements own, bool may_be_elsewhere) {
 }
 
 bool supervisor::stale_vms_stopped() const noexcept { return impl_->stale_vms_stopped(); }
-
-std::vector<std::uint64_t> supervisor::old_guards() const { return impl_->old_guards(); }
 
 void supervisor::take_snapshot(snapshot_request order) {
   impl_->post([order = std::move(order)](impl& self, std::uint64_t now_ms) mutable {

@@ -73,8 +73,6 @@ class supervisor {
   /// Returns true once every VM that the last retain() killed has exited, so that no VM is alive
   /// here that another node may be running. Thread-safe.
   [[nodiscard]] bool stale_vms_stopped() const noexcept;
-  /// Returns the ids for host_report::old_guards. Thread-safe.
-  [[nodiscard]] std::vector<std::uint64_t> old_guards() const;
 
   /// Takes a snapshot of a VM that is assigned to this node. Returns immediately. Thread-safe.
   void take_snapshot(snapshot_request order);

@@ -335,8 +335,7 @@ void vm_entry::run_action(action a) {
 }
 
 void vm_entry::power_down() {
-  // Without a QMP connection, the guard presses the power button through its own monitor. A guard
-  // of the first release has no monitor and terminates QEMU, which flushes what it can.
+  // Without a QMP connection, the guard presses the power button through its own monitor.
   if (!vm_.is_qemu() || !qemu_.is_ready()) return guard_.send(guard_commands::terminate{});
   qemu_.press_power_button();
   windows_.shut_down();

@@ -67,9 +67,6 @@ class vm_entry {
   [[nodiscard]] bool awaits_handover() const {
     return vm_.is_migrating_in && vm_.plan.generation == vm_.plan.incoming_attempt;
   }
-  [[nodiscard]] bool has_old_guard() const {
-    return vm_.is_alive() && vm_.state.pid != 0 && !vm_.state.has_fence;
-  }
   /// Runs work that was queued with vm_environment::later().
   void run(const std::function<void()>& work, std::uint64_t now_ms);
   /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.

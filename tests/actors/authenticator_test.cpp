@@ -48,7 +48,6 @@ struct authentication : ::testing::Test, member_environment {
       cluster.register_node(n);
     }
     cluster.clock_ms = unix_time_ms();
-    info.level = limits::level;
     commit("cluster_level { level: 2 }");
     commit("access_set { name: '*' }");
     commit("access_set { name: 'alice' tenant: '*' role: ROLE_OPERATOR }");
@@ -151,6 +150,16 @@ TEST_F(authentication, adds_the_caller_to_commands_except_puts) {
   ASSERT_TRUE(is_proposed(client_certificate("alice"), put));
   EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1)");
   EXPECT_FALSE(proposed()[1].has_who());
+}
+
+TEST_F(authentication, holds_commands_until_an_old_feature_level_is_raised) {
+  info.level = limits::level_min - 1;
+  EXPECT_FALSE(is_proposed(client_certificate("alice"), stop));
+  tick();
+  EXPECT_TRUE(proposed().empty());
+  info.level = limits::level_min;
+  tick();
+  EXPECT_EQ(proposed().size(), 1U);
 }
 
 TEST_F(authentication, overrides_the_timestamp_sent_by_a_client) {

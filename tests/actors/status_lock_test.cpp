@@ -84,6 +84,7 @@ struct single_node {
     machine.apply(entry{.term = term{1}, .index = log_index{1}});
     auto self = std::make_shared<pb::Node>();
     self->set_id(info.self.value());
+    self->set_level(limits::level);
     to.router = spawn_hosted<router>(system, router_host, to, info, &loop, &io, nullptr);
     to.wal = spawn_hosted<quick_disk>(system, disk_host, to);
     to.raft = spawn_hosted<raft_driver>(

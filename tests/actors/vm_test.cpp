@@ -124,7 +124,6 @@ TEST(vm_actor, removes_the_files_that_the_cluster_lists_and_reports_the_others) 
     ASSERT_TRUE(write_file(directory + "/data", "what a guest wrote", false));
   }
   m.start();
-  m.info.level = 1;
   auto node = std::make_shared<pb::Node>();
   node->add_removals(released);
   caf::anon_send(m.to.vm, vm_sync{5, {}, node});

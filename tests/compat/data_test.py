@@ -6,6 +6,7 @@ has expired.
 """
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import time
@@ -13,7 +14,8 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration/lib"))
 from harness import BIN, Case, Cluster, Exited, Node, eventually, run  # noqa: E402
-from released import RELEASES  # noqa: E402
+from released import LEVEL_MIN, RELEASES, program, why_unavailable  # noqa: E402
+from session import Session  # noqa: E402
 from suite import full, main  # noqa: E402
 
 RECORDINGS = pathlib.Path(__file__).with_name("recordings")
@@ -85,6 +87,59 @@ class StoredData(Case):
                     self.assertEqual([wrong for wrong in map(wrong_answer, questions) if wrong], [])
                 finally:
                     cluster.end()
+
+    def leave_uncommitted_tail(self, cluster: Cluster, release: str) -> Node:
+        """Runs the release, and ends it with an entry that only the leader has. Returns that node."""
+        for node in cluster:
+            node.program = program(release)
+        start(cluster)
+        leader = cluster.leader()
+        with Session([leader]) as client:
+            self.assertEqual(client.ask("kv put committed 1")["op"], "ok")
+            for node in cluster:
+                if node is not leader:
+                    node.kill()
+            self.assertNotEqual(client.ask("kv put tail 1 --timeout 1")["op"], "ok")
+        cluster.end()
+        return leader
+
+    def test_a_majority_opens_the_first_release_with_an_uncommitted_tail(self) -> None:
+        self.check_majority(RELEASES[0])
+
+    @full
+    def test_a_majority_opens_each_later_release_with_an_uncommitted_tail(self) -> None:
+        for release in RELEASES[1:]:
+            with self.subTest(release):
+                try:
+                    self.check_majority(release)
+                finally:
+                    for cluster in self.clusters:
+                        cluster.end()
+
+    def check_majority(self, release: str) -> None:
+        if reason := why_unavailable(release):
+            self.skipTest(reason)
+        cluster = self.unpack(release)
+        leader = self.leave_uncommitted_tail(cluster, release)
+        second, missing = (node for node in cluster if node is not leader)
+        for node in cluster:
+            node.program = BIN
+        leader.start()
+        second.start()
+        eventually("the tail is committed, since only its node can lead", lambda: ask("kv get tail")["op"] == "ok")
+        questions = json.loads((RECORDINGS / f"data-{release}.json").read_text())
+        reads = [one for one in questions  # except those about the nodes, and those that wait for a VM's start
+                 if re.match(r"(?!node)\w+ (list|show)\b", str(one["ask"])) and "seconds" not in one]
+        self.assertTrue(reads)
+        self.assertEqual([wrong for wrong in map(wrong_answer, reads) if wrong], [])
+        cluster.ok("vm", "create", "new", "--protection", "on", "--stopped")
+        status = cluster.ok("cluster", "status")
+        self.assertEqual(status["level"], LEVEL_MIN)
+        self.assertIn(missing.number, status["behind"])
+        self.assertEqual(len(set(cluster.digests())), 1)
+        missing.start()
+        eventually("the missing member has caught up", lambda: missing.ctl("vm", "show", "new", "--stale")[0] == 0)
+        self.assertEqual(len(set(cluster.digests())), 1)
 
     def test_lost_data_is_noticed(self) -> None:
         questions = json.loads((RECORDINGS / f"data-{RELEASES[0]}.json").read_text())

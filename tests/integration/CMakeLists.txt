@@ -19,7 +19,7 @@ set(full api/fuzz_test api/operations_test page/add_host_test page/backups_test
   package/distribution_test package/first_vm_test package/month_test page/operations_test stores/released_test
   stores/site_test stores/suspect_test vm/away_test vm/cloud_init_test vm/identity_test vm/lan_test vm/service_test
   vm/soak_test vm/takeover_test vm/warm_cluster_test host/bond_test stores/replace_test images/real_guest_test
-  terraform/keys_test stores/standby_sqlite_test)
+  terraform/keys_test stores/standby_sqlite_test compat/hardware_test)
 blixard_claim(files */*_test.py)
 foreach(file IN LISTS files)
   string(REGEX MATCH "([^/]+)/[^/]+_test.py$" name "${file}")
@@ -32,22 +32,6 @@ foreach(file IN LISTS files)
   blixard_add_test(${name} COMMAND ${Python3_EXECUTABLE} ${file} CASES ${tier} FOLDER ${directory}
     TIMEOUT 1800 ENVIRONMENT ${environment})
   set_tests_properties(${name} PROPERTIES COST 50)
-endforeach()
-# Run the mixed-version test again with each later release.
-set(mixed ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/mixed_test.py)
-blixard_add_test(compat/mixed_f3ebe34_test COMMAND ${mixed} CASES FULL FOLDER integration/compat
-  ENVIRONMENT ${environment} BLIXARD_RELEASED=f3ebe34)
-list(APPEND mixed -k states_stay_equal)  # the other case needs a release without permissions
-foreach(release 343664e eb9338e)
-  blixard_add_test(compat/mixed_${release}_test COMMAND ${mixed} CASES FULL FOLDER integration/compat
-    ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})
-endforeach()
-blixard_add_test(compat/mixed_69aca02_test COMMAND ${mixed} CASES FOLDER integration/compat
-  ENVIRONMENT ${environment} BLIXARD_RELEASED=69aca02)
-foreach(release d13cc1e f3ebe34 343664e eb9338e)  # compat/rolling_test starts from the newest release
-  blixard_add_test(compat/rolling_${release}_test CASES FULL FOLDER integration/compat TIMEOUT 1800
-    COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/rolling_test.py
-    ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})
 endforeach()
 
 if(BLIXARD_PROFILE STREQUAL release)  # the release profile has no fault points

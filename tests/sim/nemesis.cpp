@@ -503,7 +503,7 @@ node_id world::new_member(bool witness) {
   m.where.clock.base = 1'000'000 * ms + dice_.below(1'000'000) * ms;
   if (drifts_) m.where.clock.rate_ppm = draw_rate(id);
   m.where.witness = witness;
-  if (!witness && old) m.where.level = m.where.announced_level = 0;
+  if (!witness && old) m.where.level = m.where.announced_level = limits::level_min;
   assign_to_newest_cluster(m.where);
   m.where.ticket = admission{};
   start(id);

@@ -1,8 +1,8 @@
-// Rolling updates. All nodes start with a program that supports only feature level 0, and are
-// restarted one by one with the current program. Occasionally one is rolled back.
+// Rolling updates. All nodes start with the program of the previous release, and are restarted one
+// by one with the current program. Occasionally one is rolled back.
 //
-//   programs   0 0 0    1 0 0    1 1 0    1 0 0    1 1 0    1 1 1
-//   level      0        0        0        0        0        0 ──► 1, and rollbacks stop
+//   programs   5 5 5    6 5 5    6 6 5    6 5 5    6 6 5    6 6 6
+//   level      5        5        5        5        5        5 ──► 6, and rollbacks stop
 //
 // The level rises once all members support the next one, including members that are down. A node
 // that is rolled back at that very moment is too late: its program exits, and the simulated
@@ -28,8 +28,8 @@ void world::update() {
   }
   auto& m = *all[dice_.below(all.size())];
   const bool is_old = m.where.level < limits::level;
-  if (!is_old && (lead->machine().inventory()->level != 0 || !dice_.one_in(3))) return;
-  m.where.level = is_old ? limits::level : 0;
+  if (!is_old && (lead->machine().inventory()->level == limits::level || !dice_.one_in(3))) return;
+  m.where.level = is_old ? limits::level : limits::level_min;
   trace("program", m.where.id, m.where.level, 0);
   if (m.process) stop(m, false);
 }
@@ -38,7 +38,7 @@ void world::update() {
 bool world::are_programs_old() const {
   return probability(fault::update) != 0 && std::ranges::none_of(members_, [](const auto& each) {
            const auto& where = each.second.where;
-           return !where.witness && where.level != 0;
+           return !where.witness && where.level == limits::level;
          });
 }
 

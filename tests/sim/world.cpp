@@ -151,7 +151,7 @@ void world::bootstrap_cluster() {
     m.where.eager = slowest_ && node_id{id} != slowest_;
     m.where.witness = first.conf.is_witness(node_id{id});
     if (probability(fault::update) != 0 && !m.where.witness)
-      m.where.level = m.where.announced_level = 0;
+      m.where.level = m.where.announced_level = limits::level_min;
     assign_to_newest_cluster(m.where);
     auto opened = storage::store::open(m.where.disk, "/data",
                                        {.owner = {node_id{id}, cluster_id{1}},

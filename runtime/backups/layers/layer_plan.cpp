@@ -73,8 +73,7 @@ std::string why_unusable(const disks::view_source& disk, const index_disk* forme
   if (former == nullptr || former->id() != disk.id) return label + " is new";
   if (former->bytes() != disk.bytes) return label + " has grown";
   if (disk.connect && disk.map_directory.empty())
-    return "the VM has one replica and no --track-changes, or was started by an earlier version, "
-           "so its writes are not tracked";
+    return "the VM has one replica and no --track-changes, so its writes are not tracked";
   return "the writes to " + label + " since the previous backup were not all tracked on this node";
 }
 

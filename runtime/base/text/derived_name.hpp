@@ -5,11 +5,9 @@
 // The replicated state machine uses this function, so changing it requires a new feature level.
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
 
@@ -26,13 +24,6 @@ namespace blixard {
   auto tail = "-" + hex_digits(hash_text(name)).substr(hash_digits);
   if (suffix.size() <= kept_suffix_max) tail += "-" + std::string{suffix};
   return name.substr(0, name_max - tail.size()) + tail;
-}
-
-/// For the state machine: below derived_names_level, the name is never shortened.
-[[nodiscard]] inline std::string derived_name(std::string_view base, std::string_view suffix,
-                                              std::uint32_t level) {
-  if (level >= derived_names_level) return derived_name(base, suffix);
-  return std::string{base} + "-" + std::string{suffix};
 }
 
 }  // namespace blixard

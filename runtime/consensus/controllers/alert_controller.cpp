@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
-#include "messages/domain/levels.hpp"
 #include "runtime/consensus/controllers/stamped.hpp"
 #include "runtime/describe/text.hpp"
 #include "runtime/state/core/level.hpp"
@@ -19,7 +18,6 @@ struct alert_controller::scan {
   const state::alert_table& open;
   std::uint64_t now_ns = 0;
   std::uint64_t delay_ns = 0;  // --notify-after
-  std::uint32_t level = 0;
   pb::AlertsChange change = {};
   bool is_more_coming = false;
 
@@ -53,11 +51,8 @@ void alert_controller::find_raised(const state::problem_list& problems, scan& s)
     else
       s.is_more_coming = true;
   };
-  for (const auto& [key, alert] : problems.all) {
-    if (s.open.find(key) != nullptr || alert.has_silence() || alert.is_incident()) continue;
-    // Earlier releases would also queue it for the target that is failing.
-    if (s.level >= problems_level || alert.kind() != alert_kinds::notify_failing.name) raise(alert);
-  }
+  for (const auto& [key, alert] : problems.all)
+    if (s.open.find(key) == nullptr && !alert.has_silence() && !alert.is_incident()) raise(alert);
   for (const auto& each : incidents_) raise(each.second);
   // In a crash loop, the failure is on the list only while its outage is not.
   if (!incidents_.empty())
@@ -137,8 +132,7 @@ slice alert_controller::due(const state::machine& m, const state::problem_list& 
   }
   scan s{.open = std::get<state::alert_table>(all),
          .now_ns = now_ns,
-         .delay_ns = std::uint64_t{state::notify_after_seconds(m.settings())} * 1'000'000'000,
-         .level = m.inventory()->level};
+         .delay_ns = std::uint64_t{state::notify_after_seconds(m.settings())} * 1'000'000'000};
   note_sightings(problems, s);
   find_raised(problems, s);
   find_resolved(s);

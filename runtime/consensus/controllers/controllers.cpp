@@ -18,6 +18,9 @@ constexpr std::uint64_t hung_drive_ticks = 4;
 void controllers::tick(const role& r, const registration::moment& at) {
   const auto& state = replica_.state();
   auto& self = replica_.registration();
+  if (r.leads)
+    submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
+  if (state.inventory()->level < limits::level_min) return;
   if (++ticks_ % retry_ticks == 0) placement_.retry_all();
   if (!r.witness && r.leader) {
     submit(proposal_purpose::registers, self.register_node(state, at), at);
@@ -32,7 +35,6 @@ void controllers::tick(const role& r, const registration::moment& at) {
   auto turns = turns_.due(state, at.unix_ms, at.now_ns);
   if (!r.leads) return;
   for (auto& command : turns) submit(proposal_purpose::reconcile, std::move(command), at);
-  submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
   submit(proposal_purpose::reconcile,
          links_.due(*state.inventory(), r.observer, at.unix_ms, at.now_ns), at);
   if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty()) {

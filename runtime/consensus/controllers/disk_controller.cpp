@@ -52,7 +52,6 @@ slice disk_controller::command_for(const state::machine& m, const pb::NamedDisk&
 std::vector<slice> disk_controller::due(const state::machine& m, std::int64_t unix_ms,
                                         std::uint64_t now_ns) {
   std::vector<slice> out;
-  if (m.inventory()->level == 0) return out;
   outages_.update(m.inventory(), unix_ms, now_ns);
   std::erase_if(proposed_,
                 [now_ns](const auto& asked) { return now_ns - asked.second >= disk_retry_ns; });

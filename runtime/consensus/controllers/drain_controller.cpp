@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -58,8 +57,8 @@ pb::VmMove plan_migration(const state::inventory& in, const pb::Node& node, cons
   pb::VmMove out;
   out.set_tenant(vm.spec().tenant());
   out.set_name(vm.spec().name());
-  out.set_else_cold(in.level >= live_migration_level);
-  if (in.level >= drains_level) out.set_for_node(node.id());
+  out.set_else_cold(true);
+  out.set_for_node(node.id());
   if (node.returning()) {
     if (state::return_blocker(in, vm, node_id{node.id()}).code() == pb::Why::NOTHING)
       out.set_to(node.id());

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/trash.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -44,9 +43,7 @@ void housekeeping_controller::update_timers(const state::machine& m, std::uint64
       timer.read_clock_ns = at.now_ns + expiry_controller::clock_sync_ns;
     if (timer.read_clock_ns && at.now_ns >= *timer.read_clock_ns)
       timer = {std::min(timer.due_ns, after_ms(until_ms - at.unix_ms)), {}};
-    // Below that level, the state machine also compares the time of the entry.
-    const bool is_accepted = m.inventory()->level >= clock_steps_level || until_ms <= at.unix_ms;
-    if (timer.due_ns <= at.now_ns && is_accepted) expired_.push_back(deleted->key());
+    if (timer.due_ns <= at.now_ns) expired_.push_back(deleted->key());
     scanned.emplace(deleted->key(), timer);
   }
   // Replace all timers in the scanned range, which drops those of VMs that have left the trash.
@@ -130,7 +127,7 @@ void housekeeping_controller::verify_replicas(const state::machine& m, std::int6
 
 std::vector<slice> housekeeping_controller::due(const state::machine& m, std::int64_t unix_ms,
                                                 std::uint64_t now_ns) {
-  if (now_ns < next_ns_ || m.inventory()->level < verify_level) return {};
+  if (now_ns < next_ns_) return {};
   next_ns_ = now_ns + scan_interval_ns;
   std::vector<pb::Command> commands;
   power_on(m, now_ns, commands);

@@ -5,7 +5,6 @@
 #include <set>
 #include <utility>
 
-#include "messages/domain/levels.hpp"
 #include "messages/domain/link_faults.hpp"
 #include "runtime/consensus/controllers/stamped.hpp"
 
@@ -41,7 +40,7 @@ state::link_diagnosis link_controller::lasting(const state::link_diagnosis& reco
 
 slice link_controller::due(const state::inventory& in, const state::node_observer& observer,
                            std::int64_t unix_ms, std::uint64_t now_ns) {
-  if (!observer || in.level < links_level || now_ns - checked_ns_ < diagnosis_ns) return {};
+  if (!observer || now_ns - checked_ns_ < diagnosis_ns) return {};
   const auto recorded = state::recorded_link_faults(in);
   if (now_ns - std::exchange(checked_ns_, now_ns) > 4 * diagnosis_ns) {  // a new leader
     seen_.clear();

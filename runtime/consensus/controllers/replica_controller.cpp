@@ -108,7 +108,6 @@ std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t
                                            std::uint64_t now_ns) {
   std::vector<slice> out;
   const auto inventory = m.inventory();
-  if (inventory->level == 0) return out;
   const auto vms = m.vms_after(scan_position_, per_tick);
   scan_position_ = vms.size() < per_tick ? vm_id{} : vm_id{vms.back()->id()};
   outages_.update(inventory, unix_ms, now_ns);

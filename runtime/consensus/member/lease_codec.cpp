@@ -13,7 +13,6 @@ slice encode_lease_request(const lease_request& what) {
   r.set_sent_ns(what.sent_ns);
   r.set_drive_sync_ms(what.host.drive.sync_ms);
   r.set_drive_silent_ms(what.host.drive.silent_ms);
-  r.mutable_old_guards()->Assign(what.host.old_guards.begin(), what.host.old_guards.end());
   const auto& paths = what.host.paths;
   auto& to = *r.mutable_paths();
   for (const auto& fault : paths.faults) write_fault(fault, *to.add_faults());
@@ -33,9 +32,7 @@ std::optional<lease_request> decode_lease_request(const slice& bytes) {
   const auto& from = r.paths();
   host_report host{
       {r.drive_sync_ms(), r.drive_silent_ms()},
-      {r.old_guards().begin(), r.old_guards().end()},
       {.peers = from.peers(), .has_second = from.has_second(), .is_unsteady = from.is_unsteady()}};
-  host.old_guards.resize(std::min(host.old_guards.size(), host_report::old_guards_max));
   for (const auto& fault : from.faults()) host.paths.faults.push_back(from_proto(fault));
   for (const auto node : from.stranded()) host.paths.stranded.emplace_back(node);
   return lease_request{node_id{r.node()}, r.incarnation(), r.sent_ns(), std::move(host)};

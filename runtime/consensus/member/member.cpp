@@ -480,7 +480,7 @@ void member::hand_over_to_sound_drive() {
 }
 
 void member::declare_down() {
-  if (!ctx_.core.is_leader()) return;
+  if (!ctx_.core.is_leader() || ctx_.env.level() < limits::level_min) return;
   for (const auto& n : ctx_.leases.take_expired(ctx_.env.now_ns(), ctx_.applied)) {
     pb::Command c;
     c.set_time_ms(ctx_.env.unix_ms());

@@ -38,11 +38,12 @@ std::optional<error> membership::check_join(const pb::AdminRequest& request) con
   const node_id id{joiner.node()};
   if (!id || joiner.address().empty())
     return make_error(errc::invalid_argument, "a node needs an id and an address to join");
-  if (const auto level = ctx_.env.level(); joiner.itself() && joiner.level() < level)
+  if (const auto level = std::max(ctx_.env.level(), limits::level_min);
+      joiner.itself() && joiner.level() < level)
     return make_error(errc::invalid_argument,
                       "the version on node " + to_string(id) +
                           " is older than that of the members: it supports feature level " +
-                          std::to_string(joiner.level()) + ", but the cluster is at level " +
+                          std::to_string(joiner.level()) + ", but the cluster needs level " +
                           std::to_string(level),
                       "update Blixard on that node");
   const auto& conf = ctx_.core.configuration();

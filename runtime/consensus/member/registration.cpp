@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -25,8 +24,7 @@ bool registration::on_state_changed(const state::machine& m) {
                      state != pb::NODE_JOINING && known->incarnation() == incarnation_ &&
                      known->disk() == self_->disk();
   const bool is_new = !std::exchange(registered_, alive) && alive;
-  // It may have registered before it knew the feature level, so an update may be due at once.
-  if (is_new) register_sent_ns_ = 0;
+  if (is_new) register_sent_ns_ = 0;  // an update may be due at once
   return is_new;
 }
 
@@ -46,6 +44,7 @@ std::uint32_t registration::former_lease_seconds(const moment& at,
 // maintenance hook was installed or removed, or when the state of its networks changed. It keeps
 // its incarnation, because a new one ends the node's tasks.
 slice registration::register_node(const state::machine& m, const moment& at) {
+  if (m.inventory()->level < limits::level_min) return {};
   const auto known = m.node(node_id{self_->id()});
   const auto usual = m.usual_lease_seconds();
   const auto lease = former_lease_seconds(at, usual);
@@ -53,24 +52,21 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   state::set_network_problems(network, at.network_reason, at.network_problems,
                               m.inventory()->level);
   const bool shortens_lease = known && known->lease_seconds() > usual && lease == 0;
-  const bool reports_lans = at.lans && m.inventory()->level >= lans_level;
   const bool lans_changed =
-      known && reports_lans &&
+      known && at.lans &&
       (known->lans().SerializeAsString() != at.lans->SerializeAsString() ||
        (!known->has_lans() && state::reach_of(*known).who != pb::Node::REACH_NONE));
-  const bool has_hook = at.has_maintenance_hook && m.inventory()->level >= maintenance_level;
   const bool is_update =
-      known &&
-      (shortens_lease || lans_changed || known->guest_missing() != at.guest_missing ||
-       known->certificate_ends() != at.certificate_ends ||
-       known->has_maintenance_hook() != has_hook || known->accelerator() != self_->accelerator() ||
-       known->network_reason() != network.network_reason() ||
-       !std::ranges::equal(known->troubles(), network.troubles()));
+      known && (shortens_lease || lans_changed || known->guest_missing() != at.guest_missing ||
+                known->certificate_ends() != at.certificate_ends ||
+                known->has_maintenance_hook() != at.has_maintenance_hook ||
+                known->accelerator() != self_->accelerator() ||
+                known->network_reason() != network.network_reason() ||
+                !std::ranges::equal(known->troubles(), network.troubles()));
   // A node that was declared down for its hung drive stays down until that responds.
   if (stopping_ || at.drive.is_hung() || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
-  if (shortens_lease && m.inventory()->level < node_update_level) registered_ = false;
   // The incarnation must exceed any that the state has for this node: use the wall clock, or the
   // last one plus one.
   const auto last = known ? known->incarnation() : 0;
@@ -83,13 +79,13 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   node.set_incarnation(incarnation_);
   if (registered_) node.set_updated_index(known->updated_index());
   node.set_disk_full(at.cannot_write());
-  node.set_read_only(at.is_read_only() && m.inventory()->level >= read_only_level);
+  node.set_read_only(at.is_read_only());
   node.set_guest_missing(at.guest_missing);
   node.set_certificate_ends(at.certificate_ends);
-  node.set_has_maintenance_hook(has_hook);
+  node.set_has_maintenance_hook(at.has_maintenance_hook);
   node.set_network_reason(network.network_reason());
   *node.mutable_troubles() = network.troubles();
-  if (reports_lans) *node.mutable_lans() = *at.lans;
+  if (at.lans) *node.mutable_lans() = *at.lans;
   // The local state may be out of date. If the normal lease has been shortened since, the lease
   // page still holds a lease of the former length.
   node.set_lease_seconds(injected(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));
@@ -100,7 +96,7 @@ slice registration::register_node(const state::machine& m, const moment& at) {
 // full, it cannot be committed, but then no node could act on it anyway.
 slice registration::disk_report(const state::machine& m, const moment& at) {
   const auto known = m.node(node_id{self_->id()});
-  const bool read_only = at.is_read_only() && m.inventory()->level >= read_only_level;
+  const bool read_only = at.is_read_only();
   // Without a drive the node may never see its report applied, and would repeat it forever.
   if (!registered_ || !known || at.drive.is_hung() ||
       (known->disk_full() == at.cannot_write() && known->read_only() == read_only) ||
@@ -128,8 +124,8 @@ slice registration::longer_lease(std::uint32_t seconds, const moment& at, bool e
   return to_slice(c);
 }
 
-slice registration::host_shutdown(const state::machine& m, const moment& at) {
-  if (!registered_ || m.inventory()->level < host_shutdown_level) return {};
+slice registration::host_shutdown(const moment& at) {
+  if (!registered_) return {};
   stopping_ = true;
   pb::Command c;
   c.set_time_ms(at.unix_ms);
@@ -152,17 +148,24 @@ slice registration::departure(const moment& at) {
 slice registration::level(const state::machine& m,
                           std::span<const std::uint64_t> upgraded_witnesses, const moment& at) {
   const auto in = m.inventory();
-  if (in->level >= limits::level || at.now_ns - level_sent_ns_ < pace_.report_ns ||
-      in->nodes.empty() ||
-      !state::members_below_level(*in, limits::level, upgraded_witnesses).empty())
-    return {};
-  level_sent_ns_ = at.now_ns;
+  if (in->level >= limits::level || at.now_ns - level_sent_ns_ < pace_.report_ns) return {};
   pb::Command c;
+  auto& raise = *c.mutable_cluster_level();
+  if (in->level < limits::level_min) {
+    // No older program passes the handshake, so even a dead member cannot return with one.
+    raise.set_level(limits::level_min);
+    for (const auto id : state::members_below_level(*in, limits::level_min))
+      raise.add_vouched(id.value());
+  } else if (!in->nodes.empty() &&
+             state::members_below_level(*in, limits::level, upgraded_witnesses).empty()) {
+    raise.set_level(limits::level);
+    raise.mutable_vouched()->Assign(upgraded_witnesses.begin(), upgraded_witnesses.end());
+  } else {
+    return {};
+  }
+  level_sent_ns_ = at.now_ns;
   c.set_time_ms(at.unix_ms);
-  c.mutable_cluster_level()->set_level(limits::level);
-  c.mutable_cluster_level()->set_cluster_id(at.cluster.value());
-  c.mutable_cluster_level()->mutable_vouched()->Assign(upgraded_witnesses.begin(),
-                                                       upgraded_witnesses.end());
+  raise.set_cluster_id(at.cluster.value());
   return to_slice(c);
 }
 

@@ -82,12 +82,13 @@ class registration {
   /// (runtime/state/core/lease_table.hpp). `evacuate` sets pb::Node.evacuating.
   [[nodiscard]] slice longer_lease(std::uint32_t seconds, const moment& at, bool evacuate = false);
   /// Announces that the host is shutting down. That does not change the lease.
-  [[nodiscard]] slice host_shutdown(const state::machine& m, const moment& at);
+  [[nodiscard]] slice host_shutdown(const moment& at);
   /// Declares this node down once no VM runs here any more. A leader would propose the same command
   /// after the lease expired.
   [[nodiscard]] slice departure(const moment& at);
   /// For a leader: raises the feature level once all members support it. Witnesses do not register,
-  /// so `upgraded_witnesses` lists the witnesses that are known to support it.
+  /// so `upgraded_witnesses` lists the witnesses that are known to support it. A lower level than
+  /// limits::level_min is raised to that at once.
   [[nodiscard]] slice level(const state::machine& m,
                             std::span<const std::uint64_t> upgraded_witnesses, const moment& at);
 

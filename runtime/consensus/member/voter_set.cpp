@@ -74,11 +74,7 @@ const peer_status* best_to_demote(const voter_distribution& now,
 }  // namespace
 
 voter_set voter_set_of(const state::machine& m) {
-  // At feature level 0, every member votes, because a leader running the first release promotes all
-  // learners anyway.
-  const bool limit_supported = m.inventory()->level != 0;
-  voter_set out{.wanted = limit_supported ? m.voters_wanted() : voter_set::all_members,
-                .slots = {}};
+  voter_set out{.wanted = m.voters_wanted(), .slots = {}};
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.info->state() == pb::NODE_LEFT) return;
     voter_set::slot slot{.id = n.id};

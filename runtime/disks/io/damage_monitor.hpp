@@ -5,7 +5,7 @@
 //   repair if the move or a verification has put the right content in its place by then.
 // - A thread reports the blocks that the replicas have saved, and lets them expire.
 //
-// All functions are thread-safe. Nothing happens below evidence_level.
+// All functions are thread-safe.
 #pragma once
 
 #include <atomic>
@@ -37,7 +37,7 @@ class damage_monitor {
   damage_monitor(const damage_monitor&) = delete;
   damage_monitor& operator=(const damage_monitor&) = delete;
 
-  /// Starts the monitor, or updates the addresses. Call this only at evidence_level.
+  /// Starts the monitor, or updates the addresses.
   void set_cluster(cluster_id cluster, address_fn address_of);
   /// Replaces the disks that were last passed for `owner`, a VM or a detached disk.
   void set_disks(const std::string& owner, std::vector<disk_ptr> disks);

@@ -3,9 +3,8 @@
 //   write flush write flush write ...       a database: one write, one flush
 //   w w w flush w flush w w w flush ...     a journal: some blocks, then the commit block
 //
-// The sync then starts a round trip earlier. Earlier releases gain more, because they send a flush
-// only after their local sync. The predictor assumes that a repeating pattern continues. A wrong
-// guess costs one extra sync, which delays the next one. Pure.
+// The sync then starts a round trip earlier. The predictor assumes that a repeating pattern
+// continues. A wrong guess costs one extra sync, which delays the next one. Pure.
 #pragma once
 
 #include <array>

@@ -171,7 +171,7 @@ class real_idle_files final : public replication::idle_files {
 
   result<> send_marks(node_id to) override {
     auto& link = links_.at(to);
-    if (auto ok = await_replies(to); !ok || !link.connection().has_change_maps()) return ok;
+    if (auto ok = await_replies(to); !ok) return ok;
     with_change_map([&link](change_file& changes) {
       send_kept_marks(changes, 0,
                       [&](const message& m, slice body) { link.send(m, std::move(body)); });
@@ -180,7 +180,7 @@ class real_idle_files final : public replication::idle_files {
   }
 
   result<> send_checksums(node_id to) override {
-    for (std::uint64_t at = 0; task_.rules.records_damage;) {
+    for (std::uint64_t at = 0;;) {
       const auto part = read_list_part(disk_.directory, at);
       if (!part) break;
       const auto got =

@@ -101,7 +101,7 @@ tl::expected<std::uint64_t, error> idle_link::await_checksums(
 
 tl::expected<idle_link::changes, error> idle_link::changes_since_common_mark(change_file& local,
                                                                              std::uint64_t bytes) {
-  if (!to_.has_change_maps() || ranges_in(bytes) > UINT32_MAX) return changes{};
+  if (!to_.is_ready() || ranges_in(bytes) > UINT32_MAX) return changes{};
   const auto marks = local.marks();
   if (marks.empty()) return changes{{}, local.doubt()};
   const auto got = call({.what = verb::changes}, slice::copy_of(std::as_bytes(std::span{marks})));

@@ -89,7 +89,6 @@ tl::expected<void, error> link::read_open_replies() {
       return tl::unexpected(make_error(
           head.result, std::string{reinterpret_cast<const char*>(body.data()), body.size()}));
     if (head.what != verb::open) continue;
-    has_change_maps_ = !body.empty() && (body[0] & feature::change_maps) != std::byte{};
     if (!writer_.disks[opened_].unstamped) {
       const auto reported = stamp_of(head.offset, head.length);
       remote_stamp_ = remote_stamp_ ? common(*remote_stamp_, reported) : reported;

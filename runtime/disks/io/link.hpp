@@ -56,10 +56,7 @@ class link {
   [[nodiscard]] replication::stamp remote_stamp() const noexcept {
     return remote_stamp_.value_or(replication::stamp{});
   }
-  /// Returns true if the link is ready, and the other node keeps change maps.
-  [[nodiscard]] bool has_change_maps() const noexcept {
-    return state_ == state::ready && has_change_maps_;
-  }
+  [[nodiscard]] bool is_ready() const noexcept { return state_ == state::ready; }
   /// Returns true if data has arrived since the last call.
   [[nodiscard]] bool take_activity() noexcept { return std::exchange(has_activity_, false); }
 
@@ -90,7 +87,6 @@ class link {
   std::size_t opened_ = 0;
   std::optional<replication::stamp> remote_stamp_;  // ignores disks marked `unstamped`
   bool has_activity_ = false;
-  bool has_change_maps_ = false;
 };
 
 }  // namespace blixard::disks

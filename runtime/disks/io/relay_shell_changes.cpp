@@ -29,7 +29,7 @@ void relay_shell::checkpoint() {
   has_common_mark_ = relay_->may_set_mark();
   const bool is_useful =
       layout_.fits_in_a_run() &&
-      std::ranges::any_of(connections_, [](const auto& w) { return w->to.has_change_maps(); });
+      std::ranges::any_of(connections_, [](const auto& w) { return w->to.is_ready(); });
   const replication::mark_id mark = has_common_mark_ && is_useful ? random_bits() | 1 : 0;
   for (std::size_t i = 0; i < files_.size(); ++i) {
     auto& file = files_[i];
@@ -58,8 +58,7 @@ void relay_shell::on_checkpoint_saved(std::uint32_t disk, int code) {
 /// Nothing waits for the replies. A replica that misses a mark still has the earlier ones.
 void relay_shell::send_mark(std::uint8_t disk, replication::mark_id mark) {
   for (const auto& w : connections_)
-    if (w->to.has_change_maps())
-      send_in_order(*w, {.what = verb::mark, .disk = disk, .offset = mark});
+    if (w->to.is_ready()) send_in_order(*w, {.what = verb::mark, .disk = disk, .offset = mark});
 }
 
 /// Sends a request behind the writes that an asynchronous replica lacks, and ignores its reply
@@ -118,9 +117,7 @@ void relay_shell::report_mark() {
 void relay_shell::share_kept_marks() {
   if (!drive_error_.empty()) return;
   for (const auto& w : connections_) {
-    if (w->has_kept_marks || w->to.now() != link::state::ready || !w->to.has_change_maps() ||
-        !relay_->gets_all_writes(w->node))
-      continue;
+    if (w->has_kept_marks || !w->to.is_ready() || !relay_->gets_all_writes(w->node)) continue;
     w->has_kept_marks = true;
     for (std::size_t i = 0; i < files_.size(); ++i)
       if (files_[i].changes)
@@ -137,7 +134,7 @@ void relay_shell::ask_for_changes(connection& w, job& j, std::uint64_t op_field)
     const auto disk = static_cast<std::uint8_t>(i);
     const auto* const changes = files_[i].changes.get();
     const auto marks = changes == nullptr ? std::vector<replication::mark_id>{} : changes->marks();
-    if (marks.empty() || !w.to.has_change_maps()) {
+    if (marks.empty() || !w.to.is_ready()) {
       add_whole_disk(j, disk, changes == nullptr ? std::string{} : changes->doubt());
       continue;
     }

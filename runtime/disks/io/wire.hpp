@@ -26,8 +26,7 @@ namespace blixard::disks {
 enum class verb : std::uint8_t {
   // Opens a replica of `length` bytes under the index `disk`. The body is the 16-byte disk UUID
   // followed by the contents of vm.json. `offset` is the writer's generation. The reply carries the
-  // replica's stamp, encoded as for `stamp`. Its body is one byte of `feature` bits; servers of
-  // earlier releases send none.
+  // replica's stamp, encoded as for `stamp`. Its body is one byte of `feature` bits.
   open = 1,
   write = 2,   // writes the body at `offset`
   zeroes = 3,  // zeroes `length` bytes at `offset`
@@ -35,7 +34,7 @@ enum class verb : std::uint8_t {
   read = 5,    // reads `length` bytes at `offset` into the reply's body
   /// Hashes the ranges in `length` bytes at `offset`. The reply's body has checksum_bytes for each
   /// range. The reply's `offset` is where the next data after these ranges begins, so that holes
-  /// need no requests; servers of earlier releases leave it unchanged.
+  /// need no requests.
   checksums = 6,
   /// Flushes and then stamps all disks. `offset` is the generation, `length` holds the basis and
   /// condition (stamp.hpp).
@@ -52,12 +51,11 @@ enum class verb : std::uint8_t {
   /// Keeps the mark `offset` (kept_marks.hpp), in order with the writes. `length` is the mark to
   /// spare. The next `mark` saves it.
   keep = 12,
-  // These two are sent only at feature level 4. The reply's `length` is 1 for yes, and otherwise 0.
+  // For these two, the reply's `length` is 1 for yes, and otherwise 0.
   is_unchanged = 13,  // has range `length` not been written since the kept mark `offset`?
   /// Rewrites the range at `offset` with the body, in order with the writes, if it is as
   /// replication::repair::damaged in `length` says.
   repair = 14,
-  // These two are sent only at feature level 5.
   /// The body is the part at `offset` of the stored checksums, and empty at their end. The reply's
   /// `length` is 1 if the next part is wanted.
   store_checksums = 15,
@@ -67,7 +65,7 @@ enum class verb : std::uint8_t {
 };
 
 namespace feature {
-inline constexpr std::byte change_maps{1};  // the server knows `mark` and the later verbs
+inline constexpr std::byte change_maps{1};  // always set; the guards of 0.10.0 test it
 }  // namespace feature
 
 inline constexpr std::size_t header_bytes = 40;

@@ -221,8 +221,7 @@ void pool_manager::examine_files(std::unique_lock<std::mutex>& lock,
                                  const std::vector<std::string>& disks) {
   for (const auto& disk : disks) {
     auto r = replicas_.find(disk);
-    if (!reports_losses_ || r == replicas_.end() || !r->second.wanted.file || disk == moving_)
-      continue;
+    if (r == replicas_.end() || !r->second.wanted.file || disk == moving_) continue;
     const auto expected = *r->second.wanted.file;
     const auto pool = r->second.found_in.value_or(r->second.wanted.pool);
     lock.unlock();
@@ -275,7 +274,7 @@ pb::NodePools pool_manager::changes() const {
     now.set_disk(uuid_of(disk));
     now.set_pool(r.wanted.pool);
     now.set_file(file);
-    if (reports_losses_) now.set_stamp(expected.stamp);
+    now.set_stamp(expected.stamp);
     if (r.found_in) {
       now.mutable_move()->set_from(*r.found_in);
       now.mutable_move()->set_percent(r.percent);
@@ -325,7 +324,7 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
   auto problem = !system ? problem_of(system.error()) : "";
   if (const auto said = "pool '" + out.name() + "' is unavailable: "; problem.starts_with(said))
     problem.erase(0, said.size());
-  out.set_has_failed(reports_losses_ && has_pool_failed(data_dir, recorded.name()));
+  out.set_has_failed(has_pool_failed(data_dir, recorded.name()));
   out.set_problem(problem.empty() && out.has_failed() ? "its drive has I/O errors" : problem);
   // The node reports a read-only data directory in another way.
   if (system && system->is_read_only && !recorded.name().empty())

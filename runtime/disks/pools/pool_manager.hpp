@@ -79,8 +79,6 @@ class pool_manager {
   /// Replaces the replicas that were last passed for `owner`: a VM, a detached disk or the trash.
   void set_replicas(const std::string& owner, std::vector<wanted_replica> replicas);
   void forget_replicas();
-  /// From rescue_level on, missing files and failed drives are reported.
-  void report_losses() noexcept { reports_losses_ = true; }
 
   /// Prepares the directory of a replica that another node is about to write. On a node with pools,
   /// waits briefly until the cluster's record of the replica has arrived. Errors: unavailable if it
@@ -153,7 +151,6 @@ class pool_manager {
   std::string moving_;                                     // the disk; empty if there is none
   bool is_cancelled_ = false;                              // applies to `moving_`
   std::atomic<bool> stopping_{false};                      // written under mutex_
-  std::atomic<bool> reports_losses_{false};                // set by the VM actor, and never cleared
   std::thread checker_;
   std::thread mover_;
 };

@@ -106,11 +106,9 @@ struct decision {
   bool is_rolled_back = false;  // only the local replica has had a rollback
   std::vector<difference> differences = {};
   bool has_more_differences = false;
-  bool records_damage = false;  // the cluster has evidence_level
-  bool is_scheduled = false;    // this and the next two: as in pb::Verifying
+  bool is_scheduled = false;  // this and the next two: as in pb::Verifying
   bool may_be_alone = false;
   node_id chosen = {};
-  bool has_turns = false;  // the cluster has links_level
   friend bool operator==(const decision&, const decision&) = default;
 };
 

@@ -112,8 +112,6 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
           .bandwidth = vm.moving().bandwidth()};
   d.resync_bandwidth = vm.resync_bandwidth();
   d.is_ending = vm.move_to() != 0 || vm.desired() == pb::DESIRED_STOPPED;
-  static_assert(evidence_level == links_level);
-  d.records_damage = d.has_turns = vm.records_damage();
   for (std::uint32_t index = 0; const auto& disk : vm.disks()) add_recorded(disk, index++, d);
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {

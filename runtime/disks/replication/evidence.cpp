@@ -132,8 +132,8 @@ treatment treatment_of(const decision& d, const difference& seen, expectation st
                        bool has_all_writes) noexcept {
   const bool may_match =
       stored.sum != 0 && (seen.second == stored.sum || seen.second == unreadable_sum);
-  const bool is_doubtful = (has_all_writes || may_match) && d.records_damage &&
-                           !injected(replication_bug::doubts_not_saved);
+  const bool is_doubtful =
+      (has_all_writes || may_match) && !injected(replication_bug::doubts_not_saved);
   auto out = is_doubtful ? treatment::save : treatment::overwrite;
   if (injected(replication_bug::differences_forgotten)) return out;
   for (const auto& one : d.differences) {

@@ -23,8 +23,7 @@ class idle_copy {
     if (lacks_stamp) *own = {.generation = task_.generation, .status = stamp::condition::complete};
     const auto runs = files_.changes(task_.to);
     if (!runs) return tl::unexpected(runs.error());
-    if (const auto bytes = files_.expect(*runs);
-        task_.rules.has_turns && needs_turn(task_.turn, bytes))
+    if (const auto bytes = files_.expect(*runs); needs_turn(task_.turn, bytes))
       return proposal{.turn = {bytes, other->status == stamp::condition::complete}};
     result done;
     if (!task_.only_reads)
@@ -36,7 +35,7 @@ class idle_copy {
       done = files_.send_marks(task_.to)
                  .and_then([this] { return files_.send_checksums(task_.to); })
                  .and_then([&] { return files_.write_stamp(task_.to, *own); });
-    return done.map([this] { return task_.rules.records_damage ? found_ : proposal{}; });
+    return done.map([this] { return found_; });
   }
 
  private:
@@ -124,7 +123,7 @@ class idle_copy {
           found_.differences.push_back(
               {task_.index, one.range, one.sum, one.stored.required(), node});
     }
-    if (task_.rules.records_damage ? found_.has_more_damage && task_.only_reads : has_unreadable_)
+    if (found_.has_more_damage && task_.only_reads)
       return tl::unexpected(make_error(errc::internal, source_is_damaged));
     return {};
   }

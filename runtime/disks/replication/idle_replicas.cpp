@@ -4,7 +4,6 @@
 #include <iterator>
 
 #include "messages/domain/idle_disks.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
@@ -76,12 +75,8 @@ pb::CopiesChange idle_replicas::subject::change(pb::CopiesChange::What what, nod
 /// Builds one plan, a subject at a time.
 class idle_replicas::planner {
  public:
-  planner(node_id self, std::uint32_t level, const address_fn& address_of,
-          const usability_fn& usability_of)
-      : self_(self),
-        records_damage_(level >= evidence_level),
-        address_of_(address_of),
-        usability_of_(usability_of) {}
+  planner(node_id self, const address_fn& address_of, const usability_fn& usability_of)
+      : self_(self), address_of_(address_of), usability_of_(usability_of) {}
 
   void visit(const std::string& key, const subject& s, const results& known) {
     const auto disks = s.disks();
@@ -98,8 +93,8 @@ class idle_replicas::planner {
     if (source_of(it) != self_) return;
     const auto is_unclaimed = [&](const auto& c) {
       const bool is_marked = c.state() == pb::Disk::COPY_REWRITTEN;
-      return is_target(c) && (s.vm ? s.vm->resync_node() != self_.value() || !is_marked
-                                   : !is_marked && records_damage_);
+      return is_target(c) &&
+             (s.vm ? s.vm->resync_node() != self_.value() || !is_marked : !is_marked);
     };
     for (const auto& c : it.replicas)
       if (is_unclaimed(c) && is_checked && !known.unfit && claim(it, c)) return;
@@ -156,7 +151,7 @@ class idle_replicas::planner {
   /// An out-of-date replica is the last resort for `vm start --accept-loss` until it is claimed, so
   /// what is to replace it is read first. Returns true if the claim is proposed.
   bool claim(const item& it, const pb::Disk::Copy& c) {
-    const bool is_complete = c.state() == pb::Disk::COPY_OUT && c.stamp() != 0 && records_damage_ &&
+    const bool is_complete = c.state() == pb::Disk::COPY_OUT && c.stamp() != 0 &&
                              !injected(replication_bug::spoils_before_reading);
     if ((is_complete && !schedule(it, node_id{c.node()}, true, copies_)) ||
         copies_.size() + changes_.size() >= tasks_max)
@@ -187,7 +182,6 @@ class idle_replicas::planner {
                                    const pb::Verifying& wanted) const {
     auto out = decision_of(*it.disks[index], index, wanted);
     out.open = it.of.vm ? it.of.vm->disks_open() : it.of.detached->open();
-    out.records_damage = out.has_turns = records_damage_;
     for (auto& c : out.replicas)
       if (const auto* address = address_of_(c.node)) c.address = *address;
     return out;
@@ -258,7 +252,6 @@ class idle_replicas::planner {
   }
 
   const node_id self_;
-  const bool records_damage_;
   const address_fn& address_of_;
   const usability_fn& usability_of_;
   std::vector<idle_task> checks_;
@@ -338,7 +331,7 @@ idle_replicas::plan idle_replicas::next(const address_fn& address_of,
     const auto found = subjects_.find(r.first);
     return found == subjects_.end() || found->second.generation() != r.second.generation;
   });
-  planner out{self_, level_, address_of, usability_of};
+  planner out{self_, address_of, usability_of};
   const results none;
   for (const auto& [key, s] : subjects_) {
     const auto known = results_.find(key);

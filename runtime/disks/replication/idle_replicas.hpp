@@ -50,8 +50,6 @@ class idle_replicas {
 
   explicit idle_replicas(node_id self) : self_(self) {}
 
-  /// Passes the cluster's feature level.
-  void set_level(std::uint32_t level) noexcept { level_ = level; }
   /// Forgets all disks, but not the results of tasks. The caller passes the disks in again.
   void clear() { subjects_.clear(); }
   // These return true if the plan may have changed. Null means that the object is gone.
@@ -94,7 +92,6 @@ class idle_replicas {
   bool replace(const std::string& key, subject now);
 
   node_id self_;
-  std::uint32_t level_ = limits::level;
   std::map<std::string, subject> subjects_;  // by idle_task::key
   std::map<std::string, results> results_;   // by idle_task::key
 };

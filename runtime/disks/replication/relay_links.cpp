@@ -219,7 +219,7 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
       !injected(replication_bug::spoils_before_reading))
     p->ranges.unread.insert(p->ranges.missed);
   for (auto& r : repairs_) r.tried &= static_cast<std::uint8_t>(~bit(slot_of(*p)));
-  if (decision_.records_damage) p->checksums_part = 0;
+  p->checksums_part = 0;
   p->known_stamp = reported;
   p->requested_stamp = reported;
   p->progress = {p->ranges.left(), now_ms};

@@ -67,21 +67,16 @@ bool relay::must_save(const peer& p, std::uint64_t range) const noexcept {
   if (injected(replication_bug::differences_forgotten) || recorded_replica(p.node)->stamp == 0)
     return p.ranges.disputed.contains(range);
   return (decision_.has_more_differences && !p.is_overruled) || p.ranges.disputed.contains(range) ||
-         (decision_.records_damage && p.flaws.damage.contains(range)) ||
+         p.flaws.damage.contains(range) ||
          std::ranges::count(decision_.differences, block_at(range), &difference::id) != 0;
 }
 
 /// Call this when no repair can run. What is left has no good version, and is copied as it is. But
 /// a complete replica is worth more than the copy of a drive that fails everywhere.
 bool relay::may_copy_despite_flaws(peer& p, clock_ms now_ms) {
-  const auto is_unreadable = [](const auto& one) { return one.second.sum == unreadable_sum; };
   const bool is_complete = p.known_stamp->status == stamp::condition::complete;
-  const bool must_stop =
-      decision_.records_damage
-          ? p.flaws.has_more && is_complete
-          : p.flaws.has_more || std::ranges::any_of(p.flaws.damage, is_unreadable);
   for (const auto range : std::exchange(p.flaws.postponed, {})) p.ranges.missed.insert(range);
-  if (!must_stop) return true;
+  if (!p.flaws.has_more || !is_complete) return true;
   for (const auto& [range, unused] : p.flaws.damage) p.ranges.missed.insert(range);
   p.flaws = {};
   p.ranges.may_differ_anywhere = true;
@@ -90,7 +85,6 @@ bool relay::may_copy_despite_flaws(peer& p, clock_ms now_ms) {
 }
 
 void relay::report_flaws(const peer& p, proposal& to) const {
-  if (!decision_.records_damage) return;
   for (const auto& [range, one] : p.flaws.damage) {
     const auto [disk, index] = block_at(range);
     for (const auto node : {settings_.self, p.node})
@@ -217,7 +211,7 @@ void relay::on_local_repair(std::uint64_t range, const peer* source) {
     p->flaws.repaired += p->flaws.damage.erase(range);
     const bool was_postponed = std::erase(p->flaws.postponed, range) != 0;
     if (p.get() != source || was_postponed) p->ranges.missed.insert(range);
-    if (p->has_old_writes && decision_.records_damage) p->ranges.disputed.insert(range);
+    if (p->has_old_writes) p->ranges.disputed.insert(range);
   }
 }
 
@@ -230,8 +224,7 @@ void relay::repaired(std::uint32_t number, bool is_done, std::uint64_t now_ms) {
   if (is_connected) --p->outstanding;
   if (is_connected && is_done) p->failures = 0;
   if (is_done && !r.target) on_local_repair(r.range, p);
-  if (is_done && p != nullptr && !r.verified && r.fix.intact == 0 && decision_.records_damage &&
-      decision_.replicas.size() > 2)
+  if (is_done && p != nullptr && !r.verified && r.fix.intact == 0 && decision_.replicas.size() > 2)
     p->is_unreported_source = true;
   if (is_done && r.verified && r.counts) {
     scan_->found.repaired({block_at(r.range), r.with, r.target ? r.target : settings_.self, r.fix});

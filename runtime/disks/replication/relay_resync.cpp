@@ -192,7 +192,7 @@ peer* relay::next_to_resync(clock_ms now_ms) {
 
 /// A complete replica waits for its turn before it becomes inconsistent.
 bool relay::must_ask_for_turn(const peer& p) const noexcept {
-  return decision_.has_turns && round_.size == 0 &&
+  return round_.size == 0 &&
          needs_turn(recorded_replica(p.node)->turn, p.ranges.missed.count() * range_bytes);
 }
 

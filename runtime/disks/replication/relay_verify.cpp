@@ -288,8 +288,7 @@ void relay::end_scan(clock_ms now_ms) {
     for (const auto node : s.others) overrule(*find(node), now_ms);
   if (!s.has_mark || !s.found.may_keep_checksums(decision_)) return;
   actions_.push_back({.what = action::kind::keep_checksums});
-  if (decision_.records_damage)
-    for (const auto node : s.others) find(node)->checksums_part = 0;
+  for (const auto node : s.others) find(node)->checksums_part = 0;
 }
 
 /// Has a resynchronisation overwrite what is left, which may be all of the disk.
@@ -302,8 +301,7 @@ void relay::overrule(peer& p, clock_ms now_ms) {
   }
   if (ranges.empty()) return;
   scan_->found.overwrote_rest(p.node);
-  // An earlier release fails once it can save no more.
-  if (decision_.records_damage) p.ranges.disputed.insert(ranges);
+  p.ranges.disputed.insert(ranges);
   p.is_overruled = true;
   p.ranges.missed.insert(ranges);
   // Otherwise, a repair that is interrupted would be completed without these ranges.

@@ -19,12 +19,11 @@ bool is_repair_wanted(const verdict& v, const decision& d) {
   return v.by <= (d.is_scheduled ? agreement : choice);
 }
 
-void add_differences(const block_versions& seen, const verdict& found, const decision& d,
+void add_differences(const block_versions& seen, const verdict& found,
                      std::vector<difference>& to) {
   const auto [disk, index] = seen.block;
   for (auto v = seen.all.begin(); v != seen.all.end(); ++v) {
     const bool is_readable = v->sum != unreadable_sum;
-    if (!is_readable && !d.records_damage) continue;
     if (!is_readable || (names_damage(found) && v->sum != found.good)) {
       const bool is_proven = found.by == checksum || found.by == lost;
       to.push_back({disk, index, v->sum, found.good, v->node, !is_proven});
@@ -187,12 +186,11 @@ void tally::write_result(const decision& d, proposal& to) const {
   const bool has_default = !doubts_local_ && to.unreadable == 0 &&
                            (!d.repairs_damage || d.is_scheduled || d.repair_from == self_);
   for (const auto& [seen, found, needs_stop] : open_) {
-    if (d.uses_checksums) add_differences(seen, found, d, to.differences);
+    if (d.uses_checksums) add_differences(seen, found, to.differences);
     if (needs_stop) ++judged.need_stop;
     if (found.by == lost) ++judged.lost;
     if (found.by == ambiguous || (found.by == none && !has_default)) ++judged.need_choice;
   }
-  if (!d.records_damage) return;
   to.judged = judged;
   to.has_doubts = has_doubts_ && !may_keep_checksums(d);
 }

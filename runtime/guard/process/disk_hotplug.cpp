@@ -13,7 +13,6 @@ namespace blixard::vm {
 disk_hotplug::disk_hotplug(const launch_plan& plan, guard_monitor& qemu,
                            std::unique_ptr<guard_disks>& replicas, guard_state& state)
     : qemu_(qemu), replicas_(replicas), state_(state), qemu_hotplug_(qemu, plan) {
-  state_.can_hotplug = state_.supports_backups = state_.defers_backup_reads = true;
   state_.disks = plan.disks;
   state_.ports = plan.ports;
   state_.disk_bytes = qemu_hotplug_.sizes();

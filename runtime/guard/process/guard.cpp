@@ -148,13 +148,11 @@ tl::expected<std::string, error> guard::prepare_environment() {
   }
   if (plan_.guard_qmp && !(monitor_ = guard_monitor::open()))
     return tl::unexpected(system_error("cannot create the QEMU monitor"));
-  state_.pauses = monitor_.has_value();
   if (monitor_) {
     hotplug_.emplace(plan_, *monitor_, disks_, state_);
     memory_.emplace(*monitor_, state_.memory, plan_.incoming);
     migration_.emplace(plan_, *monitor_, *memory_, disks_, state_);
     saver_.emplace(*monitor_, *memory_, state_, plan_.resumes, plan_.warm.state);
-    state_.copies_memory = true;
     state_.halted = plan_.incoming;
   }
   if (!plan_.copied.directories.empty()) {

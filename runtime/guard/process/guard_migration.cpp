@@ -29,7 +29,6 @@ guard_migration::guard_migration(const launch_plan& plan, guard_monitor& qemu,
       source_(node_id{plan.node}, pauses_first_) {
   if (plan.incoming_attempt != 0)
     target_.emplace(node_id{plan.node}, plan.incoming_attempt, !plan.copied.directories.empty());
-  state_.can_migrate = true;
   update_state();
 }
 

@@ -101,7 +101,7 @@ counted_log open_counted(const std::string& path, console_limits limits) {
       }
       before += file.size;
     }
-    if (!known) break;  // guards of earlier versions do not record the offset
+    if (!known) break;  // the logs of earlier versions have no offset
   }
   return log;
 }

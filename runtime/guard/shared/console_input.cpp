@@ -36,9 +36,8 @@ tl::expected<void, error> write_console_input(const std::string& path, std::stri
   const ssize_t n = pipe ? ::write(pipe.get(), text.data(), text.size()) : -1;
   if (n >= 0) return {};
   if (errno == ENXIO || errno == ENOENT || errno == EPIPE)
-    return tl::unexpected(
-        make_error(errc::invalid_state, "the console does not accept input",
-                   "the VM is not running, or was started by an earlier version"));
+    return tl::unexpected(make_error(errc::invalid_state, "the console does not accept input",
+                                     "the VM is not running"));
   if (errno != EAGAIN) return tl::unexpected(system_error("cannot write to " + path));
   auto busy = make_error(errc::overloaded, "the VM has not read the earlier input yet");
   busy.retry_after_ms = 50;

@@ -91,11 +91,11 @@ std::string encode(const replication::decision& d) {
               {"is_rolled_back", d.is_rolled_back},
               {"differences", encode_differences(d.differences)},
               {"has_more_differences", d.has_more_differences},
-              {"records_damage", d.records_damage},
               {"is_scheduled", d.is_scheduled},
               {"may_be_alone", d.may_be_alone},
               {"chosen", d.chosen.value()},
-              {"has_turns", d.has_turns},
+              {"records_damage", true},  // the guards of 0.10.0 need these two
+              {"has_turns", true},
               {"vm", json{{"generation", d.vm.generation},
                           {"node", d.vm.node.value()},
                           {"placed", d.vm.placed},
@@ -160,12 +160,10 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
     d.uses_checksums = j.value("uses_checksums", false);
     d.repairs_damage = j.value("repairs_damage", false);
     d.is_ending = j.value("is_ending", false);
-    d.is_rolled_back = j.value("is_rolled_back", true);  // an earlier release does not tell
+    d.is_rolled_back = j.value("is_rolled_back", true);
     d.differences = differences_of(j);
     d.has_more_differences = j.value("has_more_differences", false);
-    d.records_damage = j.value("records_damage", false);
     d.is_scheduled = j.value("is_scheduled", !d.repair_from);
-    d.has_turns = j.value("has_turns", false);
     d.may_be_alone = j.value("may_be_alone", false);
     d.chosen = node_id{j.value("chosen", std::uint64_t{0})};
     if (const auto vm = j.find("vm"); vm != j.end())

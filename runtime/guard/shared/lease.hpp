@@ -18,8 +18,7 @@
 // A renewal must not wait for a drive, which may hang or be full. The writer therefore puts each
 // new lease into a spare page in memory, /dev/shm/blixard-lease-DISK. A thread copies it to the
 // file, and then removes the spare page. Readers use the later of both deadlines, and lock the
-// file's page into memory. Guards up to release 0.9.0 look for the spare page once the file's lease
-// has expired.
+// file's page into memory.
 //
 // `disk` is a random id of the data directory. A node that restarts with an empty directory cannot
 // tell whether VMs from its previous directory are still running. Neither can a node that restarts

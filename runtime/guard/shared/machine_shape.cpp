@@ -196,9 +196,7 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
 void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_state& state,
                       std::function<void(tl::expected<machine_shape, error>)> done) {
   auto shape = decode_shape(plan.shape);
-  if (!shape)
-    return done(tl::unexpected(
-        make_error(errc::unsupported, "it was started by an earlier version of Blixard")));
+  if (!shape) return done(tl::unexpected(shape.error()));
   // The VM's own disk is always the first, and is never hot-plugged.
   const bool has_own = shape->own_disk && !state.disks.empty();
   shape->attached.assign(state.disks.begin() + (has_own ? 1 : 0), state.disks.end());

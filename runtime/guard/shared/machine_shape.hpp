@@ -131,7 +131,7 @@ using qmp_execute = std::function<void(const char* command, std::string argument
                                        std::function<void(tl::expected<std::string, error>)>)>;
 
 /// Queries the running QEMU for its current shape, and calls `done` once. Errors: errc::unsupported
-/// (an earlier version started the VM, or the guest has suspended itself), and those of `execute`.
+/// (the guest has suspended itself), and those of `execute`.
 void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_state& state,
                       std::function<void(tl::expected<machine_shape, error>)> done);
 

@@ -243,25 +243,19 @@ std::string encode(const guard_state& s) {
                    {"frozen", s.frozen},
                    {"frozen_since_ms", s.frozen_since_ms},
                    {"frozen_for_ms", s.frozen_for_ms},
-                   {"pauses", s.pauses},
                    {"kept", json_of(s.saver)},
-                   {"copies_memory", s.copies_memory},
                    {"has_fence", s.has_fence},
                    {"wish", s.proposal},
                    {"copies", s.replicas},
                    {"tpm_kept", s.tpm_kept},
                    {"tpm_trouble", s.tpm_problem},
-                   {"plugs", s.can_hotplug},
                    {"closed", s.closed},
                    {"disks", s.disks},
                    {"ports", s.ports},
                    {"disk_bytes", s.disk_bytes},
                    {"disks_reason", s.disks_reason},
-                   {"backups", s.supports_backups},
-                   {"defers", s.defers_backup_reads},
                    {"mark", s.mark},
                    {"marking", mark_step_names.at(static_cast<std::size_t>(s.marking))},
-                   {"moves", s.can_migrate},
                    {"memory", json_of(s.memory)},
                    {"move_try", s.migration_attempt},
                    {"move_failure", s.migration_failure ? json(*s.migration_failure) : json{}},
@@ -359,26 +353,20 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.frozen = j.value("frozen", false);
   s.frozen_since_ms = j.value("frozen_since_ms", std::int64_t{0});
   s.frozen_for_ms = j.value("frozen_for_ms", std::int64_t{0});
-  s.pauses = j.value("pauses", false);
   if (const auto saver = j.find("kept"); saver != j.end()) s.saver = saver_state_in(*saver);
-  s.copies_memory = j.value("copies_memory", false);
   s.has_fence = j.value("has_fence", false);
   s.proposal = j.value("wish", "");
   s.replicas = j.value("copies", "");
   s.tpm_kept = j.value("tpm_kept", false);
   s.tpm_problem = j.value("tpm_trouble", "");
-  s.can_hotplug = j.value("plugs", false);
   s.closed = j.value("closed", false);
   s.disks = j.value("disks", std::vector<std::string>{});
   s.ports = j.value("ports", std::vector<std::string>{});
   s.disk_bytes = j.value("disk_bytes", std::map<std::string, std::uint64_t>{});
   s.disks_reason = j.value("disks_reason", "");
-  s.supports_backups = j.value("backups", false);
-  s.defers_backup_reads = j.value("defers", false);
   s.mark = integer_in(j, "mark", std::uint64_t{0});
   s.marking =
       by_name<mark_step>(mark_step_names, j.value("marking", "")).value_or(mark_step::refused);
-  s.can_migrate = j.value("moves", false);
   if (const auto memory = j.find("memory"); memory != j.end()) s.memory = memory_in(*memory);
   s.migration_attempt = integer_in(j, "move_try", std::uint64_t{0});
   if (!j.value("move_failure", json{}).is_null())

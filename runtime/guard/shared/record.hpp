@@ -236,10 +236,9 @@ struct guard_state {
   std::string reason;  // for the user
   /// True if the VM exited cleanly by itself: a process with code 0, or a guest that powered off.
   /// A power-off also counts if the power button was pressed without the guard's involvement, so
-  /// the caller that pressed it must track that. Guards of the first release always report false.
+  /// the caller that pressed it must track that.
   bool finished = false;
-  /// qemu: the reason in its SHUTDOWN event. Empty if there was none, or if the guard has no
-  /// monitor (first release).
+  /// qemu: the reason in its SHUTDOWN event. Empty if there was none.
   std::string shutdown;
   /// True while the guard keeps the guest paused: for its replicas (until the cluster allows the
   /// start, and briefly later on), for a memory stream, or for the lease. Only the guard may resume
@@ -250,32 +249,24 @@ struct guard_state {
   bool frozen = false;
   std::int64_t frozen_since_ms = 0;  // Unix time of the last freeze
   std::int64_t frozen_for_ms = 0;    // its duration, once it is over
-  /// qemu: the guard accepts `stop` and `cont`, and combines them with its own reasons for pausing.
-  bool pauses = false;
   saver_state saver;
-  bool copies_memory = false;  // qemu: the guard supports `copy-memory`
-  bool has_fence = false;      // the guard freezes its VM even if a drive hangs (process/fence.hpp)
-  std::string proposal;        // encoded as in disk_replicas.hpp, for the cluster; may be empty
-  std::string replicas;        // describes problems with the replicas, for the user
-  bool tpm_kept = false;       // the TPM state of this run has been written to the disk
-  std::string tpm_problem;     // describes a problem with the TPM, for the user
+  bool has_fence = false;   // false for the guards of 0.9.0 and earlier (process/fence.hpp)
+  std::string proposal;     // encoded as in disk_replicas.hpp, for the cluster; may be empty
+  std::string replicas;     // describes problems with the replicas, for the user
+  bool tpm_kept = false;    // the TPM state of this run has been written to the disk
+  std::string tpm_problem;  // describes a problem with the TPM, for the user
   // qemu: disk hot-plug (qemu_disk_hotplug.hpp)
-  bool can_hotplug = false;        // the guard supports it
   bool closed = false;             // the guest is paused and its disks are closed for a change
   std::vector<std::string> disks;  // ids of the disks that are attached now
   /// The id of the disk in each hot-plug port; empty if the port is free.
   std::vector<std::string> ports;
-  /// By id, the size of each replicated disk as the guest sees it. Guards of earlier releases leave
-  /// it empty, and cannot grow such disks.
+  /// By id, the size of each replicated disk as the guest sees it.
   std::map<std::string, std::uint64_t> disk_bytes;
   std::string disks_reason;  // why a disk could not be added, removed or grown
   // qemu: backups
-  bool supports_backups = false;     // the guard knows `mark` and `backup`
-  bool defers_backup_reads = false;  // QEMU repeats a read of `backup` that has failed with ENOSPC
-  std::uint64_t mark = 0;            // from the last `mark` command that has made progress
+  std::uint64_t mark = 0;  // from the last `mark` command that has made progress
   mark_step marking = mark_step::refused;
   // qemu: live migration (guard_migration.hpp)
-  bool can_migrate = false;  // the guard supports it
   memory_state memory;
   std::uint64_t migration_attempt = 0;  // the VM's generation at the last outgoing attempt
   bool is_migrating_out = false;        // that attempt is still in progress

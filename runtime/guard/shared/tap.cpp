@@ -49,8 +49,6 @@ tl::expected<unique_fd, error> open_vhost_net() {
   return fd;
 }
 
-bool set_tap_owner(const std::string& name) { return open(name, 1).has_value(); }
-
 bool remove_idle_tap(const std::string& name) {
   const auto fd = open(name, 1);
   return fd && ::ioctl(fd->get(), TUNSETPERSIST, 0) == 0;

@@ -32,9 +32,6 @@ inline constexpr int taps_max = 8;
 /// Opens a vhost-net device, with which the kernel moves the packets of one tap instead of QEMU.
 [[nodiscard]] tl::expected<unique_fd, error> open_vhost_net();
 
-/// Sets the owner of a tap that has none, such as one created by the first release. Returns false
-/// if its VM has it open, in which case no other process can open it either.
-bool set_tap_owner(const std::string& name);
 /// Removes a tap. Returns false, and leaves the tap in place, if a process has it open.
 [[nodiscard]] bool remove_idle_tap(const std::string& name);
 

@@ -6,7 +6,6 @@
 // own link at once.
 #include <algorithm>
 
-#include "messages/domain/levels.hpp"
 #include "runtime/base/os/durations.hpp"
 #include "runtime/net/transport/dialler.hpp"
 
@@ -99,7 +98,7 @@ void dialler::choose_probes() {
   const bool suspects_own_link = fail_all_probes();
   for (auto& [id, p] : peers_)
     for (auto& way : p.paths)
-      if (way.main.is_up() && way.main.via->info().level >= links_level)
+      if (way.main.is_up())
         all.emplace_back(&p, &way);
       else if (std::exchange(way.is_probed, false))
         close(p, way.probe);

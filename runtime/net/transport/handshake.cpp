@@ -31,14 +31,15 @@ std::optional<error> check_cluster(const hello& remote_hello, const local_identi
 
 std::optional<error> check_level(const hello& remote_hello, const local_identity& local_node) {
   // Disk connections are exempt: a guard runs the version that its VM was started with, and it only
-  // writes disks.
+  // writes disks. On a host that is not updated yet, it can be older than its node.
   if (remote_hello.role == peer_role::client || remote_hello.chan == channel::disk)
     return std::nullopt;
-  if (remote_hello.level >= local_node.level) return std::nullopt;
+  const auto needed = std::max(local_node.level, limits::level_min);
+  if (remote_hello.level >= needed) return std::nullopt;
   return make_error(errc::unsupported,
                     "the version on node " + to_string(remote_hello.node) +
                         " supports feature level " + std::to_string(remote_hello.level) +
-                        ", but the cluster is at level " + std::to_string(local_node.level),
+                        ", but the cluster needs level " + std::to_string(needed),
                     "update Blixard on that node to the version of the other members");
 }
 

@@ -206,7 +206,7 @@ void host_network::handle_wakeup(wakeup&& o) {
   const auto routes = check_routes ? kernel_routes::read : kernel_routes::skip;
   auto missing = o.is_poll_due || has_updates ? reconciler_.find_missing(is_full_check, routes)
                                               : std::set<component>{};
-  if (o.is_poll_due || o.changes.routing_changed) reconciler_.set_tap_owners();
+  if (o.is_poll_due || o.changes.routing_changed) reconciler_.remove_unused_taps();
   // Steps that failed are retried at every poll.
   const bool should_retry = o.is_poll_due && !last_error_.empty();
   // Restore the table before anything else, because VMs have no firewall until then.

@@ -114,7 +114,6 @@ class reader {
     l.filters_vlans =
         l.kind == "bridge" && details.number<std::uint8_t>(IFLA_BR_VLAN_FILTERING) != 0;
     l.runs_stp = l.kind == "bridge" && details.number<std::uint32_t>(IFLA_BR_STP_STATE) != 0;
-    if (l.kind == "tun") l.has_owner = !details.find(IFLA_TUN_OWNER).empty();
     names_[l.index] = name;
   }
 

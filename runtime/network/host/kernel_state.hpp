@@ -34,7 +34,6 @@ struct link_state {
   bool accept_ra = false;      // accepts IPv6 router advertisements
   bool filters_vlans = false;  // bridges only
   bool runs_stp = false;       // bridges only
-  bool has_owner = true;       // taps only: only the owner and root can open the tap
   std::vector<ip_address> addresses;
 };
 

@@ -347,7 +347,6 @@ void reconciler::make_vlans(const plan& wanted, const kernel_state& current) {
 
 void reconciler::make_taps(const plan& wanted, const kernel_state& current) {
   const link_state nothing;
-  ownerless_taps_.clear();
   unused_taps_.merge(incoming_taps_);
   incoming_taps_ = wanted.incoming_taps;
   for (const auto& tap : wanted.taps) {
@@ -356,20 +355,12 @@ void reconciler::make_taps(const plan& wanted, const kernel_state& current) {
     const auto& now = found == current.links.end() ? nothing : found->second;
     if (!is_tap_configured(now, wanted.has_ipv6) && !make_tap(tap, wanted.has_ipv6)) continue;
     links_.insert(tap);
-    if (!now.has_owner) ownerless_taps_.insert(tap);
     const bool accepts_localhost = wanted.from_localhost.contains(tap);
     if (accepts_localhost != now.route_localnet)
       write_sysctl("ipv4/conf/" + tap + "/route_localnet", accepts_localhost ? "1" : "0");
   }
   from_localhost_ = wanted.from_localhost;
   has_ipv6_ = wanted.has_ipv6;
-  set_tap_owners();
-}
-
-void reconciler::set_tap_owners() {
-  std::erase_if(ownerless_taps_, [](const std::string& tap) {
-    return ::if_nametoindex(tap.c_str()) == 0 || vm::set_tap_owner(tap);
-  });
   remove_unused_taps();
 }
 
@@ -649,7 +640,6 @@ void reconciler::remove_all() {
   links_.merge(std::exchange(unused_taps_, {}));
   for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
   links_.clear();
-  ownerless_taps_.clear();
   // Leave forwarding on if there are other bridges: programs that started later may rely on it.
   const auto was_off = std::exchange(enabled_sysctls_, {});
   if (!has_other_bridges())

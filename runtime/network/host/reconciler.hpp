@@ -50,8 +50,8 @@ class reconciler {
   /// Call this whenever another program's tables change. Their notifications would otherwise fill
   /// the socket buffer and displace those about our tables.
   void drain_table_events() { table_watch_.drain(); }
-  /// Sets the owner of taps that have none, as soon as their VMs no longer have them open.
-  void set_tap_owners();
+  /// Removes the taps of VMs that have left, as soon as nothing has them open.
+  void remove_unused_taps();
   /// Returns true if the host forwards packets independently of the node: forwarding was already
   /// on, or a sysctl file enables it.
   [[nodiscard]] bool is_router(bool ipv6);
@@ -97,7 +97,6 @@ class reconciler {
   void set_filter(ruleset wanted);
   void set_bridge_filter(ruleset wanted);
   void delete_invalid_flows(const plan& wanted);
-  void remove_unused_taps();
   void delete_departed_flows(const plan& wanted);
   void add_error(const std::string& what) { errors_ += (errors_.empty() ? "" : "; ") + what; }
   void add_notice(const std::string& what) { notices_ += (notices_.empty() ? "" : "; ") + what; }
@@ -114,7 +113,6 @@ class reconciler {
   counted_set applied_routes_;
   bool trusts_routes_ = false;   // nothing suggests that the kernel's routes differ from these
   std::set<std::string> links_;  // our interfaces
-  std::set<std::string> ownerless_taps_;  // our taps that have no owner
   std::map<std::string, component>
       failed_objects_;                          // objects that the last apply() failed to create
   std::set<std::string> from_localhost_;        // copied from the plan

@@ -312,10 +312,9 @@ class table {
       return "    ct state established,related " + verdict + "\n    " + link + " @arrivals " +
              tcp_continuation + " " + verdict + "\n";
     };
+    // The other nodes have applied the deny rules to the client's own address.
     const auto checked =
-        policy_.trusts_nodes
-            ? family_.expand("    iifname @between IP saddr @nodes IP daddr @entered return\n")
-            : "";
+        family_.expand("    iifname @between IP saddr @nodes IP daddr @entered return\n");
     auto out =
         format_chain("denied", known("oifname", "return") + checked + rules(false, true)) +
         format_chain("to_guest", known("oifname", "accept") + family_.expand(R"(    jump denied

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "messages/domain/identity.hpp"
-#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/base/text/endpoint.hpp"
@@ -26,7 +25,6 @@ class policy_builder {
       : all_(all), here_(here), range6_(all.range6()) {
     out_.is_6 = ipv6;
     out_.sets.of = ipv6 ? vm_sets::family::ip6 : vm_sets::family::ip;
-    out_.trusts_nodes = all.nodes->level >= lans_level;
     out_.own_ports.insert(here.own_ports.begin(), here.own_ports.end());
     all.of<state::rule_table>().for_each(
         [&](const auto& i) { unused_rules_.push_back(i.message); });
@@ -45,7 +43,7 @@ class policy_builder {
     auto& entered = out_.sets.members["entered"];
     for (const auto& address : out_.entered) entered.insert(address);
     all_.each_nearby_vm([this](const pb::Vm& vm) { add_ports(vm); });
-    // Below network_checks_level, one VM can forward the port that another publishes.
+    // A VM from an earlier release can forward the port that another publishes.
     std::erase_if(out_.forwarded, [this](const auto& forwarded) {
       const auto published = out_.published.find(forwarded.first);
       return published != out_.published.end() && published->second.first != forwarded.second.first;
@@ -310,8 +308,7 @@ bool flow_checker::may_leave(const flow& f) const {
 bool flow_checker::may_arrive(const flow& f) const {
   const auto from = policy_address_text(f.from);
   const auto to = policy_address_text(f.reply_from);
-  if (policy_.trusts_nodes && policy_.nodes.contains(from) && policy_.entered.contains(to))
-    return true;
+  if (policy_.nodes.contains(from) && policy_.entered.contains(to)) return true;
   if (has_rule(f, false, true)) return false;
   const auto& [inbound, outbound, neighbours] = policy_.defaults.at(to);
   return f.is_dnat() || policy_.nodes.contains(from) || inbound == pb::TRAFFIC_ALLOW ||

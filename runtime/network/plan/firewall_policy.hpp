@@ -63,9 +63,6 @@ struct firewall_policy {
   /// The routed VMs on any host that traffic reaches with this host's address, by a published port
   /// or a service.
   std::set<std::string> entered;
-  /// The other nodes apply those deny rules to the client's own address, so they do not apply to a
-  /// node's address again. Earlier releases do not.
-  bool trusts_nodes = false;
   bool has_services = false;
   /// Keyed by the floating address, which is empty for a port on all host addresses.
   std::map<std::pair<std::string, host_port>, service_target> services;

@@ -41,8 +41,6 @@ void screenshots::work(std::uint64_t now_ms) {
   std::erase_if(cached_, [now_ms](const screenshot& p) { return p.expires_ms <= now_ms; });
   if (!waiting_.empty() && in_progress_.empty() && now_ms >= not_before_ms_) {
     in_progress_.swap(waiting_);
-    // The directory is missing if an earlier release has started QEMU.
-    ::mkdir((directory_ + "/" + name_of::screenshots).c_str(), 0700);
     execute_("screendump", std::string{R"({"format": "png", "filename": ")"} + file_name + "\"}",
              [this](const tl::expected<std::string, error>& response) {
                if (response) {

@@ -24,8 +24,6 @@ tl::expected<void, error> backup_disk_hook::check_can_attach(bool is_busy) const
   };
   if (!vm_.is_qemu() || vm_.lifecycle_state.now() != condition::running)
     return reject(errc::invalid_state, "is not a running QEMU VM");
-  if (!vm_.state.supports_backups)
-    return reject(errc::unsupported, "was started by an earlier version", "restart or migrate it");
   if (is_plugged() && is_wanted())
     return reject(errc::already_exists, "has a backup attached", "see `help backup detach`");
   if (is_plugged()) return reject(errc::unavailable, "has not released its last backup yet");
@@ -51,7 +49,7 @@ void backup_disk_hook::handle_request(backup_disk_request request, bool is_busy)
 
 void backup_disk_hook::watch_reads() {
   const auto reads = job_.lock();
-  if (!reads || !vm_.state.defers_backup_reads) return;
+  if (!reads) return;
   if (ping_ms_) reads->should_defer = vm_.now_ms - *ping_ms_ >= backup_ping_timeout_ms;
   if (ping_ms_ || !reads->are_waiting) return;
   ping_ms_ = vm_.now_ms;

@@ -66,12 +66,6 @@ bool disks_hook::can_change_disks() {
     return false;
   if (vm_.is_migrating_out || vm_.state.is_migrating_out)
     return false;  // a migration also closes the disks
-  if (!vm_.state.can_hotplug) {
-    if (has_pending_disk_change(*vm_.wanted))
-      reason_ = std::string{"its disks will change "} + next_time +
-                ": it was started by an earlier version";
-    return false;
-  }
   return !snapshots_.is_in_progress();
 }
 
@@ -251,7 +245,8 @@ std::optional<std::uint64_t> disks_hook::deadline() const {
 
 void disks_hook::add_to_report(pb::VmReport_One& report) const {
   report.set_disks_reason(clean_line(reason_));
-  if (vm_.state.can_hotplug) report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
+  if (vm_.is_qemu() && vm_.state.pid != 0)
+    report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
   if (!vm_.wanted || !vm_.is_qemu() || vm_.state.pid == 0 || is_growing_) return;
   if (is_in_progress() && reason_.empty() && has_grown_file()) return;
   for (const auto& disk : vm_.sized_disks()) {

@@ -72,8 +72,7 @@ launch_context vm_common::context() const {
           nullptr,
           o.data_dir,
           &o.devices,
-          o.has_nat,
-          o.level != nullptr && o.level->load() < 3};
+          o.has_nat};
 }
 
 guest_identity vm_common::identity() const {

@@ -73,10 +73,7 @@ memory_snapshot_hook::outcome memory_snapshot_hook::check() const {
   if (vm_.lifecycle_state.now() != condition::running)
     return reject(errc::invalid_state, "is not running, so it has no memory to save", without);
   const auto shape = decode_shape(vm_.plan.shape);
-  if (!shape || !vm_.state.copies_memory)
-    return reject(errc::unsupported,
-                  "was started by a version of Blixard that cannot save its memory",
-                  "`vm restart " + name + "` first");
+  if (!shape) return tl::unexpected(shape.error());
   if (shape->tpm)
     return reject(errc::unsupported, "has a TPM, whose keys all clones would share", without);
   if (shape->windows.is)

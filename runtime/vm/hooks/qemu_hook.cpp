@@ -138,7 +138,7 @@ void qemu_hook::on_status_response(const std::string& status) {
   if (halted) return;  // the status is queried again when the guard resumes the guest
   is_up();
   // The guard may have paused the guest briefly and not reported that yet, so query again later.
-  if (seems_paused_ && !was_paused && is_held_by_guard())
+  if (seems_paused_ && !was_paused)
     status_ms_ = vm_.now_ms + pause_ms;
   else
     on_status(status);
@@ -225,7 +225,7 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
   const bool is_update = m.name == "STOP" || m.name == "SUSPEND" || m.name == "WAKEUP";
   if (is_update) status_ms_ = std::max(vm_.now_ms, last_status_query_ms_ + status_every_ms);
   // Wait for the guard to report whether it caused this pause.
-  if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + pause_ms;
+  if (m.name == "STOP") status_ms_ = vm_.now_ms + pause_ms;
   if (m.name == "STOP" && has_deferred_read_ && !holds_guest_ && !pause_requested_)
     guard_.send(guard_commands::resume{});
   if (m.name == "RESUME") {
@@ -271,7 +271,15 @@ void qemu_hook::announce() {
 
 void qemu_hook::press_power_button() {
   wake();
-  send_control(control::power_down);
+  const std::string failed = "power-down failed: ";
+  if (!qmp_) return vm_.lifecycle_state.remark(failed + "no connection to QEMU", vm_.now_ms);
+  const auto on_answer = [this, failed](const qmp_client::answer& a) {
+    if (a || a.error().code == errc::connection_lost) return;
+    if (a.error().code == errc::timeout)
+      vm_.environment.count(vm_environment::counter::qmp_timeout);
+    vm_.lifecycle_state.remark(failed + a.error().message, vm_.now_ms);
+  };
+  qmp_->execute("system_powerdown", on_answer, vm_.now_ms);
 }
 
 /// Wakes a guest that has suspended itself, which would ignore input. Otherwise this has no effect.
@@ -280,7 +288,6 @@ void qemu_hook::wake() {
 }
 
 void qemu_hook::pause() {
-  if (!is_held_by_guard()) return send_control(control::pause);
   pause_requested_ = true;
   // The guard also pauses the guest, so it must order all pauses.
   guard_.send(guard_commands::pause{});
@@ -290,47 +297,15 @@ void qemu_hook::pause() {
 void qemu_hook::resume() {
   pause_requested_ = false;
   if (holds_guest_) return wake();  // it is resumed when the hold ends
-  if (is_held_by_guard()) {
-    guard_.send(guard_commands::resume{});
-    status_ms_ = vm_.now_ms + status_after_command_ms;
-  } else {
-    send_control(control::resume);
-  }
+  guard_.send(guard_commands::resume{});
+  status_ms_ = vm_.now_ms + status_after_command_ms;
   wake();
 }
 
 void qemu_hook::hold(bool pause_guest) {
   holds_guest_ = pause_guest;
   // The guard cannot tell this pause from one that the user has requested meanwhile.
-  if (is_held_by_guard()) return guard_.set_paused(pause_guest || pause_requested_);
-  if (qmp_) qmp_->execute(pause_guest ? "stop" : "cont", ignore, vm_.now_ms);
-}
-
-void qemu_hook::send_control(control what) {
-  struct row {
-    const char* command;  // QMP command
-    const char* name;
-  };
-  constexpr std::array<row, 3> rows{
-      {{"system_powerdown", "power-down"}, {"stop", "pause"}, {"cont", "resume"}}};
-  const auto [command, name] = rows[static_cast<std::size_t>(what)];
-  const std::string failed = std::string{name} + " failed: ";
-  if (!qmp_) return vm_.lifecycle_state.remark(failed + "no connection to QEMU", vm_.now_ms);
-  qmp_->execute(
-      command,
-      [this, what, failed](const qmp_client::answer& a) {
-        if (a) {
-          if (what == control::pause) vm_.lifecycle_state.paused(vm_.now_ms);
-          if (what == control::resume && !vm_.lifecycle_state.is_stalled())
-            vm_.lifecycle_state.resumed(vm_.now_ms);
-          return;
-        }
-        if (a.error().code == errc::timeout)
-          vm_.environment.count(vm_environment::counter::qmp_timeout);
-        if (a.error().code != errc::connection_lost)
-          vm_.lifecycle_state.remark(failed + a.error().message, vm_.now_ms);
-      },
-      vm_.now_ms);
+  guard_.set_paused(pause_guest || pause_requested_);
 }
 
 }  // namespace blixard::vm

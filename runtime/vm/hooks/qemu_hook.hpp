@@ -66,10 +66,6 @@ class qemu_hook final : public vm_hook {
   void explain_stall(const std::string& otherwise);
   void is_up();
   void wake();
-  enum class control : std::uint8_t { power_down, pause, resume };
-  void send_control(control what);
-  /// Returns true if pausing goes through the guard, which tracks each cause of a pause separately.
-  [[nodiscard]] bool is_held_by_guard() const { return vm_.is_replicated() || vm_.state.pauses; }
 
   guard_hook& guard_;
   std::optional<qmp_client> qmp_;

@@ -101,8 +101,7 @@ void resize_hook::record_size(std::uint64_t set_index, const machine_size& size)
 /// Reports the current size if part of the applied spec has to wait for the next start.
 void resize_hook::add_to_report(pb::VmReport_One& report) const {
   if (!vm_.wanted || vm_.wanted->outgrown() || vm_.plan.set_index < vm_.wanted->set_index()) return;
-  if (vm_.plan.vcpus == 0) return;                       // the start has not been planned yet
-  if (vm_.is_qemu() && vm_.plan.vcpus_max == 0) return;  // started by an earlier version
+  if (vm_.plan.vcpus == 0) return;  // the start has not been planned yet
   auto wants = wanted();
   auto has = present();
   std::ranges::sort(wants.forwards);

@@ -84,9 +84,7 @@ bool snapshots_hook::is_diskless() const {
   return own != nullptr && !is_in_sync(*own);
 }
 
-bool snapshots_hook::has_change_maps() const {
-  return vm_.is_up() && vm_.is_replicated() && vm_.state.supports_backups;
-}
+bool snapshots_hook::has_change_maps() const { return vm_.is_up() && vm_.is_replicated(); }
 
 std::vector<disks::view_source> snapshots_hook::disks_to_snapshot() const {
   std::vector<disks::view_source> out;

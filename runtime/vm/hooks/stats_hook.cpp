@@ -46,11 +46,10 @@ void stats_hook::reconcile() {
 void stats_hook::track() {
   const auto& state = vm_.state;
   const auto pid = vm_.is_alive() && state.phase != guard_phase::exited ? state.pid : 0;
-  const auto& disks = state.can_hotplug ? state.disks : vm_.plan.disks;
-  if (vm_.wanted == tracked_vm_ && pid == tracked_pid_ && disks == tracked_disks_) return;
+  if (vm_.wanted == tracked_vm_ && pid == tracked_pid_ && state.disks == tracked_disks_) return;
   tracked_vm_ = vm_.wanted;
   tracked_pid_ = pid;
-  tracked_disks_ = disks;
+  tracked_disks_ = state.disks;
   if (pid == 0) return recorder_->track(tracked_vm_, std::nullopt);
   stats::source where{.pid = pid,
                       .pid_start = state.pid_start,
@@ -58,7 +57,7 @@ void stats_hook::track() {
                       .relay = vm_.is_replicated() ? state.guard_pid : 0,
                       .links = vm_.plan.taps,
                       .network_space = vm_.plan.network_space};
-  for (const auto& id : disks) where.disks.push_back(vm_.directory_of_disk(id) + "/data");
+  for (const auto& id : state.disks) where.disks.push_back(vm_.directory_of_disk(id) + "/data");
   if (const auto& image = tracked_vm_->spec().qemu().disk_image(); vm_.is_qemu() && !image.empty())
     where.disks.push_back(image);
   recorder_->track(tracked_vm_, std::move(where));

@@ -171,9 +171,6 @@ void suspension_hook::add_run_status(pb::MemoryReport& out) const {
     out.set_bytes(all);
     out.set_percent(
         static_cast<std::uint32_t>(all == 0 ? 0 : std::min(saver.bytes, all) * 100 / all));
-  } else if ((is_requested || by_host) && has_guest() && vm_.plan.shape.empty()) {
-    not_saved(
-        "it was started by an earlier version of Blixard; it can be suspended after a restart");
   } else if (is_requested && release_deadline_ms_ && vm_.now_ms >= *release_deadline_ms_) {
     not_saved("the guest has not released its attached backup");
   } else if (saver.status == step::not_saved && (is_requested || by_host) &&

@@ -121,8 +121,7 @@ std::string device_in(std::string_view qdev) {
 void change_medium(const std::string& drive, const std::string& file, const json& inserted,
                    std::vector<file_command>& steps) {
   const auto name = file.empty() ? file : fdset_path(file);
-  // A QEMU that an earlier release started has opened the file by its path.
-  if (const auto has = inserted.value("file", json("")); has == name || has == file) return;
+  if (inserted.value("file", json("")) == name) return;
   json what{{"id", drive}, {"force", true}};
   if (!file.empty())
     what.update({{"filename", name}, {"format", "raw"}, {"read-only-mode", "read-only"}});

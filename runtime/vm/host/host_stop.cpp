@@ -11,6 +11,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/files.hpp"
 #include "runtime/guard/shared/record.hpp"
 
 namespace blixard::vm {
@@ -56,6 +57,21 @@ bool has_migrating_vms(const std::string& data_dir) {
         (state->is_migrating_in || state->is_migrating_out))
       return true;
   return false;
+}
+
+std::vector<std::string> vms_with_old_guards(const std::string& data_dir) {
+  std::vector<std::string> out;
+  std::error_code failed;
+  for (std::filesystem::directory_iterator vm{data_dir + "/vms", failed}, end; !failed && vm != end;
+       vm.increment(failed)) {
+    const auto state = decode_state(read_file(vm->path() / name_of::state).value_or(""));
+    if (!state || state->has_fence || state->boot != boot_id_hash()) continue;
+    const auto plan = decode_plan(read_file(vm->path() / name_of::spec).value_or(""));
+    if (open_process(static_cast<pid_t>(state->guard_pid), state->guard_start))
+      out.push_back(plan ? plan->name : vm->path().string());
+  }
+  std::ranges::sort(out);
+  return out;
 }
 
 stopping_vms::stopping_vms(const std::string& data_dir) : directory_(data_dir + "/vms") {

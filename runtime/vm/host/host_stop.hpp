@@ -19,6 +19,10 @@ namespace blixard::vm {
 /// Returns true while a live migration to or from this host has neither finished nor been undone.
 [[nodiscard]] bool has_migrating_vms(const std::string& data_dir);
 
+/// Returns the names of the running VMs whose guards are from release 0.9.0 or earlier, which this
+/// program cannot adopt.
+[[nodiscard]] std::vector<std::string> vms_with_old_guards(const std::string& data_dir);
+
 /// A set of VMs that have been asked to shut down.
 class stopping_vms {
  public:

@@ -109,8 +109,7 @@ tl::expected<void, error> choose_kernel(launch_plan& plan, qemu_request& r,
                                         const launch_context& context) {
   if (!r.kernel.empty() || !r.disk_image.empty() || r.boots_from_disk) return {};
   // Earlier releases started the default guest as a microvm, whose shape has no machine type.
-  r.prefers_q35 =
-      context.incoming == nullptr ? !context.has_older_nodes : !context.incoming->machine.empty();
+  r.prefers_q35 = context.incoming == nullptr || !context.incoming->machine.empty();
   if (!context.guest_kernel.empty()) {
     r.kernel = absolute(context.guest_kernel);
     r.initrd = absolute(context.guest_initrd);
@@ -361,9 +360,8 @@ tl::expected<void, error> plan_machine(launch_plan& plan, qemu_request& r, const
   if (vm.has_test()) mimic_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;
-  r.vhost_compatible = r.accelerator == "kvm" && offer.has_queue_reset && !r.windows.e1000e &&
-                       !context.has_older_nodes;
-  r.offers_trim = !context.has_older_nodes;
+  r.vhost_compatible = r.accelerator == "kvm" && offer.has_queue_reset && !r.windows.e1000e;
+  r.offers_trim = true;
   r.has_4k_blocks = vm.has_4k_blocks();
   r.uses_io_thread = offer.has_safe_io_threads;
   if (auto same = apply_incoming(r, context); !same) return same;

@@ -47,9 +47,6 @@ struct launch_context {
   const std::map<std::string, std::string>* devices = nullptr;
   /// If the node has no VM network, guests get user-mode networking (user_network.hpp).
   bool has_nat = false;
-  /// The cluster is below feature level 3. A guest then boots with hardware that the nodes of
-  /// earlier releases can also give it.
-  bool has_older_nodes = false;
   /// Set, with `incoming`, for a warm start, which is a new run from a snapshot's memory. Called on
   /// the complete request to adapt request and shape to each other.
   std::function<tl::expected<void, error>(qemu_request&)> fit = {};

@@ -54,14 +54,10 @@ disk_snapshot::steps disk_snapshot::cleanup_steps() const {
     const auto remove = [&](const char* what) {
       out.push_back({"blockdev-del", json{{"node-name", name(what, i)}}.dump(), {}});
     };
-    const auto job = name("copy", i);  // earlier releases copied with a job, into "target"
-    out.push_back({"block-job-cancel", json{{"device", job}, {"force", true}}.dump(), {}});
-    out.push_back({"job-dismiss", json{{"id", job}}.dump(), {}});
     remove("view");
     out.push_back({connect_device_to, std::to_string(i), block_names_[i].node});
     remove("filter");
     remove("saved");
-    remove("target");
   }
   return out;
 }
@@ -163,8 +159,7 @@ void disk_snapshot::start(snapshot_request order, snapshot_info info) {
   });
 }
 
-/// A cancelled job of an earlier release keeps its block nodes for a moment, so the removal is
-/// repeated until no node is left.
+/// Repeats the removal until no block node is left.
 void disk_snapshot::clear() {
   enter(stage::steps, copy_poll_ms);
   guest_.execute({"query-named-block-nodes", R"({"flat":true})"}, [this](const auto& a) {

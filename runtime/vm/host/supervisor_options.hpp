@@ -105,7 +105,6 @@ struct supervisor_options {
   std::uint32_t link_mtu = 0;
   bool has_ipv6 = false;  // the VM network carries IPv6
   bool has_nat = false;   // without a VM network, guests get QEMU's user-mode network
-  const std::atomic<std::uint32_t>* level = nullptr;  // the cluster's; null means the highest
   std::string network_space;
   /// This host's passthrough devices, by name (device_address.hpp).
   std::map<std::string, std::string> devices;

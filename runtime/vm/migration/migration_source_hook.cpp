@@ -29,7 +29,6 @@ std::string as_one_line(const std::string& text) {
 describe::reason why_not_migratable(const launch_plan& plan, const guard_state& state) {
   using describe::make_reason;
   if (plan.backend != backend_kind::qemu) return make_reason(pb::Why::RUN_IS_PROCESS);
-  if (!state.can_migrate || plan.shape.empty()) return make_reason(pb::Why::RUN_IS_OLD);
   if (!state.disks.empty() && plan.copied.directories.empty())
     return make_reason(pb::Why::RUN_NOT_COPIED);
   if (!plan.forwards.empty()) return make_reason(pb::Why::RUN_HAS_FORWARDS);

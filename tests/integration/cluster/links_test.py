@@ -301,7 +301,7 @@ class TwoNetworks(Hosts):
             wrapper = pathlib.Path(node.program)
             wrapper.write_text(wrapper.read_text().replace(released.RELEASED, BIN))
             self.add_second_address(node)
-            eventually("the upgraded nodes answer", lambda: node.number == sum(
+            eventually("all nodes answer", lambda: all(
                 one["answered"] for one in node.ok("cluster", "network")["nodes"]))
         self.wait_for_first_network()
         with switches.hung_switch(0):

@@ -36,7 +36,6 @@ ELSEWHERE = {
     "integration/stores/site_test.py": {"image.lost", "restore.unfinished"},
     "integration/stores/standby_test.py": {"standby.late", "standby.does_not_fit", "standby.split_brain"},
     "integration/page/backups_test.py": {"backup.missing", "policy.paused"},
-    "integration/compat/rolling_test.py": {"vm.old_guard"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.
 QEMU = """#!/bin/bash
@@ -71,7 +70,6 @@ class ProblemCase(Case):
     def watch(self, nodes, tls=None):
         self.nodes, self.tls = nodes, tls
         self.receiver = self.enterContext(Receiver())
-        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
         nodes.ok("cluster", "set", "--notify-after", "1s")
         nodes.ok("notify", "create", "ops", "--webhook", self.receiver.url + "/json", "--severity", "info")
 

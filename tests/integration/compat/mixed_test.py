@@ -4,20 +4,14 @@
 The nodes' states must stay equal throughout the upgrade, whichever version is the leader. Once all members run the
 new version, the feature level rises and the released version is no longer admitted.
 """
-import json
-import os
 import pathlib
-import subprocess
 import sys
 
-os.environ.setdefault("BLIXARD_RELEASED", "d13cc1e")
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from certificates import Certificates  # noqa: E402
-from harness import BIN, Case, Cluster, Exited, Node, environment, eventually, main, run  # noqa: E402
-from released import RELEASED, RELEASES, WANTED, needs_release  # noqa: E402
+from harness import BIN, Case, Cluster, Exited, Node, eventually, main  # noqa: E402
+from released import LEVEL_MIN, RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 CURRENT = BIN
 
 
@@ -52,12 +46,11 @@ class MixedVersions(Case):
         cluster.ok("node", "cordon", "3")
         cluster.ok("vm", "start", f"{tag}-a0")
         cluster.ok("node", "uncordon", "3")
-        if self.level(cluster)[0] >= 1:
-            self.work_of_level_1(cluster, tag)
+        self.work_with_resources(cluster, tag)
 
-    def work_of_level_1(self, cluster, tag):
-        """Runs each command that feature level 1 added, with both successful and rejected cases. At that level
-        rejections are part of the state, as the stored responses for clients that send a sequence number.
+    def work_with_resources(self, cluster, tag):
+        """Runs the commands of each resource, with both successful and rejected cases. The responses are part of the
+        state, because this client sends sequence numbers.
         """
         image = self.directory / "image.raw"
         image.write_bytes(b"\1" * 4096)
@@ -97,9 +90,9 @@ class MixedVersions(Case):
                 ("fail", f"quota delete {tag}"),
                 ("ok", f"vm set {tag} --memory 48M --label a=b"),
                 ("fail", f"vm set {tag}-b0 --vcpus 64"),
-                ("fail", f"vm move {tag}-b0 --to 2"),
+                ("fail", f"vm migrate {tag}-b0 --to 2"),
                 ("ok", f"vm create {tag}-moves --memory 32M --command 'sleep 600'"),
-                ("ok", f"vm move {tag}-moves"),
+                ("ok", f"vm migrate {tag}-moves"),
                 ("fail", "image delete none"),
                 ("ok", "cluster set --voters 3"),
                 ("fail", "cluster set --voters 4"),
@@ -115,31 +108,20 @@ class MixedVersions(Case):
         cluster.ok("wait", "vm", f"{tag}-ends", "--for=stopped")
         eventually("the VM has crashed three times", lambda: cluster.ok("vm", "show", f"{tag}-dies")["crashes"] >= 3)
         cluster.ok("vm", "delete", f"{tag}-dies")
-        # Options that feature level 2 adds to these commands.
-        is_supported = self.level(cluster)[0] >= 2
-        for words in (
-            ("cluster", "set", "--voters", "5", "--failover-after", "9s"),
-            ("network", "create", f"{tag}-vlan", "--bridge", "br0", "--vlan", "20"),
-            ("vm", "set", f"{tag}-a1", "--max-per-node", "2"),
-        ):
-            code, answer = cluster.ctl(*words)
-            self.assertEqual(code == 0, is_supported, (words, answer))
         for line in (
+            "cluster set --voters 5 --failover-after 9s",
+            f"network create {tag}-vlan --bridge br0 --vlan 20",
+            f"vm set {tag}-a1 --max-per-node 2",
             f"network create {tag}-lan --bridge br0 --subnet 192.0.2.0/24 --floating 192.0.2.9",
             f"rule create {tag}-out --outbound --deny --port 25",
             f"service create {tag} --select app=web --publish 80:80 --network {tag}-lan",
             f"service delete {tag}",
             f"network delete {tag}-lan",
+            f"vm create {tag}-named --memory 32M --disk 1M --stopped",
+            f"vm set {tag}-named --services off --track-changes",
+            f"vm rename {tag}-named {tag}-renamed",
         ):
-            code, answer = cluster.ctl(*line.split())
-            self.assertEqual(code == 0, self.level(cluster)[0] >= 3, (line, answer))
-        # Feature level 4 adds settings, and records more about a rename.
-        cluster.ok("vm", "create", f"{tag}-named", "--memory", "32M", "--disk", "1M", "--stopped")
-        for line in (f"vm set {tag}-named --services off", f"vm set {tag}-named --track-changes"):
-            code, answer = cluster.ctl(*line.split())
-            self.assertEqual(code == 0, self.level(cluster)[0] >= 4, (line, answer))
-        self.assertEqual(cluster.ctl("vm", "rename", f"{tag}-named", f"{tag}-renamed")[0] == 0,
-                         self.level(cluster)[0] >= 3)
+            cluster.ok(*line.split())
 
     def assert_same_state(self, cluster):
         found = {digest for _, digest in cluster.digests()}
@@ -157,40 +139,6 @@ class MixedVersions(Case):
         status = cluster.node(1).ok("cluster", "status")
         return status["level"], status.get("behind", [])
 
-    def test_permissions_are_enabled_once_all_members_support_them(self):
-        certs = Certificates(self.directory / "certs", 1, 2, 3)
-        cluster = Cluster(self.directory, ["--backend", "process"])
-        cluster.client_env = certs.env("client")
-        self.clusters.append(cluster)
-        for number, program in enumerate((RELEASED, CURRENT, CURRENT), 1):
-            cluster.program = program
-            cluster.add(*certs.flags(f"node-{number}"))
-        cluster.wait_ready().wait_voters()
-
-        def create(node, seq):
-            line = json.dumps({"id": 1, "cmd": f"vm create v{seq} --stopped", "client": "c", "seq": seq})
-            out = run("ctl", "--connect", node.address, "--jsonl", stdin=line + "\n", env=cluster.client_env)[1]
-            self.assertEqual(json.loads(out)["op"], "ok", out)
-
-        for leader in (1, 2):
-            cluster.make_leader(cluster.node(leader))
-            for node in cluster:
-                create(node, leader)
-            self.assertEqual(cluster.node(2).ctl("access", "revoke", "*")[1]["error"]["code"], "unsupported")
-            self.assert_same_state(cluster)
-        self.update(cluster, 1, CURRENT)
-        eventually("the feature level has risen", lambda: self.level(cluster)[0] >= 2)
-        for node in cluster:
-            create(node, 2)
-            create(node, 3)
-        cluster.ok("access", "grant", "admin", "viewer", "--tenant", "*")
-        self.assertEqual(cluster.ctl("vm", "delete", "v3")[1]["error"]["code"], "permission_denied")
-        self.assert_same_state(cluster)
-        code = subprocess.run([RELEASED, "ctl", "--connect", cluster.node(1).address, "vm", "delete", "v3"],
-                              env=environment(**cluster.client_env), stdin=subprocess.DEVNULL, capture_output=True,
-                              check=False).returncode
-        self.assertEqual(code, 4, "permissions must apply to a released client too")
-
     def test_states_stay_equal_until_all_are_upgraded_and_then_the_old_version_is_rejected(self):
         cluster = self.start(RELEASED, CURRENT, RELEASED)
         self.work(cluster, "one")
@@ -202,10 +150,7 @@ class MixedVersions(Case):
         self.update(cluster, 1, CURRENT)
         old, behind = self.level(cluster)
         current_level = cluster.node(1).ok("node", "show", "1")["level"]
-        if WANTED == RELEASES[-1] and old == current_level:  # no feature level was added since that release
-            self.assertEqual(behind, [])
-            self.assert_same_state(cluster)
-            return
+        self.assertEqual(old, LEVEL_MIN)
         self.assertLess(old, current_level)
         self.assertEqual(behind, [3])
         cluster.node(3).terminate()
@@ -218,17 +163,9 @@ class MixedVersions(Case):
 
         cluster.node(3).terminate()
         cluster.node(3).program = RELEASED
-        if old == 0:  # this release predates feature levels
+        with self.assertRaises(Exited) as ended:
             cluster.node(3).start()
-            eventually(
-                "the old version logs why it is rejected",
-                lambda: "supports feature level 0" in cluster.node(3).log(),  # the peer's wording
-            )
-            self.assertFalse(cluster.node(3).is_ready())
-        else:
-            with self.assertRaises(Exited) as ended:
-                cluster.node(3).start()
-            self.assertIn(f"knows those up to {old}", str(ended.exception))
+        self.assertIn(f"knows those up to {old}", str(ended.exception))
         cluster.node(1).ok("kv", "put", "and", "on")
 
         old_node = Node(self.directory, 9, ["--backend", "process"])

@@ -13,10 +13,9 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
 import recording_disk  # noqa: E402
-import released  # noqa: E402
 from api import Api  # noqa: E402
 from disk import fill, mount  # noqa: E402
-from harness import BIN, TIMEOUT, Case, Cluster, environment, eventually, full, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, full, main, run  # noqa: E402
 
 SECONDS = 300  # for a boot of Linux, and for a whole move
 # Writes scattered blocks to each disk and to a copy of it in memory, which a reboot would lose.
@@ -38,7 +37,6 @@ class Moves(Case):
         self.ssd = pool or self.directory / "ssd"
         self.ssd.mkdir(exist_ok=True)
         self.nodes = self.cluster(3, "--backend", "qemu")
-        eventually("the feature level is 5", lambda: self.nodes.ok("cluster", "status")["level"] >= 5)
         self.nodes.ok("pool", "add", "ssd", str(self.ssd))
 
     def create(self, *flags):
@@ -172,28 +170,6 @@ class Moves(Case):
         own.start()
         self.assert_moved(2)
         self.assertNotIn("restarted here", self.text("vm show db"))
-
-    @full
-    @released.needs("69aca02")
-    def test_it_is_refused_beside_an_older_node(self):
-        self.nodes = Cluster(self.directory, ["--backend", "qemu"])
-        self.clusters.append(self.nodes)
-        for program in (released.program("69aca02"), BIN, BIN):
-            self.nodes.program = program
-            self.nodes.add()
-        self.nodes.wait_ready().wait_voters()
-        eventually("the feature level is 4", lambda: self.nodes.ok("cluster", "status")["level"] == 4)
-        (self.directory / "ssd").mkdir()
-        self.nodes.ok("pool", "add", "ssd", str(self.directory / "ssd"))
-        self.create()
-        before = self.vm()["node"]
-        for node in self.nodes:
-            for line in ("disk move db --pool ssd --live", "vm migrate db --dry-run"):
-                self.assertEqual(node.ctl(*line.split())[1]["error"]["code"], "unsupported")
-        self.assertEqual((self.disk()["pool"], self.vm()["node"]), ("default", before))
-        self.nodes.ok("disk", "move", "db", "--pool", "ssd")
-        self.nodes.ok("vm", "migrate", "db", "--wait", timeout=SECONDS)
-        self.assertEqual(len(set(self.nodes.digests())), 1)
 
     def test_a_migration_that_would_restart_the_guest_says_so_first(self):
         self.start()

@@ -13,7 +13,6 @@ sys.path.insert(0, str(HERE.parent / "lib"))
 import efi_guest  # noqa: E402
 import lan  # noqa: E402
 import libvirt_host  # noqa: E402
-import released  # noqa: E402
 from harness import BACKGROUND_TIMEOUT, Case, Cluster, eventually, full, main  # noqa: E402
 
 MAC = "52:54:00:12:34:01"
@@ -32,7 +31,6 @@ class Export(Case):
 
     def start(self):
         self.nodes = self.cluster(1, "--backend", "qemu", "--network", "routed")
-        eventually("the feature level is 5", lambda: self.ok("cluster", "status")["level"] >= 5)
 
     def ok(self, *words):
         return self.nodes.ok(*map(str, words), timeout=BACKGROUND_TIMEOUT)
@@ -135,14 +133,11 @@ class Export(Case):
         self.assertGreater(self.count_in_cluster(), count)
 
     @full
-    @released.needs("69aca02")
-    def test_a_tenants_running_and_suspended_vm_is_exported_from_an_older_node(self):
+    def test_a_tenants_running_and_suspended_vm_is_exported(self):
         self.nodes = Cluster(self.directory, ["--backend", "qemu", "--network", "routed"])
         self.clusters.append(self.nodes)
-        self.nodes.program = released.program("69aca02")
         self.nodes.add()
         self.nodes.wait_ready()
-        eventually("the feature level is 4", lambda: self.ok("cluster", "status")["level"] == 4)
         self.add_tpm_counter()
         self.ok("vm", "create", "shop/pc", "--image", "counter", "--tpm", "--memory", "32M", "--wait")
         self.first_count(lambda: "\n".join(self.ok("vm", "logs", "shop/pc")["lines"]) + "\n")

@@ -4,7 +4,8 @@ import pathlib
 import subprocess
 import unittest
 
-RELEASES = ("d13cc1e", "f3ebe34", "343664e", "eb9338e", "69aca02")  # oldest first
+RELEASES = ("d13cc1e", "f3ebe34", "343664e", "eb9338e", "69aca02", "8cf9d70")  # oldest first
+LEVEL_MIN = 5  # the feature level of the newest one
 BESIDE_CHECKOUT = pathlib.Path(__file__).resolve().parents[4] / "shared/compat"
 BUILT = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "blixard/releases"
 DIRECTORY = pathlib.Path(os.environ.get("BLIXARD_RELEASES") or (BESIDE_CHECKOUT if BESIDE_CHECKOUT.exists() else BUILT))

@@ -21,20 +21,22 @@ import subprocess
 import sys
 import time
 import unittest
+from typing import TypeVar
 from xml.etree import ElementTree
 
 SEED = int(os.environ.get("TEST_SEED") or random.SystemRandom().randrange(1, 1 << 31))
 IS_QUICK = os.environ.get("TEST_TIER") == "quick"
 IS_LISTING = os.environ.get("TEST_TIER") == "list"
+Marked = TypeVar("Marked")
 
 
 class Timeout(AssertionError):
     """Something did not happen in time."""
 
 
-def full(case_or_class):
+def full(case_or_class: Marked) -> Marked:
     """Marks a case, or a class of cases, that only `scripts/test --full` runs."""
-    case_or_class.is_full = True
+    setattr(case_or_class, "is_full", True)
     return case_or_class
 
 

@@ -9,7 +9,7 @@ HELLO, RAFT, COMMAND, PLANNED, QUERY, LOCAL, ANSWER, LEASE, LEASE_GRANT, ADMIN =
 CRITICAL, HIGH, NORMAL, LOW = range(4)
 CLIENT, PEER = 0, 1
 MAIN, BULK, DISK = range(3)
-LEVEL = 5  # limits::level; a cluster at this feature level rejects peers that support only lower ones
+LEVEL = 6  # limits::level; a cluster at this feature level rejects peers that support only lower ones
 MAX_FRAME = 8 << 20
 
 

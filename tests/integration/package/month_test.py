@@ -43,7 +43,7 @@ from machine import NoMachine, clean_root
 from package_test import package
 from suite import full, main
 
-RELEASE, LEVEL = "69aca02", 5  # the release that is updated, and the feature level afterwards
+RELEASE, LEVEL = "8cf9d70", 6  # the release that is updated, and the feature level afterwards
 GUEST, FLOATING = f"{lan.PREFIX}20", f"{lan.PREFIX}50"
 KERNEL = "linux-image-test"  # upgrading a package with such a name makes the example hook request a reboot
 SECONDS = 600
@@ -295,7 +295,6 @@ class Month(unittest.TestCase):
                            lambda: [self.query(f"node show {number}")[key] for key in ("state", "version")] ==
                            ["ready", repack.version_of(self.site.package)], SECONDS)
             eventually("the feature level is raised", lambda: self.query("cluster status")["level"] >= LEVEL, SECONDS)
-            self.site.known_problems = ["vm.old_guard"]
 
     def test_03_apply_a_stack(self):
         with self.step("apply a stack"):
@@ -310,12 +309,9 @@ class Month(unittest.TestCase):
 
     def test_04_move_the_vm_and_the_address(self):
         source = self.node_of_db()
-        with self.step("migrate live, for a new guard"):
-            [problem] = self.problems()
-            self.assertIn("vm migrate", problem["fix"])
+        with self.step("migrate live"):
             self.blixard("vm migrate db --live --until-done")
             self.assertNotEqual(self.node_of_db(), source)
-            self.site.known_problems = []
         [holder], since = self.holders(), f"--since=@{int(time.time())}"
         with self.step("move the address" + (" and the VM" if holder == self.node_of_db() else "")):
             self.blixard(f"node drain {holder} --keep-replicas")

@@ -16,9 +16,11 @@ import tempfile
 import time
 import unittest
 
+import repack
 from machine import Machine, NoMachine
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import released  # noqa: E402
 from debian_root import dependencies_of, this_release  # noqa: E402
 from suite import full, main  # noqa: E402
 
@@ -75,7 +77,7 @@ class File(unittest.TestCase):
         self.assertEqual(pack().read_bytes(), first)
 
 
-class Service(unittest.TestCase):
+class InContainer(unittest.TestCase):
     release = this_release()
 
     @classmethod
@@ -121,6 +123,21 @@ class Service(unittest.TestCase):
             self.assertLess(time.monotonic(), end, f"process {old_pid} was not replaced")
             time.sleep(0.2)
 
+    def assert_refused(self, deb, *words):
+        """Checks that the installation of a package in the container fails, and changes nothing."""
+        def installed():
+            return self.main_pid(), self.vm_pids(), self.run_inside("dpkg-query", "--show", "--showformat",
+                                                                    "${Status} ${Version}", "blixard")
+
+        before = installed()
+        done = self.machine.run("apt-get", "install", "--yes", deb, check=False)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        for word in words:
+            self.assertIn(word, done.stdout)
+        self.assertEqual(installed(), before)
+
+
+class Service(InContainer):
     def test_2_init_and_the_first_vm_create_works(self):
         for compiler in ("cc", "c++", "clang", "cmake"):
             self.assertNotEqual(self.machine.run("which", compiler, check=False).returncode, 0)
@@ -209,7 +226,12 @@ class Service(unittest.TestCase):
 
     def test_4_an_upgrade_keeps_vms_running(self):
         node, vms = self.main_pid(), self.vm_pids()
-        self.run_inside("apt-get", "install", "--yes", self.newer_package())
+        newer, settings = self.newer_package(), self.root / SETTINGS
+        valid = settings.read_text()
+        settings.write_text(valid + "copies-after = '5m'\n")
+        self.assert_refused(newer, "has the key copies_after", "Rename it to replicas_after")
+        settings.write_text(valid)
+        self.run_inside("apt-get", "install", "--yes", newer)
         self.wait_for_restart(node)
         self.wait_for_output(r"web +running", "blixard", "vm", "list")
         self.assertEqual(self.vm_pids(), vms)
@@ -279,6 +301,31 @@ class Service(unittest.TestCase):
         self.machine.process.wait(timeout=DEADLINE_SECONDS)
         [console] = (self.root / "var/lib/blixard/vms").glob("*/console.log")
         self.assertIn("blixard guest powers off", console.read_text(errors="replace"))
+
+
+@full
+@released.needs("69aca02")
+@released.needs("8cf9d70")
+class OldRelease(InContainer):
+    def install_release(self, commit):
+        repack.released(self.deb, commit, pathlib.Path(released.program(commit)), self.root / f"root/{commit}.deb")
+        self.run_inside("apt-get", "install", "--yes", f"/root/{commit}.deb")
+
+    def test_the_update_is_refused_until_the_node_and_its_guards_are_of_the_previous_release(self):
+        (self.root / "root/new.deb").write_bytes(self.deb.read_bytes())
+        self.install_release("69aca02")
+        self.run_inside("blixard", "init", "--address", "127.0.0.1")
+        self.run_inside("blixard", "vm", "create", "web", "--disk", "8M", "--wait", "--timeout", DEADLINE_SECONDS)
+        self.assert_refused("/root/new.deb", "the running node has version 0.9.0", "Update all hosts to 0.10.0 first")
+        self.install_release("8cf9d70")
+        self.wait_for_output('"level":5', "blixard", "ctl", "-o", "json", "cluster", "status")
+        self.assert_refused("/root/new.deb", "cannot take them over: web.", "restart them with 0.10.0")
+        self.run_inside("blixard", "vm", "restart", "web", "--wait", "--timeout", DEADLINE_SECONDS)
+        node, vms = self.main_pid(), self.vm_pids()
+        self.run_inside("apt-get", "install", "--yes", "/root/new.deb")
+        self.wait_for_restart(node)
+        self.wait_for_output(r"web +running", "blixard", "vm", "list")
+        self.assertEqual(self.vm_pids(), vms)
 
 
 @full

@@ -38,7 +38,8 @@ def newer(package: pathlib.Path, result: pathlib.Path) -> pathlib.Path:
 def released(package: pathlib.Path, commit: str, program: pathlib.Path, result: pathlib.Path) -> pathlib.Path:
     """Returns a package with a released program, and with the units and scripts of its commit."""
     root = _extract(package, result)
-    (root / "DEBIAN/md5sums").unlink()
+    for name in ("md5sums", "preinst"):
+        (root / "DEBIAN" / name).unlink()
     shutil.copyfile(program, root / "usr/bin/blixard")
     _output("patchelf", "--force-rpath", "--set-rpath", "/usr/lib/blixard", root / "usr/bin/blixard")
     units = root / "usr/lib/systemd/system"
@@ -46,7 +47,7 @@ def released(package: pathlib.Path, commit: str, program: pathlib.Path, result: 
     units.mkdir()
     places = {"maintain": "usr/libexec/blixard/maintain", "sysusers.conf": "usr/lib/sysusers.d/blixard.conf",
               "tmpfiles.conf": "usr/lib/tmpfiles.d/blixard.conf",
-              **{script: f"DEBIAN/{script}" for script in ("postinst", "prerm", "postrm")}}
+              **{script: f"DEBIAN/{script}" for script in ("preinst", "postinst", "prerm", "postrm")}}
     for name in _output("git", "ls-tree", "--name-only", f"{commit}:apps/package").split():
         if name in places or name.endswith(".in"):
             text = _output("git", "show", f"{commit}:apps/package/{name}")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Drives the rarer and slower tasks of the web UI, and opens it on a witness and beside a node of an older release."""
+"""Drives the rarer and slower tasks of the web UI, and opens it on a witness."""
 import pathlib
 import re
 import sys
@@ -7,14 +7,12 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import recording_disk  # noqa: E402
-from demo_cluster import DemoCluster  # noqa: E402
 from disk import fill, mount  # noqa: E402
 from furnished_cluster import FurnishedCluster  # noqa: E402
 from harness import Cluster, eventually, free_port, main  # noqa: E402
 from page_case import PageCase  # noqa: E402
 from rebooting_host import RebootingHost  # noqa: E402
 from receiver import Receiver, mail_server  # noqa: E402
-from released import needs, program  # noqa: E402
 
 SMALL = "--backend qemu --memory 32M --stop-timeout 1"
 ALL_SCREENS = ("", "vms", "vm/default/db", "nodes", "node/host-1", "activity", "storage", "storage?tab=pools",
@@ -281,38 +279,6 @@ class OnAWitness(PageCase):
             self.open(path)
             self.b.sees(text, "main")
             self.assertEqual(self.b.text("main [role=alert]"), "")
-
-
-class UpdatingCluster(DemoCluster):
-    """Only node 1 has been updated, and an older node leads."""
-
-    def add_node(self, *flags):
-        self.nodes.program = program("343664e")
-        return super().add_node(*flags)
-
-    def start(self):
-        updated = self.nodes.program
-        super().start()
-        self.nodes[0].terminate()
-        self.nodes[0].program = updated
-        self.nodes[0].start()
-        self.nodes.wait_ready().make_leader(self.nodes[1])
-
-
-@needs("343664e")
-class DuringAnUpdate(PageCase):
-    cluster_class = UpdatingCluster
-
-    def test_every_screen_loads(self):
-        errors = {}
-        for path in ALL_SCREENS:
-            self.open(path)
-            self.b.sees("^(?!.*(Checking|Loading)…)", "main")
-            self.inspect(f"updating-{path}")
-            errors[path] = self.b.text("main [role=alert]")
-        self.assertEqual({path: text for path, text in errors.items() if text}, {})
-        self.open("vms")
-        self.b.sees("grafana", "main")
 
 
 if __name__ == "__main__":

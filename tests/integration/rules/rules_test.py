@@ -33,6 +33,9 @@ class RulesTest(unittest.TestCase):
         *(("runtime/state/a.cpp", code, "bypasses") for code in (
             "c.set_state(pb::Disk::COPY_OUT);", "disk.clear_copies();", "disk.mutable_copies()->RemoveLast();",
             "forget_replicas(disk);", "request_removals(all, lists);", "place_replica(vm, request, 0);")),
+        *((path, code, "feature level") for path in ("actors/a.cpp", "runtime/cli/a.cpp", "runtime/guard/a.cpp")
+          for code in ("if (now >= links_level) go();", "if (nodes->level == 0) go();", "spec s{.level = 3};",
+                       "if (status.level() < 2) go();")),
         ("runtime/vm/a.cpp", '#include "metrics/registry.hpp"', "runtime/ may not include metrics/"),
         ("runtime/vm/a.cpp", '#include "actors/raft/raft.hpp"', "runtime/ may not include actors/"),
         ("runtime/net/a.cpp", '#include "runtime/client/port.hpp"', "runtime/net/ may not include runtime/client/"),
@@ -84,6 +87,8 @@ class RulesTest(unittest.TestCase):
         ("runtime/vm/a.cpp", "// tests/unit/vm/guards has them all", "tests/unit/vm/guards is not"),
     ]
     ALLOWED = [
+        ("runtime/state/a.cpp", "if (w.level() >= links_level || in.level == 0) go();"),
+        ("actors/a.cpp", "if (in.level < limits::level_min || in.level >= recovered_retention_level) go();"),
         ("actors/a.cpp", '#include "runtime/consensus/raft/core.hpp"\n#include "metrics/registry.hpp"'),
         ("runtime/client/a.cpp", '#include "runtime/client/port.hpp"\n#include "runtime/base/text/units.hpp"'),
         ("runtime/state/rules/vm/a.cpp", '#include "runtime/state/rules/data/disks.hpp"'),

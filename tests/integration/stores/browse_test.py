@@ -233,11 +233,10 @@ class Browse(BackedUp):
         self.start_node(released.program("343664e"))
         self.shell("mke2fs -q -t ext4 disk.raw 16M")
         self.back_up_disk()
-        self.assertEqual(self.node.ctl("backup", "files", "web")[1]["error"]["code"], "unsupported")
         self.node.terminate()
         self.node.program = BIN
         self.node.start()
-        eventually("the cluster has level 5", lambda: self.nodes.wait_ready().ok("cluster", "status")["level"] >= 5)
+        self.nodes.wait_ready()
         self.assertIn("format of an earlier release", self.files()["web"]["problem"])
 
 

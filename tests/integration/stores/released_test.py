@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests that the snapshots and backups of the last release still list, restore and expire after an update."""
+"""Tests that the snapshots and backups of release 343664e still list, restore and expire after an update."""
 import os
 import subprocess
 
@@ -29,10 +29,13 @@ class Released(BackedUp):
         subprocess.run(["qemu-img", "convert", "-O", "raw", file, file.with_suffix(".raw")], check=True)
         return counting_disk.stored_count(file.with_suffix(".raw").read_bytes())
 
-    def update(self, node):
-        node.terminate()
-        node.program = BIN
-        node.start()
+    def update(self, cluster):
+        for node in cluster:
+            node.terminate()
+            node.program = BIN
+        for node in cluster:
+            node.start()
+        cluster.wait_ready()
 
     def test_old_snapshots_and_backups_work_and_new_backups_displace_them(self):
         cluster = Cluster(self.directory, ["--backend", "qemu", "--disk", "10G", "--memory", "4G"], self.restic.env)
@@ -50,13 +53,9 @@ class Released(BackedUp):
         self.back_up(cluster)
         cluster.ok("snapshot", "create", "web@old")
 
-        # Until all nodes are updated, a backup has the format that every node can read.
-        self.update(cluster.node(1))
-        cluster.wait_ready()
         self.back_up(cluster)
         count = self.stored_count(cluster)
-        self.update(cluster.node(2))
-        eventually("the level has risen", lambda: cluster.wait_ready().ok("cluster", "status")["level"] >= 3)
+        self.update(cluster)
         old = cluster.ok("backup", "list", "web")["backups"]
         self.assertEqual([(b["good"], b["incremental"]) for b in old], [(True, False)] * 2)
 

@@ -187,9 +187,9 @@ class Copies(Repairs):
         self.assert_all_have(self.model)
 
 
-@released.needs("69aca02")
+@released.needs_release
 class Upgrade(Repairs):
-    program = released.program("69aca02")
+    program = released.RELEASED
 
     def update(self, file):
         node = self.nodes.node(self.node_of(file))
@@ -206,28 +206,18 @@ class Upgrade(Repairs):
         self.assertEqual(self.verify("--repair")[0], 0)
         self.assert_intact()
 
-    def test_an_old_guard_still_repairs_and_ignores_no_choice(self):
+    def test_an_old_guard_repairs_beside_a_new_node(self):
         self.begin()
         self.update(self.other)
         self.repair_each()
         self.update(self.own)
-        eventually("the level rises", lambda: self.nodes.ok("cluster", "status")["level"] >= 5)
         self.repair_each()
-        self.write((7 * RANGE // BLOCK, 1))
-        damage(self.own, 7 * RANGE)
-        choice = ("--repair", "--from", str(self.node_of(self.other)))
-        self.assertIn("stop the VM", self.nodes.ctl("disk", "verify", "web", *choice)[1]["error"]["hint"])
-        self.stop()
-        self.assertEqual(self.verify(*choice)[0], 0)
-        self.assert_intact()
 
     @full
     def test_a_new_node_and_guard_repair_beside_an_old_node(self):
         self.begin()
         self.update(self.own)
         self.stop()
-        dry_run = self.nodes.ctl("backup", "restore", "--vm", "web", "--replace", "--accept-loss", "--dry-run")
-        self.assertEqual(dry_run[1]["error"]["code"], "unsupported", "the old node would ignore the flag")
         self.repair_each()
         self.boot()
         self.repair_each()

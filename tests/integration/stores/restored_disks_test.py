@@ -14,7 +14,6 @@ from harness import BACKGROUND_TIMEOUT, BIN, TIMEOUT, Cluster, environment, even
 
 MIB = 1 << 20
 HALTS = b"\xfa\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa"  # a boot sector
-OLD = "69aca02"  # 0.9.0, the last release that restores through a temporary image
 RESTORE = ("backup", "restore", "--vm", "web")
 
 
@@ -30,8 +29,6 @@ class Restores(BackedUp):
             self.nodes.program = program
             self.nodes.add()
         self.nodes.wait_ready().wait_voters()
-        level = 5 if set(programs) == {BIN} else 4
-        eventually("the cluster has its feature level", lambda: self.ok("cluster", "status")["level"] >= level)
         return self.nodes
 
     def ok(self, *words):
@@ -246,7 +243,7 @@ class TwoClusters(Restores):
 
 
 @full
-@released.needs(OLD)
+@released.needs_release
 class EarlierRelease(Restores):
     def check_commands(self, client, node):
         """Restores and imports in each way that the earlier release has."""
@@ -268,19 +265,14 @@ class EarlierRelease(Restores):
     def test_its_client_restores_and_imports(self):
         self.start_nodes(BIN, BIN)
         self.create(1)
-        self.check_commands(released.program(OLD), self.nodes[0])
+        self.check_commands(released.RELEASED, self.nodes[0])
 
-    def test_a_cluster_with_one_of_its_nodes_restores_and_refuses_the_new_flags(self):
-        self.start_nodes(released.program(OLD), BIN)
+    def test_a_cluster_with_one_of_its_nodes_restores_and_imports(self):
+        self.start_nodes(released.RELEASED, BIN)
         self.create(1)
         for node in self.nodes:
-            for flags in (("--dry-run",), ("--pool", "default"), ("--disk", "web"), ("--before", "2100-01-01"),
-                          ("--cluster", "ab")):
-                self.assertIn("earlier release", self.refusal(node, *RESTORE, "--as", "refused", *flags))
             self.check_commands(BIN, node)
             self.back_up(self.nodes)
-        image = self.ok(*RESTORE, "--as", "unstarted", "--stopped")["base_image"]
-        self.assertIn("disk of a restored VM", self.refusal(self.nodes, "vm", "create", "other", "--image", image))
 
 
 if __name__ == "__main__":

@@ -24,8 +24,9 @@ class Suspect(BusyVm):
         for node in nodes:
             node.terminate()
             node.program = BIN
+        for node in nodes:
             node.start()
-            self.nodes.wait_ready()
+        self.nodes.wait_ready()
 
     def suspects(self):
         return [b["suspect"] for b in self.nodes.ok("backup", "list", "web")["backups"]]
@@ -67,21 +68,6 @@ class Suspect(BusyVm):
         self.assertTrue(self.disk_of("sound") == at_rest, "the backup of the stopped VM is right despite its parent")
         self.assertEqual([self.warns("snapshot", "restore", f"web@{name}") for name in ("running", "stopped")],
                          [True, False])
-
-    def test_a_node_that_is_not_updated_yet_expires_no_backup_of_one_that_is(self):
-        self.start_nodes(2, RELEASED)
-        nodes = self.nodes
-        self.update(nodes[0])
-        self.start_vm()
-        nodes.ok(*self.policy("--cluster-state", "off", "--keep", "1"))
-        self.back_up(nodes)
-        nodes.ok("vm", "set", "web", "--node", "any")
-        nodes.ok("vm", "migrate", "web", "--to", "2", "--until-done", timeout=2 * TIMEOUT)
-        self.assertEqual([self.back_up(nodes)["deleted"] for _ in range(2)], [0, 1])
-        self.update(nodes[1])
-        self.assertEqual(self.suspects(), [False, True])
-        self.assertEqual(self.back_up(nodes)["deleted"], 2)
-        self.assertEqual(self.suspects(), [False])
 
 
 if __name__ == "__main__":

@@ -12,8 +12,7 @@ import threading
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
 import lan  # noqa: E402
-from harness import BIN, Case, Cluster, eventually, fetch, full, main, run  # noqa: E402
-from released import needs, program  # noqa: E402
+from harness import Case, eventually, fetch, full, main, run  # noqa: E402
 
 BOOT_SECONDS = 400
 
@@ -137,27 +136,6 @@ class Nat(Case):
         self.check_addresses("web", 1)
         suspend_and_resume_with("auto")
         self.check_addresses("web", 1)
-
-    @needs("343664e")
-    @full
-    def test_a_guest_of_the_last_release_keeps_running_and_its_false_address_is_no_longer_shown(self):
-        self.nodes = Cluster(self.directory, ["--backend", "qemu"],
-                             {"BLIXARD_GUEST_DIR": str(guests.directory(agent=True))})
-        self.clusters.append(self.nodes)
-        self.nodes.program = program("343664e")
-        first, second = self.nodes.add(), self.nodes.add()
-        self.nodes.wait_ready().wait_voters()
-        self.ok("vm", "create", "web", "--node", "1")
-        pid = self.wait_until_running("web")["pid"]
-        for node in (first, second):  # the first node reports its VM while the feature level is still 2
-            node.terminate()
-            node.program, node.env = BIN, {**node.env, "BLIXARD_NETWORK": "nat"}
-            node.start()
-            self.nodes.wait_ready()
-            self.shell("web", "true")
-        eventually("the address is gone", lambda: not self.wait_until_running("web")["nics"][0]["has_address"])
-        self.check_addresses("web", 0)
-        self.assertEqual(self.wait_until_running("web")["pid"], pid)
 
 
 if __name__ == "__main__":

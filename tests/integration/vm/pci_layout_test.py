@@ -8,7 +8,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
 import released  # noqa: E402
 import small_cd  # noqa: E402
-import vmware_export  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, full, main  # noqa: E402
 
 OLD = "69aca02"
@@ -44,14 +43,10 @@ class Layout(Case):
         for program in programs:
             self.nodes.program = program
             self.nodes.add()
-        self.wait_for_level(5 if set(programs) == {BIN} else 4)
+        self.nodes.wait_ready().wait_voters()
         self.do("network create lab --subnet 10.88.0.0/24")
         self.disk = self.directory / "guest.raw"
         self.disk.write_bytes(small_cd.boot_image(self.directory, GUEST).ljust(1 << 20, b"\0"))
-
-    def wait_for_level(self, level):
-        self.nodes.wait_ready().wait_voters()
-        eventually("the cluster has its feature level", lambda: self.do("cluster status")["level"] >= level)
 
     def do(self, *lines):
         return [self.nodes.ok(*line.split()) for line in lines][-1]
@@ -139,31 +134,28 @@ class Layout(Case):
 
     @full
     @released.needs(OLD)
-    def test_what_the_last_release_has_made_keeps_its_layout(self):
-        self.start(released.program(OLD), BIN)
+    def test_what_0_9_0_has_made_keeps_its_layout(self):
+        self.start(released.program(OLD), released.program(OLD))
         self.create("--node 1")
         plain, seeded = "D0:1 D1:0 D2:0 N0:2 N0:3", "D0:1 D0:2 D1:0 D2:0 N0:3 N0:4"
         clone = "--image pc@old --memory 32M --network default --network lab"
         self.expect("pc", plain)
-        self.assertNotEqual(self.nodes[1].ctl("vm", "set", "pc", "--nic-name", "ens18")[0], 0)
-        stream = vmware_export.ova_of(self.disk)
-        refusal = self.nodes[0].ctl("vm", "import", str(stream), "--network", "default", "--check")[1]
-        self.assertEqual(refusal["error"]["code"], "unsupported")
         self.do("snapshot create pc@old", f"vm create early {clone} --node 2")
         self.expect("early", seeded)
         self.do("vm set early --node any", "vm set pc --node any")
-        self.migrate("early")  # to the old node
-        self.do("vm suspend early --wait")
-        self.nodes[0].terminate()
-        self.nodes[0].program = BIN
-        self.nodes[0].start()
-        self.wait_for_level(5)
+        self.do("vm suspend early --wait", "vm suspend pc --wait")
+        for node in self.nodes:
+            node.terminate()
+            node.program = BIN
+        for node in self.nodes:
+            node.start()
+        self.nodes.wait_ready()
         boots = self.console("early").count("boot")
-        self.do("vm resume early", f"vm create late {clone}", "disk attach c pc")
+        self.do("vm resume early", "vm resume pc", f"vm create late {clone}", "disk attach c pc")
         for name in ("early", "late"):
             self.expect(name, seeded)
         self.assertEqual(self.console("early").count("boot"), boots)
-        self.expect("pc", "D0:1 D1:0 D2:0 D3:0 N0:2 N0:3")  # by its old guard
+        self.expect("pc", "D0:1 D1:0 D2:0 D3:0 N0:2 N0:3")
         self.migrate("pc")
         self.change("pc", "disk detach a", "vm set pc --hostname other")
         self.expect("pc", "D0:1 D0:4 D2:0 D3:0 N0:2 N0:3")

@@ -57,17 +57,13 @@ std::string_view injected_in(const options& o) noexcept {
 }
 
 world::world(const options& o, bool keeps_log)
-    : chance_(o.seed),
-      o_(o),
-      keeps_log_(keeps_log),
-      level_(o.seed % 4 == 0 ? 1 : limits::level),
-      is_own_disk_(o.seed % 2 == 1) {
+    : chance_(o.seed), o_(o), keeps_log_(keeps_log), is_own_disk_(o.seed % 2 == 1) {
   for (std::uint64_t id = 1; id <= host_count; ++id) {
     hosts_.push_back({.id = id});
     register_host(hosts_.back(), true);
   }
   pb::Command c;
-  c.mutable_cluster_level()->set_level(level_);
+  c.mutable_cluster_level()->set_level(limits::level);
   f_.run(c);
   const auto copies = static_cast<std::uint32_t>(chance_.between(2, 3));
   auto spec = state::testing::fixture::spec_of("db");
@@ -95,7 +91,7 @@ world::world(const options& o, bool keeps_log)
 /// A VM with its own disk cannot start on a host that is not suitable.
 void world::register_host(const host& h, bool is_suitable) {
   auto n = state::testing::fixture::node_of(h.id);
-  n.set_level(level_);
+  n.set_level(limits::level);
   n.set_incarnation(h.incarnation);
   if (is_suitable) n.add_labels()->set_key("suitable");
   f_.register_node(n);
@@ -151,7 +147,7 @@ void world::step() {
   if (!h.up && step_ > h.down_since + lease && chance_.one_in(40)) remove_host(h);
   if (chance_.one_in(30) && h.up) h.backup = h.now;
   if (chance_.one_in(60) && h.up) lose_file(h);
-  if (chance_.one_in(100) && is_own_disk_ && level_ == limits::level) change_replica_count();
+  if (chance_.one_in(100) && is_own_disk_) change_replica_count();
   if (chance_.one_in(15)) use();
   run_nodes();
   deliver_late_command();
@@ -171,8 +167,7 @@ void world::apply(const pb::Command& c) {
   const auto before = disk();
   const bool had_data = !proven_replicas().empty();
   f_.run(c);
-  if (c.copy_place().drop() != 0 && level_ == limits::level && had_data &&
-      proven_replicas().empty())
+  if (c.copy_place().drop() != 0 && had_data && proven_replicas().empty())
     throw failure("the last good copy stays",
                   "host " + std::to_string(c.copy_place().drop()) + " had it" + describe_state());
   if (c.copies_change().what() != pb::CopiesChange::IN_SYNC || !before) return;
@@ -237,7 +232,6 @@ void world::follow_plan(host& h) {
     h.idle.put(f_.sm.trash_on(node_id{h.id}));
   }
   const auto in = f_.sm.inventory();
-  h.idle.set_level(level_);
   auto plan = h.idle.next([&](node_id id) {
     const auto& node = *in->find(id)->info;
     return state::is_healthy(node) ? &node.address() : nullptr;
@@ -358,8 +352,7 @@ void world::come_back(host& h) {
 void world::lose_file(host& h) {
   const bool is_transferring = std::ranges::any_of(
       transfers_, [&](const transfer& c) { return c.from == h.id || c.task.to == node_id{h.id}; });
-  if (level_ != limits::level || is_transferring || disk()->disk().check() == disk()->generation())
-    return;
+  if (is_transferring || disk()->disk().check() == disk()->generation()) return;
   note("host " + std::to_string(h.id) + " loses its file");
   revert_file(h);
 }

@@ -144,7 +144,6 @@ class world {
   dice chance_;
   const options& o_;
   const bool keeps_log_;
-  const std::uint32_t level_;
   const bool is_own_disk_;  // otherwise the disk is attached for each run
   state::testing::fixture f_;
   std::vector<host> hosts_;

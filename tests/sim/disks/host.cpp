@@ -210,13 +210,13 @@ void host::reconcile_without_guard(const view& v, bool is_sure) {
 
 void host::supervise_guard(const view& v) {
   auto decided = replication::decision_of(v.vm);
-  decided.records_damage = world_.o.drives;
-  // Turns come and go at any point of a copy.
-  decided.has_turns = world_.o.seed % 2 == 0;
+  // For half of the seeds, turns come and go at any point of a copy.
   for (auto& replica : decided.replicas)
-    if (decided.has_turns && replica.state != replication::replica_state::in_sync)
-      replica.turn = static_cast<replication::turn_state>(
-          (world_.now() / (300 * ms) + replica.node.value()) % 4);
+    if (replica.state != replication::replica_state::in_sync)
+      replica.turn = world_.o.seed % 2 != 0
+                         ? replication::turn_state::full_copy
+                         : static_cast<replication::turn_state>(
+                               (world_.now() / (300 * ms) + replica.node.value()) % 4);
   vm->decide(decided);
   if (v.vm.node() == id.value() && (v.leaving || is_leaving(v.vm))) vm->shut_down();
   if (vm->is_finished()) {

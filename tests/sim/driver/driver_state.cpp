@@ -242,8 +242,8 @@ void driver::run_controllers() {
 }
 
 void driver::propose(consensus::proposal_purpose why, slice command) {
-  const bool knows =
-      why != consensus::proposal_purpose::raise_level || where_.level == limits::level;
+  const bool knows = why != consensus::proposal_purpose::raise_level ||
+                     where_.level == limits::level || level() < where_.level;
   if (knows) send_own(command);
   if (why == consensus::proposal_purpose::registers) world_.registers(where_);
 }
@@ -327,8 +327,7 @@ void driver::renew_lease() {
 }
 
 void driver::send_report(node_id to, std::uint64_t incarnation) {
-  consensus::lease_request r{
-      where_.id, incarnation, now_ns(), {member_->drive(), {}, report_paths()}};
+  consensus::lease_request r{where_.id, incarnation, now_ns(), {member_->drive(), report_paths()}};
   if (has(mutant::slow_drive_unreported) && !r.host.drive.is_stalled()) r.host.drive = {};
   if (to == where_.id) return member_->submit(r);
   post(to, false,

@@ -92,7 +92,6 @@ std::string guard::summary() const {
 void guard::run(world& w) {
   if (!is_relayed_) return;
   auto d = replication::decision_of(*w.vm());
-  d.records_damage = true;
   if (std::exchange(decided_, d) != d)
     relay_.feed([d, now = now_ms_](relay& r) { r.decide(d, now); });
   act(w);

@@ -61,7 +61,9 @@ class small_cluster {
   }
   [[nodiscard]] replication::decision decided() const {
     const std::scoped_lock lock{mutex_};
-    return replication::decision_of(vm_, addresses_);
+    auto out = replication::decision_of(vm_, addresses_);
+    for (auto& c : out.replicas) c.turn = replication::turn_state::full_copy;  // nobody else waits
+    return out;
   }
   [[nodiscard]] bool is_in_sync(std::uint64_t node) const {
     const auto d = decided();

@@ -32,8 +32,10 @@ struct one_node : ::testing::Test {
     fs::remove_all(directory);
   }
   void start(std::chrono::seconds forget_after, cluster_id cluster = cluster_id{7}) {
-    node_store.emplace(image_store::settings{
-        .data_dir = directory.string(), .self = node_id{1}, .forget_after = forget_after});
+    node_store.emplace(image_store::settings{.data_dir = directory.string(),
+                                             .self = node_id{1},
+                                             .propose = [](const auto&, const auto&) {},
+                                             .forget_after = forget_after});
     ASSERT_TRUE(node_store->start(cluster));
   }
   /// Stores an image file with this content and returns its hash.

@@ -12,7 +12,6 @@
 #include <thread>
 #include <vector>
 
-#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "runtime/images/chunk.hpp"
 #include "runtime/images/image_store.hpp"
@@ -148,7 +147,6 @@ struct working_node : ::testing::Test {
                                              .snapshot = snapshot,
                                              .timeout = timeout});
     ASSERT_TRUE(node_store->start(cluster_id{7}));
-    node_store->tasks().open();
   }
   void TearDown() override {
     node_store.reset();
@@ -231,7 +229,6 @@ struct working_node : ::testing::Test {
 
 TEST_F(working_node, attached_backups_have_their_own_limit) {
   start();
-  node_store->set_level(file_ids_level);
   const auto attach = [this](std::uint64_t id) {
     pb::Query q;
     q.mutable_job_start()->set_id(id);

@@ -25,7 +25,6 @@ inline std::vector<pb::Command> idle_proposals_of(fixture& f, std::uint64_t id,
   const auto usability_here = [&](const pb::Disk& disk, const pb::Disk::Copy& replica) {
     return usability_of(*in, disk, replica);
   };
-  node.set_level(in->level);
   for (int round = 0; round < 4; ++round)  // some tasks follow from others
     for (const auto& task : node.next(address_of, usability_here).tasks) {
       node.finish(task, unfit);

@@ -8,7 +8,6 @@
 #include "runtime/state/core/condition.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
-#include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/cluster_plan.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
@@ -16,10 +15,8 @@
 #include "runtime/state/rules/cluster/notifications.hpp"
 #include "runtime/state/rules/cluster/rebalance.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
-#include "runtime/state/rules/data/policies.hpp"
-#include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
-#include "runtime/state/rules/network/networks.hpp"
+#include "runtime/state/rules/level_steps.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -44,38 +41,11 @@ std::string too_new(std::uint32_t level) {
 
 namespace {
 
-/// Stores the file ids of VMs created by the first release. Until level 1, only the nodes could
-/// derive these ids.
-void assign_all_file_ids(fleet& all, cluster_id cluster) {
-  std::vector<vm_ptr> old;
-  all.vms().for_each([&](const vm_item& i) {
-    if (i.vm->uuid().empty()) old.push_back(i.vm);
-  });
-  for (const auto& vm : old) {
-    pb::Vm now = *vm;
-    adopt_disks(now);
-    assign_file_ids(now, cluster);
-    all.put_vm(std::move(now));
-  }
-}
-
-/// Rewrites every placed VM so that it gets a `placed_index` (fleet::set_placement_index). A VM
-/// that runs steadily would otherwise never be written again, and without the index the next outage
-/// would stop it.
-void assign_all_placement_indexes(fleet& all) {
-  std::vector<vm_ptr> placed;
-  all.vms().for_each([&](const vm_item& i) {
-    if (i.vm->node() != 0) placed.push_back(i.vm);
-  });
-  for (const auto& vm : placed) all.put_vm(*vm);
-}
-
 /// Raises the feature level. A level that this program does not support is stored too, so that the
 /// node detects it (inventory.level) and exits.
 void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::Answer& answer) {
-  auto& all = w.vms_and_nodes;
-  const auto now = all.inventory().level;
-  if (wanted.level() <= now) return;  // two leaders proposed the same level
+  const auto& all = w.vms_and_nodes;
+  if (wanted.level() <= w.level()) return;  // two leaders proposed the same level
   const auto& vouched = wanted.vouched();
   const auto behind = members_below_level(
       all.inventory(), wanted.level(), {vouched.data(), static_cast<std::size_t>(vouched.size())});
@@ -83,25 +53,9 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
     return refuse(answer, errc::invalid_state,
                   "the program of node " + to_string(behind.front()) + " does not know level " +
                       std::to_string(wanted.level()));
-  if (now == 0 && wanted.cluster_id() != 0) {
-    const cluster_id cluster{wanted.cluster_id()};
-    assign_all_file_ids(all, cluster);
-    assign_ipv6_range(w, cluster);
-  }
-  all.set_level(wanted.level());
+  enter_level(w, wanted.level(), cluster_id{wanted.cluster_id()});
   emit_event(w, {"cluster"},
              describe::make_reason(describe::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
-  if (now < return_vms_level && wanted.level() >= return_vms_level)
-    assign_all_placement_indexes(all);
-  if (now < retention_records_level && wanted.level() >= retention_records_level)
-    record_policies_in_snapshots(w);
-  if (now < problems_level) update_missing_networks(w);
-  if (now < rescue_level)
-    all.frozen().inventory.nodes.for_each([&](const node_usage& n) {
-      pb::Node node = *n.info;
-      rename_unknown_copies(w, node);
-      if (node.survey().index() != n.info->survey().index()) all.put_node(std::move(node));
-    });
 }
 
 void show_status(const machine::tables& t, const pb::Query& query, pb::Answer& out) {

@@ -52,7 +52,6 @@ void problem_search::check_cluster() {
     return known.observer ? known.observer(id) : node_observation{};
   };
   best_host best;
-  std::set<std::uint64_t> old_guards;
   std::size_t members = 0;
   std::size_t voters = 0;
   bool are_all_ready = true;
@@ -65,9 +64,7 @@ void problem_search::check_cluster() {
     const auto observed = seen(n.id);
     voters += observed.votes ? 1 : 0;
     check_node(*n.info, observed);
-    old_guards.insert(observed.host.old_guards.begin(), observed.host.old_guards.end());
   });
-  check_old_guards(old_guards);
   check_links(members);
   if (members == 2 && voters == 2)
     add(alert_kinds::two_voters, "two-voters", {},
@@ -193,25 +190,6 @@ void problem_search::check_drive(const pb::Node& node, const drive_status& drive
                                        : name + " is slow: a sync takes " + rounded(drive.sync_ms),
        "VMs may freeze if another node fails. Check `iostat -x 1` and `dmesg` on that host; move "
        "busy disks to another pool, or replace the drive"});
-}
-
-void problem_search::check_old_guards(const std::set<std::uint64_t>& vms) {
-  constexpr std::size_t names_max_bytes = 150;
-  if (vms.empty()) return;
-  std::string names;
-  bool has_more = vms.size() >= host_report::old_guards_max;
-  in_.vms.for_each([&](const vm_ptr& vm) {
-    if (!vms.contains(vm->id())) return;
-    if (names.size() >= names_max_bytes)
-      has_more = true;
-    else
-      names += (names.empty() ? "" : ", ") + subject{vm->spec().tenant(), vm->spec().name()}.text();
-  });
-  if (names.empty()) return;
-  add(alert_kinds::old_guard, "old-guards", {},
-      {"VMs that release 0.9.0 or earlier has started can run twice if their host's drive hangs: " +
-           names + (has_more ? " and more" : ""),
-       "run `vm migrate NAME` or `vm restart NAME` for each of them"});
 }
 
 void problem_search::check_host(const pb::Node& node, const best_host& best) {

@@ -85,7 +85,6 @@ class problem_search {
   [[nodiscard]] bool has_link_fault(const pb::Node& node) const;
   void check_node(const pb::Node& node, const node_observation& seen);
   void check_drive(const pb::Node& node, const drive_status& drive);
-  void check_old_guards(const std::set<std::uint64_t>& vms);
   void check_host(const pb::Node& node, const best_host& best);
   void check_bridges(const pb::Node& node);
 

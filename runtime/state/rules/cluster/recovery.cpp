@@ -32,6 +32,7 @@
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/level_steps.hpp"
 #include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
@@ -51,7 +52,7 @@ class recovery_builder : command_context {
   void run() {
     // No member with an older version remains. Raise the level first, because it determines what
     // binds a VM to a lost node.
-    if (level() < limits::level) vms_and_nodes.set_level(limits::level);
+    if (level() < limits::level) enter_level(*this, limits::level, how_.former);
     for (const vm_id id : all_vms()) vms_and_nodes.put_vm(recovered_vm(*vms_and_nodes.vm(id)));
     mark_detached_disks_uncertain();
     hold_trash();

@@ -18,6 +18,11 @@
 namespace blixard::state {
 namespace {
 
+std::string name_in_clone(const command_context& w, const std::string& disk,
+                          const std::string& vm) {
+  return w.level() >= derived_names_level ? derived_name(disk, vm) : disk + "-" + vm;
+}
+
 /// Returns true if the snapshot was taken from another VM that had this VM's name. A VM that was
 /// created from the snapshot continues that VM, and does not count.
 bool is_of_namesake(const pb::Image& image, const pb::Vm& vm) {
@@ -52,7 +57,7 @@ std::vector<std::string> disk_names_for(const command_context& w, const pb::Imag
     // A restore keeps a name that is free, or that its client has derived already.
     const bool is_kept = image.passing() && w.level() >= restored_identity_level &&
                          (!is_taken(file.disk()) || file.disk().ends_with("-" + vm.name()));
-    const auto name = is_kept ? file.disk() : derived_name(file.disk(), vm.name(), w.level());
+    const auto name = is_kept ? file.disk() : name_in_clone(w, file.disk(), vm.name());
     int number = 1;
     while (number < highest_disk_number(w) && is_taken(numbered_disk(name, number))) ++number;
     out.push_back(numbered_disk(name, number));
@@ -65,7 +70,7 @@ const pb::ImageFile* file_for(const command_context& w, const pb::Image& image, 
   if (disk.name().empty()) return &image.files(0);
   for (int number = 1; number <= highest_disk_number(w); ++number)
     for (const auto& file : image.files()) {
-      const auto in_clone = derived_name(file.disk(), vm.spec().name(), w.level());
+      const auto in_clone = name_in_clone(w, file.disk(), vm.spec().name());
       if (file.disk() == disk.name() || numbered_disk(in_clone, number) == disk.name())
         return &file;
     }

@@ -449,8 +449,8 @@ TEST_F(procedure_test, removing_a_node_warns_about_its_running_vms) {
 }
 
 TEST_F(procedure_test, a_node_is_not_removed_if_one_of_the_reads_before_fails) {
-  for (const auto failing : {pb::Query::kVmList, pb::Query::kDiskList, pb::Query::kClusterStatus,
-                             pb::Query::kTrashList})
+  for (const auto failing :
+       {pb::Query::kVmList, pb::Query::kDiskList, pb::Query::kClusterStatus, pb::Query::kTrashList})
     for (const auto who : {caller::person, caller::program}) {
       const auto node = [&](const request& q) {
         pb::Answer a;

@@ -139,12 +139,13 @@ TEST(qemu_devices, get_fixed_addresses_and_do_not_change_other_arguments) {
 }
 
 TEST(qemu_devices, a_running_qemu_receives_only_the_necessary_changes) {
-  constexpr const char* blocks = R"([
+  const std::string blocks = R"([
       {"qdev": "/machine/peripheral/disk-scratch/virtio-backend",
        "inserted": {"iops": 10, "bps": 0, "group": "shared"}},
       {"qdev": "disk-d1", "inserted": {"iops": 10, "bps": 0, "group": "shared"}},
       {"qdev": "/machine/peripheral/disk-seed/virtio-backend", "inserted": {"iops": 0, "bps": 0}},
-      {"qdev": "cd0", "inserted": {"file": "/a"}}, {"qdev": "cd1"}, {"qdev": 1}, 7])";
+      {"qdev": "cd0", "inserted": {"file": ")" +
+                             fdset_path("/a") + R"("}}, {"qdev": "cd1"}, {"qdev": 1}, 7])";
   const auto commands_for = [&](const desired_block_state& desired) {
     std::vector<std::string> out;
     for (const auto& step : steps_to_apply(desired, blocks))
@@ -157,8 +158,6 @@ TEST(qemu_devices, a_running_qemu_receives_only_the_necessary_changes) {
   desired.drives = {"", "/b"};
   EXPECT_THAT(commands_for(desired), ElementsAre(HasSubstr(R"("group":"disk-d1")"),
                                                  HasSubstr("eject"), HasSubstr(fdset_path("/b"))));
-  const auto passed = R"([{"qdev": "cd0", "inserted": {"file": ")" + fdset_path("/a") + "\"}}]";
-  EXPECT_TRUE(steps_to_apply({.drives = {"/a"}, .shared = {}, .own = {}}, passed).empty());
   EXPECT_THAT(commands_for({.drives = {std::nullopt}, .shared = {}, .own = {}}),
               ElementsAre(HasSubstr(R"("iops":0)"), HasSubstr(R"("iops":0)")));
 }

@@ -100,6 +100,17 @@ TEST_F(policy_update, snapshots_from_before_the_update_expire_too) {
   EXPECT_EQ(images_left(), "BC");
 }
 
+TEST_F(policy_update, snapshots_from_before_a_recovery_expire_too) {
+  vm("db", 1);
+  create_rolling();
+  roll();
+  roll();
+  f.sm.begin_cluster({.member = node_id{1}, .unix_ms = f.clock_ms, .others_are_off = true});
+  add_node(1, 2);
+  roll();
+  EXPECT_EQ(images_left(), "BC");
+}
+
 TEST_F(policy_changes,
        a_vm_that_never_started_is_backed_up_from_its_image_and_a_blank_one_is_noted) {
   add_image("name: 'import-1' passing: true", 2);

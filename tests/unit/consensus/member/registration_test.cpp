@@ -20,6 +20,10 @@ struct node_1 {
       .now_ns = 100 * second_ns, .boottime_ns = 100 * second_ns, .unix_ms = 5000};
   registration self{describe(), {.usual_lease_ns = 6 * second_ns}};
 
+  explicit node_1(bool is_replaying = false) {
+    if (!is_replaying) apply(self.level(machine, {}, at));
+  }
+
   static std::shared_ptr<const pb::Node> describe() {
     auto n = std::make_shared<pb::Node>();
     n->set_id(1);
@@ -65,6 +69,25 @@ TEST(registration, a_node_registers_once_and_retries_if_the_proposal_is_lost) {
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
 }
 
+TEST(registration, an_old_level_is_raised_first_and_a_dead_member_holds_back_only_the_newest) {
+  node_1 n{true};
+  pb::Command c;
+  auto& dead = *c.mutable_node_register()->mutable_node() = *node_1::describe();
+  dead.set_id(2);
+  dead.set_name("n2");
+  dead.set_address("127.0.0.1:7002");
+  dead.set_incarnation(1);
+  dead.set_level(0);
+  n.apply(to_slice(c));
+  ASSERT_NE(n.machine.node(node_id{2}), nullptr);
+  EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+  n.apply(n.self.level(n.machine, {}, n.at));
+  EXPECT_EQ(n.machine.inventory()->level, limits::level_min);
+  n.join();
+  n.advance(5);
+  EXPECT_TRUE(n.self.level(n.machine, {}, n.at).empty());
+}
+
 TEST(registration, a_network_problem_is_reported_when_it_appears_and_when_it_clears) {
   node_1 n;
   n.join();
@@ -93,7 +116,7 @@ TEST(registration, a_new_certificate_is_reported) {
   EXPECT_EQ(n.machine.node(node_id{1})->incarnation(), 5000u);
 }
 
-TEST(registration, network_problems_are_reported_in_the_format_of_the_cluster_feature_level) {
+TEST(registration, network_problems_are_reported_apart_from_the_reason) {
   node_1 n;
   n.join();
   n.at.network_reason = "by VXLAN";
@@ -105,10 +128,6 @@ TEST(registration, network_problems_are_reported_in_the_format_of_the_cluster_fe
     EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
     return *n.machine.node(node_id{1});
   };
-  EXPECT_EQ(report().network_reason(), "by VXLAN; but a VPN has its addresses");
-  pb::Command raise_level;
-  raise_level.mutable_cluster_level()->set_level(limits::level);
-  n.apply(to_slice(raise_level));
   const auto now = report();
   EXPECT_EQ(now.network_reason(), "by VXLAN");
   ASSERT_EQ(now.troubles_size(), 1);
@@ -131,19 +150,13 @@ TEST(registration, a_full_disk_is_reported_once_and_only_after_registration) {
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
 }
 
-TEST(registration, a_read_only_disk_is_reported_as_such_once_the_feature_level_allows) {
+TEST(registration, a_read_only_disk_is_reported_as_such) {
   node_1 n;
   n.join();
   n.advance(5);
   n.at.disk_full = n.at.read_only = true;
   n.apply(n.self.disk_report(n.machine, n.at));
   EXPECT_TRUE(n.machine.node(node_id{1})->disk_full());
-  EXPECT_FALSE(n.machine.node(node_id{1})->read_only());
-  pb::Command raise_level;
-  raise_level.mutable_cluster_level()->set_level(limits::level);
-  n.apply(to_slice(raise_level));
-  n.advance(5);
-  n.apply(n.self.disk_report(n.machine, n.at));
   EXPECT_TRUE(n.machine.node(node_id{1})->read_only());
   n.advance(5);
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
@@ -176,7 +189,6 @@ TEST(registration, the_next_incarnation_reports_the_remainder_of_the_previous_le
 TEST(registration, a_node_that_missed_a_lease_reduction_reports_its_longest_possible_lease) {
   node_1 n;
   n.join();
-  n.apply(n.self.level(n.machine, {}, n.at));
   pb::Command set;
   set.mutable_cluster_set()->set_failover_after_seconds(600);
   n.apply(to_slice(set));
@@ -198,7 +210,6 @@ TEST(registration, a_node_that_missed_a_lease_reduction_reports_its_longest_poss
 TEST(registration, a_delayed_update_does_not_undo_a_planned_stop) {
   node_1 n;
   n.join();
-  n.apply(n.self.level(n.machine, {}, n.at));
   n.at.certificate_ends = 1000;
   n.advance(5);
   n.apply(n.self.register_node(n.machine, n.at));

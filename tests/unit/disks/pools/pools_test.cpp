@@ -303,8 +303,6 @@ TEST_F(managed_pools, a_missing_file_is_reported_before_a_start_even_if_a_writer
   manager_.set_replicas(
       "VM 7", {{.disk = disk_uuid, .file = expected_file{.stamp = 1, .is_relayed = true}}});
   std::filesystem::remove_all(disk());
-  EXPECT_EQ(manager_.check_files({disk_uuid}), "") << "below rescue_level";
-  manager_.report_losses();
   EXPECT_NE(manager_.check_files({disk_uuid}), "");
   ASSERT_TRUE(replica_file::open(data_.path(), disk_uuid, 4096, {}));
   EXPECT_NE(manager_.check_files({disk_uuid}), "");

@@ -38,7 +38,6 @@ struct block_case {
             .uses_checksums = true,
             .repairs_damage = true,
             .differences = recorded,
-            .records_damage = true,
             .chosen = chosen};
   }
 };
@@ -94,7 +93,6 @@ TEST(evidence, an_old_version_replaces_an_unreadable_block_only_while_it_is_prov
 /// Reports `count` ranges as unreadable in every job, and returns the relay when it is at rest.
 rig resynchronised_despite_bad_ranges(std::uint64_t count) {
   rig r({replica_state::in_sync, replica_state::out});
-  r.decide([](decision& d) { d.records_damage = true; });
   r.finish_jobs();
   r.decide_open();
   r.connect(remote_id, complete_stamp(3));

@@ -148,8 +148,8 @@ TEST(replica_resync,
 TEST(replica_resync, a_replica_stays_complete_while_it_waits_for_its_turn) {
   rig r({replica_state::in_sync, replica_state::out}, false, 5, 128);
   r.finish_jobs();
+  r.decide([](decision& d) { rig::of(d, remote_id).turn = turn_state::none; });
   r.decide_open();
-  r.decide([](decision& d) { d.has_turns = true; });
   r.connect(remote_id, complete_stamp(3));
   r.finish_jobs(~0ULL);
   ASSERT_TRUE(r.proposes(change::progress, remote_id));

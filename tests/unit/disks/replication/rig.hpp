@@ -43,8 +43,10 @@ class rig {
     decision_.generation = generation;
     decision_.open = open;
     for (std::uint64_t n = 1; n <= states.size(); ++n)
-      decision_.replicas.push_back(
-          {.node = node_id{n}, .state = states[n - 1], .stamp = generation});
+      decision_.replicas.push_back({.node = node_id{n},
+                                    .state = states[n - 1],
+                                    .stamp = generation,
+                                    .turn = turn_state::full_copy});
     decide();
   }
 
@@ -205,7 +207,8 @@ class rig {
     for (std::uint64_t n = 2; n <= replicas; ++n) r.connect(node_id{n}, complete_stamp(5));
     r.finish_jobs();
     r.decide_open();
-    r.take_actions();
+    r.finish_jobs();  // the replicas get the stored checksums
+    r.other_actions_.clear();
     return r;
   }
 

@@ -212,6 +212,7 @@ TEST(frame_compressor, a_peer_that_sends_an_invalid_compressed_body_is_disconnec
   node a{l, 1};
   hello h;
   h.role = peer_role::peer;
+  h.level = limits::level_min;
   h.node = node_id{9};
   h.packs = true;
   raw_socket s{a.where};

@@ -11,6 +11,7 @@ namespace {
 hello full() {
   hello h;
   h.role = peer_role::peer;
+  h.level = limits::level_min;
   h.chan = channel::bulk;
   h.cluster = cluster_id{0xfeedfacecafebeef};
   h.node = node_id{3};
@@ -44,7 +45,8 @@ TEST(handshake, every_truncation_of_a_hello_is_refused_or_a_valid_hello) {
 
 TEST(handshake, a_listener_needs_the_right_hello_certificate_and_key) {
   const local_identity us{node_id{1}, cluster_id{7}};
-  const hello theirs{.role = peer_role::peer, .cluster = us.cluster, .node = node_id{2}};
+  const hello theirs{
+      .role = peer_role::peer, .cluster = us.cluster, .node = node_id{2}, .level = limits::level};
   const certified right{.as = certified::role::node, .node = node_id{2}};
   const certified other{.as = certified::role::node, .node = node_id{3}};
   EXPECT_FALSE(verify_listener(theirs, us, node_id{2}, nullptr));
@@ -99,6 +101,7 @@ TEST(handshake, the_listener_validates_the_dialler) {
   for (const auto& v : table) {
     hello h;
     h.role = v.role;
+    h.level = limits::level;
     h.cluster = cluster_id{v.theirs};
     h.node = node_id{v.sender};
     h.expected_node = node_id{v.meant};
@@ -107,9 +110,20 @@ TEST(handshake, the_listener_validates_the_dialler) {
   }
 }
 
+TEST(handshake, a_node_from_before_the_previous_release_is_refused_even_during_replay) {
+  const local_identity replaying{.self = node_id{1}, .cluster = cluster_id{7}, .level = 0};
+  hello h{.role = peer_role::peer, .cluster = cluster_id{7}, .node = node_id{2}};
+  h.level = limits::level_min - 1;
+  EXPECT_EQ(check_dialler(h, replaying).value_or(error{}).code, errc::unsupported);
+  EXPECT_EQ(check_listener(h, replaying, h.node).value_or(error{}).code, errc::unsupported);
+  h.level = limits::level_min;
+  EXPECT_FALSE(check_dialler(h, replaying));
+}
+
 TEST(handshake, only_main_channel_dials_show_that_another_cluster_expects_this_node) {
   hello h;
   h.role = peer_role::peer;
+  h.level = limits::level_min;
   h.cluster = cluster_id{std::uint64_t{78} << 40U};
   h.expected_node = node_id{1};
   const local_identity us{node_id{1}, cluster_id{std::uint64_t{77} << 40U}};
@@ -146,6 +160,7 @@ TEST(handshake, a_member_of_a_cluster_replaced_by_a_recovery_gets_a_conflict_err
   const cluster_id ended[] = {old};
   hello h;
   h.role = peer_role::peer;
+  h.level = limits::level_min;
   h.cluster = old;
   h.node = node_id{2};
   const local_identity recovered{node_id{1}, next_generation(old, 1), 0, ended};
@@ -154,6 +169,7 @@ TEST(handshake, a_member_of_a_cluster_replaced_by_a_recovery_gets_a_conflict_err
   EXPECT_EQ(check_dialler(h, recovered)->code, errc::permission_denied)
       << "a client is not a member";
   h.role = peer_role::peer;
+  h.level = limits::level_min;
   h.cluster = next_generation(old, 2);
   EXPECT_EQ(check_dialler(h, recovered)->code, errc::permission_denied)
       << "another recovery of the same cluster";

@@ -100,6 +100,7 @@ TEST_P(bad_hello, is_answered_with_the_error_and_closed) {
 hello peer_hello(std::uint64_t node, std::uint64_t cluster, std::uint64_t expected) {
   hello h;
   h.role = peer_role::peer;
+  h.level = limits::level_min;
   h.node = node_id{node};
   h.cluster = cluster_id{cluster};
   h.expected_node = node_id{expected};

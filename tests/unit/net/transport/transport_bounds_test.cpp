@@ -15,6 +15,7 @@ using namespace test;
 std::string hello_bytes(std::uint64_t id, channel chan = channel::main) {
   hello h;
   h.role = peer_role::peer;
+  h.level = limits::level_min;
   h.chan = chan;
   h.cluster = cluster_id{77};
   h.node = node_id{id};

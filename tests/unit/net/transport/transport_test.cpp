@@ -350,6 +350,7 @@ TEST(transport, older_peers_are_disconnected_when_the_feature_level_rises) {
   t.connect_peers();
   hello older;
   older.role = peer_role::peer;
+  older.level = limits::level_min;
   older.node = node_id{3};
   older.cluster = quick_config(node_id{1}).cluster;
   raw_socket three{t.a.where};

@@ -289,11 +289,6 @@ TEST_F(real_host, another_user_cannot_open_a_vms_tap) {
     return WEXITSTATUS(status);
   };
   EXPECT_EQ(opens("bxt0a4d0002"), 1);
-  tool("ip tuntap add dev anybody mode tap vnet_hdr");
-  EXPECT_THAT(opens("anybody"), ::testing::AnyOf(0, 1))
-      << "some kernels deny access even to a tap without an owner";
-  EXPECT_TRUE(vm::set_tap_owner("anybody"));
-  EXPECT_EQ(opens("anybody"), 1);
 }
 
 TEST_F(real_host, foreign_interfaces_with_the_same_name_prefix_are_kept) {
@@ -313,24 +308,6 @@ TEST_F(real_host, a_tap_created_first_by_a_guard_does_not_hide_that_forwarding_w
   send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   EXPECT_THAT(tool("ip link show bx0"), HasSubstr("ip_forward was 0"));
-}
-
-TEST_F(real_host, a_tap_without_an_owner_gets_one_after_its_vm_stops) {
-  tool("ip tuntap add dev bxt0a4d0002 mode tap vnet_hdr");
-  unique_fd qemu{::open("/dev/net/tun", O_RDWR | O_CLOEXEC)};
-  ifreq request{};
-  std::strncpy(request.ifr_name, "bxt0a4d0002", IFNAMSIZ - 1);
-  request.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
-  ASSERT_EQ(::ioctl(qemu.get(), TUNSETIFF, &request), 0);
-  f.create("web", 1);
-  send_state();
-  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
-  const auto has_owner = [] {
-    return tool("ip -d link show bxt0a4d0002").find(" user ") != std::string::npos;
-  };
-  EXPECT_FALSE(has_owner());
-  qemu.reset();
-  eventually("the tap has an owner", has_owner);
 }
 
 TEST_F(real_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reused) {
@@ -359,7 +336,7 @@ TEST_F(real_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reus
 
   EXPECT_EQ(ours->apply(without, here), "");
   qemu->reset();
-  ours->set_tap_owners();
+  ours->remove_unused_taps();
   EXPECT_EQ(::if_nametoindex(tap.c_str()), 0U);
 }
 

@@ -203,6 +203,10 @@ struct screenshot_requests : screen_fixture {
                     dumps.push_back(std::move(done));
                   }};
 
+  screenshot_requests() {
+    std::filesystem::create_directory(dir.path() + "/" + name_of::screenshots);
+  }
+
   void ask(std::uint64_t id = 0, std::uint64_t offset = 0) {
     all.handle_request(call_of(call::PICTURE, id, offset), record_reply(), now_ms);
   }

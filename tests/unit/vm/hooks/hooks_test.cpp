@@ -265,7 +265,6 @@ TEST_F(hook_fixture, a_disk_being_detached_is_released_by_the_guest_and_then_by_
   disks_hook disks{vm_, guard_, qemu_, snapshots_};
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
-  vm_.state.can_hotplug = true;
   vm_.state.disks = {"a"};
   vm_.state.ports = {"a", ""};
   vm_.files.attached = {{.id = "a", .name = "data", .leaves = true}};
@@ -294,7 +293,7 @@ TEST_F(hook_fixture, a_guest_that_is_paused_for_a_disk_change_resumes_to_release
   disks_hook disks{vm_, guard_, qemu_, snapshots_};
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
-  vm_.state.can_hotplug = vm_.state.closed = true;
+  vm_.state.closed = true;
   vm_.files.disks = vm_.state.disks = vm_.state.ports = {"a"};
   vm_.files.attached = {{.id = "a", .name = "data", .bytes = 4096, .leaves = true}};
   change().add_disks()->set_leaving(true);
@@ -314,7 +313,7 @@ TEST_F(hook_fixture, a_newly_attached_disk_is_claimed_and_its_lock_is_passed_to_
   vm_.plan.argv = {"qemu"};
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
-  vm_.state.can_hotplug = vm_.state.closed = true;
+  vm_.state.closed = true;
   vm_.state.disks = {"a"};
   vm_.files.disks = {"a", "b"};
   disks.reconcile();
@@ -346,7 +345,7 @@ TEST_F(hook_fixture, attaching_a_disk_grows_only_that_disk_and_the_others_are_re
   for (auto& disk : vm_.files.attached) disk.bytes = 8192;
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
-  vm_.state.can_hotplug = vm_.state.closed = true;
+  vm_.state.closed = true;
   vm_.state.disks = {"a"};
   vm_.state.pid = 77;
   disks.reconcile();
@@ -367,7 +366,6 @@ TEST_F(hook_fixture, a_replicated_disk_is_closed_for_its_growth_only_once_its_fi
   ASSERT_TRUE(environment_.store().open_attached(vm_.files));
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
-  vm_.state.can_hotplug = true;
   const auto grow_to = [&](std::uint64_t bytes) {
     vm_.files.attached[0].bytes = bytes;
     disks.reconcile();

@@ -132,9 +132,6 @@ TEST(live_migration, reports_why_a_running_vm_cannot_be_migrated) {
   const auto why = [&] { return why_not_migratable(plan, state).code(); };
   EXPECT_EQ(why(), pb::Why::RUN_IS_PROCESS);
   plan.backend = backend_kind::qemu;
-  EXPECT_EQ(why(), pb::Why::RUN_IS_OLD);
-  plan.shape = "{}";
-  state.can_migrate = true;
   EXPECT_EQ(why(), pb::Why::NOTHING);
   state.disks = {"aa"};
   EXPECT_EQ(why(), pb::Why::RUN_NOT_COPIED);
