@@ -42,7 +42,6 @@ COMMAND_SECONDS = 1800
 def create(cluster: Cluster, options: argparse.Namespace) -> Guest:
     import writing_guest  # these are available once compare.py has set sys.path
     from harness import eventually
-    eventually("the cluster has its feature level", lambda: cluster.ok("cluster", "status")["level"] >= 3)
     image, secrets, target = (cluster.directory / name for name in ("image", "secrets", "target"))
     with open(image, "wb") as file:
         file.seek(WRITTEN_MIB * MIB)

@@ -56,7 +56,6 @@ def measure(directory: pathlib.Path, program: str, times: int) -> dict[str, tupl
     try:
         counted.node.start("--bootstrap", "--log-level", "warn")
         counted.connect()
-        # This command is refused until the cluster has reached the program's feature level.
         harness.eventually("permissions are supported", lambda: not counted.send(
             wire.COMMAND, [field(210, field(1, b"other") + field(2, b"*") + field(3, 1))]))
         idle, idle_seconds = counted.count(lambda: time.sleep(times / 10))

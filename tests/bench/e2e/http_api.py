@@ -110,7 +110,6 @@ def memory(directory: pathlib.Path, options: argparse.Namespace) -> list[Metric]
     with contextlib.ExitStack() as stack:
         stack.callback(node.end)
         node.start("--bootstrap")
-        harness.eventually("feature level 2", lambda: node.ok("cluster", "status")["level"] >= 2)
         node.ok("vm", "create", "loud", "--memory", "32M", "--command", "yes")
         node.ok("wait", "vm", "loud")
         tls = ssl.create_default_context(cafile=certs.files("client")[0])

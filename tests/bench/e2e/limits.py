@@ -58,11 +58,9 @@ def new_replica_seconds(cluster: Cluster, iops: int, mebibytes: int) -> float:
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Metric]:
-    from harness import eventually
     for _ in range(3):
         cluster.add()
     cluster.wait_ready().wait_voters()
-    eventually("feature level 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
     _, guest = create(cluster, options, 2)
     yield from measure_limits(cluster, guest, 0.2 if options.smoke else 3)
     turns = [(new_replica_seconds(cluster, 10, 1), new_replica_seconds(cluster, 0, 0))

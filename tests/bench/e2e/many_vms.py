@@ -215,12 +215,10 @@ def costs(node: Node, ctl: Shell, directory: pathlib.Path, rounds: int) -> dict[
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
-    import harness
     from certificates import Certificates
     certs = Certificates(cluster.directory / "certs", 1, 2)
     cluster.client_env = certs.env("client")
     node = cluster.add("--network", "routed", *certs.flags("node-1"))
-    harness.eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
     directory = cluster.directory
     (directory / "stack.yaml").write_text("stack: one\nvms:\n  stacked: {state: stopped, label: {team: 1}}\n")
     (directory / "image.raw").write_bytes(bytes(range(256)) * 4096)

@@ -123,7 +123,6 @@ class PlainQemu:
 def ours(cluster: Cluster, guest: Sequence[str], mebibytes: int) -> Callable[[], Times]:
     """Starts the guest in the cluster, and returns a function that migrates it."""
     import harness
-    harness.eventually("feature level 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
     number = cluster.ok("vm", "create", "web", *guest, "--memory", f"{mebibytes}M", "--vcpus", "1", "--disk", "64M",
                         "--replicas", "2")["id"]
 

@@ -92,7 +92,6 @@ class BlixardScheduler:
         system.cluster.flags += ["--backend", "process", "--network", "off", "--vcpus", "1000", "--memory", "16G"]
         system.cluster.start_steady(NODES)  # Nomad's election timeout is 1 s, and Blixard's would be 150 ms
         self.client = Client(system.cluster.leader().url.split("//")[1])
-        wait_for("Blixard has a feature level", lambda: system.cluster.ok("cluster", "status")["level"])
 
     def submit(self, name: str, command: list[str], count: int = 1) -> None:
         self.client.call("/v1/vm/create", {"name": name if count == 1 else f"{name}-{{1..{count}}}",

@@ -109,7 +109,6 @@ def measure(directory: pathlib.Path, program: str, locked: bool, times: int) -> 
     try:
         counted.node.start("--bootstrap")
         counted.connect()
-        # This command is refused until the cluster has reached the program's feature level.
         harness.eventually("quotas are supported", lambda: not counted.send(
             wire.COMMAND, [wire.field(160, wire.field(1, wire.field(1, b"other")))]))
         if locked:

@@ -41,13 +41,11 @@ def start_nodes(cluster: Cluster) -> list[Callable[[], Api]]:
     import painting_disk
     from api import Api, tls_context
     from certificates import Certificates
-    from harness import eventually
     certs = Certificates(cluster.directory / "certs", 1, 2)
     cluster.client_env = certs.env("node-1")
     for number in (1, 2):
         cluster.add(*certs.flags(f"node-{number}"))
     cluster.wait_ready().wait_voters()
-    eventually("feature level 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
     (cluster.directory / "paints.raw").write_bytes(painting_disk.image())
     cluster.ok("image", "add", "paints", str(cluster.directory / "paints.raw"))
     cluster.ok("access", "grant", "olga", "operator", "--tenant", "default")

@@ -39,7 +39,6 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     from api import connect
     count, listed, rounds = (20, 40, 1) if options.smoke else (1000, 10_000, 7)
     leader = cluster.leader()
-    harness.eventually("the feature level is 3", lambda: leader.ok("cluster", "status")["level"] >= 3)
     file = leader.data.parent / "stack.yaml"
     times: dict[str, list[float]] = collections.defaultdict(list)
 

@@ -54,13 +54,13 @@ def loopback_bytes() -> int:
 
 def start_site(case: Any, name: str, mebibytes: int) -> Cluster:
     import disk  # these are available once compare.py has set sys.path
-    from harness import Cluster, eventually
+    from harness import Cluster
     pool = disk.mount_image(case, "xfs", 500 + 3 * mebibytes, f"{name}-pool")
     site = Cluster(case.directory / name, FLAGS)
     site.directory.mkdir()
     case.addCleanup(site.end)
     site.add()
-    eventually("the feature level is 5", lambda: site.wait_ready().ok("cluster", "status")["level"] >= 5)
+    site.wait_ready()
     site.ok("pool", "add", "ssd", str(pool))
     return site
 

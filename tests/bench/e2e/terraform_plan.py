@@ -25,10 +25,8 @@ if TYPE_CHECKING:
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
-    import harness
     import terraform
     vms, rounds = (3, 1) if options.smoke else (100, 5)
-    harness.eventually("feature level 3", lambda: cluster.ok("cluster", "status")["level"] >= 3)
     work = terraform.Workspace(pathlib.Path(cluster.directory) / "work", endpoints=[cluster.leader().url])
     work.resources["blixard_vm.m"] = {"count": vms, "name": "m${count.index}", "state": "stopped", "memory": "32M"}
     work.apply()

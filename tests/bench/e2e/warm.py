@@ -221,7 +221,6 @@ def measure(directory: pathlib.Path, guest: pathlib.Path, many: int, times: int)
     try:
         cluster.add()
         cluster.wait_ready()
-        harness.eventually("feature level 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
         ours = Ours(cluster)
         plain_qemu = PlainQemu(directory / "hand", guest, ours.cpu)
         report: Report = {"many": many, "target": TARGET, "cold": ours.cold._asdict()}

@@ -167,7 +167,6 @@ class Secured(Case):
         first = new_certificate("first")
         node = self.cluster(1, *certs.flags("node-1"), "--http-cert", str(web[0]), "--http-key", str(web[1]),
                             client_env=certs.env("node-1"))[0]
-        eventually("the feature level is at least 2", lambda: node.ok("cluster", "status")["level"] >= 2)
         self.assertEqual(who(first), "admin")
         second = new_certificate("second")
         eventually("the node serves the new certificate", lambda: who(second) == "admin")

@@ -37,7 +37,6 @@ class AnsibleCase(Case):
         self.host.setup("init")
         self.host.start()
         self.hosts.wait_ready()
-        eventually("the cluster has stacks", lambda: self.host.ok("cluster", "status")["level"] >= 3)
         self.host.ok("access", "grant", "alice", "operator", "--tenant", "shop")
         self.token = self.host.ok("token", "create", "alice")["token"]
         (self.directory / "ca.pem").write_text(self.host.tls("ca.pem"))

@@ -9,7 +9,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
-from harness import BIN, SharedCluster, environment, eventually, full, main, run  # noqa: E402
+from harness import BIN, SharedCluster, environment, full, main, run  # noqa: E402
 
 GENERATOR = ("oazapfts@6.3.0", "@oazapfts/runtime@1.0.4", "typescript@5.8.3")
 PROGRAM = """
@@ -39,7 +39,6 @@ class Tools(SharedCluster):
 
     def test_a_playbook_changes_nothing_the_second_time(self):
         node = self.nodes[0]
-        eventually("the feature level is at least 2", lambda: node.ok("cluster", "status")["level"] >= 2)
         values = {"api": node.url, "more": {"backend": "qemu", "stopped": True}}  # this node cannot run guests
 
         def play():

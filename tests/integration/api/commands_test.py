@@ -25,7 +25,6 @@ class OneNode(SharedCluster):
         super().setUp()
         self.node = self.nodes[0]
         self.api = self.close_later(Api(self.node.url))
-        eventually("the feature level is at least 2", lambda: self.api.ok("cluster/status")["level"] >= 2)
 
     def close_later(self, what):
         self.addCleanup(what.close)
@@ -295,7 +294,6 @@ class Settings(Case):
         cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
         api = Api(cluster.add("--witness", "--name", "arbiter").url)
         self.addCleanup(api.close)
-        eventually("the feature level is at least 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
         eventually("the witness has a leader", lambda: api.get("vm/list").status == 200)
         stream = Events(api, tenant="t")
         self.addCleanup(stream.close)

@@ -28,7 +28,6 @@ class Import(SharedCluster):
 
     def setUp(self):
         super().setUp()
-        eventually("the feature level is 5", lambda: self.nodes.ok("cluster", "status")["level"] >= 5)
         self.url = self.nodes[0].ready["http"]
         self.raw = self.directory / "web.raw"
         self.raw.write_bytes(DISK)

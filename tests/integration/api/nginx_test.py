@@ -51,7 +51,6 @@ class Nginx(Case):
         self.node.setup("init")
         self.node.start()
         self.clusters[0].wait_ready()
-        eventually("the feature level is 3", lambda: self.node.ok("cluster", "status")["level"] >= 3)
         self.node.ok("access", "grant", "alice", "admin", "--tenant", "*")
         [location] = re.findall("```nginx\n(.*?)```", (ROOT / "apps/manual/reference/api.md").read_text(), re.S)
         location = location.replace("https://10.0.0.1:7080", self.node.url)

@@ -61,7 +61,6 @@ class EveryOperation(Case):
         self.api = RecordingApi(first.url, self.token, ssl.create_default_context(cadata=first.tls("ca.pem")))
         self.addCleanup(self.api.close)
         self.ok = self.api.ok
-        eventually("the feature level is 5", lambda: self.ok("cluster/status")["level"] >= 5)
 
     def soon(self, path, /, **members):
         """Repeats a command until the cluster is ready for it."""
@@ -241,7 +240,6 @@ class EveryOperation(Case):
         api = RecordingApi(self.clusters[-1].add().url)
         self.addCleanup(api.close)
         self.clusters[-1].wait_ready()
-        eventually("it has the feature level", lambda: api.ok("cluster/status")["level"] >= 5)
         for group, made, changed in (("network", {"subnet": "10.88.0.0/24"}, {"nat": "off"}),
                                      ("service", {"select": "app=web", "publish": f"{free_port()}:80"},
                                       {"select": "app=db"}),

@@ -10,7 +10,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 from api import Api, tls_context  # noqa: E402
 from certificates import Certificates  # noqa: E402
-from harness import Case, eventually, main, run  # noqa: E402
+from harness import Case, main, run  # noqa: E402
 
 STOPPED = {"state": "stopped", "memory": "32M"}
 POLICY = {"do": "stop", "all": True, "at": "03:00", "zone": "UTC"}
@@ -22,7 +22,6 @@ class SingleObjects(Case):
         self.certs = Certificates(self.directory / "certs", *range(1, size + 1))
         self.nodes = self.cluster(size, *flags, each=[self.certs.flags(f"node-{n + 1}") for n in range(size)],
                                   client_env=self.certs.env("client"))
-        eventually("the feature level is 4", lambda: self.nodes.ok("cluster", "status")["level"] >= 4)
         return self.clients_of("ann", "admin", "*")
 
     def clients_of(self, user, role, tenant):

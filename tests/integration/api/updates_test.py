@@ -6,7 +6,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from api import Api, connect  # noqa: E402
-from harness import SharedCluster, eventually, main  # noqa: E402
+from harness import SharedCluster, main  # noqa: E402
 
 GUEST = {"backend": "qemu", "stopped": True}  # this node cannot run guests
 
@@ -16,14 +16,12 @@ class Updates(SharedCluster):
         super().setUp()
         self.api = Api(self.nodes[0].url)
         self.addCleanup(self.api.close)
-        eventually("the feature level is 3", lambda: self.api.ok("cluster/status")["level"] >= 3)
 
     def post_if(self, tag, path, **members):
         headers = {"Content-Type": "application/json", "If-Match": tag}
         return self.api.raw("POST", f"/v1/{path}", json.dumps(members), headers)
 
     def test_the_clusters_settings_change_only_with_the_present_etag(self):
-        eventually("the feature level is 4", lambda: self.api.ok("cluster/status")["level"] >= 4)
         tag = self.api.get("cluster/status").headers["ETag"]
         self.assertEqual([self.post_if(tag, "cluster/set", max_migrations=n).status for n in (5, 6)], [200, 412])
         read = self.api.get("cluster/status")

@@ -18,7 +18,6 @@ class Conventions(Case):
     def setUp(self):
         super().setUp()
         self.nodes = self.cluster(3, each=[("--name", name) for name in ("alpha", "beta", "gamma")])
-        eventually("the feature level is 4", lambda: self.nodes.ok("cluster", "status")["level"] >= 4)
 
     def text(self, line, code=0):
         """Runs a command as a person does, and returns everything that it printed."""

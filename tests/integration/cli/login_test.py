@@ -53,7 +53,6 @@ class Login(Person):
         super().setUp()
         self.certs = Certificates(self.directory / "certs", 1)
         self.node = self.cluster(1, *self.certs.flags("node-1"), client_env=self.certs.env("node-1"))[0]
-        eventually("the feature level is at least 2", lambda: self.node.ok("cluster", "status")["level"] >= 2)
         self.node.ok("access", "grant", "alice", "operator", "--tenant", "shop")
         self.token = self.as_root("token", "create", "alice").removesuffix("\n")
         self.assertRegex(self.token, r"\Ablx1[a-z2-7]+\Z")

@@ -37,7 +37,6 @@ vms:
 class Stacks(Case):
     def start(self, size, *flags, **more):
         self.nodes = self.cluster(size, *flags, **more)
-        eventually("the feature level is 3", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
 
     def write(self, name, text):
         path = self.directory / "stack" / name

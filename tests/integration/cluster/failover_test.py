@@ -31,7 +31,6 @@ class OneNodeFails(Case):
                 ["--vcpus", "64", "--label", "zone=a", "--name", "big"],
             ),
         )
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         self.create("batch", 2, "--priority", "100")
         self.create("db", 2, "--priority", "800")
         self.create("web", 2, "--priority", "900", "--after", "db")

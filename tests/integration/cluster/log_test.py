@@ -49,7 +49,6 @@ class Log(Case):
         nodes = self.cluster(3, "--backend", "qemu", "--backend", "process", "--network", "off", "--log-level", "debug",
                              each=[certificates.flags(f"node-{n}") for n in (1, 2, 3)],
                              env={"no_proxy": "*", **restic.env}, client_env=certificates.env("client"))
-        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
         nodes.make_leader(nodes[0])
         (self.directory / "halts.raw").write_bytes(HALTS.ljust(1 << 20, b"\0"))
         nodes.ok("image", "add", "halts", str(self.directory / "halts.raw"))

@@ -23,7 +23,6 @@ class Notify(Case):
     def start(self, size):
         self.receiver = self.enterContext(Receiver())
         self.nodes = self.cluster(size, env={"no_proxy": "*"})
-        eventually("the feature level is 3", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
         self.nodes.ok("cluster", "set", "--notify-after", "2s")
 
     def secret(self, text):

@@ -47,7 +47,6 @@ class Locked(TlsCase):
 
     def locked(self, size):
         self.nodes = self.tls_cluster(size)
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         self.cert_user = User(self, self.nodes, self.certs.env("client"))
         self.root = User(self, self.nodes, self.certs.env("node-1"))
         self.cert_user.ok("access revoke *")
@@ -206,7 +205,6 @@ class Locked(TlsCase):
 class Plain(Case):
     def test_without_tls_access_cannot_be_restricted(self):
         cluster = self.cluster(1)
-        eventually("the feature level is at least 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
         code, answer = cluster.ctl("access", "revoke", "*")
         self.assertEqual(code, CONFLICT, answer)
         self.assertIn("does not use TLS", answer["error"]["message"])

@@ -58,7 +58,7 @@ class Procedures(Case):
     def wait_until_ready(self, asked, count):
         def ready():
             status = asked.ctl("cluster", "status")[1].get("result", {"nodes": [], "level": 0})
-            return status["level"] >= 4 and count == sum(
+            return count == sum(
                 n["state"] == "ready" and n["role"] in ("leader", "follower") for n in status["nodes"])
 
         eventually(f"{count} nodes are ready", ready)

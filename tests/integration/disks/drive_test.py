@@ -36,7 +36,6 @@ class Drives(Case):
                 (self.directory / f"node{number}").symlink_to(drive)
             self.nodes.add()
         self.nodes.wait_ready().wait_voters()
-        eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 4)
         for number, drive in {} if logs_too else self.drives.items():
             self.nodes.ok("pool", "add", "ssd", str(drive), "--node", str(number))
         self.nodes.ok("vm", "create", "db", "--disk", "64M", "--stop-timeout", "1", *flags,

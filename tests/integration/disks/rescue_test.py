@@ -33,7 +33,6 @@ class Rescue(Case):
         """Leaves the VM `db` stopped after its first run. It also has the disk `data`, in `pool` if that is given."""
         self.nodes = self.cluster(size, "--backend", "qemu")
         self.ok = self.nodes.ok
-        eventually("the cluster has its feature level", lambda: self.ok("cluster", "status")["level"] >= 5)
         (self.directory / "halts.raw").write_bytes(HALTS.ljust(2 << 20, b"\0"))
         self.ok("image", "add", "halts", str(self.directory / "halts.raw"))
         if pool:

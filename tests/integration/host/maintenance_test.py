@@ -50,7 +50,6 @@ END
 chmod 755 /etc/blixard/maintenance-hook
 systemctl enable --now blixard peer@2 peer@3
 until [ "$(blixard cluster status | grep -cE '(leader|follower) .*ready')" = 3 ]; do sleep 1; done
-# A node reports its hook only once the new cluster has reached feature level 3.
 until blixard node show 1 -o json | grep '"has_maintenance_hook":true'; do sleep 1; done
 """
 

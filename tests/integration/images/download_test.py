@@ -9,7 +9,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
-from harness import Case, eventually, full, main  # noqa: E402
+from harness import Case, full, main  # noqa: E402
 
 DISK = counting_disk.image(0)[:512] + os.urandom((1 << 20) - 512)
 PART = 50_000
@@ -45,7 +45,6 @@ class Downloads(Case):
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
         cluster = self.cluster(1, env={"no_proxy": "127.0.0.1"})
-        eventually("the feature level is 4", lambda: cluster.ok("cluster", "status")["level"] >= 4)
         digest = hashlib.sha256(DISK).hexdigest()
         for name, steps, offsets in cases:
             server.steps, server.offsets = steps, []

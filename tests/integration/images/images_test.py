@@ -187,7 +187,6 @@ class Images(Case):
         publish("cloud-images.ubuntu.com/releases/resolute/release", "x", "SHA256SUMS", " " * (1 << 20), b"")
         url = self.serve_directory()
         cluster = self.cluster(1, "--backend", "qemu", "--image-mirror", url + "/", env={"no_proxy": "127.0.0.1"})
-        eventually("the feature level is 4", lambda: cluster.ok("cluster", "status")["level"] >= 4)
         for name, data in images.items():
             self.assertEqual(cluster.ok("image", "add", name)["files"][0]["sha256"], hashlib.sha256(data).hexdigest())
         self.assertIn("debian-12-generic-amd64.qcow2 has the sha512",

@@ -62,7 +62,6 @@ class Import(SharedCluster):
 
     def setUp(self):
         super().setUp()
-        eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 5)
 
     def shell(self, commands):
         subprocess.run(["sh", "-ec", commands], cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
@@ -241,7 +240,6 @@ class SmallSystemDrive(Case):
         self.clusters.append(Cluster(disk.mount(self, "100M"), ["--backend", "qemu", "--network", "off",
                                                                 "--segment-bytes", "1M"]))
         node = self.clusters[-1].add()
-        eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
         node.ok("pool", "add", "big", str(pool))
         self.assertNotEqual(node.ctl("vm", "import", str(source))[0], 0)
         vm = node.ok("vm", "import", str(source), "--pool", "big", "--hostname", "wiki2")

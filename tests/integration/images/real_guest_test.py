@@ -40,7 +40,6 @@ class RealGuest(Case):
         for _ in range(size):
             lan.add_node(self, self.nodes, has_bridge=True)
         self.nodes.wait_ready().wait_voters()
-        eventually("the feature level is 5", lambda: self.ok("cluster", "status")["level"] >= 5)
 
     def ok(self, *words):
         return self.nodes.ok(*map(str, words), timeout=SECONDS)

@@ -44,16 +44,12 @@ class Tasks(SharedCluster):
 
     def setUp(self):
         super().setUp()
-        self.wait_for_task_support()
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), HalfWay)
         self.server.rest = threading.Event()
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
         self.addCleanup(self.server.server_close)
         self.addCleanup(self.server.shutdown)
         self.addCleanup(self.server.rest.set)
-
-    def wait_for_task_support(self):
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
     def client(self, node, *words, stderr=subprocess.PIPE):
         client = subprocess.Popen([BIN, "ctl", "--connect", node.address, *words], env=environment(), text=True,
@@ -193,7 +189,6 @@ class Tasks(SharedCluster):
         if shutil.which("qemu-system-x86_64") is None:
             self.skipTest("qemu-system-x86_64 is not installed")
         self.nodes = self.cluster(1, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
-        self.wait_for_task_support()
         (self.directory / "disk.raw").write_bytes(DISK)
         file = str(self.directory / "web.qcow2")
         self.nodes.ok("image", "add", "base", str(self.directory / "disk.raw"))

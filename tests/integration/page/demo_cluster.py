@@ -4,7 +4,7 @@ import os
 import shlex
 
 from certificates import Certificates
-from harness import Cluster, eventually, run
+from harness import Cluster, run
 
 PAGE_FLAGS = ["--page-dir", os.environ["PAGE_DIR"]] if "PAGE_DIR" in os.environ else []
 VMS = [
@@ -34,7 +34,6 @@ class DemoCluster:
         for _ in range(self.size):
             self.add_node()
         self.nodes.wait_ready().wait_voters()
-        eventually("the feature level supports permissions", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         self.tokens = {}
         for name, role in (("alice", "admin"), ("bob", "viewer")):
             self.nodes.ok("access", "grant", name, role, "--tenant", "*")

@@ -13,7 +13,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 from browser import Browser  # noqa: E402
 from certificates import Certificates, make_server_certificate  # noqa: E402
-from harness import BIN, TIMEOUT, Case, environment, eventually, free_port, full, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, free_port, full, main, run  # noqa: E402
 from npm import modules_with  # noqa: E402
 
 PROVIDER = "oidc-provider@8.8.1"
@@ -24,7 +24,6 @@ class SingleSignOn(Case):
         super().setUp()
         certs = Certificates(self.directory / "certs", 1)
         self.node = self.cluster(1, *certs.flags("node-1"), env={"no_proxy": "*"}, client_env=certs.env("node-1"))[0]
-        eventually("the feature level is 3", lambda: self.node.ok("cluster", "status")["level"] >= 3)
         self.ca, self.port = make_server_certificate(self.directory), free_port()
         shutil.copy(HERE / "provider.mjs", self.directory)
         (self.directory / "node_modules").symlink_to(modules_with(PROVIDER))
@@ -152,7 +151,6 @@ class SingleSignOn(Case):
         return home
 
     def test_the_command_line_has_its_own_client_and_sends_the_secret_as_the_provider_wants(self):
-        eventually("the feature level is 5", lambda: self.node.ok("cluster", "status")["level"] >= 5)
         (self.directory / "cli-secret").write_text("its own secret\n")
         self.node.ok("sso", "set", "--client-id", "only-for-browsers", "--cli-client-id", "terminal",
                      "--cli-secret-file", str(self.directory / "cli-secret"))

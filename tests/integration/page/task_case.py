@@ -35,7 +35,6 @@ class EmptyCluster(DemoCluster):
 
     def start(self):
         super().start()
-        eventually("the feature level is 5", lambda: self.nodes.ok("cluster", "status")["level"] >= 5)
         self.shell("blixard access grant otto operator --tenant shop")
         self.tokens["otto"] = self.nodes.ok("token", "create", "otto")["token"]
         (self.served / "counter.raw").write_bytes(counting_disk.image())

@@ -44,7 +44,6 @@ class ByTheManual(BackedUp):
         self.host.setup("init")
         self.host.start()
         self.clusters[0].wait_ready()
-        eventually("the cluster has its feature level", lambda: self.host.ok("cluster", "status")["level"] >= 5)
 
     def create_web(self, *flags):
         (self.directory / "disk.raw").write_bytes(self.content)

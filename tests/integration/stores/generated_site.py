@@ -193,7 +193,7 @@ class GeneratedSite(BackedUp):
         def has_settled():
             status = self.ok("cluster", "status")
             voters = [n for n in status["nodes"] if n["state"] == "ready" and n["role"] in ("leader", "follower")]
-            return len(voters) == 3 and status["level"] >= 5
+            return len(voters) == 3
 
         eventually("the three hosts vote", has_settled)
 

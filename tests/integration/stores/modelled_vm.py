@@ -58,7 +58,6 @@ class ModelledVm(BackedUp):
         for _ in range(nodes):
             self.nodes.add()
         self.nodes.wait_ready().wait_voters()
-        eventually("the cluster has its feature level", lambda: self.nodes.ok("cluster", "status")["level"] >= 3)
         if self.pool:
             self.nodes.ok("pool", "add", "fast", str(self.mount))
         self.disk_mib, self.next_number, self.data_bytes = self.DISK_MIB, 10 ** 14, data_mib * MIB

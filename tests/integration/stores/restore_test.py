@@ -27,7 +27,6 @@ class Restore(BackedUp):
         self.clusters.append(cluster)
         node = cluster.add()
         cluster.wait_ready()
-        eventually("the feature level is at least 2", lambda: node.ok("cluster", "status")["level"] >= 2)
         return node
 
     def create(self, node, name, disk, *flags):

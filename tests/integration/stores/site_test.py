@@ -31,7 +31,6 @@ class Site(BackedUp):
         for _ in range(nodes):
             cluster.add()
         cluster.wait_ready().wait_voters()
-        eventually("the cluster has its feature level", lambda: cluster.ok("cluster", "status")["level"] >= 3)
         return cluster
 
     def backed_up_site(self):

@@ -20,7 +20,7 @@ import disk  # noqa: E402
 import small_cd  # noqa: E402
 from api import Api, tls_context  # noqa: E402
 from certificates import Certificates, make_server_certificate  # noqa: E402
-from harness import STEADY, Case, eventually, main, run  # noqa: E402
+from harness import STEADY, Case, main, run  # noqa: E402
 from terraform import Workspace  # noqa: E402
 
 HIDDEN = "the cluster never shows a secret, so only `diff --compare` confirms its value"
@@ -192,7 +192,6 @@ class EveryKey(Case):
         nodes = self.cluster(3, "--backend", "qemu", "--backend", "process", "--memory", "64G", "--label", "zone=a",
                              "--http-cert", str(ca), "--http-key", str(ca.with_suffix(".key")), *STEADY,
                              each=[certs.flags(f"node-{n}") for n in (1, 2, 3)], client_env=certs.env("client"))
-        eventually("the feature level is 5", lambda: nodes.ok("cluster", "status")["level"] >= 5)
         for name, data in {**CONTENTS, "cd": small_cd.image("cd", small_cd.boot_image(self.directory))}.items():
             (self.directory / name).write_bytes(data)
             nodes.ok("image", "add", name, str(self.directory / name))

@@ -41,7 +41,6 @@ class ProviderCase(Case):
     def start(self, size, *flags, **more):
         self.nodes = self.cluster(size, *flags, **more)
         self.ok = self.nodes.ok
-        eventually("the feature level is 4", lambda: self.ok("cluster", "status")["level"] >= 4)
 
     def workspace(self, **more):
         return Workspace(self.directory / "work", endpoints=[node.url for node in self.nodes], **more)

@@ -37,7 +37,6 @@ class Confinement(Case):
         self.node = self.cluster(1, "--backend", "qemu", "--network", "off", *certs.flags("node-1"),
                                  env={"PATH": f"{self.directory}/stand-in:{os.environ['PATH']}", **env},
                                  client_env=certs.env("client"))[0]
-        eventually("the cluster has level 2", lambda: self.node.ok("cluster", "status")["level"] >= 2)
         self.probe = stand_in.Probe(shell, self.node.ok, self.node.data, TIMEOUT)
         return self.probe.orders(certs.files("node-1")[2], self.node.address.rpartition(":")[2])
 

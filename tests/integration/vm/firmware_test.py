@@ -24,7 +24,6 @@ def setUpModule():
 class Firmware(Case):
     def begin(self, nodes):
         self.nodes = self.cluster(nodes, *NODE)
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         disk = efi_guest.disk(self.directory / "disk.raw", efi_guest.loader(self.directory))
         return self.nodes[0].ok("image", "add", "system", str(disk))
 

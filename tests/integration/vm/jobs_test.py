@@ -22,7 +22,6 @@ NOT_FOUND, CONFLICT = 3, 6
 class Jobs(Case):
     def begin(self, size, *flags):
         self.nodes = self.cluster(size, *flags)
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
     def run_cli(self, *words):
         """Runs a command as a script would and returns (exit code, stdout, stderr)."""

@@ -121,7 +121,6 @@ class Storm(MigrationCase):
         self.nodes = hosts.Hosts(self.directory)
         self.clusters.append(self.nodes)
         self.nodes.start(3)
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         guest = writing_guest.flags(self.directory, {"writer": (ECHO + writing_guest.WRITER).encode()})
         self.vm_id = self.nodes.ok("vm", "create", "web", "--disk", "1G", "--replicas", "3", "--backoff", "1",
                                    "--restarts", "1000", "--publish", f"{PUBLISHED}:7", *guest)["id"]
@@ -261,7 +260,6 @@ class Machines(MigrationCase):
 
     def start(self, *flags):
         self.nodes = self.cluster(2, "--backend", "qemu", "--network", "off", "--memory", "8G")
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         self.vm_id = self.nodes.ok("vm", "create", "web", *self.guest, *flags)["id"]
         self.wait_for_phase()
         source = self.vm()["node"]

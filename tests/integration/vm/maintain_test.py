@@ -40,7 +40,6 @@ class MaintainCase(Case):
             self.addCleanup(self.hosts[-1].join)
             self.addCleanup(self.hosts[-1].ends.set)
             cluster.wait_ready().wait_voters()
-        eventually("the feature level is 3", lambda: cluster.ok("cluster", "status")["level"] >= 3)
         eventually("all nodes have reported their hook",
                    lambda: all(node["has_maintenance_hook"] for node in cluster.ok("node", "list")["nodes"]))
 

@@ -28,7 +28,6 @@ class PowerOff(Case):
         systemctl.chmod(0o755)
         nodes = self.cluster(3, "--backend", "qemu", "--network", "off", "--memory", "2G", "--disk", "1G",
                              env={"PATH": f"{self.directory}:{os.environ['PATH']}"})
-        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
         nodes.ok("vm", "create", "db", "--memory", "128M", "--disk", "16M", "--stop-timeout", "60", "--node", "1",
                  *guests.with_agent())
         nodes.ok("wait", "vm", "db", "--timeout", str(SECONDS), timeout=SECONDS)
@@ -91,7 +90,6 @@ class PowerOff(Case):
     @full
     def test_a_planned_power_off_resumes_a_vm_whose_host_is_late_and_stops_one_that_cannot_be_suspended(self):
         nodes = self.cluster(3, "--backend", "qemu", "--network", "off", "--memory", "2G")
-        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
         for name, node in (("late", "3"), ("stuck", "1")):
             nodes.ok("vm", "create", name, "--memory", "128M", "--node", node, "--on-host-stop", "suspend")
             nodes.ok("wait", "vm", name, "--timeout", str(SECONDS), timeout=SECONDS)
@@ -108,7 +106,6 @@ class PowerOff(Case):
     @full
     def test_a_paused_vm_that_was_suspended_for_a_power_off_comes_back_paused(self):
         nodes = self.cluster(1, "--backend", "qemu", "--network", "off", "--memory", "2G")
-        eventually("the feature level is 4", lambda: nodes.ok("cluster", "status")["level"] >= 4)
         nodes.ok("vm", "create", "idle", "--memory", "128M", "--on-host-stop", "suspend", "--wait", timeout=SECONDS)
         nodes.ok("vm", "pause", "idle", "--wait")
         nodes.ok("cluster", "power-off", timeout=SECONDS)

@@ -52,7 +52,6 @@ class Restart(Case):
 
     def test_after_a_power_cut_the_outage_is_blamed_on_the_node(self):
         node = self.cluster(1)[0]
-        eventually("the feature level is 4", lambda: node.ok("cluster", "status")["level"] >= 4)
         node.ok("vm", "create", "web", "--command", "sleep 999", "--wait")
         node.end()
         os.utime(node.data / "lease", (time.time() - 3600,) * 2)

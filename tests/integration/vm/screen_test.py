@@ -69,7 +69,6 @@ class Screen(Case):
         for n in (1, 2):
             self.nodes.add(*certs.flags(f"node-{n}"))
         self.nodes.wait_ready()
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         eventually("both nodes are ready",
                    lambda: [n["state"] for n in self.nodes.ok("node", "list")["nodes"]] == ["ready"] * 2)
         self.tokens = {}

@@ -28,7 +28,6 @@ while os.getppid() == parent: time.sleep(0.05), sum(range(200000))"; true'"""
 class Tenants(tls_test.TlsCase):
     def test_top_lists_permitted_vms_of_all_nodes_and_names_an_unresponsive_node(self):
         nodes = self.tls_cluster(3)
-        eventually("the feature level is at least 2", lambda: nodes.ok("cluster", "status")["level"] >= 2)
         at = ("ctl", "--connect", nodes[0].address)
         root = self.certs.env("node-1")
         nodes.ok("vm", "create", "db", "--tenant", "shop", "--node", "2", "--memory", "256M", "--command", BUSY_COMMAND)

@@ -31,7 +31,6 @@ def setUpModule():
 class Guests(Case):
     def start(self, size):
         self.nodes = self.cluster(size, "--backend", "qemu", "--network", "off", "--memory", "8G")
-        eventually("the cluster has level 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
     def add_counter(self):
         code, disk = self.directory / "guest.o", self.directory / "guest.raw"

@@ -28,7 +28,6 @@ class Templates(Case):
     def setUp(self):
         super().setUp()
         self.nodes = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "512M", "--vcpus", "16")
-        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
     def wait_for_phase(self, name, phase="running"):
         return self.nodes.ok("wait", "vm", name, f"--for={phase}", "--timeout", str(BOOT_SECONDS))
