@@ -73,9 +73,12 @@ class RollingUpdate(Case):
 
         before = done()
         eventually("the guest writes", lambda: done() > before + 3)
+        self.check_replicas(done())
+
+    def check_replicas(self, written):
         eventually("all replicas are in sync",
                    lambda: [c["state"] for c in self.nodes.ok("disk", "show", "db")["copies"]] == ["sync"] * 3)
-        disk, written = self.nodes.ok("disk", "show", "db")["id"], done()
+        disk = self.nodes.ok("disk", "show", "db")["id"]
         for node in self.nodes:
             self.assertEqual(recording_disk.missing(node.data / "disks" / disk / "data", written), [])
 
@@ -107,7 +110,12 @@ class RollingUpdate(Case):
         for line in ("vm pause db --wait", "vm resume db --wait", "snapshot create db@updated", "disk verify db",
                      "vm migrate db --live --until-done"):
             self.nodes.ok(*line.split(), timeout=TIMEOUT)
-        self.assertNotEqual(self.nodes.ok("vm", "show", "db")["node"], before["db"][1])
+        target = self.nodes.node(self.nodes.ok("vm", "show", "db")["node"])
+        self.assertNotEqual(target.number, before["db"][1])
+        written = eventually("the guest writes there",
+                             lambda: recording_disk.last(self.records.console(target, "db"), "done"))
+        self.assertNotIn("found", self.records.console(target, "db"), "the guest has booted again")
+        self.check_replicas(written)
 
 
 if __name__ == "__main__":
