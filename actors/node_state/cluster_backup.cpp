@@ -92,7 +92,7 @@ class backup_sender final : public caf::blocking_actor {
       pb::Task what;
       what.set_kind(pb::Task::CLUSTER_BACKUP);
       what.mutable_progress()->set_step(pb::Task::SENDING);
-      task_ = info_.tasks->begin(std::move(what), source_.who);
+      task_ = info_.tasks->begin(std::move(what), principal::of_permitted(source_.who, info_.self));
     }
     task_.progress(pb::Task::SENDING, offset_, 0);
     if (!wait_for_request()) return false;

@@ -33,7 +33,7 @@ tl::expected<pb::Command, error> extract_command(const pb::Query& q, const std::
         make_error(errc::invalid_argument, "this command does not support a dry run"));
   out.clear_client();
   out.set_time_ms(unix_time_ms());
-  if (q.has_who()) *out.mutable_who() = q.who();
+  *out.mutable_who() = q.who();
   if (out.has_vm_create()) {
     out.mutable_vm_create()->clear_decision();
     out.mutable_vm_create()->clear_uuid();

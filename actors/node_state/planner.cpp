@@ -15,6 +15,7 @@ namespace blixard::actors {
 planner::planner(caf::actor_config& config, const links& to, const shared_info& info)
     : planner_actor::base(config),
       to_(to),
+      itself_(principal::of_node(info.self)),
       encodes_(info.registry->counter<metrics::metric::raft_command_encodes>()),
       reserve_(*info.registry) {
   set_exception_handler(must_not_throw("planner"));
@@ -46,7 +47,8 @@ void planner::place(const placement_request& wanted) {
     if (!throttle_.try_acquire(c, net::monotonic_ns())) continue;
     c.set_time_ms(unix_time_ms());
     out.list.push_back(
-        {origin{}, frame::make({.kind = frame_kind::command}, encode_command(c, encodes_))});
+        {origin{}, frame::make({.kind = frame_kind::command},
+                               encode_command(itself_.signs(std::move(c)), encodes_))});
   }
   if (!out.list.empty()) send(to_.raft, std::move(out));
 }

@@ -5,6 +5,7 @@
 
 #include "actors/links.hpp"
 #include "actors/node_state/failover_reserve.hpp"
+#include "messages/domain/principal.hpp"
 #include "metrics/registry.hpp"
 #include "runtime/consensus/controllers/proposal_throttle.hpp"
 
@@ -21,6 +22,7 @@ class planner final : public planner_actor::base {
   void schedule_survey_slice();
 
   const links& to_;
+  const principal itself_;
   consensus::proposal_throttle throttle_;  // limits placement proposals
   metrics::counter encodes_;
   failover_reserve reserve_;

@@ -424,9 +424,11 @@ const state::problem_list* state_reader::watch_problems() {
 }
 
 /// Returns the state machine's answer for a VM that does not exist, including the applied index.
-pb::Answer state_reader::vm_not_found_answer(const std::string& tenant,
-                                             const std::string& name) const {
+pb::Answer state_reader::vm_not_found_answer(const std::string& tenant, const std::string& name,
+                                             const frame& asked) const {
   pb::Query q;
+  CHECK(parse(q, asked.body()));  // for its caller, who decides what the hint may reveal
+  q.clear_q();
   q.mutable_vm_show()->set_tenant(tenant);
   q.mutable_vm_show()->set_name(name);
   pb::Answer a;
@@ -435,11 +437,11 @@ pb::Answer state_reader::vm_not_found_answer(const std::string& tenant,
   return a;
 }
 
-void state_reader::explain(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+void state_reader::explain(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   const auto& wanted = q.vm_explain();
   auto vm = machine_.vm(wanted.tenant(), wanted.name());
   if (!vm) {
-    answer(from, vm_not_found_answer(wanted.tenant(), wanted.name()));
+    answer(from, vm_not_found_answer(wanted.tenant(), wanted.name(), *frame));
     return;
   }
   if (vm->has_move() || state::explains_migration(*machine_.inventory(), *vm, wanted)) {
@@ -464,7 +466,7 @@ vm_ptr state_reader::local_vm_or_forward(const origin& from, const pb::VmRef& wa
                                          const char* consequence, const frame_ptr& frame) {
   auto vm = machine_.vm(wanted.tenant(), wanted.name());
   if (!vm) {
-    answer(from, vm_not_found_answer(wanted.tenant(), wanted.name()));
+    answer(from, vm_not_found_answer(wanted.tenant(), wanted.name(), *frame));
     return nullptr;
   }
   const node_id where{vm->node()};
@@ -557,11 +559,10 @@ void state_reader::logs(const origin& from, const pb::Query& q, const frame_ptr&
 }
 
 /// Answers with the output that remains on this node, wherever the VM runs now.
-void state_reader::leftover_logs(const origin& from, const pb::Query& q,
-                                 const frame_ptr& /*frame*/) {
+void state_reader::leftover_logs(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   const auto& wanted = q.vm_left_logs();
   const auto vm = machine_.vm(wanted.tenant(), wanted.name());
-  if (!vm) return answer(from, vm_not_found_answer(wanted.tenant(), wanted.name()));
+  if (!vm) return answer(from, vm_not_found_answer(wanted.tenant(), wanted.name(), *frame));
   post(to_.vm, logs_request{
                    from, vm->id(), lines_of(wanted), machine_.applied_index(), wanted.after(), {}});
 }
@@ -570,7 +571,7 @@ void state_reader::logs_of_unplaced_vm(const origin& from, const pb::Query& aske
                                        const frame_ptr& frame, node_id last) {
   const auto& wanted = asked.vm_logs();
   pb::Query q;
-  if (asked.has_who()) *q.mutable_who() = asked.who();
+  *q.mutable_who() = asked.who();
   *q.mutable_vm_left_logs() = wanted;
   if (last == info_.self) return leftover_logs(from, q, frame);
   if (!is_reachable(last))
@@ -628,7 +629,7 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
 void state_reader::start_job_near_disks(const origin& from, const std::string& tenant,
                                         const std::string& name, const frame_ptr& frame) {
   const auto vm = machine_.vm(tenant, name);
-  if (!vm) return answer(from, vm_not_found_answer(tenant, name));
+  if (!vm) return answer(from, vm_not_found_answer(tenant, name, *frame));
   const auto take_on = [&](node_id node) {
     if (node != info_.self) return forward_to_node(from, *vm, frame, node);
     post(to_.images, local_query{from, with_own_memory(frame)});

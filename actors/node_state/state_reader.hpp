@@ -141,8 +141,8 @@ class state_reader {
   [[nodiscard]] static std::string read_os_name();
   void answer(const origin& to, const pb::Answer& a);
   void refuse(const origin& to, const error& e);
-  [[nodiscard]] pb::Answer vm_not_found_answer(const std::string& tenant,
-                                               const std::string& name) const;
+  [[nodiscard]] pb::Answer vm_not_found_answer(const std::string& tenant, const std::string& name,
+                                               const frame& asked) const;
 
   caf::actor_system& system_;
   const links& to_;

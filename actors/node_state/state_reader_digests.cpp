@@ -23,8 +23,7 @@ void state_reader::digest(const origin& from, const pb::Query& q, const frame_pt
 void state_reader::send_digest(const origin& to) {
   pb::Query q;
   q.mutable_digest();
-  pb::Answer a;
-  machine_.answer(q, a);
+  auto a = machine_.answer_own(q);
   complete_header(a);
   answer(to, a);
 }

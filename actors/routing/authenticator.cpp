@@ -63,7 +63,10 @@ client_identity::kind identify_by_certificate(const authenticator_state& info, c
   // like a client's.
   const bool was_never_member =
       node_record(info, holder.node) == nullptr && !is_member(info, holder.node);
-  if (was_never_member && !info.are_permissions_in_force()) return client_identity::kind::named;
+  if (was_never_member && !info.are_permissions_in_force()) {
+    v.who.set_name("node-" + to_string(holder.node));
+    return client_identity::kind::named;
+  }
   v.who.set_node(holder.node.value());
   v.who.set_outside(!is_member(info, holder.node) ||
                     !has_registered_key(info, holder.node, v.credentials->key));
@@ -147,8 +150,11 @@ void identify(const authenticator_state& info, std::int64_t now_ms, client_ident
   if (!v.credentials) {
     v.category = client_identity::kind::named;
     v.global_role = pb::ROLE_ADMIN;
-    v.who.set_node(info.self.value());
-    v.sends_identity = info.are_permissions_in_force();
+    // Roles that remain from a time with TLS must not lock the owner out.
+    if (info.are_permissions_in_force())
+      v.who.set_node(info.self.value());
+    else
+      v.who.set_name(std::string{owner_name});
     v.signature = v.who.SerializeAsString();
     return;
   }
@@ -157,7 +163,6 @@ void identify(const authenticator_state& info, std::int64_t now_ms, client_ident
   const auto has = info.known ? info.known->of(v.who) : state::permissions{};
   v.global_role =
       v.category == client_identity::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
-  v.sends_identity = !info.witness;
   v.signature = v.who.SerializeAsString();
 }
 
@@ -170,7 +175,7 @@ std::optional<error> check_access(const authenticator_state& info, const client_
     return make_error(errc::invalid_state,
                       "this cluster does not use TLS, so it cannot identify users",
                       "`blixard init` sets up a cluster with TLS");
-  if (about == subject::unreadable && (v.credentials || v.sends_identity))
+  if (about == subject::unreadable)
     return make_error(errc::invalid_argument, "not a command or a query");
   if (about == subject::sign_in && !info.witness) return std::nullopt;
   switch (v.category) {
@@ -211,14 +216,13 @@ frame_ptr with_identity(std::string_view signature, std::int64_t now_ms, const f
   const int field = reads ? int{pb::Query::kWhoFieldNumber} : int{pb::Command::kWhoFieldNumber};
   const auto time = static_cast<std::uint64_t>(now_ms);
   const auto body = request.body().text();
-  const auto size = body.size() +
-                    (signature.empty() ? 0 : state::size_of_bytes(field, signature.size())) +
+  const auto size = body.size() + state::size_of_bytes(field, signature.size()) +
                     (reads ? 0 : state::size_of_varint(pb::Command::kTimeMsFieldNumber, time));
   auto memory = buffer::make(size);
   auto* const begin = memory->data();
   auto* to = std::copy(body.begin(), body.end(), reinterpret_cast<std::uint8_t*>(begin));
   if (!reads) to = state::write_varint(pb::Command::kTimeMsFieldNumber, time, to);
-  if (!signature.empty()) state::write_bytes(field, signature, to);
+  state::write_bytes(field, signature, to);
   return frame::make(request.header(), slice{std::move(memory), begin, size});
 }
 

@@ -6,7 +6,8 @@
 //     └─► all other requests: passed on with `who`, and checked by the state machine
 //
 // An identity is recomputed only when permissions change, so checking a put costs one comparison.
-// Without TLS, only programs on the same host can connect, and they have full access.
+// Without TLS, only the node's user and root can connect (runtime/net/io/local_owner.hpp). They
+// have full access, as "owner".
 //
 // The code is pure. The router supplies the tables and the time, and holds the requests that cannot
 // be decided yet (router_auth.cpp).
@@ -59,11 +60,10 @@ struct client_identity {
   kind category = kind::unknown;
   pb::Role global_role = pb::ROLE_NONE;
   pb::Who who;
-  std::string signature;        // `who`, serialised
-  bool sends_identity = false;  // `who` is appended to requests, for the state machine
-  std::int64_t since_ms = 0;    // when the identity was computed
-  std::int64_t ends_ms = 0;     // when the token expires; 0 if there is no token
-  std::int64_t used_ms = 0;     // the token's last recorded use
+  std::string signature;      // `who`, serialised
+  std::int64_t since_ms = 0;  // when the identity was computed
+  std::int64_t ends_ms = 0;   // when the token expires; 0 if there is no token
+  std::int64_t used_ms = 0;   // the token's last recorded use
 
   /// Returns true if the credentials may be valid, but newer than this node's state.
   [[nodiscard]] bool may_be_too_new() const noexcept {
@@ -79,7 +79,7 @@ void identify(const authenticator_state& info, std::int64_t now_ms, client_ident
                                                 const client_identity& v, const frame& request,
                                                 state::subject about);
 
-/// Returns the command or query with `signature` (a serialised pb::Who, possibly empty) appended. A
+/// Returns the command or query with `signature` (a serialised pb::Who) appended. A
 /// command also gets this node's time instead of the client's, because token expiry and trash
 /// retention must not depend on a client's clock.
 [[nodiscard]] frame_ptr with_identity(std::string_view signature, std::int64_t now_ms,

@@ -200,7 +200,7 @@ class router final : public hosted<router_actor::base> {
   void tick_keys();
 
   // --- router_audit.cpp
-  [[nodiscard]] frame_ptr admin_with_identity(const pb::Who* who, frame_ptr f);
+  [[nodiscard]] frame_ptr admin_with_identity(const pb::Who& who, frame_ptr f);
   void note_denial(const client_identity& v, const frame& f, state::subject about);
   void record_note(const pb::Event& note);
   void note_token_use(client_identity& v, std::int64_t now_ms);

@@ -14,11 +14,10 @@
 namespace blixard::actors {
 
 /// Sets `who` and the time in an admin request, overwriting any values from the client.
-frame_ptr router::admin_with_identity(const pb::Who* who, frame_ptr f) {
+frame_ptr router::admin_with_identity(const pb::Who& who, frame_ptr f) {
   pb::AdminRequest request;
   if (!parse(request, f->body())) return f;  // the leader rejects it
-  request.clear_who();
-  if (who != nullptr) *request.mutable_who() = *who;
+  *request.mutable_who() = who;
   request.set_time_ms(unix_time_ms());
   // A leadership transfer writes no log entry, so it needs a note.
   if (request.has_transfer()) record_note(note_of(request, request.who()));

@@ -12,6 +12,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/routing/router.hpp"
+#include "messages/domain/principal.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/net/tls/tls_credentials.hpp"
 #include "runtime/state/core/level.hpp"
@@ -206,12 +207,9 @@ void router::accept_request(client_session& session, received_frame a, subject a
       session.last_valid_ns = now();
     }
     if (kind == frame_kind::admin)
-      a.frame =
-          admin_with_identity(session.sends_identity ? &session.who : nullptr, std::move(a.frame));
-    else if (session.sends_identity && !is_about_keys(about))
+      a.frame = admin_with_identity(session.who, std::move(a.frame));
+    else if (!is_about_keys(about))
       a.frame = with_identity(session.signature, unix_time_ms(), *a.frame);
-    else if (!session.credentials && is_command(kind) && about == subject::other)
-      a.frame = with_identity({}, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return reject_request(
           a, make_error(errc::too_large, "the request is too large to be forwarded"));
@@ -266,23 +264,15 @@ void router::record_denied_command(connection_id of) {
     limiter_.refused(of, state::name_of(it->second.who), now());
 }
 
-/// Adds this node's identity to a local actor's request, which grants it full access. Commands that
-/// only nodes may propose need no identity.
+/// Attributes a local actor's request to this node, which has full access, unless the actor acts
+/// for somebody else and has named that caller.
 frame_ptr router::with_node_identity(frame_ptr f) {
-  refresh_permissions();
   const auto kind = f->header().kind;
-  const bool sends_identity = auth_.has_tls || auth_.are_permissions_in_force();
-  pb::Who itself;
-  itself.set_node(info_.self.value());
-  itself.set_via(info_.self.value());
-  if (kind == frame_kind::admin)
-    return admin_with_identity(sends_identity ? &itself : nullptr, std::move(f));
-  if (!sends_identity) return f;
+  const auto itself = principal::of_node(info_.self);
+  if (kind == frame_kind::admin) return admin_with_identity(itself.who(), std::move(f));
   const auto about = state::subject_of(kind, f->body());
-  if ((about != subject::other && about != subject::permissions) ||
-      (is_command(kind) && state::check_client_command(kind, f->body(), limits::level) != errc::ok))
-    return f;
-  return with_identity(itself.SerializeAsString(), unix_time_ms(), *f);
+  if (about == subject::forged || is_about_keys(about)) return f;
+  return with_identity(itself.who().SerializeAsString(), unix_time_ms(), *f);
 }
 
 // ---------------------------------------------------------------- waiting

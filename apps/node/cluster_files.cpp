@@ -100,11 +100,10 @@ bool is_empty_cluster(const std::string& dir, node_id self) {
   const auto left = consensus::replay(std::move(*found));
   if (!left) return false;
   pb::Query images;
-  images.mutable_who()->set_node(self.value());
   images.mutable_image_list();
   const auto& state = left->machine;
   return state.size().keys + state.size().vms == 0 && state.disks_after({}, 1).empty() &&
-         state.answer(images).images().items().empty();
+         state.answer_own(images).images().items().empty();
 }
 
 }  // namespace blixard::apps

@@ -20,10 +20,11 @@ std::unique_ptr<images::image_store> make_image_store(const node_config& config,
   s.version = version;
   s.mirror = config.image_mirror;
   if (!config.tls.key.empty()) s.key_file = std::filesystem::absolute(config.tls.key).string();
-  s.propose = [&to](pb::Command c, std::function<void(const pb::Answer&)> done) {
-    caf::anon_send(
-        to.images,
-        actors::image_command{std::make_shared<const pb::Command>(std::move(c)), std::move(done)});
+  s.propose = [&to](pb::Command c, const principal& by,
+                    std::function<void(const pb::Answer&)> done) {
+    caf::anon_send(to.images, actors::image_command{
+                                  std::make_shared<const pb::Command>(by.signs(std::move(c))),
+                                  std::move(done)});
   };
   s.look_up = [&to](const pb::Query& q, auto done) { actors::look_up(to, q, std::move(done)); };
   s.forget_after = std::chrono::seconds{config.keep_unused_images_ms / 1000};

@@ -7,6 +7,9 @@
 
 namespace blixard {
 
+/// The name of every client in a cluster without TLS, which only the node's user and root can use.
+inline constexpr std::string_view owner_name = "owner";
+
 inline constexpr std::string_view group_prefix = "group:";
 inline constexpr std::string_view sso_user_prefix = "sso:";
 inline constexpr std::size_t group_name_max_bytes = 120;

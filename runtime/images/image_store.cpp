@@ -184,11 +184,12 @@ void image_store::stop() {
 // ------------------------------------------------------------------ requests
 
 pb::Answer image_store::answer(const pb::Query& q) {
+  const auto by = principal::of_permitted(q.who(), settings_.self);
   switch (q.q_case()) {
     case pb::Query::kUpload:
-      return jobs_.upload(q.upload(), q.who());
+      return jobs_.upload(q.upload(), by);
     case pb::Query::kJobStart:
-      return jobs_.start(q.job_start(), q.who());
+      return jobs_.start(q.job_start(), by);
     case pb::Query::kJobShow:
       return jobs_.show(q.job_show());
     case pb::Query::kJobEnd:

@@ -213,9 +213,10 @@ void image_store::report_damage() {
     }
   }
   for (const auto& one : due)
-    settings_.propose(one.first, [is_recorded = one.second](const pb::Answer& a) {
-      if (a.error() == 0) *is_recorded = true;
-    });
+    settings_.propose(one.first, principal::of_node(settings_.self),
+                      [is_recorded = one.second](const pb::Answer& a) {
+                        if (a.error() == 0) *is_recorded = true;
+                      });
 }
 
 }  // namespace blixard::images

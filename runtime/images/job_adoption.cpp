@@ -62,16 +62,15 @@ checked move_into_disk(const std::string& data_dir, const std::string& path, con
 
 }  // namespace
 
-tl::expected<pb::Answer, error> jobs::propose_for(const job& j, pb::Command c) const {
-  if (j.who.via() != 0) *c.mutable_who() = j.who;
-  return request_with_retries(j, [&](auto done) { services_.propose(c, std::move(done)); });
+tl::expected<pb::Answer, error> jobs::propose_for(const job& j, const pb::Command& c) const {
+  return request_with_retries(j, [&](auto done) { services_.propose(c, j.by, std::move(done)); });
 }
 
 tl::expected<pb::Answer, error> jobs::check_return(const job& j, pb::BackupReturn command) const {
   pb::Command c;
   command.set_only_check(true);
   *c.mutable_backup_return() = std::move(command);
-  return propose_for(j, std::move(c));
+  return propose_for(j, c);
 }
 
 tl::expected<pb::Answer, error> jobs::adopt_files(job& j, const pb::BackupReturn& command,
@@ -103,12 +102,11 @@ tl::expected<pb::Answer, error> jobs::adopt_files(job& j, const pb::BackupReturn
     if (done) done = move_into_disk(files_.data_dir(), path, disk, owner);
   if (done && !should_continue(j)) done = tl::unexpected(cancellation_error(j));
   j.is_proposed = done.has_value();
-  if (j.who.via() != 0) *c.mutable_who() = j.who;
   int attempts = 0;
   auto answer = done.and_then([&] {
     return request_with_retries(j, [&](auto on_answer) {
       ++attempts;
-      services_.propose(c, std::move(on_answer));
+      services_.propose(c, j.by, std::move(on_answer));
     });
   });
   if (done && !answer) {

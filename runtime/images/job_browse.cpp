@@ -124,13 +124,13 @@ checked jobs::backup_restorer::browse() {
   return done ? reads : done;
 }
 
-checked jobs::make_room_to_browse(const pb::Who& who) const {
+checked jobs::make_room_to_browse(const principal& by) const {
   int running = 0;
   std::vector<job*> own;
   for (const auto& [id, j] : all_) {
     if (!j->wanted.restore().browse() || j->is_finished || j->is_displaced) continue;
     ++running;
-    if (j->who.name() == who.name()) own.push_back(j.get());
+    if (j->by.who().name() == by.who().name()) own.push_back(j.get());
   }
   if (std::ssize(own) >= browse_limits::per_user) {
     auto& oldest =

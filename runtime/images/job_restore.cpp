@@ -393,8 +393,7 @@ void jobs::backup_restorer::discard_snapshot() const {
   if (out_.snapshot().empty()) return;
   pb::Command c;
   c.set_image_delete(out_.snapshot());
-  if (job_.who.via() != 0) *c.mutable_who() = job_.who;
-  all_.services_.propose(c, [](const pb::Answer&) {});
+  all_.services_.propose(c, job_.by, [](const pb::Answer&) {});
 }
 
 tl::expected<pb::Answer, error> jobs::backup_restorer::adopt_disks() {
@@ -419,7 +418,7 @@ tl::expected<pb::Answer, error> jobs::backup_restorer::store_image() {
   job_.is_proposed = !wanted_.has_test();
   pb::Command c;
   *c.mutable_backup_return() = restore_command_;
-  return all_.propose_for(job_, std::move(c));
+  return all_.propose_for(job_, c);
 }
 
 checked jobs::backup_restorer::make_vm() {
@@ -500,7 +499,7 @@ checked jobs::backup_restorer::record_verdict(const tl::expected<pb::BackupTest,
     pb::Command c;
     c.mutable_backup_tested()->set_task(task());
     *c.mutable_backup_tested()->mutable_test() = test;
-    if (const auto recorded = all_.propose_for(job_, std::move(c)); !recorded) {
+    if (const auto recorded = all_.propose_for(job_, c); !recorded) {
       out_.clear_test();
       return tl::unexpected(recorded.error());
     }

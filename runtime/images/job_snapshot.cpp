@@ -225,7 +225,7 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
 tl::expected<disks::vm_view, error> jobs::open_view(const pb::SnapshotTake& what,
                                                     const disks::mark_request& mark,
                                                     job_watcher watcher) const {
-  const auto j = std::make_shared<job>();
+  const auto j = std::make_shared<job>(pb::JobStart{}, principal::of_node(node_id{self_}));
   j->wanted.set_id(random_bits());
   j->watcher = std::move(watcher);
   return capture_disks(*j, what, mark).map([&j](vm::snapshot_info info) {

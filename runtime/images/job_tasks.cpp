@@ -86,7 +86,7 @@ bool is_same_work(pb::JobStart a, pb::JobStart b) {
 
 /// An upload starts with a chunk that has the total size and no data.
 tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk,
-                                                         const pb::Who& who) {
+                                                         const principal& by) {
   const auto& purpose = chunk.purpose();
   auto known = uploads_.find(purpose.job());
   if (known == uploads_.end()) {
@@ -97,7 +97,7 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk
     what.mutable_progress()->set_step(pb::Task::UPLOADING);
     what.mutable_progress()->set_total(chunk.total());
     known = uploads_.try_emplace(purpose.job()).first;
-    known->second.task = board_.begin(std::move(what), who);
+    known->second.task = board_.begin(std::move(what), by);
     known->second.tenant = purpose.tenant();
   }
   auto& u = known->second;
@@ -119,29 +119,27 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk
   return received_bytes;
 }
 
-running_task jobs::task_for(const pb::JobStart& wanted, const pb::Who& who) {
+running_task jobs::task_for(const pb::JobStart& wanted, const principal& by) {
   auto uploaded = uploads_.extract(wanted.id());
-  return uploaded ? std::move(uploaded.mapped().task) : board_.begin(task_of(wanted), who);
+  return uploaded ? std::move(uploaded.mapped().task) : board_.begin(task_of(wanted), by);
 }
 
 tl::expected<pb::Image, error> jobs::do_job(const pb::JobStart& wanted, job_watcher watcher) {
-  job j;
-  j.wanted = wanted;
+  job j{wanted, principal::of_node(node_id{self_})};
   j.watcher = std::move(watcher);
-  j.who.set_node(self_);
-  j.who.set_via(self_);
-  if (!wanted.has_snapshot()) j.task = board_.begin(task_of(wanted), j.who);
+  if (!wanted.has_snapshot()) j.task = board_.begin(task_of(wanted), j.by);
   run(j);
   if (j.shown.error() == 0) return j.shown.image();
   return tl::unexpected(
       make_error(static_cast<errc>(j.shown.error()), j.shown.message(), j.shown.hint()));
 }
 
-const jobs::job* jobs::find_identical_job(const pb::JobStart& wanted, const pb::Who& who) const {
+const jobs::job* jobs::find_identical_job(const pb::JobStart& wanted, const principal& by) const {
   const auto it = std::ranges::find_if(all_, [&](const auto& each) {
     const job& j = *each.second;
     return wanted.lasts() && outlives_client(j) && !j.is_finished && !j.is_displaced &&
-           should_continue(j) && j.who.name() == who.name() && is_same_work(j.wanted, wanted);
+           should_continue(j) && j.by.who().name() == by.who().name() &&
+           is_same_work(j.wanted, wanted);
   });
   return it == all_.end() ? nullptr : it->second.get();
 }

@@ -135,8 +135,8 @@ tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) co
   return size_of(path);
 }
 
-pb::Answer jobs::upload(const pb::Upload& chunk, const pb::Who& who) {
-  const auto received_bytes = upload_for_task(chunk, who);
+pb::Answer jobs::upload(const pb::Upload& chunk, const principal& by) {
+  const auto received_bytes = upload_for_task(chunk, by);
   if (!received_bytes) return error_answer(received_bytes.error());
   pb::Answer a;
   a.mutable_job()->set_id(chunk.id());
@@ -173,14 +173,14 @@ bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
   return true;
 }
 
-pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
+pb::Answer jobs::start(const pb::JobStart& wanted, const principal& by) {
   if (all_.contains(wanted.id())) return show(wanted.id());
   const auto& pool = wanted.image().pool();
   if (const auto ok = check_image_pool(pool); !ok) return error_answer(ok.error());
   for (const auto& more : wanted.image().more())
     if (const auto ok = check_image_pool(more.pool()); !ok) return error_answer(ok.error());
   tidy();
-  if (const auto* same = find_identical_job(wanted, who)) {
+  if (const auto* same = find_identical_job(wanted, by)) {
     ::unlink(path_of_upload(wanted.image().upload(), pool).c_str());
     uploads_.erase(wanted.id());
     return show(same->wanted.id());
@@ -196,7 +196,7 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
         "the VM's node serves " + std::to_string(attached_max) + " attached backups, the maximum",
         "see `task list --kind attach`"));
   if (wanted.restore().browse()) {
-    if (const auto room = make_room_to_browse(who); !room) return error_answer(room.error());
+    if (const auto room = make_room_to_browse(by); !room) return error_answer(room.error());
   } else if (!attaches && static_cast<std::size_t>(busy) >= running_max) {
     auto e = make_error(errc::overloaded, "this node is already working on " +
                                               std::to_string(running_max) +
@@ -204,10 +204,8 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
     e.retry_after_ms = 1000;
     return error_answer(e);
   }
-  auto& j = *(all_[wanted.id()] = std::make_unique<job>());
-  j.wanted = wanted;
-  j.who = who;
-  j.task = task_for(wanted, who);
+  auto& j = *(all_[wanted.id()] = std::make_unique<job>(wanted, by));
+  j.task = task_for(wanted, by);
   j.shown.set_id(wanted.id());
   if (!pool.empty()) j.directory = files_.directory_in(pool);
   // Rename the uploads so that no client can modify them after they are hashed. A missing upload is
@@ -513,7 +511,7 @@ tl::expected<pb::Image, error> jobs::propose_image(const job& j, const pb::Image
       file.set_used_bytes(
           std::max<std::uint64_t>(allocated_bytes_of(files_.path_of(file.hash())), 1));
   c.mutable_image_add()->set_node(self_);
-  const auto a = propose_for(j, std::move(c));
+  const auto a = propose_for(j, c);
   if (!a) return tl::unexpected(a.error());
   if (a->images().items_size() != 1)
     return tl::unexpected(make_error(errc::internal, "the response contains no image"));

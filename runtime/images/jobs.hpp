@@ -20,6 +20,7 @@
 #include <thread>
 #include <vector>
 
+#include "messages/domain/principal.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/images/detect_format.hpp"
 #include "runtime/images/files.hpp"
@@ -32,7 +33,8 @@ namespace blixard::images {
 class browser_vm;
 
 /// Proposes a command on behalf of this node. The callback may run on any thread.
-using propose_fn = std::function<void(pb::Command, std::function<void(const pb::Answer&)>)>;
+using propose_fn =
+    std::function<void(pb::Command, const principal&, std::function<void(const pb::Answer&)>)>;
 
 /// Asks a local VM's supervisor for a snapshot (vm::supervisor::take_snapshot).
 using snapshot_fn = std::function<void(vm::snapshot_request)>;
@@ -98,9 +100,9 @@ class jobs {
   /// Returns the file name prefix of the uploads that can be resumed.
   [[nodiscard]] static std::string upload_prefix();
   /// Writes the chunk if it is the next one. The response has the number of bytes received so far.
-  [[nodiscard]] pb::Answer upload(const pb::Upload& chunk, const pb::Who& who);
+  [[nodiscard]] pb::Answer upload(const pb::Upload& chunk, const principal& by);
   /// Starts a job. The resulting image is added on behalf of `who`.
-  [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const pb::Who& who);
+  [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const principal& by);
   /// Runs a job with this node as its caller, in the calling thread. Thread-safe. A snapshot job
   /// gets no task.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
@@ -133,8 +135,9 @@ class jobs {
   static constexpr std::chrono::milliseconds retry_delay{500};
 
   struct job {
+    job(pb::JobStart what, principal caller) : wanted(std::move(what)), by(std::move(caller)) {}
     pb::JobStart wanted;
-    pb::Who who;
+    principal by;
     running_task task;
     job_watcher watcher;  // empty if a client polls the job
     // Set by the job's thread once its result is proposed. From then on the log decides the
@@ -177,10 +180,11 @@ class jobs {
 
   // Defined in job_tasks.cpp.
   [[nodiscard]] tl::expected<std::uint64_t, error> upload_for_task(const pb::Upload& chunk,
-                                                                   const pb::Who& who);
-  [[nodiscard]] running_task task_for(const pb::JobStart& wanted, const pb::Who& who);
+                                                                   const principal& by);
+  [[nodiscard]] running_task task_for(const pb::JobStart& wanted, const principal& by);
   /// Returns an identical job of the same user that is running as a task, or null if there is none.
-  [[nodiscard]] const job* find_identical_job(const pb::JobStart& wanted, const pb::Who& who) const;
+  [[nodiscard]] const job* find_identical_job(const pb::JobStart& wanted,
+                                              const principal& by) const;
   [[nodiscard]] static bool outlives_client(const job& j);
   static void end_task(const job& j, const tl::expected<pb::Image, error>& made);
   [[nodiscard]] const job* job_of_backup(std::string_view hash) const;
@@ -193,7 +197,8 @@ class jobs {
       job& j, const std::vector<incoming_file>& uploads, pb::Image& image) const;
 
   // Defined in job_adoption.cpp.
-  [[nodiscard]] tl::expected<pb::Answer, error> propose_for(const job& j, pb::Command c) const;
+  [[nodiscard]] tl::expected<pb::Answer, error> propose_for(const job& j,
+                                                            const pb::Command& c) const;
   /// Returns the answer that the command would get.
   [[nodiscard]] tl::expected<pb::Answer, error> check_return(const job& j,
                                                              pb::BackupReturn command) const;
@@ -226,7 +231,7 @@ class jobs {
                                      pb::Image& image) const;
 
   // Defined in job_browse.cpp.
-  [[nodiscard]] checked make_room_to_browse(const pb::Who& who) const;
+  [[nodiscard]] checked make_room_to_browse(const principal& by) const;
 
   // Defined in job_restore.cpp.
   class backup_restorer;

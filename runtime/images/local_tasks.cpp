@@ -23,12 +23,10 @@ local_tasks::local_tasks(node_id self, std::uint64_t process_id, timing times)
 
 // ---------------------------------------------------------------- calls from workers
 
-std::uint64_t local_tasks::begin(pb::Task what, const pb::Who& who) {
+std::uint64_t local_tasks::begin(pb::Task what, const principal& by) {
   const auto open = std::ranges::count_if(work_, [](const auto& w) { return !w.second.is_closed; });
   if (static_cast<std::size_t>(open) >= open_max) return 0;
-  auto& w = work_[++last_number_];
-  w.what = std::move(what);
-  w.who = who;
+  work_.try_emplace(++last_number_, std::move(what), by);
   return last_number_;
 }
 
@@ -63,14 +61,13 @@ bool local_tasks::has_updates(const work& w, std::uint64_t now_ns) const {
 std::optional<pb::Command> local_tasks::next_command(work& w, std::uint64_t incarnation,
                                                      std::uint64_t now_ns) {
   if (!w.status.is_known && !w.begin_command) {
-    auto& c = w.begin_command.emplace();
+    auto& c = w.begin_command.emplace(w.by.signs(pb::Command{}));
     c.set_client(client_);
     c.set_seq(++last_seq_);
     auto& task = *c.mutable_task_begin()->mutable_task();
     task = w.what;
     task.set_node(self_.value());
     task.set_incarnation(incarnation);
-    if (w.who.via() != 0) *c.mutable_who() = w.who;
   }
   if (!w.status.is_known) return w.begin_command;
   if (!w.end && !has_updates(w, now_ns)) return std::nullopt;

@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/principal.hpp"
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -51,7 +52,7 @@ class local_tasks {
 
   /// Starts tracking work. Returns its local number, or 0 if there are too many tasks. `what` is
   /// the task for pb::TaskBegin.
-  [[nodiscard]] std::uint64_t begin(pb::Task what, const pb::Who& who);
+  [[nodiscard]] std::uint64_t begin(pb::Task what, const principal& by);
   void progress(std::uint64_t number, const pb::Task::Progress& now);
   /// Records the result; errc::ok means success. Only the first call counts.
   void end(std::uint64_t number, const error& how);
@@ -71,8 +72,9 @@ class local_tasks {
 
  private:
   struct work {
+    work(pb::Task task, principal caller) : what(std::move(task)), by(std::move(caller)) {}
     pb::Task what;  // includes the latest progress
-    pb::Who who;
+    principal by;
     task_status status{.is_known = false, .id = 0, .stop = {}};
     std::optional<pb::Command>
         begin_command;  // the pending TaskBegin, which may already be applied

@@ -46,8 +46,8 @@ local_tasks::task_status running_task::status() const {
 task_board::task_board(node_id self)
     : tasks_(std::make_shared<locked_tasks>(local_tasks{self, random_bits(), {}})) {}
 
-running_task task_board::begin(pb::Task what, const pb::Who& who) {
-  const auto number = with([&](local_tasks& all) { return all.begin(std::move(what), who); });
+running_task task_board::begin(pb::Task what, const principal& by) {
+  const auto number = with([&](local_tasks& all) { return all.begin(std::move(what), by); });
   return number == 0 ? running_task{} : running_task{tasks_, number};
 }
 

@@ -9,6 +9,7 @@
 #include <mutex>
 #include <utility>
 
+#include "messages/domain/principal.hpp"
 #include "runtime/images/local_tasks.hpp"
 
 namespace blixard::images {
@@ -49,7 +50,7 @@ class task_board {
   explicit task_board(node_id self);
 
   /// See local_tasks::begin. Thread-safe.
-  [[nodiscard]] running_task begin(pb::Task what, const pb::Who& who);
+  [[nodiscard]] running_task begin(pb::Task what, const principal& by);
 
   /// Calls `f(local_tasks&)` under the lock.
   template <class F>

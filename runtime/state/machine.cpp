@@ -12,6 +12,7 @@
 #include "messages/byte_limits.hpp"
 #include "messages/domain/identities.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/principal.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/os/heap.hpp"
@@ -101,6 +102,11 @@ void add_derived_text(const fleet& all, pb::Answer& answer) {
   if (answer.has_nodes())
     for (auto& node : *answer.mutable_nodes()->mutable_nodes()) append_problems_to_reason(node);
   show_conditions({}, answer);
+}
+
+/// The router checks these commands, which are too frequent to carry a caller.
+bool is_about_keys(const pb::Command& c) {
+  return c.has_kv_put() || c.has_kv_cas() || c.has_kv_delete();
 }
 
 /// Hashes the caller's name for its session; 0 if there is no caller. Root on any node has the same
@@ -236,6 +242,10 @@ void machine::tables::execute(const entry& e, applied_result& out) {
     return;
   }
   if (level() < permissions_level) scratch.clear_who();
+  // This precedes the session, so that a command which an old node has passed on can be retried.
+  if (level() >= callers_level && is_nameless(scratch.who()) && !is_about_keys(scratch))
+    return refuse(*out.answer, errc::unavailable, "the command has no caller, and was not applied",
+                  "try again");
   if (injected(access_bug::checked_before_repeat) && !scratch.who().name().empty() &&
       permissions_of(scratch.who()).highest_role() == pb::ROLE_NONE &&
       sessions.look_up(scratch.client(), scratch.seq(), 0, 0).what != session_table::verdict::fresh)
@@ -253,8 +263,12 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
       who.name() != c.who().name())
     caller_permissions = permissions_of(c.who());
   who = c.who();
-  permission_check j{who, caller_permissions};
+  permission_check j{c.who(), caller_permissions};
   rule->needs(*this, c, j);
+  // What nodes report and decide by themselves is recorded as the cluster's work.
+  if (rule->from == proposer::node && level() >= callers_level && who.node() != 0 &&
+      who.from().empty())
+    who.Clear();
   has_pending_event = true;
   denied_role = j.lacks();
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
@@ -436,6 +450,11 @@ log_index machine::last_event_index() const noexcept {
 }
 
 void machine::answer(const pb::Query& query, pb::Answer& out) const { t_->answer(query, out); }
+
+pb::Answer machine::answer_own(pb::Query query) const {
+  query.mutable_who()->set_node(UINT64_MAX);  // not this node's id, which may have been removed
+  return answer(query);
+}
 
 pb::Answer machine::answer(const pb::Query& query) const {
   pb::Answer out;

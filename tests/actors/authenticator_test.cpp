@@ -168,7 +168,7 @@ TEST_F(authentication, overrides_the_timestamp_sent_by_a_client) {
   EXPECT_LE(proposed()[0].time_ms(), unix_time_ms());
 }
 
-TEST_F(authentication, sets_the_timestamp_for_anonymous_clients_too) {
+TEST_F(authentication, a_client_without_tls_is_the_owner_and_gets_the_nodes_time) {
   state::testing::fixture open;
   info.permissions.store(
       std::make_shared<const state::permissions_view>(open.sm.for_authenticator()));
@@ -181,7 +181,7 @@ TEST_F(authentication, sets_the_timestamp_for_anonymous_clients_too) {
   run();
   ASSERT_EQ(proposed().size(), 1U);
   EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
-  EXPECT_FALSE(proposed()[0].has_who());
+  EXPECT_EQ(proposed()[0].who().name(), "owner");
 }
 
 TEST_F(authentication, rejects_a_client_that_sets_its_own_identity) {
@@ -357,15 +357,19 @@ TEST_F(authentication, a_refused_user_cannot_avoid_the_rate_limit_by_reconnectin
 }
 
 TEST_F(authentication, a_nodes_own_commands_carry_its_identity) {
-  for (const char* text : {"vm_move { name: 'db' }", "vm_report { node: 1 }"}) {
+  for (const char* text : {"vm_move { name: 'db' }", "vm_report { node: 1 }",
+                           "image_add {} who { name: 'alice' }", "kv_put { key: 'k' }"}) {
     const auto body = to_slice(from_text<pb::Command>(text));
     caf::anon_send(to.router, local_request{frame::make({.kind = frame_kind::command}, body),
                                             caf::actor_cast<caf::strong_actor_ptr>(to.state)});
   }
   run();
-  ASSERT_EQ(proposed().size(), 2U);
+  ASSERT_EQ(proposed().size(), 4U);
   EXPECT_EQ(proposed()[0].who().node(), 1U);
-  EXPECT_FALSE(proposed()[1].has_who());
+  EXPECT_EQ(proposed()[1].who().node(), 1U);
+  EXPECT_EQ(proposed()[2].who().ShortDebugString(), R"(name: "alice")")
+      << "a job acts for its user";
+  EXPECT_FALSE(proposed()[3].has_who());
 }
 
 }  // namespace

@@ -124,7 +124,7 @@ struct world::failover {
     });
     pb::Query q;
     q.mutable_cluster_plan()->add_fail(predicted.node());
-    const auto plan = state().answer(q);
+    const auto plan = state().answer_own(q);
     for (const auto& outcome : plan.forecast().vms())
       if (outcome.to() != 0) out[outcome.tenant() + "/" + outcome.name()] = outcome.to();
     for (const auto& outcome : predicted.vms()) out[outcome.tenant() + "/" + outcome.name()] = 0;

@@ -104,6 +104,7 @@ pb::Command officials::claim() {
   pb::Command c;
   const auto& invitation = recent(invitations_);
   const auto host = invitation.id + (dice_.one_in(3) ? "a" : "b");
+  c.mutable_who()->set_node(UINT64_MAX);  // the member that the host has asked
   c.mutable_host_claim()->set_token(invitation.id);
   c.mutable_host_claim()->set_key(host + std::string(hash_bytes - host.size(), 'k'));
   c.mutable_host_claim()->set_address(host);

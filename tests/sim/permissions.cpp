@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "messages/domain/levels.hpp"
+#include "messages/domain/principal.hpp"
 #include "messages/proto.hpp"
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/core/level.hpp"
@@ -62,16 +63,11 @@ void world::applied(const site& where, const entry& e, const pb::Answer& answer,
 // ---------------------------------------------------------------- the router
 
 slice driver::signed_by_this_node(const slice& command) const {
-  if (!common_.permissions || has(mutant::own_commands_unsigned)) return command;
-  const auto is_for_clients = [&](frame_kind kind) {
-    return state::check_client_command(kind, command, limits::level) == errc::ok;
-  };
   pb::Command c;
-  if (!(is_for_clients(frame_kind::command) || is_for_clients(frame_kind::planned)) ||
-      !parse(c, command))
+  if (has(mutant::own_commands_unsigned) || !parse(c, command) ||
+      state::subject_of(frame_kind::command, command) != state::subject::other)
     return command;
-  c.mutable_who()->set_node(where_.id.value());
-  return to_slice(c);
+  return to_slice(principal::of_node(where_.id).signs(c));
 }
 
 void driver::note_removals() {

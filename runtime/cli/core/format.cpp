@@ -4,6 +4,7 @@
 #include <cctype>
 
 #include "messages/check.hpp"
+#include "messages/domain/identities.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -319,7 +320,7 @@ std::string prompt_name_of(const command_result& r) {
   if (!r.ok() || !r.answer) return {};
   const auto& who = r.answer->caller().who();
   if (who.node() != 0) return "node/" + std::to_string(who.node()) + "@";
-  return who.name().empty() ? "" : printable(who.name()) + "@";
+  return who.name().empty() || who.name() == owner_name ? "" : printable(who.name()) + "@";
 }
 
 std::string prompt_of(const command_result& r) {

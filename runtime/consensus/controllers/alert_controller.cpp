@@ -99,8 +99,7 @@ void alert_controller::add_events(const state::machine& m, pb::AlertsChange& out
   q.mutable_event_list()->set_after(
       std::max(furthest_behind->events_index(), unwanted_events_index_));
   q.mutable_event_list()->set_limit(alerts_per_message_max);
-  q.mutable_who()->set_node(UINT64_MAX);  // not a removed member, so it has all permissions
-  const auto answer = m.answer(q);
+  const auto answer = m.answer_own(q);
   for (const auto& event : answer.events().items()) {
     pb::Alert alert;
     alert.set_kind(event.kind());

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "messages/domain/principal.hpp"
 #include "messages/generation.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -486,7 +487,7 @@ void member::declare_down() {
     c.set_time_ms(ctx_.env.unix_ms());
     c.mutable_node_down()->set_node(n.id.value());
     c.mutable_node_down()->set_incarnation(n.incarnation);
-    if (!ctx_.core.propose(to_slice(c))) {
+    if (!ctx_.core.propose(to_slice(principal::of_node(ctx_.core.id()).signs(c)))) {
       ctx_.leases.retry(n.id);
       continue;
     }

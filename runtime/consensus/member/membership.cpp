@@ -21,7 +21,7 @@ constexpr std::size_t notified_max = 1000;  // notified non-members to remember
 /// Returns the user and time of a request, for the events that the change records.
 pb::NodeAddress audit_context(const pb::AdminRequest& request) {
   pb::NodeAddress context;
-  if (request.has_who()) *context.mutable_who() = request.who();
+  *context.mutable_who() = request.who();
   context.set_time_ms(request.time_ms());
   return context;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/principal.hpp"
 #include "messages/proto.hpp"
 #include "runtime/base/faults/injected_recovery_bugs.hpp"
 #include "runtime/consensus/member/startup.hpp"
@@ -47,7 +48,7 @@ class recovery_dry_run {
     all.mutable_vm_list();
     std::vector<vm_outcome> out;
     while (true) {
-      const auto page = machine_.answer(all);
+      const auto page = machine_.answer_own(all);
       for (const auto& vm : page.vms().vms())
         if (vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED)
           out.push_back({vm.spec().tenant(), vm.spec().name(),
@@ -61,7 +62,7 @@ class recovery_dry_run {
   pb::Answer apply(const pb::Command& c) {
     return *machine_
                 .apply({machine_.applied_term(), machine_.applied_index().next(),
-                        entry_kind::normal, to_slice(c)})
+                        entry_kind::normal, to_slice(principal::of_node(self_).signs(c))})
                 .answer;
   }
 

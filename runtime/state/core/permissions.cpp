@@ -26,10 +26,10 @@ std::string current_role_text(pb::Role role) {
 
 std::string grant_hint(const pb::Who& who, pb::Role role, const std::string& tenant) {
   if (who.node() != 0) return "use a member node's certificate, a client certificate or a token";
+  if (who.name().empty()) return "use a client certificate or a token";
   return "an admin of " + tenant + " can run: access grant " +
-         (is_sso_user(who.name()) ? "group:GROUP"
-                                  : shell_quoted(who.name().empty() ? any_user : who.name())) +
-         " " + std::string{role_name(role)} + " --tenant " + tenant;
+         (is_sso_user(who.name()) ? "group:GROUP" : shell_quoted(who.name())) + " " +
+         std::string{role_name(role)} + " --tenant " + tenant;
 }
 
 }  // namespace

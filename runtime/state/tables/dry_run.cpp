@@ -9,6 +9,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/pools.hpp"
+#include "messages/domain/principal.hpp"
 #include "messages/domain/trash.hpp"
 #include "messages/proto.hpp"
 #include "runtime/model/setting_warnings.hpp"
@@ -29,7 +30,7 @@ void report_guest_ended(machine::tables& copy, const pb::Vm& vm, std::int64_t ti
   report.set_phase(pb::PHASE_STOPPED);
   report.set_backend(vm.backend());
   report.set_gone(vm.phase() == pb::PHASE_DELETING);
-  (void)try_command(copy, command);
+  (void)try_command(copy, principal::of_node(node_id{vm.node()}).signs(std::move(command)));
 }
 
 /// Returns true if the disk is deleted with its VM, and may have been written to.
@@ -83,6 +84,7 @@ pb::MovePlan tried_migration(const machine::tables& t, const pb::Command& comman
   refused.set_refusal(try_command(*scratch_tables(t), command).message());
   if (!refused.refusal().empty()) return refused;
   pb::Query query;
+  *query.mutable_who() = command.who();
   *query.mutable_move_plan() = command.vm_move();
   pb::Answer planned;
   t.answer(query, planned);

@@ -156,6 +156,8 @@ class machine {
   /// the applied index.
   void answer(const pb::Query& query, pb::Answer& out) const;
   [[nodiscard]] pb::Answer answer(const pb::Query& query) const;
+  /// Answers a query that this node asks for its own use, and so omits nothing.
+  [[nodiscard]] pb::Answer answer_own(pb::Query query) const;
   /// Starts a listing of the current state, which builds a long answer in steps (kv_list, vm_list,
   /// node_list, complete and others). Returns null for queries with a short answer.
   [[nodiscard]] std::unique_ptr<listing> list(const pb::Query& query,

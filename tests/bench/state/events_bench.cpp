@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "messages/domain/principal.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/machine.hpp"
@@ -14,7 +15,7 @@ namespace {
 
 void run(machine& sm, const pb::Command& c) {
   sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal,
-            slice::copy_of(c.SerializeAsString())});
+            slice::copy_of(principal::of_node(node_id{1}).signs(c).SerializeAsString())});
 }
 
 machine single_node_cluster(std::uint32_t level) {
@@ -66,7 +67,7 @@ void list_of_none(benchmark::State& state) {
   fill_stream(sm, static_cast<int>(state.range(0)), 8);
   pb::Query q;
   q.mutable_event_list()->set_name("other");
-  for (auto _ : state) benchmark::DoNotOptimize(sm.answer(q));
+  for (auto _ : state) benchmark::DoNotOptimize(sm.answer_own(q));
 }
 BENCHMARK(list_of_none)->Arg(1000)->Arg(120'000)->Unit(benchmark::kMillisecond);
 

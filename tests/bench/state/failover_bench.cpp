@@ -9,6 +9,7 @@
 #include <chrono>
 #include <string>
 
+#include "messages/domain/principal.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/consensus/controllers/place_command.hpp"
@@ -19,7 +20,8 @@ namespace blixard::state {
 namespace {
 
 void apply_command(machine& sm, const pb::Command& c) {
-  sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, to_slice(c)});
+  sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal,
+            to_slice(principal::of_node(node_id{UINT64_MAX}).signs(c))});
 }
 
 machine cluster_of(const benchmark::State& state) {

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <string>
 
+#include "messages/domain/principal.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/consensus/controllers/policy_controller.hpp"
@@ -18,7 +19,10 @@ namespace {
 using clock = std::chrono::steady_clock;
 
 void apply_command(machine& sm, const slice& command) {
-  sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, command});
+  pb::Command c;
+  CHECK(parse(c, command));
+  sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal,
+            to_slice(principal::of_node(node_id{1}).signs(c))});
 }
 
 machine with_policy(std::uint64_t nodes, std::uint64_t vms) {

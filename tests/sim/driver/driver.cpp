@@ -5,6 +5,7 @@
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/exit_code.hpp"
+#include "tests/sim/models/permissions_model.hpp"
 
 namespace blixard::sim {
 namespace {
@@ -119,7 +120,10 @@ void driver::request(const client_request& r) {
     member_->submit(all);
     return flush();
   }
-  const auto command = has(mutant::retry_without_session) ? without_session(r.body) : r.body;
+  auto command = has(mutant::retry_without_session) ? without_session(r.body) : r.body;
+  // Some officials have no caller, like the clients of a node that runs 0.10.0 without TLS.
+  if (command.text().find(official) == std::string_view::npos)
+    command = signed_by_this_node(command);
   consensus::proposals all;
   all.list.push_back({origin_of(r), frame::make({.kind = frame_kind::command}, command)});
   member_->propose(all);

@@ -23,18 +23,10 @@ constexpr std::uint64_t job_steps = 8;
 constexpr images::local_tasks::timing task_timing{
     .answer_ns = 100 * ms, .pause_ns = 100 * ms, .slow_ns = 500 * ms};
 
-pb::Who root_on(node_id node) {
-  pb::Who who;
-  who.set_node(node.value());
-  who.set_via(node.value());
-  return who;
-}
-
 pb::TaskItems tasks_in(const state::machine& m, node_id caller) {
   pb::Query q;
   q.mutable_task_list();
-  *q.mutable_who() = root_on(caller);
-  return m.answer(q).tasks();
+  return m.answer(principal::of_node(caller).signs(q)).tasks();
 }
 
 }  // namespace
@@ -55,7 +47,7 @@ struct driver::task_work {
     j.what.set_kind(chance.one_in(3) ? pb::Task::BACKUP : pb::Task::IMAGE);
     j.what.set_name(chance.one_in(4) ? "image" + std::to_string(chance.below(8)) : j.what.vm());
     j.steps = chance.below(job_steps);
-    if (const auto number = tasks.begin(j.what, root_on(self)); number != 0)
+    if (const auto number = tasks.begin(j.what, principal::of_node(self)); number != 0)
       jobs.emplace(number, j);
   }
 
@@ -89,8 +81,7 @@ struct driver::task_work {
   }
 
   static pb::Command image_of(const pb::Task& what, std::uint64_t task, node_id self) {
-    pb::Command c;
-    *c.mutable_who() = root_on(self);
+    auto c = principal::of_node(self).signs(pb::Command{});
     auto& add = *c.mutable_image_add();
     add.set_node(self.value());
     add.set_task(task);

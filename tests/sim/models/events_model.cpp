@@ -1,5 +1,7 @@
 #include "tests/sim/models/events_model.hpp"
 
+#include "messages/domain/levels.hpp"
+#include "messages/domain/principal.hpp"
 #include "messages/errc.hpp"
 #include "messages/proto.hpp"
 #include "runtime/state/tables/machine.hpp"
@@ -11,12 +13,10 @@ namespace {
 
 /// Lists events without their text, which depends on the nodes' current names.
 pb::EventItems events_of(const state::machine& m, std::uint64_t after, std::uint32_t limit = 0) {
-  constexpr std::uint64_t never_removed = 1'000'000;
   pb::Query q;
-  q.mutable_who()->set_node(never_removed);
   q.mutable_event_list()->set_after(after);
   q.mutable_event_list()->set_limit(limit);
-  auto out = m.answer(q).events();
+  auto out = m.answer_own(q).events();
   for (auto& event : *out.mutable_items()) event.clear_text();
   return out;
 }
@@ -45,6 +45,10 @@ void events_model::take_new(const entry& e, const pb::Answer& answer, const stat
   const auto fail = [&](const char* what) {
     throw failure("one event for each command", "entry " + to_string(e.index) + " " + what);
   };
+  if (is_nameless(c.who()) && after.inventory()->level >= callers_level) {
+    if (!fresh.items().empty()) fail("has no caller, but records an event");
+    return;
+  }
   if (!operations_.emplace(c.client(), c.seq()).second) {
     if (!fresh.items().empty()) fail("is a retry, but records an event");
     return;

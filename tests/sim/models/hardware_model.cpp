@@ -37,7 +37,7 @@ void check_drives_of(const pb::Vm& vm, const state::machine& now) {
     if (name.empty()) continue;
     pb::Query q;
     q.set_image_show(name);
-    const auto found = now.answer(q).images().items();
+    const auto found = now.answer_own(q).images().items();
     const auto in = std::ranges::find(vm.media(), name, &pb::Medium::image);
     if (in == vm.media().end() || found.empty() || found[0].files(0).hash() != in->hash())
       throw failure("CDs exist", vm.spec().name() + " has a CD " + name + " that matches no image");

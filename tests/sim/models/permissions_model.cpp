@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/domain/levels.hpp"
+#include "messages/domain/principal.hpp"
 #include "messages/errc.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/tables/machine.hpp"
@@ -68,10 +69,15 @@ void permissions_model::applied(const entry& e, const pb::Answer& answer,
   if (!c.ParseFromArray(e.data.data(), size)) return;
   if (c.has_host_claim()) {
     claim(c, answer, after);
+  } else if (c.client().starts_with(official) && is_nameless(c.who()) &&
+             after.inventory()->level >= callers_level) {
+    if (!has_code(errc::unavailable, answer))
+      fail("permissions", "a command without a caller receives " + summary_of(answer));
   } else if (c.client().starts_with(official)) {
     if (!is_repeat(c, answer)) check_command(c, answer, after);
   } else {
-    if (has_code(errc::permission_denied, answer) && !was_removed(c.who(), after))
+    if ((has_code(errc::permission_denied, answer) && !was_removed(c.who(), after)) ||
+        (has_code(errc::unavailable, answer) && !c.has_who()))
       fail("nodes are always permitted", "a node's own command was refused: " + answer.message());
     return;
   }

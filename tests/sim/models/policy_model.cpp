@@ -40,7 +40,7 @@ void check_place(const pb::Run& run, const state::machine& m) {
 bool is_state_owed(const state::machine& m, const std::string& policy) {
   pb::Query q;
   q.mutable_policy_show()->set_name(policy);
-  return m.answer(q).policies().items(0).state().owed();
+  return m.answer_own(q).policies().items(0).state().owed();
 }
 
 }  // namespace

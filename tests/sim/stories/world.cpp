@@ -6,6 +6,7 @@
 #include <sstream>
 #include <utility>
 
+#include "messages/domain/principal.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/proto.hpp"
 #include "messages/uuid.hpp"
@@ -129,7 +130,8 @@ void world::note(const std::function<std::string()>& text) const {
 
 pb::Answer world::apply(pb::Command c) {
   c.set_time_ms(++now_ms);
-  auto out = sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, to_slice(c)});
+  auto out = sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal,
+                       to_slice(principal::of_node(node_id{UINT64_MAX}).signs(c))});
   note([&] { return "    " + c.ShortDebugString().substr(0, 300) + " " + out.answer->message(); });
   if (out.answer->error() == 0) {
     ++progress;

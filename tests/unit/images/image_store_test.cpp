@@ -34,7 +34,7 @@ struct one_node : ::testing::Test {
   void start(std::chrono::seconds forget_after, cluster_id cluster = cluster_id{7}) {
     node_store.emplace(image_store::settings{.data_dir = directory.string(),
                                              .self = node_id{1},
-                                             .propose = [](const auto&, const auto&) {},
+                                             .propose = [](const auto&...) {},
                                              .forget_after = forget_after});
     ASSERT_TRUE(node_store->start(cluster));
   }
@@ -162,7 +162,7 @@ struct busy_node : one_node {
   void start_with_client_timeout(std::chrono::milliseconds timeout) {
     node_store.emplace(image_store::settings{.data_dir = directory.string(),
                                              .self = node_id{1},
-                                             .propose = [](pb::Command, const auto&) {},
+                                             .propose = [](const auto&...) {},
                                              .timeout = timeout});
     ASSERT_TRUE(node_store->start(cluster_id{7}));
   }

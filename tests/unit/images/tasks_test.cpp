@@ -40,7 +40,7 @@ pb::TaskItems one_row(std::uint64_t id, bool cancelled) {
 
 struct task_reporting : ::testing::Test {
   local_tasks all{node_id{1}, 7, {}};
-  std::uint64_t number = all.begin({}, {});
+  std::uint64_t number = all.begin({}, principal::of_node(node_id{1}));
   std::uint64_t now = 100 * second_ns;
   std::uint64_t incarnation = 3;
 
@@ -113,12 +113,13 @@ TEST_F(task_reporting, stops_a_task_that_is_missing_from_a_later_cluster_state) 
 }
 
 TEST_F(task_reporting, limits_the_number_of_open_tasks) {
-  for (std::size_t i = 1; i < local_tasks::open_max; ++i) ASSERT_NE(all.begin({}, {}), 0U);
-  EXPECT_EQ(all.begin({}, {}), 0U);
+  for (std::size_t i = 1; i < local_tasks::open_max; ++i)
+    ASSERT_NE(all.begin({}, principal::of_node(node_id{1})), 0U);
+  EXPECT_EQ(all.begin({}, principal::of_node(node_id{1})), 0U);
   all.on_answer(all.due_proposals(incarnation, now).front(), failed_with(errc::quota_exceeded),
                 now);
   EXPECT_TRUE(all.status_of(number).is_known) << "the job continues without a cluster task";
-  EXPECT_NE(all.begin({}, {}), 0U);
+  EXPECT_NE(all.begin({}, principal::of_node(node_id{1})), 0U);
 }
 
 /// A node with the VM "web". Its snapshots stay in progress until the test completes them.

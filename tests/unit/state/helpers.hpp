@@ -13,6 +13,7 @@
 
 #include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
+#include "messages/domain/principal.hpp"
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -56,14 +57,31 @@ inline void set_report_reason(pb::VmReport::One& to, describe::reason why) {
   *to.mutable_why() = std::move(why);
 }
 
+/// Returns the command or query as a router would pass it on: if it names no caller and the feature
+/// level requires one, it is from a node that is never removed.
+template <class Request>
+Request with_caller(const machine& sm, Request request) {
+  if (sm.inventory()->level < callers_level || !is_nameless(request.who())) return request;
+  return principal::of_node(node_id{99}).signs(std::move(request));
+}
+
 /// A state machine that applies commands as log entries of term 1.
 class fixture {
  public:
   machine sm;
   std::int64_t clock_ms = 1234;  // the proposer's time, for commands that have no timestamp
 
-  applied_result apply_bytes(std::string_view bytes, entry_kind kind = entry_kind::normal) {
+  applied_result apply_as_is(std::string_view bytes, entry_kind kind = entry_kind::normal) {
     return sm.apply(entry{term{1}, sm.applied_index().next(), kind, slice::copy_of(bytes)});
+  }
+  /// Adds a caller where the router would.
+  applied_result apply_bytes(std::string_view bytes, entry_kind kind = entry_kind::normal) {
+    pb::Command c;
+    if (kind != entry_kind::normal || bytes.empty() || sm.inventory()->level < callers_level ||
+        !c.ParseFromString(std::string{bytes}) || c.has_kv_put() || c.has_kv_cas() ||
+        c.has_kv_delete())
+      return apply_as_is(bytes, kind);
+    return apply_as_is(with_caller(sm, c).SerializeAsString());
   }
   applied_result apply(pb::Command c) {
     if (c.time_ms() == 0) c.set_time_ms(clock_ms);
@@ -71,7 +89,7 @@ class fixture {
   }
 
   pb::Answer run(const pb::Command& c) { return *apply(c).answer; }
-  pb::Answer ask(const pb::Query& q) const { return sm.answer(q); }
+  pb::Answer ask(const pb::Query& q) const { return sm.answer(with_caller(sm, q)); }
 
   // --- keys
   static pb::Command put_command(std::string key, std::string value) {

@@ -11,6 +11,7 @@
 #include <random>
 #include <string>
 
+#include "messages/domain/principal.hpp"
 #include "messages/entry.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/rules/cluster/maintenance.hpp"
@@ -35,7 +36,7 @@ class random_log {
       e.kind = entry_kind::conf;
       e.data = slice::copy_of(conf());
     } else if (what != 2) {
-      e.data = slice::copy_of(command(sm).SerializeAsString());
+      e.data = slice::copy_of(attributed(sm, command(sm)).SerializeAsString());
     }
     return e;
   }
@@ -253,6 +254,12 @@ class random_log {
       change.set_copy(1 + below(6));
       change.add_stamped(1 + below(6));
     }
+  }
+
+  /// Puts stay without a caller, as routers leave them.
+  static pb::Command attributed(const machine& sm, const pb::Command& c) {
+    const bool needs_caller = sm.inventory()->level >= callers_level && !c.has_kv_put();
+    return needs_caller ? principal::of_node(node_id{99}).signs(c) : c;
   }
 
   /// Generates a command of any type by reflection, so that new command types are covered too. The

@@ -19,6 +19,9 @@ export const connection = {
   node: 0,         // the node that serves the web UI
 };
 
+/** Without TLS, nobody signs in: the node serves only its owner. */
+export const hasTls = () => location.protocol === 'https:';
+
 let stream = null;
 let connectStartedAt = 0;
 let receivedAt = 0;

@@ -7,7 +7,7 @@ import { listCard } from '../components/table.js';
 import { timeView } from '../components/time.js';
 import { card, emptyNote, meter, propertyList, tags, withNote } from '../components/widgets.js';
 import { withNodeNames } from '../data/cluster.js';
-import { connection } from '../data/connection.js';
+import { connection, hasTls } from '../data/connection.js';
 import { allOf, screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole, homeTenant, roleText } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
@@ -21,12 +21,12 @@ const NO_TLS = { state: 'open', name: 'no TLS', text: 'nobody signs in, and role
 
 export function accessScreen() {
   const { name, roles } = connection.who;
-  const issues = allOf(screenIssues('access'), [!connection.who.name && NO_TLS]);
+  const issues = allOf(screenIssues('access'), [!hasTls() && NO_TLS]);
   return {
     title: 'Access',
     content: [
       statusHeading(issues, 'No access issues', name ? `You are ${name}: ${roles.map(roleText).join(', ')}` : '',
-        name && actionButton(taskAction('Add a person', 'access grant', ['admin'], openAddPerson), '')),
+        hasTls() && actionButton(taskAction('Add a person', 'access grant', ['admin'], openAddPerson), '')),
       issueCard(issues), users(), tokens(), quotas(), singleSignOn(),
     ],
   };

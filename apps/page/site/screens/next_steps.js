@@ -2,7 +2,7 @@
 import { actionButton } from '../components/buttons.js';
 import { card } from '../components/widgets.js';
 import { nodes } from '../data/cluster.js';
-import { connection } from '../data/connection.js';
+import { hasTls } from '../data/connection.js';
 import { hasRole, isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { link, navigate } from '../lib/route.js';
@@ -20,7 +20,6 @@ function hide() {
 }
 
 const isAdmin = () => hasRole('admin', '*');
-const hasTls = () => Boolean(connection.who.name);
 const query = command => cachedQuery(command, {}, { isCostly: true }).value;
 
 const NEXT_STEPS = [{

@@ -182,6 +182,9 @@ std::string access_text(const command_result& r, const invocation& inv, std::siz
 
 std::string caller_text(const pb::Caller& caller) {
   const auto& who = caller.who();
+  if (who.name() == owner_name && caller.as_anybody() && who.token().empty() &&
+      !caller.own_authority())
+    return who.name() + ": " + grants_text(caller.grants()) + "\n";
   std::string out = who.node() != 0      ? "node " + std::to_string(who.node())
                     : who.name().empty() ? "anonymous"
                                          : who.name();

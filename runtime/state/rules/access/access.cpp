@@ -9,6 +9,7 @@
 
 #include "messages/domain/identities.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/principal.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/core/level.hpp"
@@ -41,7 +42,8 @@ permissions permissions_of_user(const access_table::tree& names, std::string_vie
 
 permissions permissions_of_caller(const inventory& nodes, const access_table::tree& names,
                                   const token_table::tree& tokens, const pb::Who& who) {
-  if (who.outside()) return permissions::none();
+  if (who.outside() || (nodes.level >= callers_level && is_nameless(who)))
+    return permissions::none();
   if (who.node() != 0) {
     const auto* node = nodes.find(node_id{who.node()});
     return node == nullptr || is_member(*node->info) ? permissions{} : permissions::none();

@@ -136,6 +136,7 @@ class applied_stacks : public typed_commands {
     pb::Query query;
     const auto sign = [&](auto& request) {
       if (!user.empty()) request.mutable_who()->set_name(user);
+      request = state::testing::with_caller(f.sm, std::move(request));
     };
     if (!is_read(r)) {
       EXPECT_TRUE(parse(command, r.body));

@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include "messages/domain/principal.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/machine.hpp"
@@ -42,7 +43,10 @@ struct node_1 {
     return c;
   }
   void apply(const slice& bytes) {
-    machine.apply(entry{.term = term{1}, .index = log_index{++index}, .data = bytes});
+    pb::Command c;
+    EXPECT_TRUE(parse(c, bytes));
+    const auto data = bytes.empty() ? bytes : to_slice(principal::of_node(node_id{99}).signs(c));
+    machine.apply(entry{.term = term{1}, .index = log_index{++index}, .data = data});
   }
   void advance(std::uint64_t seconds) {
     at.now_ns += seconds * second_ns;

@@ -153,7 +153,7 @@ TEST(session, a_retried_failure_returns_the_same_text_even_after_a_snapshot) {
   EXPECT_EQ(restored.digest(), f.sm.digest());
   const auto again =
       restored.apply({restored.applied_term(), restored.applied_index().next(), entry_kind::normal,
-                      slice::copy_of(twice.SerializeAsString())});
+                      slice::copy_of(testing::with_caller(restored, twice).SerializeAsString())});
   EXPECT_TRUE(again.duplicate);
   same(*again.answer);
 }

@@ -40,7 +40,7 @@ struct tasks : testing::named_disks {
   }
   /// Answers a query as a node would: checks the permissions first, then runs the query.
   pb::Answer query_as(const std::string& text, const std::string& name = {}) {
-    const auto q = parse_as<pb::Query>(text, name);
+    const auto q = testing::with_caller(f.sm, parse_as<pb::Query>(text, name));
     pb::Answer a;
     if (const auto why = f.sm.refusal_of(q))
       refuse(a, why->code, why->message, why->hint);

@@ -213,8 +213,8 @@ TEST_F(backup_restore, a_test_vm_never_outlives_its_task_in_any_order_of_events)
     task = tasks[tasks.size() - 1 - generator() % std::min<std::size_t>(tasks.size(), 3)];
     name = vm_of_test(task);
     steps[generator() % steps.size()]();
-    const bool task_exists =
-        !f.sm.refusal_of(from_text<pb::Query>("task_show: " + std::to_string(task)));
+    const bool task_exists = !f.sm.refusal_of(
+        from_text<pb::Query>("who { node: 1 } task_show: " + std::to_string(task)));
     const auto vm = f.sm.vm("default", name);
     if (vm) booted.insert(task);
     ASSERT_TRUE(!vm ||
