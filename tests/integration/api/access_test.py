@@ -9,7 +9,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integration/cluster")]
 from api import Api, Console, Events  # noqa: E402
 from certificates import Certificates  # noqa: E402
-from harness import Case, Cluster, eventually, main  # noqa: E402
+from harness import Case, Cluster, eventually, main, without_init  # noqa: E402
 from join_test import JOIN_COMMAND, Host  # noqa: E402
 
 CLIENT_ADDRESS = "127.0.0.77"  # a client address that differs from every node's
@@ -148,6 +148,7 @@ class Secured(Case):
                                   headers={"Content-Type": "application/json", "Content-Length": "1000000"})
         self.assertEqual(refused.status, 401)
 
+    @without_init("it tests the user's own certificates")
     def test_accepts_a_client_certificate_and_serves_and_reloads_a_custom_server_certificate(self):
         certs, web = Certificates(self.directory / "certs", 1), (self.directory / "web.pem", self.directory / "web.key")
 

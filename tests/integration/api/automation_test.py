@@ -17,6 +17,7 @@ import * as blixard from "./blixard.mjs";
 
 async function main() {
   blixard.defaults.baseUrl = "%s";
+  blixard.defaults.headers.Authorization = "Bearer %s";
   await blixard.vmCreate({ name: "typed", tenant: "ts", vcpus: 2, label: ["a=b"], stopped: true });
   const got = await blixard.vmList({ tenant: "ts", phase: ["stopped"] });
   if (got.status !== 200) throw new Error("refused");
@@ -30,7 +31,8 @@ main();
 class Tools(SharedCluster):
     def tool(self, *words, **env):
         return subprocess.run(words, cwd=self.directory, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              timeout=240, check=False, env=environment(**env))
+                              timeout=240, check=False,
+                              env=environment(NODE_EXTRA_CA_CERTS=str(self.nodes[0].login.ca_file), **env))
 
     def run_ok(self, *words, **env):
         done = self.tool(*words, **env)
@@ -39,7 +41,8 @@ class Tools(SharedCluster):
 
     def test_a_playbook_changes_nothing_the_second_time(self):
         node = self.nodes[0]
-        values = {"api": node.url, "more": {"backend": "qemu", "stopped": True}}  # this node cannot run guests
+        values = {"api": node.url, "token": node.login.token, "ca": str(node.login.ca_file),
+                  "more": {"backend": "qemu", "stopped": True}}  # this node cannot run guests
 
         def play():
             output = self.run_ok("ansible-playbook", str(HERE / "shop.yml"), "-e", json.dumps(values), no_proxy="*",
@@ -76,7 +79,7 @@ class Tools(SharedCluster):
         if got.returncode != 0:
             self.skipTest(f"npm cannot get the generator: {got.stderr[:200]}")
         (self.directory / "openapi.json").write_text(run("texts", "openapi")[1])
-        (self.directory / "main.mts").write_text(PROGRAM % self.nodes[0].url)
+        (self.directory / "main.mts").write_text(PROGRAM % (self.nodes[0].url, self.nodes[0].login.token))
         self.run_ok("node_modules/.bin/oazapfts", "openapi.json", "blixard.mts")
         self.run_ok("node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "node16", "main.mts")
         self.assertEqual(json.loads(self.run_ok("node", "main.mjs")), [["typed", 2, "b"]])

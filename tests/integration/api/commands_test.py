@@ -11,8 +11,9 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
-from api import Api, Console, Events, connect  # noqa: E402
-from harness import TIMEOUT, Case, Exited, Node, SharedCluster, environment, eventually, fetch, main, run  # noqa: E402
+from api import Api, Console, Events, authorization, connect  # noqa: E402
+from harness import (  # noqa: E402
+    TIMEOUT, Case, Exited, Node, SharedCluster, environment, eventually, fetch, main, run, without_init)
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl alice"
 SMALL = {"memory": "32M", "command": "sleep 1000"}
@@ -87,7 +88,9 @@ class OneNode(SharedCluster):
         manual = (ROOT / "apps/manual/reference/api.md").read_text()
         [script] = [block for block in re.findall("```sh\n(.*?)```", manual, re.S) if block.startswith(first_words)]
         done = subprocess.run(["sh", "-ec", script], cwd=self.directory, capture_output=True, text=True, check=False,
-                              timeout=TIMEOUT, env=environment(API=self.node.url, AUTH="X-Unused: 1", no_proxy="*"))
+                              timeout=TIMEOUT, env=environment(
+                                  API=self.node.url, AUTH=f"Authorization: Bearer {self.node.login.token}",
+                                  CURL_CA_BUNDLE=str(self.node.login.ca_file), no_proxy="*"))
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 
@@ -121,7 +124,8 @@ class OneNode(SharedCluster):
         def uploads():
             return [task for task in self.api.ok("task/list")["tasks"] if "half" in json.dumps(task)]
         with connect(self.node.url) as connection:
-            connection.sendall(b"PUT /v1/image/add?image=half HTTP/1.1\r\nContent-Length: 8192\r\n\r\n" + data[:4096])
+            connection.sendall(b"PUT /v1/image/add?image=half HTTP/1.1\r\nContent-Length: 8192\r\n%s\r\n"
+                               % authorization(self.node.url) + data[:4096])
             eventually("the upload appears as a task", uploads)
             eventually("a partial upload file exists", lambda: list((self.node.data / "images").glob("upload-*")))
         eventually("its task has ended", lambda: not uploads())
@@ -212,7 +216,6 @@ class OneNode(SharedCluster):
                 ("POST", "/v1/kv/put", b" " * (4 * 2**20 + 1), as_json, 413, "4M"),
                 ("GET", "/v1/vm/list", None, {"X-Long": "x" * 20000}, 431, "16K"),
                 ("GET", "/v1/vm/list", None, {"Origin": "http://other.example"}, 403, "cross-origin"),
-                ("GET", "/v1/vm/list", None, {"Host": "other.example"}, 421, "loopback"),
                 ("GET", "/v1/vm/console?name=a", None, {}, 426, "WebSocket")):
             with self.subTest(status):
                 got = self.api.raw(method, path, body, headers)
@@ -221,10 +224,6 @@ class OneNode(SharedCluster):
                 self.assertLess(len(json.dumps(got.body, ensure_ascii=False)), 500)
         chunks = iter([b'{"key":"ch', b'unks","value":"1"}'])
         self.assertEqual(self.api.raw("POST", "/v1/kv/put", chunks, as_json).status, 200)
-        with connect(self.node.url) as connection:  # two pipelined requests, then end of input
-            connection.sendall(2 * b"GET /v1/kv/get?key=chunks HTTP/1.1\r\n\r\n")
-            connection.shutdown(socket.SHUT_WR)
-            self.assertEqual(connection.makefile("rb").read().count(b'"value":"1"'), 2)
 
     def test_an_event_stream_resumes_from_a_list_index_and_from_its_last_id(self):
         index = self.api.get("vm/list").body["index"]
@@ -290,6 +289,19 @@ class OneNode(SharedCluster):
 
 
 class Settings(Case):
+    @without_init("only a node without TLS checks the Host header, and TLS has no half-closed connections")
+    def test_another_host_is_refused_and_pipelined_requests_are_answered_after_the_end_of_input(self):
+        node = self.cluster(1)[0]
+        node.ok("kv", "put", "k", "1")
+        with connect(node.url) as connection:
+            connection.sendall(b"GET /v1/kv/get?key=k HTTP/1.1\r\nHost: other.example\r\n\r\n"
+                               + 2 * b"GET /v1/kv/get?key=k HTTP/1.1\r\n\r\n")
+            connection.shutdown(socket.SHUT_WR)
+            answers = connection.makefile("rb").read()
+        self.assertRegex(answers, b"(?s)^HTTP/1.1 421 .*loopback")
+        self.assertEqual(answers.count(b'"value":"1"'), 2)
+
+    @without_init("a witness serves clients only while no roles are enforced")
     def test_a_witness_streams_the_events_of_the_leader(self):
         cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
         api = Api(cluster.add("--witness", "--name", "arbiter").url)
@@ -302,6 +314,7 @@ class Settings(Case):
         api.ok("vm/create", name="seen", tenant="t", node="alpha", stopped=True, **SMALL)
         self.assertEqual(stream.until(lambda event: True)[0]["name"], "seen")
 
+    @without_init("it checks that only TLS allows --http on all addresses")
     def test_page_dir_overrides_the_web_ui_files_and_exposes_nothing_outside_it(self):
         (self.directory / "site").mkdir()
         (self.directory / "beside.html").write_text("secret")

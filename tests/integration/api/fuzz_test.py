@@ -36,7 +36,7 @@ env -i HOME=/tmp "$(command -v chroot)" --userspec 65534:65534 --groups '' root 
   /blixard node --id 1 --data-dir /tmp/data --bootstrap --backend qemu --network off >node.log 2>&1 &
 node=$!
 ctl() { "$BLIXARD" ctl --connect 127.0.0.1:7001 -o json "$@"; }
-until ctl cluster status | grep -q '"level":5'; do kill -0 $node; sleep 0.5; done
+until ctl cluster status | grep -q '"level":6'; do kill -0 $node; sleep 0.5; done
 ctl node show 1 | grep -q '"backends":\[\]'
 for name in a b c; do
   ctl vm create $name --stopped; ctl disk create d$name --size 1M; ctl rule create $name --port 80; ctl kv put $name 1

@@ -10,7 +10,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import vmware_export  # noqa: E402
-from api import Api, connect  # noqa: E402
+from api import Api, authorization, connect  # noqa: E402
 from harness import SharedCluster, eventually, main  # noqa: E402
 
 DISK = counting_disk.image() + os.urandom(3 << 20)
@@ -48,7 +48,8 @@ class Import(SharedCluster):
     def begin(self, body, size):
         """Sends only `size` bytes of the body."""
         connection = connect(self.url)
-        connection.sendall(b"PUT /v1/vm/import HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n" % len(body))
+        connection.sendall(b"PUT /v1/vm/import HTTP/1.1\r\n%sContent-Length: %d\r\n\r\n"
+                           % (authorization(self.url), len(body)))
         connection.sendall(body[:size])
         return connection
 

@@ -302,6 +302,7 @@ class EveryOperation(Case):
         ok = self.ok
         for verb in ("network", "rebalance", "report", "digest", "snapshot"):
             ok(f"cluster/{verb}")
+        ok("cluster/status")
         ok("cluster/plan", fail="2")
         ok("cluster/set", max_migrations=3)
         self.assertTrue(self.download("cluster/backup"))

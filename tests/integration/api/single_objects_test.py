@@ -8,8 +8,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
-from api import Api, tls_context  # noqa: E402
-from certificates import Certificates  # noqa: E402
+from api import Api  # noqa: E402
 from harness import Case, main, run  # noqa: E402
 
 STOPPED = {"state": "stopped", "memory": "32M"}
@@ -18,16 +17,14 @@ POLICY = {"do": "stop", "all": True, "at": "03:00", "zone": "UTC"}
 
 class SingleObjects(Case):
     def start(self, size, *flags):
-        """Starts nodes with TLS, which roles need, and returns an admin's client for each."""
-        self.certs = Certificates(self.directory / "certs", *range(1, size + 1))
-        self.nodes = self.cluster(size, *flags, each=[self.certs.flags(f"node-{n + 1}") for n in range(size)],
-                                  client_env=self.certs.env("client"))
+        """Starts the nodes, and returns an admin's client for each."""
+        self.nodes = self.cluster(size, *flags)
         return self.clients_of("ann", "admin", "*")
 
     def clients_of(self, user, role, tenant):
         self.nodes.ok("access", "grant", user, role, "--tenant", tenant)
         token = self.nodes.ok("token", "create", user)["token"]
-        clients = [Api(node.url, token, tls_context(self.certs.files("client")[0])) for node in self.nodes]
+        clients = [Api(node.url, token) for node in self.nodes]
         for client in clients:
             self.addCleanup(client.close)
         return clients

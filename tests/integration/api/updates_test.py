@@ -5,7 +5,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from api import Api, connect  # noqa: E402
+from api import Api, authorization, connect  # noqa: E402
 from harness import SharedCluster, main  # noqa: E402
 
 GUEST = {"backend": "qemu", "stopped": True}  # this node cannot run guests
@@ -77,7 +77,7 @@ class Updates(SharedCluster):
 
     def test_a_download_over_http_1_0_has_no_chunks(self):
         with connect(self.nodes[0].url) as link:
-            link.sendall(b"GET /v1/cluster/backup HTTP/1.0\r\n\r\n")
+            link.sendall(b"GET /v1/cluster/backup HTTP/1.0\r\n%s\r\n" % authorization(self.api.url))
             head, _, body = link.makefile("rb").read().partition(b"\r\n\r\n")
         self.assertNotIn(b"chunked", head)
         self.assertEqual(body[:8], self.api.raw("GET", "/v1/cluster/backup").body[:8])

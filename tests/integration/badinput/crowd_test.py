@@ -12,7 +12,7 @@ import unittest.mock
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
 import wire  # noqa: E402
-from harness import Case, eventually, main  # noqa: E402
+from harness import Case, eventually, main, without_init  # noqa: E402
 from wire import Wire  # noqa: E402
 
 OVERLOADED = 9  # messages/errc.hpp
@@ -40,6 +40,7 @@ def is_open(client):
     return False
 
 
+@without_init("its hundreds of clients are raw sockets that send only a hello")
 class ManyClients(Case):
     def setUp(self):
         super().setUp()

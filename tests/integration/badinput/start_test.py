@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from disk import fill, mount  # noqa: E402
-from harness import Case, Cluster, Exited, Node, eventually, fetch, full, main, run  # noqa: E402
+from harness import Case, Cluster, Exited, Node, eventually, fetch, full, main, run, without_init  # noqa: E402
 
 USAGE, CONFIGURATION, BIND, LOCKED, FOREIGN, TOO_NEW, CORRUPT, NO_SPACE, WRITE = (
     2,
@@ -34,6 +34,7 @@ def check(data, *flags, number="1", bind="127.0.0.1:0"):
     return got, err
 
 
+@without_init("`init` would refuse these faults before the node could")
 class Start(Case):
     def refused(self, code, node, *flags):
         """Asserts that the node exits with `code`, which its fatal event must also carry. Returns the error message."""
@@ -326,6 +327,7 @@ class Start(Case):
         self.assertFalse((self.directory / "d").exists())
 
 
+@without_init("`init` would refuse these faults before the node could")
 class FileSystems(Case):
     """Tests on small dedicated file systems. They are skipped if mounting is not permitted."""
 

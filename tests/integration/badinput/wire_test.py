@@ -12,7 +12,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import wire  # noqa: E402
-from harness import SEED, SharedCluster, eventually, fetch, main  # noqa: E402
+from harness import SEED, SharedCluster, eventually, fetch, main, without_init  # noqa: E402
 from wire import Wire  # noqa: E402
 
 NOT_FOUND, PERMISSION_DENIED, INVALID, OVERLOADED, UNAVAILABLE = 2, 13, 1, 9, 21  # messages/errc.hpp
@@ -32,6 +32,7 @@ def open_files(node):
     return len(list(pathlib.Path(f"/proc/{node.pid}/fd").iterdir()))
 
 
+@without_init("the test sends raw bytes, which TLS would reject before the node reads them")
 class Garbage(SharedCluster):
     size = 3
     # With the default timeouts, a busy host causes elections that have nothing to do with the input.

@@ -9,7 +9,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import TIMEOUT, Case, eventually, main, run  # noqa: E402
+from harness import TIMEOUT, Case, eventually, main, run, without_init  # noqa: E402
 
 SLEEP = "--command 'sleep 999' --memory 16M"
 
@@ -103,6 +103,7 @@ class Conventions(Case):
         self.text("vm delete shop/app web --wait")
         self.assertEqual(re.findall(r"shop/app|web", self.text("trash list --tenant shop")), ["shop/app"])
 
+    @without_init("a witness serves clients only while no roles are enforced")
     def test_stacks_and_silences_work_through_a_witness(self):
         witness = self.nodes.add("--witness")
         stack = self.directory / "shop.yaml"

@@ -13,7 +13,7 @@ import pexpect
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 from certificates import Certificates  # noqa: E402
-from harness import BIN, TIMEOUT, Case, Cluster, environment, eventually, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, Cluster, environment, eventually, main, run, without_init  # noqa: E402
 from node import expect_prompt  # noqa: E402
 
 USAGE, NOT_ALLOWED = 2, 4
@@ -48,6 +48,7 @@ class Person(Case):
         self.assertNotRegex(err, "blx1[a-z2-7]")
 
 
+@without_init("it tests which credentials win, among them own certificates and none")
 class Login(Person):
     def setUp(self):
         super().setUp()

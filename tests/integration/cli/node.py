@@ -1,4 +1,7 @@
-"""Runs one real node in a temporary directory, for the tests in this directory."""
+"""Runs one real node in a temporary directory, for the tests in this directory.
+
+It has no TLS, because they test the command line and the shell as the README's first steps use them: without a login.
+"""
 import json
 import os
 import queue

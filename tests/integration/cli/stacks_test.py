@@ -14,7 +14,6 @@ import threading
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
-from certificates import Certificates  # noqa: E402
 from harness import BIN, TIMEOUT, Case, environment, eventually, main, run  # noqa: E402
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl ops\n"
@@ -35,8 +34,8 @@ vms:
 
 
 class Stacks(Case):
-    def start(self, size, *flags, **more):
-        self.nodes = self.cluster(size, *flags, **more)
+    def start(self, size, *flags):
+        self.nodes = self.cluster(size, *flags)
 
     def write(self, name, text):
         path = self.directory / "stack" / name
@@ -45,7 +44,6 @@ class Stacks(Case):
         return str(path)
 
     def blixard(self, *words, code=0, **env):
-        env.update({} if "BLIXARD_TOKEN" in env else self.nodes.client_env)
         env["BLIXARD_CONNECT"] = ",".join(node.address for node in self.nodes.running())
         got, out, err = run(*words, env=env, timeout=3 * TIMEOUT)
         self.assertEqual(got, code, out + err)
@@ -89,7 +87,8 @@ class Stacks(Case):
             exported.write_text(self.blixard("export", *flags))
             self.assertIn(image["url"], exported.read_text())
             self.assertTrue(self.is_valid(exported))
-            self.assertEqual(self.blixard("apply", exported), "no changes, 7 unchanged\n")
+            objects = 7 if flags else 8  # with the grant of the tests' user
+            self.assertEqual(self.blixard("apply", exported), f"no changes, {objects} unchanged\n")
         exported.write_text(self.blixard("export", "--vm", "shop/db"))
         self.assertEqual(self.blixard("diff", exported), "no changes, 1 unchanged\n")
 
@@ -159,8 +158,7 @@ class Stacks(Case):
         self.assertEqual([(vm["name"], vm["priority"]) for vm in self.nodes.ok("vm", "list")["vms"]], [("a", 500)])
 
     def test_diff_requires_the_permissions_of_apply(self):
-        certs = Certificates(self.directory / "certs", 1)
-        self.start(1, *certs.flags("node-1"), client_env=certs.env("client"))
+        self.start(1)
         self.blixard("apply", self.write("users.yaml", "tenant: shop\ngrants: {olga: operator, vera: viewer}"))
         olga, vera = ({"BLIXARD_TOKEN": self.nodes.ok("token", "create", name)["token"]} for name in ("olga", "vera"))
         own = self.write("own.yaml", "stack: own\ntenant: shop\nvms: {a: {state: stopped}}\n")

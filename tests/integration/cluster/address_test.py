@@ -7,10 +7,11 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, eventually, free_port, full, main  # noqa: E402
+from harness import Case, eventually, free_port, full, main, without_init  # noqa: E402
 
 
 class SecondCluster(Case):
+    @without_init("after another `init`, the new CA already keeps the old cluster's clients away")
     @full
     def test_a_first_node_that_lost_its_disk_and_bootstraps_again_acknowledges_no_writes(self):
         cluster = self.cluster(3)

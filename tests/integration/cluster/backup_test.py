@@ -65,7 +65,7 @@ class Backup(Case):
         """Sends a put with a fixed client id and sequence number, and returns the response."""
         line = json.dumps({"cmd": ["kv", "put", "once", "v"], "client": "me", "seq": 1})
         code, out, err = run("ctl", "--connect", node.address, "--jsonl", stdin=line + "\n")
-        self.assertEqual(code, 0, err)
+        self.assertEqual((code, json.loads(out)["op"]), (0, "ok"), out + err)
         return json.loads(out)
 
     def fill(self, cluster):

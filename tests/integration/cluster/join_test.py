@@ -33,7 +33,6 @@ def decompressed(backup):
 class Host(Node):
     def __init__(self, directory, number):
         super().__init__(directory, number, [])
-        self.config = pathlib.Path(directory) / f"node{number}.toml"
         self.address = f"127.0.0.{number}:{free_port()}"
         self.client_env = {"BLIXARD_CONFIG": str(self.config), "HOME": str(directory),
                            "XDG_CONFIG_HOME": str(directory)}

@@ -12,7 +12,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
-from harness import TIMEOUT, Case, Cluster, Exited, eventually, full, main  # noqa: E402
+from harness import TIMEOUT, Case, Cluster, Exited, eventually, full, main, without_init  # noqa: E402
 from join_test import JOIN_COMMAND, Host  # noqa: E402
 from tls_test import Certificates, tls_failures  # noqa: E402
 
@@ -51,6 +51,7 @@ class KeysCase(Case):
         self.assertLess(status_of(target)["term"], HIGH_TERM)
 
 
+@without_init("that is the subject")
 class OwnCertificates(KeysCase):
     def test_a_removed_node_is_not_followed_until_it_has_joined_again(self):
         certs = Certificates(self.directory / "certs", 1, 2, 3, 4)

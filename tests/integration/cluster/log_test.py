@@ -6,8 +6,7 @@ import re
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from api import Api, tls_context  # noqa: E402
-from certificates import Certificates  # noqa: E402
+from api import Api  # noqa: E402
 from harness import Case, eventually, main, run  # noqa: E402
 from problems_test import HALTS  # noqa: E402
 from receiver import Receiver  # noqa: E402
@@ -43,17 +42,16 @@ class Log(Case):
         return nodes.ok("token", "create", "vera")["token"]
 
     def test_an_operator_can_follow_a_vm_and_neither_the_log_nor_the_report_has_a_secret(self):
-        restic, certificates = Restic(self.directory), Certificates(self.directory / "certs", 1, 2, 3)
+        restic = Restic(self.directory)
         receiver = self.enterContext(Receiver())
         receiver.status = 404
         nodes = self.cluster(3, "--backend", "qemu", "--backend", "process", "--network", "off", "--log-level", "debug",
-                             each=[certificates.flags(f"node-{n}") for n in (1, 2, 3)],
-                             env={"no_proxy": "*", **restic.env}, client_env=certificates.env("client"))
+                             env={"no_proxy": "*", **restic.env})
         nodes.make_leader(nodes[0])
         (self.directory / "halts.raw").write_bytes(HALTS.ljust(1 << 20, b"\0"))
         nodes.ok("image", "add", "halts", str(self.directory / "halts.raw"))
         token = self.plant_secrets(nodes, receiver.url)
-        with contextlib.closing(Api(nodes[0].url, token, tls_context(certificates.files("client")[0]))) as api:
+        with contextlib.closing(Api(nodes[0].url, token)) as api:
             api.raw("GET", "/v1/vm/show?name=hunter2-typo")
 
         nodes.ok("vm", "create", "db", "--image", "halts", "--memory", "32M", "--replicas", "3", "--node", "2")
@@ -91,7 +89,7 @@ class Log(Case):
         text = report()
         self.assertRegex(text, r"(?s)VM job has failed.*--failover-after.*db: was down.*Linux.*--data-dir.* info ")
         self.assertNotIn("error: ", text.partition("## event list")[0])
-        key = certificates.files("node-1")[2].read_text().splitlines()[1]
+        key = (nodes[0].data / "tls/node.key").read_text().splitlines()[1]
         for secret in ("hunter2", PASSPHRASE, token[-20:], key):
             self.assertEqual([line for line in (everything + text + of_other_node).splitlines() if secret in line], [])
 

@@ -7,7 +7,7 @@ import shutil
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Cluster, Exited, Node, ctl, eventually, full, main, run  # noqa: E402
+from harness import Case, Cluster, Exited, Node, ctl, eventually, full, main, run, without_init  # noqa: E402
 from workload import Workload  # noqa: E402
 
 SMALL = ("--snapshot-entries", "200", "--segment-bytes", "64K")
@@ -189,6 +189,7 @@ class Membership(Case):
         first.start()
         eventually("node 1 leads again", lambda: cluster.leader() is first)
 
+    @without_init("a witness serves clients only while no roles are enforced")
     def test_a_witness_votes_and_holds_neither_data_nor_vms(self):
         cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
         payload = "what-a-witness-never-sees"
@@ -270,6 +271,8 @@ class Membership(Case):
         (self.directory / "heir").mkdir()
         successor = Node(self.directory / "heir", 3, hung.flags, hung.env)
         cluster.nodes[2] = successor
+        eventually("the witness is known to be down",
+                   lambda: cluster[0].ok("cluster", "status")["nodes"][2]["state"] != "ready")
         successor.start("--join", cluster[0].address)
 
         def votes():
@@ -409,6 +412,7 @@ class Membership(Case):
         self.assertEqual(removed.process.wait(30), 13)
         self.assertIn("removed from the cluster", removed.next_event()["error"])
 
+    @without_init("`join` would refuse before the node could")
     @full
     def test_a_second_node_with_the_id_of_one_that_is_up_is_not_admitted(self):
         cluster = self.cluster(3)

@@ -10,7 +10,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import wire  # noqa: E402
 from api import connect, tls_context  # noqa: E402
-from harness import BIN, TIMEOUT, Case, environment, eventually, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, environment, eventually, main, run, without_init  # noqa: E402
 from tls_test import TlsCase  # noqa: E402
 
 NOT_FOUND, NOT_ALLOWED, NO_NODE, CONFLICT = 3, 4, 5, 6
@@ -202,6 +202,7 @@ class Locked(TlsCase):
             self.assertIn("not a member", third.fails(NOT_ALLOWED, line, at=nodes[0])["message"])
 
 
+@without_init("that is the subject")
 class Plain(Case):
     def test_without_tls_access_cannot_be_restricted(self):
         cluster = self.cluster(1)

@@ -18,7 +18,7 @@ import disk  # noqa: E402
 import lan  # noqa: E402
 from api import Api, tls_context  # noqa: E402
 from certificates import Certificates  # noqa: E402
-from harness import Case, eventually, fetch, main, run  # noqa: E402
+from harness import Case, eventually, fetch, main, run, without_init  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from restic import Restic  # noqa: E402
 
@@ -212,6 +212,7 @@ class Processes(ProblemCase):
         yield
         ballast.unlink()
 
+    @without_init("only with own certificates can they be left to expire, and everybody be admin")
     def test_problems_of_certificates_access_and_the_data_directory(self):
         self.certificates = Certificates(self.directory / "certs", 2, 3)
         self.certificates.make(1, days=5)

@@ -14,7 +14,8 @@ import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, TIMEOUT, Case, Exited, environment, is_executing, eventually, full, main, run  # noqa: E402
+from harness import (  # noqa: E402
+    BIN, TIMEOUT, Case, Exited, environment, eventually, full, is_executing, main, run, without_init)
 from vm_watch import VmWatch, overlap_detecting_command  # noqa: E402
 from wire import ClientFlood  # noqa: E402
 
@@ -216,6 +217,7 @@ class Recover(Case):
         eventually("the VM runs on the survivor again", lambda: runs_on() == [1])
         eventually("no frozen VM remains on the old members", lambda: [node for node, _ in watch.alive()[vm]] == [1])
 
+    @without_init("with a new CA, the two clusters could not even connect")
     @full
     def test_a_test_restore_does_not_stop_members_of_the_original_cluster(self):
         cluster = self.cluster(2)

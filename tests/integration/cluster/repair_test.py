@@ -166,7 +166,8 @@ class Repair(Case):
         end = time.monotonic() + NO_LEADER_SECONDS
         while time.monotonic() < end:
             for node in (behind, victim):
-                self.assertEqual(node.ok("cluster", "status", "--stale")["leader"], 0)
+                # Without a leader, a restarted node may not know the user's token.
+                self.assertEqual(node.as_root("cluster", "status", "--stale")[1]["result"]["leader"], 0)
         self.assertEqual(self.metric(victim, "blixard_raft_recovering"), 1)
         status, body = fetch(victim.metrics, "/readyz")
         self.assertEqual(status, 503)

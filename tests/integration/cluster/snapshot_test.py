@@ -12,7 +12,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, SEED, Case, eventually, fetch, full, main, run  # noqa: E402
+from harness import BIN, SEED, Case, environment, eventually, fetch, full, main, run, without_init  # noqa: E402
 from partition import Network  # noqa: E402
 from workload import Workload  # noqa: E402
 
@@ -60,8 +60,7 @@ class Snapshots(Case):
     def test_a_receiver_that_is_killed_half_way_gets_the_rest(self):
         cluster = self.cluster(1, *SLOW)
         self.grow(cluster)
-        late = cluster.add()
-        leader = cluster.leader()
+        leader, late = cluster[0], cluster.add()
         eventually("half has been sent", lambda: sent_bytes(leader) > HALF)
         late.kill()
         late.start()
@@ -127,7 +126,7 @@ class Snapshots(Case):
         cluster = self.steady_cluster(2)
         command = [BIN, "bench", "kv", "--connect", ",".join(n.address for n in cluster), "--clients", "256",
                    "--seconds", "150", "-o", "json"]
-        load = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        load = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=environment())
         self.addCleanup(load.wait)
         self.addCleanup(load.kill)
         start = cluster.ok("cluster", "status")["commit_index"]
@@ -155,6 +154,7 @@ class Snapshots(Case):
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
         self.assertEqual(len(set(cluster.digests())), 1)
 
+    @without_init("without a leader, nobody could even invite the node")
     @full
     def test_a_node_that_lost_its_disk_does_not_help_to_elect_one_that_lacks_a_write(self):
         cluster = self.cluster(3)

@@ -18,7 +18,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
 from certificates import Certificates  # noqa: E402
-from harness import SEED, Case, Cluster, Exited, Node, eventually, fetch, full, main, run  # noqa: E402
+from harness import SEED, Case, Cluster, Exited, Node, eventually, fetch, full, main, run, without_init  # noqa: E402
 
 USAGE, CONFIGURATION, BIND, FOREIGN, TLS = 2, 3, 4, 6, 14  # exit codes of a node
 NOT_AUTHORISED = 4  # exit code of a client
@@ -31,6 +31,7 @@ def tls_failures(node, reason):
     return float(value)
 
 
+@without_init("it tests clusters with the user's own certificates")
 class TlsCase(Case):
     def setUp(self):
         super().setUp()

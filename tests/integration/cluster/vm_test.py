@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, Case, Node, is_executing, eventually, full, is_alive, main, run  # noqa: E402
+from harness import BIN, Case, Node, environment, eventually, full, is_alive, is_executing, main, run  # noqa: E402
 from heartbeats import Heartbeats  # noqa: E402
 
 NOTICE_SECONDS = 5  # a crash is detected within 1 s; the rest is a margin for a busy machine
@@ -235,6 +235,7 @@ class Vms(Case):
                 + ["vm", "logs", "counter", "--follow", "-n", "2000"],
                 stdout=subprocess.PIPE,
                 text=True,
+                env=environment(),
             ) as follower:
                 while not numbers or numbers[-1] < now + 100:  # spans several responses
                     word = follower.stdout.readline().split()

@@ -7,7 +7,7 @@ import shutil
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Exited, eventually, full, main  # noqa: E402
+from harness import TIMEOUT, Case, Exited, eventually, full, main  # noqa: E402
 
 WRITER = "sh -c 'echo $BLIXARD_VM >> data; exec sleep 100000'"
 
@@ -79,10 +79,10 @@ class Disks(Case):
         shutil.rmtree(host.data)
         unmounted.rename(host.data)
 
-        with self.assertRaises(Exited) as refused:
+        with contextlib.suppress(Exited):
             host.start()
-        self.assertEqual(refused.exception.code, 13)
-        self.assertIn("start this node once with --join HOST:PORT --rejoin", str(refused.exception))
+        self.assertEqual(host.process.wait(TIMEOUT), 13)
+        self.assertIn("`blixard join TOKEN --rejoin` here", host.log().splitlines()[-1])
         host.start("--join", ",".join(others), "--rejoin")
         self.wait_for_vm(cluster, "db", phase="running", node=3)
         eventually("the VM finds its data", lambda: self.written(host, "db") == 2)

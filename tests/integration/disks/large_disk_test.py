@@ -25,7 +25,7 @@ def setUpModule():
 
 class LargeDisk(Case):
     def start(self, nodes, size):
-        self.nodes = self.cluster(nodes, "--backend", "qemu", "--disk", "100T", "--memory", "4G")
+        self.nodes = self.cluster(nodes, "--backend", "qemu", "--disk", "100T", "--memory", "4G", "--vm-metrics", "on")
         self.nodes.ok("vm", "create", "db", "--disk", size, "--memory", "256M", *guests.with_agent())
         eventually("the guest agent answers", lambda: self.nodes.ctl("vm", "exec", "db", "true")[0] == 0, SECONDS)
         self.wait_until_in_sync()

@@ -52,7 +52,8 @@ class Tasks(SharedCluster):
         self.addCleanup(self.server.rest.set)
 
     def client(self, node, *words, stderr=subprocess.PIPE):
-        client = subprocess.Popen([BIN, "ctl", "--connect", node.address, *words], env=environment(), text=True,
+        client = subprocess.Popen([BIN, "ctl", "--connect", node.address, *words], text=True,
+                                  env=environment(**self.nodes.client_env),
                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=stderr)
         self.addCleanup(client.communicate)
         self.addCleanup(client.kill)

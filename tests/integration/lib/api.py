@@ -13,7 +13,7 @@ import ssl
 import struct
 import urllib.parse
 
-from harness import TIMEOUT
+from harness import TIMEOUT, Node
 
 Response = collections.namedtuple("Response", "status headers body")
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "number": (int, float), "boolean": bool}
@@ -58,7 +58,21 @@ def tls_context(ca, *own):
     return tls
 
 
+def credentials_for(url):
+    """Returns the token and the TLS context of the tests' user (enrollment.py) on the node that serves this URL, or
+    (None, None) if the node has no such user.
+    """
+    login = next((node.login for node in reversed(Node.instances) if node.url == url), None)
+    return (login.token, tls_context(login.ca_file)) if login else (None, None)
+
+
+def authorization(url):
+    """Returns the header line for a request that a test writes itself."""
+    return b"Authorization: Bearer %s\r\n" % credentials_for(url)[0].encode()
+
+
 def connect(url, tls=None, source=None):
+    tls = tls or credentials_for(url)[1]
     where = urllib.parse.urlsplit(url)
     connection = socket.create_connection((where.hostname, where.port), TIMEOUT, source and (source, 0))
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or the first request waits for a delayed ACK
@@ -71,12 +85,15 @@ def with_query(path, members):
 
 
 class Api:
-    """One keep-alive connection. `headers` are sent with every request."""
+    """One keep-alive connection. `headers` are sent with every request. By default it acts as the tests' user."""
 
     document = None  # the OpenAPI description; all nodes of one build serve the same one
     tried = set()  # paths that have returned 200
 
     def __init__(self, url, token=None, tls=None, source=None):
+        if not tls:
+            own_token, tls = credentials_for(url)
+            token = token or own_token
         self.url, self.tls, self.source = url, tls, source
         self.headers = {"Authorization": f"Bearer {token}"} if token else {}
         self.connection = http.client.HTTPConnection(urllib.parse.urlsplit(url).netloc)

@@ -4,6 +4,8 @@ A test is a method of a `Case` and creates its nodes with `self.cluster(3)`. The
 are always killed afterwards, by pid. A failed test prints the tail of every node's log and the command that repeats
 it with the same seed. Nothing here sleeps for a fixed time: `eventually` polls until a deadline, which is generous
 because the machine may be busy.
+
+Clusters are made by `init` and `join`, and used by a named user (enrollment.py).
 """
 import contextlib
 import json
@@ -24,60 +26,18 @@ import unittest
 import urllib.error
 import urllib.request
 
-import guests
+import enrollment
 from ports import free_port, with_port  # noqa: F401 (the tests import it from here)
-from suite import SEED, Timeout, full, main  # noqa: F401 (the tests import them from here)
+from program import BACKGROUND_TIMEOUT, failure, logins  # noqa: F401 (the tests import it from here)
+from program import BIN as BIN, TIMEOUT as TIMEOUT, environment as environment, eventually as eventually, run as run
+from session import KeptSessions
+from suite import SEED, Current, Timeout, full, main, without_init  # noqa: F401 (the tests import them from here)
 
-BIN = os.environ["BLIXARD_BIN"]
-TIMEOUT = 60  # seconds for anything that should happen soon
-BACKGROUND_TIMEOUT = 10 * TIMEOUT  # for imports and backups: at nice 10 they get a tenth of what another test gets
 LOG_TAIL_LINES = 60
 STEADY = ("--election-min-ms", "4000", "--election-max-ms", "5000")  # longer than a busy machine delays a process
 CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}
 CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate called|\(SIGABRT\): qemu).*")
-
-
-def environment(**more):
-    """Returns the environment for a child process. It omits the caller's BLIXARD_* variables and login, and selects TCG
-    so that no time is spent probing KVM.
-    """
-    clean = {k: v for k, v in os.environ.items() if not k.startswith("BLIXARD_")}
-    return {**clean, "BLIXARD_ACCEL": "tcg", "BLIXARD_GUEST_DIR": str(guests.directory()),
-            "XDG_CONFIG_HOME": os.devnull,
-            **more}
-
-
-def eventually(what, condition, seconds=TIMEOUT):
-    """Polls `condition` until it returns a true value, and returns that value. `what` describes the condition for the
-    timeout message and may be a function.
-
-    Most polls start a process, which takes CPU time from the operation being awaited, so the interval grows over
-    time.
-    """
-    started = time.monotonic()
-    while True:
-        result = condition()
-        if result:
-            return result
-        waited = time.monotonic() - started
-        if waited > seconds:
-            raise Timeout(f"not within {seconds} s: {what() if callable(what) else what}")
-        time.sleep(min(max(0.05, waited / 16), 1))
-
-
-def run(*words, stdin=None, env=None, timeout=TIMEOUT):
-    """Runs the binary to completion and returns (exit code, stdout, stderr)."""
-    done = subprocess.run(
-        [BIN, *words],
-        input=stdin,
-        capture_output=True,
-        text=True,
-        timeout=timeout,
-        env=environment(**(env or {})),
-        check=False,
-        stdin=subprocess.DEVNULL if stdin is None else None,
-    )
-    return done.returncode, done.stdout, done.stderr
+kept_sessions = KeptSessions()
 
 
 def fetch(address, path):
@@ -135,14 +95,6 @@ def is_executing(pid):
     return is_alive(pid)
 
 
-def failure(command, code, answer):
-    """Returns the exception for a command that had to succeed. On a busy host a leader can miss the election timeout,
-    which ends the commands in flight with `leadership_lost`.
-    """
-    kind = Timeout if answer.get("error", {}).get("code") in ("timeout", "leadership_lost") else AssertionError
-    return kind(f"{command}: exit {code}, {answer}")
-
-
 class Exited(AssertionError):
     """A node exited instead of reporting that it is ready."""
 
@@ -164,6 +116,8 @@ class Node:
         self.number, self.flags, self.env = number, list(flags), env or {}
         self.data = pathlib.Path(directory) / f"node{number}"
         self.log_path = pathlib.Path(directory) / f"node{number}.log"
+        self.config = pathlib.Path(directory) / f"node{number}.toml"  # written by `init` or `join`
+        self.login = None  # of its cluster; None unless the harness has run one of them
         self.address, self.metrics = "127.0.0.1:0", "127.0.0.1:0"
         self.http, self.url = "127.0.0.1:0", None  # the API's configured address, and its actual URL
         self.process, self.events, self.ready = None, None, None
@@ -192,9 +146,10 @@ class Node:
 
     def start(self, *more):
         """Starts the process and waits for its ready line. Raises Exited."""
-        log = open(self.log_path, "ab")
         self.address, self.metrics, self.http = map(with_port, (self.address, self.metrics, self.http))
         command = self.command(*more)
+        self._enroll(command)
+        log = open(self.log_path, "ab")
         log.write(("$ " + shlex.join(command) + "\n").encode())
         log.flush()
         env = {"BLIXARD_HTTP": self.http}  # released binaries reject the flag
@@ -219,7 +174,32 @@ class Node:
         self.ready = event
         self.address, self.metrics = event["bind"], event["metrics"]
         self.url = event.get("http")
+        if self.login:
+            logins[self.address] = self.login.env
+            self.client_env.update(self.login.env)
+            if not self.login.token:
+                self.login.create(self)
         return self
+
+    def start_restored(self):
+        """Starts the node after `blixard restore`. Its cluster has a new CA, so it needs `init` and a new login."""
+        self.login = None
+        return self.start("--bootstrap")
+
+    def _enroll(self, command):
+        """Runs `init` or `join` for a node that is about to bootstrap or join."""
+        if not Current.uses_init or "--config" in command:  # then the test has run one of them itself
+            return
+        assert "--tls-ca" not in command, "say with @without_init why the test needs certificates of its own"
+        if "--join" in command:
+            others = command[command.index("--join") + 1]
+            self.login = next((n.login for n in reversed(Node.instances) if n.address in others.split(",")), None)
+            rejoin = [command.pop(command.index("--rejoin"))] if "--rejoin" in command else []
+            if self.login and (rejoin or not (self.data / "tls").exists()):
+                enrollment.set_up(self, "join", self.login.invite(self.number, others), *rejoin)
+        elif "--bootstrap" in command and not self.login:
+            enrollment.set_up(self, "init", "--id", str(self.number))
+            self.login = enrollment.Login(self.data.parent)
 
     @staticmethod
     def _read_events(stream, events):
@@ -287,7 +267,17 @@ class Node:
 
     def ctl(self, *words, timeout=None):
         """Runs one command against this node and returns (exit code, JSON response)."""
+        if self.login and "--witness" in self.flags:  # a witness answers only local reads, and only to root
+            return self.as_root(*words, timeout=timeout)
         return ctl([self], *words, timeout=timeout)
+
+    @property
+    def root_env(self):
+        """The environment of a client that root runs on this node's host, with the node's certificate."""
+        return {"BLIXARD_CONFIG": str(self.config), "XDG_CONFIG_HOME": os.devnull}
+
+    def as_root(self, *words, timeout=None):
+        return ctl([self], *words, timeout=timeout, env=self.root_env)
 
     def ok(self, *words, timeout=None):
         """Runs a command that must succeed and returns its result."""
@@ -301,6 +291,8 @@ class Node:
 
     def end(self):
         """Kills the node process and the guards of its VMs. Each VM dies with its guard."""
+        kept_sessions.close()
+        logins.pop(self.address, None)
         if self.is_running():
             self.process.kill()
         if self.process is not None:
@@ -321,8 +313,10 @@ class Node:
                 yield pid
 
 
-def ctl(nodes, *words, timeout=None):
+def ctl(nodes, *words, timeout=None, env=None):
     """Runs one command with the addresses of `nodes` and returns (exit code, JSON response)."""
+    if result := not timeout and not env and kept_sessions.read(nodes, words):
+        return result
     timeout_flags = ["--timeout", str(timeout)] if timeout else []
     code, out, err = run(
         "ctl",
@@ -332,7 +326,7 @@ def ctl(nodes, *words, timeout=None):
         "json",
         *timeout_flags,
         *words,
-        env=nodes[0].client_env if nodes else None,
+        env=env or (nodes[0].client_env if nodes else None),
         timeout=max(TIMEOUT, (timeout or 0) + 10),
     )
     if out.count("\n") != 1:
@@ -489,6 +483,9 @@ class Case(unittest.TestCase):
             self.print_diagnostics()
         for cluster in self.clusters:
             cluster.end()
+        for node in Node.instances:  # including those that belong to no cluster
+            if node.data.is_relative_to(self.directory):
+                logins.pop(node.address, None)
         # Kill guards whose state.json is on a full or unmounted disk. Otherwise their VMs would stay frozen.
         ours = b"\0guard\0" + bytes(self.directory) + b"/"
         for pid in filter(str.isdigit, os.listdir("/proc")):

@@ -25,9 +25,9 @@ CGI_SETUP = r"""mkdir -p /tmp/www/cgi-bin
   """
 
 
-def output_of(*words):
+def output_of(*words, env=None):
     """Returns the standard output of a program, regardless of its exit code."""
-    return subprocess.run(words, capture_output=True, text=True, check=False).stdout
+    return subprocess.run(words, capture_output=True, text=True, check=False, env=env).stdout
 
 
 def enter():
@@ -76,22 +76,16 @@ def wait_for_guest(node, address):
 
 
 class Hosts(Cluster):
-    """A TLS cluster with each node on its own host. Each host's LAN interface is on a bridge named `br0`."""
+    """A cluster with each node on its own host. Each host's LAN interface is on a bridge named `br0`."""
 
     def __init__(self, directory, without_wireguard=(), env=None):
         super().__init__(directory, ["--backend", "qemu"], env)
         self.without_wireguard = without_wireguard
-        self.certs = directory / "certs"
-        self.client_env = {f"BLIXARD_TLS_{key.upper()}": str(self.certs / file) for key, file in
-                           (("ca", "ca.pem"), ("cert", "client.pem"), ("key", "client.key"))}
 
     def start(self, count):
-        sh(ROOT / "scripts/certs", self.certs, *(str(n + 1) for n in range(count)))
         for number in range(1, count + 1):
             how = ["--join", f"{lan.PREFIX}1:7001"] if number > 1 else ["--bootstrap"]
-            tls = ["--tls-ca", self.certs / "ca.pem", "--tls-cert", self.certs / f"node-{number}.pem",
-                   "--tls-key", self.certs / f"node-{number}.key"]
-            node = Node(self.directory, number, [*self.flags, *map(str, tls)], self.env)
+            node = Node(self.directory, number, self.flags, self.env)
             node.client_env = self.client_env
             node.program = self._host(number)
             node.address, node.metrics = f"{lan.PREFIX}{number}:7001", f"{lan.PREFIX}{number}:9464"

@@ -13,7 +13,6 @@ import unittest
 from harness import BIN, Node
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-NODES_MAX = 5
 PREFIX = "10.99.0."
 TEST = PREFIX + "254"  # the address of the test process, and the hosts' default gateway
 CLONE_NEWNET = 0x40000000
@@ -87,16 +86,9 @@ def add_host(case, number, binary=BIN):
 
 
 def add_node(case, cluster, *flags, has_real_packets=False, has_bridge=False):
-    """Starts another node with TLS on a new host. The first call also creates the certificates and the cluster."""
+    """Starts another node on a new host. The first call creates the cluster."""
     number = len(cluster.nodes) + 1
-    certs = cluster.directory / "certs"
-    if number == 1:
-        sh(ROOT / "scripts/certs", certs, *map(str, range(1, NODES_MAX + 1)))
-        cluster.client_env = {"BLIXARD_TLS_CA": f"{certs}/ca.pem", "BLIXARD_TLS_CERT": f"{certs}/client.pem",
-                              "BLIXARD_TLS_KEY": f"{certs}/client.key"}
-    tls = ("--tls-ca", f"{certs}/ca.pem", "--tls-cert", f"{certs}/node-{number}.pem",
-           "--tls-key", f"{certs}/node-{number}.key")
-    node = Node(cluster.directory, number, [*cluster.flags, *tls, *flags], cluster.env)
+    node = Node(cluster.directory, number, [*cluster.flags, *flags], cluster.env)
     node.client_env = cluster.client_env
     node.program = add_host(case, number, cluster.program)
     if has_real_packets:  # no larger than the MTU, and with Debian's congestion control

@@ -4,7 +4,7 @@ import queue
 import subprocess
 import threading
 
-from harness import BIN, TIMEOUT, environment
+from program import BIN, TIMEOUT, environment
 
 
 class Session:
@@ -14,6 +14,7 @@ class Session:
     """
 
     def __init__(self, nodes, timeout=None):
+        nodes = list(nodes)
         flags = ["--timeout", str(timeout)] if timeout else []
         self.process = subprocess.Popen(
             [BIN, "ctl", "--connect", ",".join(n.address for n in nodes), *flags, "--jsonl"],
@@ -21,7 +22,7 @@ class Session:
             stdout=subprocess.PIPE,
             text=True,
             bufsize=1,
-            env=environment(),
+            env=environment(**getattr(nodes[0], "client_env", {})),
         )
         self.lock = threading.Lock()
         self.waiting, self.next_id = {}, 0
@@ -68,6 +69,10 @@ class Session:
             raise AssertionError(f"ctl exited without responding to {command}")
         return answer
 
+    def kill(self):
+        self.process.kill()
+        self.close()
+
     def close(self):
         """Closes the input, waits for outstanding requests to finish, and returns the exit code."""
         with self.lock:
@@ -82,3 +87,45 @@ class Session:
         self.reader.join(TIMEOUT)
         self.process.stdout.close()
         return code
+
+
+class KeptSessions:
+    """Runs the reads of all tests on kept connections. Most reads are polls, and a new client with its TLS handshake
+    costs far more than the read.
+    """
+
+    LIMIT = 8
+    VERBS = ("get", "list", "show", "status")
+    EXIT_CODES = {"ok": 0, "not_found": 3, "no_leader": 5, "unavailable": 5, "timeout": 7}
+
+    def __init__(self):
+        self.lock, self.idle = threading.Lock(), []  # (key, session), the most recently used last
+
+    def read(self, nodes, words):
+        """Returns (exit code, JSON response), or None if the command needs a client of its own."""
+        is_read = len(words) > 1 and words[1] in self.VERBS and not {"--exit-code", "--follow"} & set(words)
+        if not is_read or not nodes or not all(getattr(n, "login", None) and n.is_running() for n in nodes):
+            return None
+        key = ([(n.address, n.pid) for n in nodes], dict(nodes[0].client_env))
+        with self.lock:
+            at = next((i for i, (its_key, _) in enumerate(self.idle) if its_key == key), None)
+            session = Session(nodes) if at is None else self.idle.pop(at)[1]
+        try:
+            answer = session.ask([str(word) for word in words])
+        except BaseException:
+            session.kill()
+            raise
+        del answer["id"]
+        code = self.EXIT_CODES.get(answer["error"]["code"] if "error" in answer else answer["op"])
+        if code not in (0, 3):  # a new client might choose another node
+            session.kill()
+        else:
+            with self.lock:
+                self.idle.append((key, session))
+            self.close(keep=self.LIMIT)
+        return None if code is None else (code, answer)
+
+    def close(self, keep=0):
+        with self.lock:
+            while len(self.idle) > keep:
+                self.idle.pop(0)[1].kill()

@@ -21,6 +21,7 @@ import subprocess
 import sys
 import time
 import unittest
+from collections.abc import Callable
 from typing import TypeVar
 from xml.etree import ElementTree
 
@@ -40,7 +41,36 @@ def full(case_or_class: Marked) -> Marked:
     return case_or_class
 
 
+def without_init(reason: str) -> Callable[[Marked], Marked]:
+    """Marks a case, or a class of cases, whose nodes are not set up by `init` and `join` (enrollment.py), and says why.
+    They have no TLS and no roles, unless the test gives them certificates.
+    """
+    def mark(case_or_class: Marked) -> Marked:
+        setattr(case_or_class, "why_without_init", reason)
+        return case_or_class
+
+    return mark
+
+
+class Current:
+    """What the running case has asked for. Benchmarks and demos are not cases, and start their nodes as they like."""
+
+    uses_init = False
+
+
+class Suite(unittest.TestSuite):
+    def __iter__(self):
+        """Sets `Current` for each case as it is taken. No hook of unittest runs before the case's setUpClass."""
+        for case in super().__iter__():
+            if isinstance(case, unittest.TestCase):
+                method = getattr(case, case.id().rpartition(".")[2], None)
+                Current.uses_init = not any(hasattr(x, "why_without_init") for x in (case, method))
+            yield case
+
+
 class Loader(unittest.TestLoader):
+    suiteClass = Suite
+
     def __init__(self, chosen):
         super().__init__()
         self.chosen = chosen

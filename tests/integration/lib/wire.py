@@ -4,6 +4,8 @@ client or peer never would.
 import socket
 import struct
 
+from api import tls_context
+
 MAGIC = b"BLX1"
 HELLO, RAFT, COMMAND, PLANNED, QUERY, LOCAL, ANSWER, LEASE, LEASE_GRANT, ADMIN = range(1, 11)
 CRITICAL, HIGH, NORMAL, LOW = range(4)
@@ -94,7 +96,9 @@ class Wire:
     """A raw connection to a node."""
 
     def __init__(self, node, greeting=None, timeout=30, tls=None):
-        """`tls` is an ssl.SSLContext, for a node that requires TLS."""
+        """`tls` is an ssl.SSLContext. By default, a node that `init` or `join` has set up sees its own certificate."""
+        if tls is None and getattr(node, "login", None):
+            tls = tls_context(*(node.data / "tls" / name for name in ("ca.pem", "node.pem", "node.key")))
         host, port = node.address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=timeout)
         if tls is not None:

@@ -1,9 +1,8 @@
-"""A sample cluster for the web UI tests: three nodes with TLS, twelve VMs, an admin (alice) and a viewer (bob)."""
+"""A sample cluster for the web UI tests: three nodes, twelve VMs, an admin (alice) and a viewer (bob)."""
 import json
 import os
 import shlex
 
-from certificates import Certificates
 from harness import Cluster, run
 
 PAGE_FLAGS = ["--page-dir", os.environ["PAGE_DIR"]] if "PAGE_DIR" in os.environ else []
@@ -26,9 +25,7 @@ class DemoCluster:
     vms = VMS
 
     def __init__(self, directory):
-        self.certs = Certificates(directory / "certs", 1, 2, 3, 4, 5)
         self.nodes = Cluster(directory, ["--backend", "process", "--http", "127.0.0.1:0", "--vcpus", "24", *PAGE_FLAGS])
-        self.nodes.client_env = self.certs.env("node-1")
 
     def start(self):
         for _ in range(self.size):
@@ -43,7 +40,7 @@ class DemoCluster:
 
     def add_node(self, *flags):
         n = len(self.nodes.nodes) + 1
-        return self.nodes.add("--name", f"host-{n}", "--memory", "16G", *self.certs.flags(f"node-{n}"), *flags)
+        return self.nodes.add("--name", f"host-{n}", "--memory", "16G", *flags)
 
     def shell(self, line):
         """Runs a `blixard ...` command line as alice, and returns its JSON result."""

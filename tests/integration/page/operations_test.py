@@ -9,7 +9,7 @@ import counting_disk  # noqa: E402
 import recording_disk  # noqa: E402
 from disk import fill, mount  # noqa: E402
 from furnished_cluster import FurnishedCluster  # noqa: E402
-from harness import Cluster, eventually, free_port, main  # noqa: E402
+from harness import Cluster, eventually, free_port, main, without_init  # noqa: E402
 from page_case import PageCase  # noqa: E402
 from rebooting_host import RebootingHost  # noqa: E402
 from receiver import Receiver, mail_server  # noqa: E402
@@ -259,13 +259,14 @@ class OnAWitness(PageCase):
     def test_it_says_why_nobody_can_sign_in(self):
         nodes = self.demo.nodes
         nodes.flags = [flag for flag in nodes.flags if flag not in ("--vcpus", "24", "--backend", "process")]
-        witness = nodes.add("--witness", *self.demo.certs.flags("node-4"))
+        witness = nodes.add("--witness")
         nodes.wait_ready()
         self.url = witness.ready["http"]
         self.b.go(self.url)
         self.b.sees("is a witness and cannot verify tokens.*another node")
         self.inspect("witness")
 
+    @without_init("a witness serves clients only while no roles are enforced")
     def test_without_tls_it_shows_the_cluster(self):
         (self.directory / "plain").mkdir()
         nodes = Cluster(self.directory / "plain", ["--http", "127.0.0.1:0"])

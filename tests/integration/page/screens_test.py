@@ -324,7 +324,7 @@ class Screens(PageCase):
     def test_a_user_gets_a_role_and_a_token_and_loses_both(self):
         b = self.b
         b.keys("8")
-        b.sees("trusted certificate is an admin.*tenant shop is at or near its quota", ".issues")
+        b.sees("tenant shop is at or near its quota", ".issues")
         b.click("Grant a role")
         b.fill("Name", "erin")
         b.choose("Role", "operator")

@@ -12,7 +12,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 from browser import Browser  # noqa: E402
-from certificates import Certificates, make_server_certificate  # noqa: E402
+from certificates import make_server_certificate  # noqa: E402
 from harness import BIN, TIMEOUT, Case, environment, free_port, full, main, run  # noqa: E402
 from npm import modules_with  # noqa: E402
 
@@ -22,8 +22,7 @@ PROVIDER = "oidc-provider@8.8.1"
 class SingleSignOn(Case):
     def setUp(self):
         super().setUp()
-        certs = Certificates(self.directory / "certs", 1)
-        self.node = self.cluster(1, *certs.flags("node-1"), env={"no_proxy": "*"}, client_env=certs.env("node-1"))[0]
+        self.node = self.cluster(1, env={"no_proxy": "*"})[0]
         self.ca, self.port = make_server_certificate(self.directory), free_port()
         shutil.copy(HERE / "provider.mjs", self.directory)
         (self.directory / "node_modules").symlink_to(modules_with(PROVIDER))

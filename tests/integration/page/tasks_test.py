@@ -186,13 +186,12 @@ class Tasks(TaskCase):
         b.sees("This revokes 1 token", ".dry-run")
         self.look("remove-person")
         b.click("Remove")
-        b.sees("eve was removed.*stays in the list without roles", "dialog")
+        b.sees("eve was removed, with 1 token", "dialog")
         self.look("person-removed")
         code, _, _ = run("ctl", "--connect", self.demo.nodes[0].address, "whoami",
                          env={"BLIXARD_TOKEN": self.demo.tokens["eve"]})
         self.assertNotEqual(code, 0)
-        self.assertEqual([user["roles"] for user in self.blixard("access list")["names"] if user["name"] == "eve"],
-                         [[]])
+        self.assertNotIn("eve", [user["name"] for user in self.blixard("access list")["names"]])
 
     def test_an_operator_is_not_offered_the_tasks_of_an_admin(self):
         self.create("shop/till", "--image counter --stopped")

@@ -7,9 +7,7 @@ until a deadline. Everything listens on 127.0.0.1, and only processes started he
 import http.server
 import json
 import math
-import os
 import pathlib
-import queue
 import re
 import shutil
 import signal
@@ -24,28 +22,14 @@ import urllib.parse
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from ports import free_port  # noqa: E402
-from suite import full, main  # noqa: E402
+from harness import Cluster, fetch, free_port, full, main  # noqa: E402
 
-BLIXARD = os.environ["BLIXARD_BIN"]
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 DASHBOARD = ROOT / "metrics/alerts/dashboard.json"
 RULES = ROOT / "metrics/alerts/rules.yml"
 MANUAL = ROOT / "apps/manual/how-to/monitoring.md"
 DEADLINE_SECONDS = 60
 KEYS = 20
-
-
-def get(address, path):
-    """Returns the status and body of an HTTP GET, or (0, reason) if there is no response."""
-    try:
-        with urllib.request.urlopen(f"http://{address}{path}", timeout=10) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as refused:
-        with refused:
-            return refused.code, refused.read().decode()
-    except OSError as failed:
-        return 0, str(failed)
 
 
 def eventually(what, condition, seconds=DEADLINE_SECONDS):
@@ -65,50 +49,6 @@ def panel_queries(cluster):
     panels = [panel for panel in json.loads(DASHBOARD.read_text())["panels"] if panel["type"] != "row"]
     return [(panel["title"], target["expr"].replace("$cluster", cluster))
             for panel in panels for target in panel["targets"] or [{"expr": "the_panel_has_no_query"}]]
-
-
-class Node:
-    """One node process, with the addresses from its ready line."""
-
-    def __init__(self, directory, number, how):
-        self.number = number
-        self.log = open(directory / f"node{number}.log", "wb")
-        self.process = subprocess.Popen(
-            [BLIXARD, "node", "--id", str(number), "--data-dir", str(directory / f"node{number}"),
-             "--bind", f"127.0.0.1:{free_port()}", "--metrics", f"127.0.0.1:{free_port()}",
-             "--http", "off", *how],
-            env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # probing KVM takes 5 s where it does not work
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self.log)
-        self.events = queue.Queue()
-        threading.Thread(target=self._read_events, daemon=True).start()
-        ready = self._next_event()
-        assert ready["event"] == "ready", ready
-        self.bind, self.metrics = ready["bind"], ready["metrics"]
-
-    def _read_events(self):
-        for line in self.process.stdout:
-            self.events.put(json.loads(line))
-        self.events.put({"event": "end of output"})
-
-    def _next_event(self):
-        try:
-            return self.events.get(timeout=DEADLINE_SECONDS)
-        except queue.Empty:
-            raise AssertionError(f"node {self.number} printed no event") from None
-
-    def is_ready(self):
-        return get(self.metrics, "/readyz")[0] == 200
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def close(self):
-        if self.process.poll() is None:
-            self.process.kill()
-        self.process.wait()
-        self.process.stdout.close()
-        self.log.close()
 
 
 class ExamplePage(http.server.BaseHTTPRequestHandler):
@@ -145,7 +85,7 @@ class Prometheus:
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
 
     def samples(self, query):
-        status, body = get(self.address, "/api/v1/query?" + urllib.parse.urlencode({"query": query}))
+        status, body = fetch(self.address, "/api/v1/query?" + urllib.parse.urlencode({"query": query}))
         return json.loads(body)["data"]["result"] if status == 200 else []
 
     def query(self, query):
@@ -170,13 +110,11 @@ class Scraped(unittest.TestCase):
     def setUpClass(cls):
         cls.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-prometheus."))
         cls.addClassCleanup(shutil.rmtree, cls.directory, ignore_errors=True)
-        cls.nodes = []
-        for number in (1, 2, 3):
-            how = ["--bootstrap"] if number == 1 else ["--join", cls.nodes[0].bind]
-            node = Node(cls.directory, number, how)
-            cls.addClassCleanup(node.close)
-            cls.nodes.append(node)
-        eventually("all nodes are ready", lambda: all(node.is_ready() for node in cls.nodes))
+        cls.nodes = Cluster(cls.directory, ["--vm-metrics", "on"])  # as the manual says for the dashboard
+        cls.addClassCleanup(cls.nodes.end)
+        for _ in range(3):
+            cls.nodes.add()
+        cls.nodes.wait_ready()
         example = http.server.HTTPServer(("127.0.0.1", 0), ExamplePage)
         threading.Thread(target=example.serve_forever, daemon=True).start()
         cls.addClassCleanup(example.server_close)
@@ -185,13 +123,10 @@ class Scraped(unittest.TestCase):
                                     f"127.0.0.1:{example.server_port}", cls.settings)
         cls.addClassCleanup(cls.prometheus.close)
         for key in range(KEYS):
-            subprocess.run([BLIXARD, "ctl", "--connect", cls.nodes[key % 3].bind,
-                            "kv", "put", f"key{key}", "value"],
-                           check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+            cls.nodes[key % 3].ok("kv", "put", f"key{key}", "value")
 
     def ctl(self, *words):
-        subprocess.run([BLIXARD, "ctl", "--connect", self.nodes[0].bind, *words],
-                       check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+        self.nodes[0].ok(*words)
 
     def wait_for_panels(self, seconds=DEADLINE_SECONDS):
         """Waits until each query has returned a number, for all clusters and for the manual's."""
@@ -231,7 +166,7 @@ class PrometheusTest(Scraped):
         self.wait_for_value('sum(up{job="blixard-vms"})', 4)
 
         def errors():
-            _, body = get(self.prometheus.address, "/api/v1/targets")
+            _, body = fetch(self.prometheus.address, "/api/v1/targets")
             return [target["lastError"] for target in json.loads(body)["data"]["activeTargets"]]
 
         # On a busy machine a single scrape may exceed its timeout of one second.
@@ -334,14 +269,14 @@ class PrometheusTest(Scraped):
 
     def check_with_promtool(self, path):
         for node in self.nodes:
-            status, text = get(node.metrics, path)
+            status, text = fetch(node.metrics, path)
             self.assertEqual(status, 200)
             checked = subprocess.run(["promtool", "check", "metrics"], input=text, text=True,
                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
             self.assertEqual((checked.returncode, checked.stdout), (0, ""))
 
     def test_2_another_leader_is_seen_when_the_leader_is_killed(self):
-        is_leader = {node.number: "\nblixard_raft_is_leader 1\n" in get(node.metrics, "/metrics")[1]
+        is_leader = {node.number: "\nblixard_raft_is_leader 1\n" in fetch(node.metrics, "/metrics")[1]
                      for node in self.nodes}
         [leader] = [node for node in self.nodes if is_leader[node.number]]
         leader.kill()
@@ -356,13 +291,13 @@ class PrometheusTest(Scraped):
         running = [node for node in self.nodes if node.process.poll() is None]
         running[0].kill()
         last = running[1]
-        eventually("the last node is not ready", lambda: get(last.metrics, "/readyz")[0] == 503)
-        status, body = get(last.metrics, "/readyz")
+        eventually("the last node is not ready", lambda: fetch(last.metrics, "/readyz")[0] == 503)
+        status, body = fetch(last.metrics, "/readyz")
         self.assertEqual(status, 503)
         answer = json.loads(body)
         self.assertIs(answer["ready"], False)
         self.assertTrue(answer["reasons"])
-        self.assertEqual(get(last.metrics, "/livez")[0], 200)
+        self.assertEqual(fetch(last.metrics, "/livez")[0], 200)
         self.wait_for_value("sum(blixard_raft_is_leader)", 0)
 
 

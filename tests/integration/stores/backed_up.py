@@ -28,7 +28,8 @@ class BackedUp(Case):
         """Starts a cluster with the VM `web`. `flags` go to `vm create`, and `more` is appended to its disk image."""
         directory = self.directory / f"cluster{len(self.clusters)}"
         directory.mkdir()
-        cluster = Cluster(directory, ["--backend", "qemu", "--disk", "10G", "--memory", "4G"], self.restic.env)
+        cluster = Cluster(directory, ["--backend", "qemu", "--disk", "10G", "--memory", "4G", "--vm-metrics", "on"],
+                          self.restic.env)
         self.clusters.append(cluster)
         for _ in range(nodes):
             cluster.add()

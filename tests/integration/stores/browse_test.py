@@ -13,7 +13,7 @@ import tarfile
 from backed_up import BackedUp  # adds lib/ to sys.path
 import guests
 import released
-from api import Api, with_query
+from api import Api, connect, with_query
 from harness import BIN, Cluster, eventually, full, main
 
 MIB = 1 << 20
@@ -204,7 +204,8 @@ class Browse(BackedUp):
         download = with_query("backup/get", {"vm": "web", "path": "web/large"})
         for attempt in range(6):  # more than the VM has ports
             api = Api(self.node.url)
-            api.connection.request("GET", download)
+            api.connection.sock = connect(api.url)
+            api.connection.request("GET", download, headers=api.headers)
             wanted = large if attempt == 5 else large[:MIB]
             with api.connection.getresponse() as response:
                 self.assertTrue(response.read(len(wanted)) == wanted)

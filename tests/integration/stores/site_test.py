@@ -116,7 +116,7 @@ class Site(BackedUp):
         self.assertEqual(code, 0, out + err)
         again = Cluster(self.directory / "again", FLAGS, self.restic.env)
         self.clusters.append(again)
-        again.nodes.append(Node(again.directory, node, FLAGS, self.restic.env).start())
+        again.nodes.append(Node(again.directory, node, FLAGS, self.restic.env).start_restored())
         again.wait_ready()
         self.assertEqual(self.restore(again, "--all", *self.source), [])
         restored = self.restore(again, "--all", "--replace", "--accept-loss", "--others-are-off", *self.source)

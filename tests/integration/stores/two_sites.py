@@ -14,7 +14,6 @@ from by_the_manual import blocks_of
 import disk
 import lan
 import restic
-from certificates import Certificates
 from harness import BACKGROUND_TIMEOUT, BIN, Cluster, Node, eventually
 
 FLAGS = ("--backend", "qemu", "--network", "off", "--disk", "20G", "--memory", "1G", "--vm-metrics", "on")
@@ -67,11 +66,10 @@ class TwoSites(BackedUp):
         site = Site(self.directory / name, FLAGS, self.restic.env)
         site.directory.mkdir()
         self.clusters.append(site)
-        certs = Certificates(site.directory / "certs", *range(1, nodes + 1))
         for number in range(1, nodes + 1):
             self.hosts += 1
-            node = Node(site.directory, number, [*FLAGS, *certs.flags(f"node-{number}")], site.env)
-            node.client_env = certs.env("client")
+            node = Node(site.directory, number, FLAGS, site.env)
+            node.client_env = site.client_env
             node.program = lan.add_host(self, self.hosts, program)
             node.address, node.metrics = (f"{lan.PREFIX}{self.hosts}:{port}" for port in (7001, 9464))
             how = ["--join", site[0].address] if site.nodes else ["--bootstrap"]

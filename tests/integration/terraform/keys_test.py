@@ -18,8 +18,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import disk  # noqa: E402
 import small_cd  # noqa: E402
-from api import Api, tls_context  # noqa: E402
-from certificates import Certificates, make_server_certificate  # noqa: E402
+from api import Api  # noqa: E402
 from harness import STEADY, Case, main, run  # noqa: E402
 from terraform import Workspace  # noqa: E402
 
@@ -188,10 +187,8 @@ class EveryKey(Case):
         return f"http://127.0.0.1:{server.server_port}"
 
     def start(self):
-        certs, ca = Certificates(self.directory / "certs", 1, 2, 3), make_server_certificate(self.directory)
         nodes = self.cluster(3, "--backend", "qemu", "--backend", "process", "--memory", "64G", "--label", "zone=a",
-                             "--http-cert", str(ca), "--http-key", str(ca.with_suffix(".key")), *STEADY,
-                             each=[certs.flags(f"node-{n}") for n in (1, 2, 3)], client_env=certs.env("client"))
+                             *STEADY)
         for name, data in {**CONTENTS, "cd": small_cd.image("cd", small_cd.boot_image(self.directory))}.items():
             (self.directory / name).write_bytes(data)
             nodes.ok("image", "add", name, str(self.directory / name))
@@ -203,11 +200,11 @@ class EveryKey(Case):
             nodes.ok("policy", "create", name, "--label", "none=1", "--to", str(self.directory / name), "--secrets",
                      str(self.directory / "secrets"), timeout=120)
             nodes.ok("policy", "delete", name)
-        nodes.ok("access", "grant", "ann", "admin", "--tenant", "*")
-        token = nodes.ok("token", "create", "ann")["token"]
-        self.api = Api(nodes[0].url, token, tls_context(ca))
+        login = nodes[0].login
+        self.api = Api(nodes[0].url)
         self.addCleanup(self.api.close)
-        self.work = Workspace(self.directory / "work", endpoints=[nodes[0].url], token=token, ca=ca.read_text())
+        self.work = Workspace(self.directory / "work", endpoints=[nodes[0].url], token=login.token,
+                              ca=login.ca_file.read_text())
         self.ask("apply", document=SURROUNDINGS)
 
     def ask(self, path, **members):

@@ -9,8 +9,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import small_cd  # noqa: E402
-from certificates import Certificates, make_server_certificate  # noqa: E402
-from harness import BIN, TIMEOUT, Case, eventually, full, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, eventually, full, main, run, without_init  # noqa: E402
 from terraform import OPENTOFU, TERRAFORM, Workspace  # noqa: E402
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl ops"
@@ -43,7 +42,9 @@ class ProviderCase(Case):
         self.ok = self.nodes.ok
 
     def workspace(self, **more):
-        return Workspace(self.directory / "work", endpoints=[node.url for node in self.nodes], **more)
+        login = self.nodes[0].login
+        return Workspace(self.directory / "work", **{"endpoints": [node.url for node in self.nodes],
+                                                     "token": login.token, "ca": login.ca_file.read_text(), **more})
 
     def add_image(self, name, filler=b"\0"):
         file = self.directory / f"{name}.raw"
@@ -60,6 +61,7 @@ class ProviderCase(Case):
         self.ok("vm", "delete", name, "--yes", "--wait")
 
 
+@without_init("the manual's first example is for the cluster of scripts/run")
 class Manual(ProviderCase):
     def test_the_generated_files_are_up_to_date(self):
         subprocess.run([ROOT / "apps/terraform/generate.py", BIN, "--check"], check=True)
@@ -342,19 +344,17 @@ class Data(ProviderCase):
 
 @full
 class Faults(ProviderCase):
-    def start_with_tls(self, size, *flags):
+    def start_for_operator(self, size, *flags):
         """Returns a workspace with the token of an operator of the tenant shop."""
-        certs, ca = Certificates(self.directory / "certs", *range(1, size + 1)), make_server_certificate(self.directory)
-        self.start(size, *flags, "--http-cert", str(ca), "--http-key", str(ca.with_suffix(".key")),
-                   each=[certs.flags(f"node-{n + 1}") for n in range(size)], client_env=certs.env("client"))
-        return self.workspace(ca=ca.read_text(), token=self.token("olga", "operator", "shop"))
+        self.start(size, *flags)
+        return self.workspace(token=self.token("olga", "operator", "shop"))
 
     def token(self, user, role, tenant):
         self.ok("access", "grant", user, role, "--tenant", tenant)
         return self.ok("token", "create", user)["token"]
 
     def test_another_token_or_a_lost_cluster_forgets_nothing(self):
-        work = self.start_with_tls(1)
+        work = self.start_for_operator(1)
         work.resources = {"blixard_vm.v": {"tenant": "shop", "state": "stopped"},
                           "blixard_disk.d": {"tenant": "shop", "size": "8M", "delete_data": True}}
         work.apply()
@@ -382,7 +382,7 @@ class Faults(ProviderCase):
         self.assertEqual(work.state(), state)
 
     def test_an_apply_survives_the_death_of_the_leader_and_a_plan_a_hanging_node(self):
-        work = self.start_with_tls(3)
+        work = self.start_for_operator(3)
         self.nodes.make_leader(self.nodes[0])  # it is also the endpoint in use
         work.resources["blixard_vm.m"] = {"count": 40, "name": "m${count.index}", "tenant": "shop", "state": "stopped"}
         with work.start("apply", "-auto-approve") as applying:
@@ -400,7 +400,7 @@ class Faults(ProviderCase):
         self.assertEqual(work.plan(), {})
 
     def test_a_migration_and_a_failover_change_nothing(self):
-        work = self.start_with_tls(3, "--backend", "qemu")
+        work = self.start_for_operator(3, "--backend", "qemu")
         self.add_image("one")
         self.ok("cluster", "set", "--failover-after", "15s")
         work.resources = {"blixard_vm.v": {**GUEST, "tenant": "shop"},

@@ -14,7 +14,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 import stand_in  # noqa: E402
-from certificates import Certificates  # noqa: E402
 from harness import TIMEOUT, Case, eventually, is_alive, is_executing, main, run  # noqa: E402
 
 
@@ -33,12 +32,10 @@ class Confinement(Case):
     def start(self, **env):
         """Starts a node with the stand-in, and returns the actions to try."""
         stand_in.build(self.directory / "stand-in")
-        certs = Certificates(self.directory / "certs", 1)
-        self.node = self.cluster(1, "--backend", "qemu", "--network", "off", *certs.flags("node-1"),
-                                 env={"PATH": f"{self.directory}/stand-in:{os.environ['PATH']}", **env},
-                                 client_env=certs.env("client"))[0]
+        self.node = self.cluster(1, "--backend", "qemu", "--network", "off",
+                                 env={"PATH": f"{self.directory}/stand-in:{os.environ['PATH']}", **env})[0]
         self.probe = stand_in.Probe(shell, self.node.ok, self.node.data, TIMEOUT)
-        return self.probe.orders(certs.files("node-1")[2], self.node.address.rpartition(":")[2])
+        return self.probe.orders(self.node.data / "tls/node.key", self.node.address.rpartition(":")[2])
 
     def shown(self):
         return run("ctl", "--connect", self.node.address, "node", "show", "1", env=self.node.client_env)[1]

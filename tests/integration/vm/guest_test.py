@@ -16,7 +16,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 import hosts  # noqa: E402
 import lan  # noqa: E402
-from api import Api, schema_errors, tls_context  # noqa: E402
+from api import Api, schema_errors  # noqa: E402
 from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, free_port, main  # noqa: E402
 from suite import IS_QUICK, full  # noqa: E402
 
@@ -257,7 +257,7 @@ class Guest(Case):
 
     def files_over_http(self):
         data = os.urandom(300_000)
-        api = Api(self.nodes.node(1).url, tls=tls_context(*self.nodes.client_env.values()))
+        api = Api(self.nodes.node(1).url)
         self.addCleanup(api.close)
         sent = api.checked("vm/copy", "put", api.raw("PUT", "/v1/vm/copy?to=db:/sent", data))
         self.assertEqual(sent.body["result"], {"file": "db:/sent", "bytes": 300_000})

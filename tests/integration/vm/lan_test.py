@@ -11,7 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import hosts  # noqa: E402
 import lan  # noqa: E402
 from cloud_init_test import BOOT_SECONDS, IMAGE, KEY, make_image  # noqa: E402
-from harness import Case, eventually, main  # noqa: E402
+from harness import Case, environment, eventually, main  # noqa: E402
 from identity_test import guest_exec  # noqa: E402
 from lan import PREFIX, TEST  # noqa: E402
 
@@ -108,8 +108,8 @@ class Lan(Case):
         self.create(cluster, "--mac", "52:54:00:00:00:01")
         boot = self.wait_for_boot(cluster)
         eventually("the reported address is listed", lambda: PREFIX + "150 (reported)" in hosts.output_of(
-            cluster[0].program, "ctl", "--connect", cluster[0].address, "--tls-ca", cluster.certs / "ca.pem",
-            "--tls-cert", cluster.certs / "client.pem", "--tls-key", cluster.certs / "client.key", "vm", "list"),
+            cluster[0].program, "ctl", "--connect", cluster[0].address, "vm", "list",
+            env=environment()),
             BOOT_SECONDS)
 
         cluster.ok("network", "set", "lan", "--subnet", PREFIX + "0/24", "--gateway", TEST)

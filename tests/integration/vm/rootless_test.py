@@ -32,13 +32,12 @@ class Hosts(hosts.Hosts):
             self.directory.chmod(0o755)
             data = self.directory / "node1"
             data.mkdir()
-            for path in (data, self.certs, *self.certs.iterdir()):
-                os.chown(path, int(USER), int(USER))
+            os.chown(data, int(USER), int(USER))
             tun = self.directory / "tun"
             os.mknod(tun, 0o666 | 0o020000, os.makedev(10, 200))
             tun.chmod(0o666)
-            program.write_text(program.read_text().replace(
-                "&& exec", f"&& mount --bind {tun} /dev/net/tun && exec {AS_USER}"))
+            program.write_text(program.read_text().replace(  # `init` runs as root, as with sudo
+                "&& exec", f'&& [ $1 = node ] || exec "$0" "$@"; mount --bind {tun} /dev/net/tun && exec {AS_USER}'))
         return str(program)
 
 

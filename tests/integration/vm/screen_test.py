@@ -16,7 +16,6 @@ sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integrati
 import painting_disk  # noqa: E402
 from api import Api, tls_context  # noqa: E402
 from browser import CONTROL, ENTER, ESCAPE, Browser  # noqa: E402
-from certificates import Certificates  # noqa: E402
 from harness import Case, Cluster, eventually, full, main, run  # noqa: E402
 from painting_disk import BLUE, GREEN, RED, SIZE, key_of  # noqa: E402
 from vnc import Viewer  # noqa: E402
@@ -61,13 +60,11 @@ def painted(png):
 class Screen(Case):
     def setUp(self):
         super().setUp()
-        certs = Certificates(self.directory / "certs", 1, 2)
         self.nodes = Cluster(self.directory, ["--backend", "qemu", "--http", "127.0.0.1:0", "--disk", "4G",
                                               "--vcpus", "8"])
         self.clusters.append(self.nodes)
-        self.nodes.client_env = certs.env("node-1")
-        for n in (1, 2):
-            self.nodes.add(*certs.flags(f"node-{n}"))
+        for _ in range(2):
+            self.nodes.add()
         self.nodes.wait_ready()
         eventually("both nodes are ready",
                    lambda: [n["state"] for n in self.nodes.ok("node", "list")["nodes"]] == ["ready"] * 2)
@@ -75,7 +72,7 @@ class Screen(Case):
         for name, role in (("olga", "operator"), ("vic", "viewer")):
             self.nodes.ok("access", "grant", name, role, "--tenant", "default")
             self.tokens[name] = self.nodes.ok("token", "create", name)["token"]
-        self.tls = tls_context(self.nodes.client_env["BLIXARD_TLS_CA"])
+        self.tls = tls_context(self.nodes[0].login.ca_file)
         (self.directory / "paints.raw").write_bytes(painting_disk.image())
         self.nodes.ok("image", "add", "paints", str(self.directory / "paints.raw"))
         self.nodes.ok("vm", "create", "pc", "--image", "paints", "--memory", "64M", "--stop-timeout", "1")

@@ -11,8 +11,6 @@ import pexpect
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
-sys.path.insert(0, str(ROOT / "tests/integration/cluster"))
-import tls_test  # noqa: E402
 import guests  # noqa: E402
 from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, full, main, run  # noqa: E402
 
@@ -25,11 +23,10 @@ held, parent = bytes(range(256)) * 200000, os.getppid()
 while os.getppid() == parent: time.sleep(0.05), sum(range(200000))"; true'"""
 
 
-class Tenants(tls_test.TlsCase):
+class Tenants(Case):
     def test_top_lists_permitted_vms_of_all_nodes_and_names_an_unresponsive_node(self):
-        nodes = self.tls_cluster(3)
+        nodes = self.cluster(3)
         at = ("ctl", "--connect", nodes[0].address)
-        root = self.certs.env("node-1")
         nodes.ok("vm", "create", "db", "--tenant", "shop", "--node", "2", "--memory", "256M", "--command", BUSY_COMMAND)
         nodes.ok("vm", "create", "ledger", "--tenant", "bank", "--node", "3", "--memory", "32M",
                  "--command", "sleep 600")
@@ -56,12 +53,12 @@ class Tenants(tls_test.TlsCase):
         self.assertGreater(max(filter(None, hour)), MIB)
         shown = re.compile(r"last day: .*\n  cpu .*\n  host memory +\d+M")
         eventually("vm show includes the statistics",
-                   lambda: shown.search(run(*at, "vm", "show", "db", "--tenant=shop", env=root)[1]))
+                   lambda: shown.search(run(*at, "vm", "show", "db", "--tenant=shop")[1]))
 
         # `vm top` prints once to a pipe, and refreshes on a terminal.
-        code, out, _ = run(*at, "vm", "top", "--timeout", "30", env=root)
+        code, out, _ = run(*at, "vm", "top", "--timeout", "30")
         self.assertEqual((code, out.count("NAME"), "\x1b" in out), (0, 1, False))
-        screen = pexpect.spawn(BIN, [*at, "vm", "top"], env=environment(**root), timeout=TIMEOUT, encoding="utf-8")
+        screen = pexpect.spawn(BIN, [*at, "vm", "top"], env=environment(), timeout=TIMEOUT, encoding="utf-8")
         self.addCleanup(screen.close, force=True)
         for _ in range(2):
             screen.expect(r"\x1b\[2J[^\x1b]*shop/db +2 ")

@@ -10,7 +10,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
-from harness import BIN, Case, Cluster, eventually, main  # noqa: E402
+from harness import BIN, Case, Cluster, eventually, main, without_init  # noqa: E402
 from released import needs, program  # noqa: E402
 
 BOOT_SECONDS = 180
@@ -19,6 +19,7 @@ BOOT_SECONDS = 180
 @unittest.skipUnless(
     shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed"
 )
+@without_init("the first release has no `init`")
 @needs("d13cc1e")
 class Takeover(Case):
     def wait_until_running(self, cluster):

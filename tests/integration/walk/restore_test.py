@@ -98,7 +98,7 @@ class Episode:
         code, _, error = run("restore", str(self.rig.directory / "state.blx"), "--data-dir", str(first.data),
                              "--others-are-off")
         assert code == 0, error
-        eventually("the restored node is ready", first.start().is_ready)
+        eventually("the restored node is ready", first.start_restored().is_ready)
         for node in others:
             node.start("--join", first.address, "--rejoin")
         self.rig.reconnect()

@@ -16,7 +16,7 @@ import lan
 import marker_guest
 import restic
 from disk import FailingFiles
-from harness import BIN, Cluster, Node, environment, eventually
+from harness import BIN, Cluster, Current, Node, environment, eventually
 from session import Session
 
 SECONDS = 45  # for a command, and for the cluster to settle afterwards
@@ -69,12 +69,14 @@ class Rig:
         self.removed = set()  # node ids
         self.session = None
         if self.has_own_network:
-            wrapper = self.directory / "blixard"  # its arguments begin with `node --id N`
-            wrapper.write_text(f'#!/bin/sh\nexec setpriv --keep-groups --regid $(({FIRST_GROUP} + $3)) "{BIN}" "$@"\n')
+            wrapper = self.directory / "blixard"  # a node's arguments begin with `node --id N`
+            wrapper.write_text(f'#!/bin/sh\n[ "$1" = node ] || exec "{BIN}" "$@"\n'
+                               f'exec setpriv --keep-groups --regid $(({FIRST_GROUP} + $3)) "{BIN}" "$@"\n')
             wrapper.chmod(0o755)
             self.cluster.program = str(wrapper)
 
     def start(self):
+        Current.uses_init = True  # also when the walk runs as a program
         for _ in range(3):
             self.cluster.add()
         self.cluster.wait_ready().wait_voters()
