@@ -13,6 +13,7 @@
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/net/io/local_owner.hpp"
 
 namespace blixard::api {
 namespace {
@@ -46,6 +47,7 @@ connection::connection(server_shared& shared, std::uint64_t id, const net::addre
       remote_(remote),
       stream_(std::move(stream)),
       tls_(std::move(tls)),
+      needs_owner_check_(!tls_ && !shared.answer_all),
       phase_start_ms_(loop_.now_ns() / ns_per_ms),
       epoll_events_(EPOLLIN) {
   if (loop_.watch(stream_->fd(), epoll_events_, *this) != 0) enter(phase::closed);
@@ -258,6 +260,11 @@ bool connection::read_head() {
   wants_head_only_ = request.method == "HEAD";
   keeps_alive_ = request.keep_alive;
   accepts_chunks_ = request.accepts_chunks;
+  if (const auto why = needs_owner_check_ ? net::check_local_owner(stream_->fd()) : std::nullopt) {
+    refuse(*why);
+    return true;
+  }
+  needs_owner_check_ = false;
   auto admitted = shared_.answer_all ? tl::unexpected(shared_.answer_all(request))
                                      : shared_.requests.admit(request, certificate());
   if (!admitted) {

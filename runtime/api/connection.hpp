@@ -120,6 +120,7 @@ class connection final : net::io_handler, client_end {
   const net::address remote_;
   const std::unique_ptr<net::byte_stream> stream_;
   const std::shared_ptr<const net::tls_outcome> tls_;
+  bool needs_owner_check_;  // until the first request; anybody may read the metrics
   std::optional<node_port> port_;
   std::string port_token_;  // the token hash that port_ was opened with
   std::unique_ptr<incoming_request> incoming_;

@@ -229,6 +229,12 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
     if (hello.error() == static_cast<std::uint32_t>(errc::unauthenticated)) {
       why.code = errc::unauthenticated;
       if (!tls_) why.hint = options_.hint_if_tls;
+    } else if (hello.error() == static_cast<std::uint32_t>(errc::permission_denied) && !tls_ &&
+               !options_.cluster) {  // the node belongs to another user
+      why.code = errc::unauthenticated;
+      why.hint =
+          "run the command as that user, or with sudo; `blixard init` sets up a cluster for "
+          "several users";
     }
     return tl::unexpected(std::move(why));
   }

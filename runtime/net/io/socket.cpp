@@ -126,6 +126,13 @@ tl::expected<accepted, int> accept_one(int listener) {
   return accepted{std::move(fd), from_raw(raw)};
 }
 
+address remote_endpoint(int fd) noexcept {
+  raw_address raw;
+  raw.size = sizeof raw.storage;
+  if (::getpeername(fd, raw.get(), &raw.size) != 0) return {};
+  return from_raw(raw);
+}
+
 address local_endpoint(int fd) noexcept {
   raw_address raw;
   raw.size = sizeof raw.storage;

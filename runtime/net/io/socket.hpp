@@ -31,6 +31,8 @@ struct accepted {
 [[nodiscard]] tl::expected<accepted, int> accept_one(int listener);
 
 [[nodiscard]] address local_endpoint(int fd) noexcept;
+/// Returns an invalid address if the socket is not connected.
+[[nodiscard]] address remote_endpoint(int fd) noexcept;
 
 /// The kernel's counts of a connection's packets with data.
 struct tcp_counts {

@@ -6,6 +6,7 @@
 #include <utility>
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/durations.hpp"
+#include "runtime/net/io/local_owner.hpp"
 #include "runtime/net/tls/token.hpp"
 
 namespace blixard::net {
@@ -213,6 +214,13 @@ void session::handle_hello(const frame& first) {
     return conn_.close(close_reason::bad_handshake);
   const auto remote_hello = decode_hello(first.body().bytes());
   if (!remote_hello) return conn_.close(close_reason::bad_handshake);
+  // A dialler checks too, because any user can listen on the port of a node that is down. A
+  // listener that requires TLS says so and closes at once, and believing that does no harm.
+  const bool only_demands_tls = info_.outgoing && remote_hello->refusal == errc::unauthenticated;
+  if (const auto why = tls_ || only_demands_tls ? std::nullopt : check_local_owner(conn_.fd())) {
+    owner_.on_refused(*this, *why);
+    return info_.outgoing ? conn_.close(close_reason::refused) : refuse(*why);
+  }
   if (!remote_hello->second_address.empty())
     info_.second = address::parse(remote_hello->second_address).value_or(address{});
   if (info_.outgoing)

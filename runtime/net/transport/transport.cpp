@@ -10,6 +10,7 @@
 #include "runtime/base/os/durations.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/net/io/local_owner.hpp"
 #include "runtime/net/io/socket.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 #include "runtime/net/transport/handshake.hpp"
@@ -83,6 +84,8 @@ tl::expected<address, error> transport::listen() {
   if (lacks_first && second.valid() && listen_on(second)) fd = listen_on(config_.bind, true);
   if (!fd) return tl::unexpected(std::move(fd.error()));
   const auto where = local_endpoint(listeners_.emplace_back(std::move(*fd)).get());
+  if (auto why = config_.tls ? std::nullopt : check_owners_are_known(listeners_.back().get()))
+    return tl::unexpected(std::move(*why));
   const bool covers_second =
       !can_be_dialled(where) && where.port() == second.port() && where.kind() >= second.kind();
   if (second.valid() && !covers_second) {

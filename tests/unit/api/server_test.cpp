@@ -181,7 +181,10 @@ TEST_F(running_server, drops_clients_that_do_not_read_and_serves_the_others) {
 TEST_F(running_server, times_out_if_the_node_does_not_answer_and_releases_closed_connections) {
   start({.answer_ms = 200});
   EXPECT_EQ(open_client("GET /v1/vm/list?timeout=0.01 HTTP/1.1\r\n\r\n").status(), "504");
-  (void)open_client(unanswered);
+  {
+    const auto leaves = open_client(unanswered);
+    ASSERT_TRUE(reaches(requests, 2));
+  }
   EXPECT_TRUE(reaches(disconnects, 2));
 }
 
