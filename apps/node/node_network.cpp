@@ -214,8 +214,7 @@ node_network open_vm_network(const node_config& config, const std::string& adver
   if (config.witness) return remove_network(config.id, "a witness runs no VMs");
   if (config.network == "off") return remove_network(config.id, "--network off");
   if (config.network == "nat") {
-    auto out = remove_network(config.id,
-                              "VMs can reach external networks and this host, but not each other");
+    auto out = remove_network(config.id, "VMs can reach external networks, but not each other");
     out.has_nat = true;
     return out;
   }

@@ -141,7 +141,7 @@ class vm_entry {
   vm_start start_{vm_, guard_, snapshots_, suspension_, devices_, warm_};
   disks_hook disks_{vm_, guard_, qemu_, snapshots_};
   resize_hook resize_{vm_, qemu_, agent_};
-  nat_ports_hook nat_ports_{vm_, qemu_};
+  nat_ports_hook nat_ports_{vm_, guard_, qemu_};
   migration_source_hook migration_source_{vm_, guard_, qemu_, agent_,
                                           [this] { return is_being_changed(); }};
   windows_hook windows_{vm_, qemu_, agent_};

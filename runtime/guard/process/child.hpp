@@ -72,7 +72,7 @@ struct child_files {
   int monitor = -1;             // QEMU's end of the guard's monitor; becomes guard_monitor_fd
   std::vector<int> disk_locks;  // inherited, like `lock`
   std::vector<int> disks;       // QEMU's NBD sockets; numbered after guard_monitor_fd
-  std::vector<int> taps;        // numbered from first_tap_fd
+  std::vector<int> taps;        // or the ends of filtered links; numbered from first_tap_fd
   int tpm = -1;                 // becomes tpm_fd
   std::vector<int> passed;      // numbered from first_passed_fd
   int protection = -1;          // the socket for ram_protection::install_filter()

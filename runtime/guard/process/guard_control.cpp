@@ -158,7 +158,9 @@ void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
                    kill_vm(ended_by::command,
                            state_.is_migrating_out ? "it has migrated to another node" : "");
                  },
-                 [&](to::pause) { pause(true); }, [&](to::resume) { pause(false); },
+                 [&](to::pause) { pause(true); },
+                 [&](to::resume) { pause(false); },
+                 [&](const to::udp_answers& c) { allow_udp_answers(c.text == "on"); },
                  [&](const to::decide& c) { decide(c.text); },
                  [&](const to::set_disks& c) { set_disks(c.text, std::exchange(files, {})); },
                  [&](const to::unplug& c) {

@@ -1,10 +1,11 @@
 // Starts the VM's process with the files and sockets that a confined QEMU cannot open itself
-// (guard_impl.hpp, passed_files.hpp).
+// (guard_impl.hpp, passed_files.hpp, nic_filter.hpp).
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "runtime/guard/process/guard_impl.hpp"
+#include "runtime/guard/process/nic_filter.hpp"
 #include "runtime/guard/shared/machine_shape.hpp"
 #include "runtime/guard/shared/passed_files.hpp"
 
@@ -33,6 +34,13 @@ tl::expected<child_process, error> guard::start_vm(const std::string& directory,
     if (!fd) return tl::unexpected(fd.error());
     files.passed.push_back(opened.emplace_back(std::move(*fd)).get());
   }
+  for (const auto& host : plan_.nic_filters) {
+    auto link = open_filtered_link(host);
+    if (!link) return tl::unexpected(link.error());
+    files.taps.insert(files.taps.end(), {link->nic_end.get(), link->network_end.get()});
+    opened.push_back(std::move(link->nic_end));
+    (first_nic_filter_ ? opened.emplace_back() : first_nic_filter_) = std::move(link->network_end);
+  }
   auto child = start_child(plan_, directory, files, cgroup_);
   if (!child || !monitor_) return child;
   // QEMU has opened its copies when it runs these commands, and closes them with the disk or CD.
@@ -44,6 +52,12 @@ tl::expected<child_process, error> guard::start_vm(const std::string& directory,
   if (const auto shape = decode_shape(plan_.shape); shape && shape->screen)
     open_screen_socket(*monitor_);
   return child;
+}
+
+void guard::allow_udp_answers(bool are_allowed) {
+  if (!first_nic_filter_) return;
+  if (auto set = set_nic_filter(first_nic_filter_, plan_.nic_filters.front(), are_allowed); !set)
+    report_error(set.error().message);
 }
 
 }  // namespace blixard::vm

@@ -54,7 +54,7 @@ class guard {
   tl::expected<unique_fd, error> start_tpm();
   /// For a warm start, opens the file that backs the guest's initial memory.
   tl::expected<void, error> open_ram(child_files& files);
-  /// Starts the VM's process with `files` and those of launch_plan::passed.
+  /// Starts the VM's process with `files`, those of launch_plan::passed, and its filtered links.
   tl::expected<child_process, error> start_vm(const std::string& directory, child_files files);
   bool start();
   void turn();
@@ -89,6 +89,7 @@ class guard {
   void pause(bool is_paused);
   void set_disks(std::string_view json, std::vector<unique_fd> locks);
   void keep_mark(std::uint64_t mark, std::uint64_t spared);
+  void allow_udp_answers(bool are_allowed);
   void accept_control();
   void drain(unique_fd& pipe, guard_output::stream to, std::size_t max_bytes);
   void scan_console(std::string_view console);
@@ -113,6 +114,7 @@ class guard {
   uefi_watch uefi_;
   std::string console_tail_;  // the console's last bytes, for matching the ready text across reads
   unique_fd input_;           // write end of the VM's stdin; kept open to prevent EOF
+  unique_fd first_nic_filter_;  // the network's end of that NIC's filtered link, if it has one
   struct control {
     unique_fd fd;
     std::string input;  // an incomplete command line

@@ -27,6 +27,13 @@ struct resume {
   static constexpr std::string_view verb = "cont";
 };
 
+/// Tells whether the guest has a published UDP port on a user-mode network, whose answers the
+/// filter of its first NIC must let through (nic_filter.hpp). `text` is "on" or "off".
+struct udp_answers {
+  static constexpr std::string_view verb = "udp-answers";
+  std::string text;
+};
+
 // Disks.
 
 /// Passes on the cluster's decision about the VM and its replicas (disk_replicas.hpp).
@@ -110,7 +117,7 @@ struct take_locks {
 using any =
     std::variant<terminate, kill, pause, resume, decide, set_disks, unplug, close_disks, suspend,
                  cancel_suspend, copy_memory, send_memory, target_digest, fail_migration,
-                 receive_memory, make_digest, take_locks, keep_mark, plug_backup>;
+                 receive_memory, make_digest, take_locks, keep_mark, plug_backup, udp_answers>;
 
 /// Returns the line without its line feed. Precondition: `text` has no line feed.
 [[nodiscard]] std::string encode(const any& command);

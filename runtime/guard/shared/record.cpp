@@ -104,6 +104,17 @@ confinement_plan confinement_in(const json& j) {
       j.value("has_network", false), j.value("has_usb", false)};
 }
 
+json json_of(const std::vector<host_aliases>& nics) {
+  json out = json::array();
+  for (const auto& nic : nics)
+    out.push_back({{"gateway", nic.gateway}, {"name_server", nic.name_server}});
+  return out;
+}
+
+host_aliases host_aliases_in(const json& j) {
+  return {integer_in(j, "gateway", ipv4{0}), integer_in(j, "name_server", ipv4{0})};
+}
+
 json json_of(const std::vector<passed_file>& files) {
   json out = json::array();
   for (const auto& file : files)
@@ -195,6 +206,7 @@ std::string encode(const launch_plan& p) {
                    {"uses_vhost", p.uses_vhost},
                    {"has_user_links", p.has_user_mode_nics},
                    {"nat_ports", p.nat_ports},
+                   {"nic_filters", json_of(p.nic_filters)},
                    {"tpm", json_of(p.tpm)},
                    {"warm", json_of(p.warm)},
                    {"presses_keys", p.presses_keys},
@@ -303,6 +315,8 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.uses_vhost = j.value("uses_vhost", false);
   p.has_user_mode_nics = j.value("has_user_links", false);
   p.nat_ports = j.value("nat_ports", std::vector<std::string>{});
+  for (const auto& nic : j.value("nic_filters", json::array()))
+    p.nic_filters.push_back(host_aliases_in(nic));
   if (const auto tpm = j.find("tpm"); tpm != j.end()) p.tpm = tpm_in(*tpm);
   if (const auto warm = j.find("warm"); warm != j.end()) p.warm = warm_in(*warm);
   p.presses_keys = j.value("presses_keys", false);

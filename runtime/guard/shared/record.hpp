@@ -19,6 +19,7 @@
 
 #include "messages/errc.hpp"
 #include "runtime/base/config/config.hpp"
+#include "runtime/base/text/ipv4.hpp"
 
 namespace blixard::vm {
 
@@ -95,6 +96,13 @@ struct passed_file {
   friend bool operator==(const passed_file&, const passed_file&) = default;
 };
 
+/// The addresses that stand for the host in the user-mode network of a NIC (nic_filter.hpp).
+struct host_aliases {
+  ipv4 gateway = 0;
+  ipv4 name_server = 0;
+  friend bool operator==(const host_aliases&, const host_aliases&) = default;
+};
+
 /// Everything that is needed for one start of a VM, including the complete command line.
 struct launch_plan {
   std::uint64_t vm = 0;
@@ -142,6 +150,9 @@ struct launch_plan {
   /// (runtime/vm/host/user_network.hpp).
   bool has_user_mode_nics = false;
   std::vector<std::string> nat_ports;  // ports open on that network, formatted like `forwards`
+  /// One entry for each such NIC. QEMU gets both ends of its filtered link, from first_tap_fd on.
+  /// Empty if release 0.10.0 started the VM.
+  std::vector<host_aliases> nic_filters;
   /// qemu: the encoded machine_shape at the start; empty if unknown.
   std::string shape;
   /// qemu: the guest does not boot, but resumes from memory that is passed to the guard.

@@ -31,6 +31,9 @@ void nat_ports_hook::reconcile() {
     return;
   applied_vm_ = vm_.wanted;
   const auto wanted = wanted_forwards(*vm_.wanted);
+  const auto is_udp = [](const std::string& forward) { return forward.starts_with("udp"); };
+  if (!vm_.plan.nic_filters.empty())
+    guard_.send(guard_commands::udp_answers{std::ranges::any_of(wanted, is_udp) ? "on" : "off"});
   const bool is_unsure = std::exchange(needs_reopen_, false);
   for (const auto& forward : std::vector{vm_.plan.nat_ports})
     if (is_unsure || std::ranges::count(wanted, forward) == 0) close(forward);

@@ -11,13 +11,15 @@
 #include <optional>
 #include <string>
 
+#include "runtime/vm/hooks/guard_hook.hpp"
 #include "runtime/vm/hooks/qemu_hook.hpp"
 
 namespace blixard::vm {
 
 class nat_ports_hook final : public vm_hook {
  public:
-  nat_ports_hook(vm_common& vm, qemu_hook& qemu) : vm_hook(vm), qemu_(qemu) {}
+  nat_ports_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu)
+      : vm_hook(vm), guard_(guard), qemu_(qemu) {}
 
   void on_guard_state(const guard_state& before) override;
   void on_qmp_connected() override { start_over(); }
@@ -34,6 +36,7 @@ class nat_ports_hook final : public vm_hook {
   void close(const std::string& forward);
   void open(const std::string& forward);
 
+  guard_hook& guard_;
   qemu_hook& qemu_;
   std::shared_ptr<const pb::Vm> applied_vm_;  // the desired state that was last applied
   bool needs_reopen_ = true;  // QEMU may lack ports that the plan lists, so reopen all of them

@@ -20,9 +20,10 @@ constexpr std::size_t last_output_bytes = 400;
 std::string tail_since_start(const std::string& log) {
   auto lines = read_own_lines(log, 40);
   // Skip the error that QEMU prints for each page that it may not discard after a warm start
-  // (ram_protection.hpp).
+  // (ram_protection.hpp), and its warning about the hub of each filtered NIC (nic_filter.hpp).
   std::erase_if(lines, [](const std::string& line) {
-    return line.empty() || line.find("ram_block_discard_range") != std::string::npos;
+    return line.empty() || line.find("ram_block_discard_range") != std::string::npos ||
+           (line.find("warning: hub ") != std::string::npos && line.ends_with(" with no nics"));
   });
   std::string text;
   const std::size_t first = lines.size() - std::min(lines.size(), last_output_lines);

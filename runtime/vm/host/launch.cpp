@@ -263,6 +263,7 @@ void plan_user_links(launch_plan& plan, qemu_request& r, const pb::Vm& vm, bool 
   for (const auto& nic : vm.nics()) {
     r.links.push_back({hex_encode(nic.mac(), ":"), 0});
     r.user_links.push_back(user_network_options(nic.address(), hostname, has_nat));
+    plan.nic_filters.push_back(host_aliases_of(nic.address()));
   }
   plan.has_user_mode_nics = !r.links.empty();
   if (plan.has_user_mode_nics) r.ports.clear();  // nat_ports_hook.hpp opens them

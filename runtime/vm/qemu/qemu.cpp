@@ -202,20 +202,44 @@ void add_network(arguments& argv, const qemu_request& r, bool microvm) {
                card_of(r, r.links.size() + r.detached_cards.size(), microvm) + ",netdev=net0"});
 }
 
+/// Adds the tap of NIC number `i`, and returns the id to which the NIC connects.
+std::string add_tap(arguments& argv, const qemu_request& r, std::size_t i) {
+  auto id = "net" + std::to_string(i);
+  auto tap = "tap,id=" + id + ",fd=" + std::to_string(first_tap_fd + i);
+  if (r.uses_vhost) tap += ",vhost=on,vhostfd=" + std::to_string(first_tap_fd + i + r.links.size());
+  argv.insert(argv.end(), {"-netdev", tap});
+  return id;
+}
+
+/// Like add_tap(), for a user-mode network behind its filter (nic_filter.hpp). Only a hub can
+/// connect one back end to another.
+std::string add_user_link(arguments& argv, const qemu_request& r, std::size_t i) {
+  const auto number = std::to_string(i);
+  const auto socket = [](const std::string& id, std::size_t fd) {
+    return "dgram,id=" + id + ",local.type=fd,local.str=" + std::to_string(fd);
+  };
+  const auto hub_port = [&number](const std::string& peer) {
+    return "hubport,id=hub-" + peer + ",hubid=" + number + ",netdev=" + peer;
+  };
+  auto nic_end = "nic" + number;
+  const auto network_end = "filter" + number;
+  const auto network = "net" + number;
+  for (const auto& backend :
+       {socket(nic_end, first_tap_fd + 2 * i), socket(network_end, first_tap_fd + 2 * i + 1),
+        "user,id=" + network + "," + r.user_links.at(i), hub_port(network_end), hub_port(network)})
+    argv.insert(argv.end(), {"-netdev", backend});
+  return nic_end;
+}
+
 void add_links(arguments& argv, const qemu_request& r, bool microvm) {
   for (std::size_t number = 0; number < r.links.size(); ++number) {
     const auto& link = r.links[number];
-    const auto id = "net" + std::to_string(number);
+    const auto id = (r.user_links.empty() ? add_tap : add_user_link)(argv, r, number);
     const auto card = card_of(r, number, microvm) + (r.vhost_compatible ? ",queue_reset=off" : "");
     const bool sets_mtu = link.mtu != 0 && !r.windows.e1000e;  // an e1000e gets it by DHCP
-    const auto fd = first_tap_fd + static_cast<int>(number);
-    auto backend = r.user_links.empty() ? "tap,id=" + id + ",fd=" + std::to_string(fd)
-                                        : "user,id=" + id + "," + r.user_links.at(number);
-    if (r.uses_vhost)
-      backend += ",vhost=on,vhostfd=" + std::to_string(fd + static_cast<int>(r.links.size()));
-    argv.insert(argv.end(), {"-netdev", backend, "-device",
-                             card + ",netdev=" + id + ",mac=" + link.address +
-                                 (sets_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});
+    argv.insert(argv.end(),
+                {"-device", card + ",netdev=" + id + ",mac=" + link.address +
+                                (sets_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});
   }
 }
 

@@ -27,7 +27,8 @@ TEST(guard_commands, keep_the_text_that_released_guards_understand) {
       {make_digest{}, "digest"},
       {take_locks{}, "locks"},
       {keep_mark{7, "5"}, "mark 7 5"},
-      {plug_backup{}, "backup"}};
+      {plug_backup{}, "backup"},
+      {udp_answers{"on"}, "udp-answers on"}};
   std::set<std::size_t> kinds;
   for (const auto& [command, line] : all) {
     kinds.insert(command.index());

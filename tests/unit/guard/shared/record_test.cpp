@@ -26,11 +26,13 @@ TEST(record, plan_and_state_survive_a_round_trip_with_every_field) {
   p.guard_qmp = true;
   p.passed = {{passed_file::kind::listener, "s"}, {passed_file::kind::writable, "/d"}};
   p.confinement = {true, {"/r"}, {"/w"}, {"/s"}, true, true};
+  p.nic_filters = {{9, 0xfffffffe}, {10, 11}};
   const auto q = decode_plan(encode(p));
   ASSERT_TRUE(q);
   EXPECT_EQ(encode(*q), encode(p));
   EXPECT_EQ(q->argv, p.argv);
   EXPECT_EQ(q->passed, p.passed);
+  EXPECT_EQ(q->nic_filters, p.nic_filters);
   EXPECT_EQ(q->backend, backend_kind::qemu);
   EXPECT_EQ(q->stop_timeout_ms, 8U);
   EXPECT_TRUE(q->guard_qmp);

@@ -59,5 +59,15 @@ TEST(last_run, without_a_guard_record_the_clusters_phase_decides_whether_the_exi
   EXPECT_EQ(end.reason, "its guard exited without recording a result (was it killed?)");
 }
 
+TEST(last_run, the_warning_about_a_nics_hub_hides_neither_errors_nor_the_console) {
+  const test::temp_dir dir;
+  const std::string warning = "qemu-system-x86_64: warning: hub 1 with no nics\n";
+  ASSERT_TRUE(write_file(dir / "console.log", "[blixard] start of x\nlast words\n", false));
+  ASSERT_TRUE(write_file(dir / "stderr.log", warning, false));
+  EXPECT_EQ(read_exit_info(dir.path(), backend_kind::qemu).tail, "last output: last words");
+  ASSERT_TRUE(write_file(dir / "stderr.log", warning + "out of memory\n", false));
+  EXPECT_EQ(read_exit_info(dir.path(), backend_kind::qemu).tail, "out of memory");
+}
+
 }  // namespace
 }  // namespace blixard::vm
