@@ -135,6 +135,14 @@ pb::VmReport_One vm_reports::build_report() const {
   r.set_started_index(vm_.plan.started_index);
   r.set_tpm_kept(vm_.state.tpm_kept);
   for (const auto* hook : vm_.hooks) hook->add_to_report(r);
+  // This note can stay for months, so it comes last and hides no other.
+  if (r.phase() == pb::PHASE_RUNNING && !r.has_why() && vm_.plan.has_user_mode_nics &&
+      vm_.plan.nic_filters.empty()) {
+    *r.mutable_why() = describe::verbatim_reason(
+        "it can reach its host's loopback interface, because release 0.10.0 started it; migrate "
+        "or restart it");
+    r.set_reason(describe::sentence_for(r.why()));
+  }
   return r;
 }
 

@@ -24,7 +24,8 @@ sys.path.insert(0, str(HERE.parent / "lib"))
 import guests  # noqa: E402
 import lan  # noqa: E402
 import packets  # noqa: E402
-from harness import Case, eventually, fetch, full, main, run  # noqa: E402
+from harness import BIN, Case, Cluster, eventually, fetch, full, main, run  # noqa: E402
+from released import needs, program  # noqa: E402
 
 BOOT_SECONDS = 400
 CLONE_NEWNS = 0x20000
@@ -209,6 +210,51 @@ class Nat(Case):
         self.assertEqual(self.ways_to_loopback("web", CLIENT_PORT), {("eth0", "10.77.0.1", UDP, "plain")})
         self.ok("vm", "set", "web", "--no-publish", "8007/udp")
         eventually("the exception has ended", lambda: not self.ways_to_loopback("web", CLIENT_PORT))
+
+    @full
+    @needs("8cf9d70")
+    def test_a_guest_of_0_10_0_is_a_problem_until_it_migrates_or_resumes(self):
+        def update(node):
+            node.terminate()
+            node.program = BIN
+            node.start()
+            self.nodes.wait_ready()
+
+        def migrate(name, to):
+            self.ok("vm", "migrate", name, "--to", str(to), "--live", "--until-done")
+
+        def reported():
+            problems = self.ok("cluster", "status")["problems"]
+            return [p["text"].split()[1] for p in problems if "loopback interface" in p["text"]]
+
+        self.nodes = Cluster(self.directory, ["--backend", "qemu", "--network", "nat"],
+                             {"BLIXARD_GUEST_DIR": str(guests.directory(agent=True))})
+        self.clusters.append(self.nodes)
+        self.nodes.program = program("8cf9d70")
+        self.nodes.add()
+        self.nodes.wait_ready()
+        self.ok("network", "create", "lab", "--subnet", "10.88.0.0/24")
+        ports = {"early": 8080, "late": 8081, "saved": 8082}
+        for name, port in ports.items():
+            self.ok("vm", "create", name, "--network", "default", "--network", "lab", "--publish", f"{port}:80")
+            self.wait_until_running(name)
+            self.install_probe(name)
+            self.shell(name, f"echo {name} >/tmp/www/index.html")
+        self.ok("vm", "suspend", "saved", "--wait")
+        self.nodes.add()
+        self.nodes.wait_ready()
+
+        update(self.nodes[1])
+        migrate("early", 2)
+        update(self.nodes[0])
+        self.ok("vm", "resume", "saved", "--wait")
+        eventually("the guest with the old guard is reported", lambda: reported() == ["late"])
+        self.assertIn(("eth0", "10.77.0.1", TCP, "plain"), self.ways_to_loopback("late"))
+        migrate("late", 2)
+        eventually("the problem has ended", lambda: not reported())
+        for name, port in ports.items():
+            self.wait_for_page(port, name + "\n")
+            self.assertEqual(self.ways_to_loopback(name), set(), name)
 
     @full
     def test_a_warm_clone_has_its_own_address_and_port(self):
