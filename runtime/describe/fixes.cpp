@@ -20,8 +20,10 @@ std::string state_fix(const obstacle& o) {
   const std::string id = o.v.name_or_id(o.id);
   const std::string again = "let " + o.node + " join again";
   const auto rejoin_fix = [&] {
-    return o.v.level == 0 ? again
-                          : again + ": `cluster join " + std::to_string(o.id) + " HOST:PORT`";
+    const auto join = "`cluster join " + std::to_string(o.id) + " HOST:PORT`";
+    if (o.v.level < codes_level) return o.v.level == 0 ? again : again + ": " + join;
+    return again + ": `node invite --id " + std::to_string(o.id) +
+           "`, or if `init` has not made the cluster, " + join;
   };
   if (o.why.code() == reason::NODE_LEAVES) return rejoin_fix();
   switch (static_cast<pb::NodeState>(number_of(o.why, 0))) {
