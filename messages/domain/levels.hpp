@@ -230,5 +230,7 @@ inline constexpr std::uint32_t standby_level = 5;
 inline constexpr std::uint32_t recovered_retention_level = 6;
 /// A command or query without a caller is refused, unless it is about keys.
 inline constexpr std::uint32_t callers_level = 6;
+/// A VM that a policy could not start or stop has a coverage row with the reason.
+inline constexpr std::uint32_t skipped_switches_level = 6;
 
 }  // namespace blixard

@@ -29,7 +29,8 @@ pb::Cover::Standing status_of(const pb::Cover& row) noexcept {
 }
 
 bool has_problem(const pb::Cover& row) noexcept {
-  return status_of(row) >= pb::Cover::FAILING || row.test().verdict() == pb::BackupTest::FAILED;
+  return status_of(row) >= pb::Cover::FAILING || row.has_untried() ||
+         row.test().verdict() == pb::BackupTest::FAILED;
 }
 
 void coverage_table::put(pb::Cover row) {

@@ -58,7 +58,7 @@ class coverage_table {
 
 [[nodiscard]] std::string cover_key(std::string_view policy, std::uint64_t vm);
 [[nodiscard]] pb::Cover::Standing status_of(const pb::Cover& row) noexcept;
-/// Returns true if the row is late or failing, or its last test failed.
+/// Returns true if the row is late or failing, or its last test failed or could not be tried.
 [[nodiscard]] bool has_problem(const pb::Cover& row) noexcept;
 
 }  // namespace blixard::state

@@ -163,7 +163,8 @@ std::string standby_note(const pb::Cover& c) {
 /// Describes the VM's problem or warning, and its running or next attempt. Empty if there is
 /// nothing to report.
 std::string vm_status_note(const pb::Cover& c, const node_names& names) {
-  std::string out = printable(c.trouble().empty() ? c.warning() : c.trouble());
+  std::string out = printable(c.trouble());
+  append(out, "; ", printable(c.warning()));
   append(out, "; ", printable(standby_note(c)));
   if (c.has_running())
     append(out, "; ",
@@ -178,6 +179,8 @@ std::string vm_status_note(const pb::Cover& c, const node_names& names) {
 
 /// Returns text such as "LATE since TIME; last good TIME; REASON".
 std::string vm_status_text(const pb::Cover& c, const node_names& names) {
+  if (!has_retention(c.action()))
+    return "SKIPPED " + format_utc(c.failed_ms()) + "; " + vm_status_note(c, names);
   std::string out;
   if (c.standing() == pb::Cover::LATE) out = "LATE since " + format_utc(c.late_ms());
   if (c.standing() == pb::Cover::FAILING) out = "FAILING";
@@ -192,9 +195,7 @@ std::string test_text(const pb::Cover& c) {
     out = c.test().verdict() == pb::BackupTest::PASSED ? "passed " + format_utc(c.test().time_ms())
                                                        : "FAILED " + format_utc(c.test().time_ms());
   if (c.has_untried())
-    append(out, "; ",
-           "could not be tested " + format_utc(c.untried().time_ms()) + ": " +
-               printable(c.untried().reason()));
+    append(out, "; ", "could not be tested " + format_utc(c.untried().time_ms()));
   return out;
 }
 
@@ -321,6 +322,25 @@ void add_standby_fields(const P& p, const node_names& names, text_fields& f) {
           p.counts().misfits() == 0 ? "all VMs would fit here" : "NOT ALL VMs would fit here");
 }
 
+std::string covers_text(const P& p, const node_names& names) {
+  const auto test_result = [](const pb::Cover& c) {
+    if (c.test().verdict() == pb::BackupTest::FAILED) return "failed";
+    return c.has_untried() ? "not tried" : c.has_test() ? "passed" : "-";
+  };
+  text_table table({"VM", "STATE", "LAST GOOD", "TEST", "NOTE"});
+  for (const auto& c : p.covers())
+    table.add({subject_of(c), vm_status_name(c), format_utc(c.good_ms()), test_result(c),
+               vm_status_note(c, names)});
+  return table.empty() ? "" : "\n" + table.str();
+}
+
+std::string skipped_text(const P& p, const node_names& names) {
+  text_table table({"VM", "SKIPPED", "NOTE"});
+  for (const auto& c : p.covers())
+    table.add({subject_of(c), format_utc(c.failed_ms()), vm_status_note(c, names)});
+  return table.empty() ? "" : "\n" + table.str();
+}
+
 std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
   const auto& p = page.items(0);
   text_fields f;
@@ -352,17 +372,10 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
       f.add("cluster state", p.has_state() ? vm_status_text(p.state(), names) : "off");
   }
   f.add("VMs", counts_text(p));
-  text_table table({"VM", "STATE", "LAST GOOD", "TEST", "NOTE"});
-  for (const auto& c : p.covers())
-    table.add({subject_of(c), vm_status_name(c), format_utc(c.good_ms()),
-               !c.has_test()                                  ? "-"
-               : c.test().verdict() == pb::BackupTest::PASSED ? "passed"
-                                                              : "failed",
-               vm_status_note(c, names)});
   return f.str() + warnings_of(p) +
-         (is_following(p) ? copies_text(page, names)
-          : table.empty() ? ""
-                          : "\n" + table.str()) +
+         (is_following(p)             ? copies_text(page, names)
+          : has_retention(p.action()) ? covers_text(p, names)
+                                      : skipped_text(p, names)) +
          truncation_note(page.truncated(), page.next());
 }
 
@@ -421,7 +434,7 @@ json vm_status_json(const pb::Cover& c) {
           {"do", policy_action_name(c.action())},
           {"tenant", c.tenant()},
           {"vm", c.vm()},
-          {"state", has_retention(c.action()) ? vm_status_name(c) : ""},
+          {"state", has_retention(c.action()) || c.has_failure() ? vm_status_name(c) : ""},
           {"good_ms", c.good_ms()},
           {"late_ms", c.late_ms()},
           {"trouble", c.trouble()},
@@ -596,7 +609,8 @@ view policies_view() {
 void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f) {
   for (const auto& c : vm.policies()) {
     if (!has_retention(c.action())) {
-      f.add(c.action() == P::START ? "started by" : "stopped by", "policy " + c.policy());
+      f.add(c.action() == P::START ? "started by" : "stopped by",
+            "policy " + c.policy() + (c.has_failure() ? ": " + vm_status_text(c, names) : ""));
       continue;
     }
     f.add(policy_action_name(c.action()), "policy " + c.policy() + ": " + vm_status_text(c, names));

@@ -1,7 +1,7 @@
 // The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts,
 // link_problems.cpp their links, disk_problems.cpp and damage_problems.cpp the disks,
-// restore_problems.cpp what a restored cluster lacks, standby_problems.cpp the copies, and
-// problems.cpp everything else.
+// restore_problems.cpp what a restored cluster lacks, policy_problems.cpp the policies,
+// standby_problems.cpp the copies, and problems.cpp everything else.
 #pragma once
 
 #include <cstdint>
@@ -103,7 +103,10 @@ class problem_search {
   void check_omitted_settings();
   void check_lost_images();
   void check_authority();
-  void check_backup(const pb::Cover& row);
+  void check_policies();
+  void check_backup(const pb::Policy& policy, const pb::Cover& row);
+  void check_waiting_run(const pb::Cover& row, const std::string& what);
+  void check_skipped_switch(const pb::Cover& row);
   void check_standby();
   void check_acceptance(const pb::Vm& vm, const subject& about);
   void check_rival(const pb::Cover& row);
@@ -123,7 +126,7 @@ class problem_search {
   std::multimap<const pb::Pool*, std::string> pool_users_;  // VMs that run from unavailable pools
   std::map<std::string, std::string> damaged_files_;  // the names of unusable snapshots, by hash
   std::set<std::pair<std::uint64_t, std::string>>
-      stalled_pools_;  // of paused guests, with the node
+      stalled_pools_;                                   // of paused guests, with the node
   int restore_searches_ = 0;
   problem_list out_;
 };

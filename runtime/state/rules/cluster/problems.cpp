@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
@@ -32,7 +31,6 @@
 #include "runtime/state/rules/cluster/problem_search.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/detached_replicas.hpp"
-#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -56,16 +54,6 @@ std::string nearly_used_up(const pb::Quota& q) {
     if (is_limited && limit != 0 && used >= limit - limit / 10)
       out += (out.empty() ? "" : ", ") + std::string{what};
   return out;
-}
-
-/// Describes what a backup or snapshot policy selects by name or label, but does not cover.
-std::string unmatched_by(const pb::Policy& policy, const std::set<std::string_view>& covered) {
-  const bool makes_copies =
-      policy.action() == pb::Policy::BACKUP || policy.action() == pb::Policy::SNAPSHOT;
-  if (!makes_copies || policy.has_sweep()) return {};
-  for (const auto& name : policy.vms())
-    if (!covered.contains(name)) return "no VM named " + name;
-  return covered.empty() && !policy.labels().empty() ? "no VMs" : "";
 }
 
 bool may_see(const permissions& caller, const pb::Alert& problem) {
@@ -152,12 +140,8 @@ problem_list problem_search::run() {
     check_undo(disk, about);
   });
   check_kept_copies();
-  in_.covers.items.for_each([&](const auto& i) {
-    if (!i.message->has_followed()) check_backup(*i.message);
-  });
+  check_policies();
   check_standby();
-  in_.policies.items().for_each([&](const auto& i) { check_policy(*i.message); });
-  check_unprotected();
   check_networks();
   check_access();
   in_.silences.items().for_each([&](const silence_table::item& i) {
@@ -367,93 +351,6 @@ void problem_search::check_images() {
     add(alert_kinds::snapshot_suspect, "snapshots/" + tenant, {tenant},
         {"tenant " + tenant + " has snapshots that may be corrupt: " + std::to_string(count),
          "take new ones, and delete those that `snapshot list` marks"});
-}
-
-void problem_search::check_backup(const pb::Cover& row) {
-  check_rival(row);
-  const bool has_failed = row.has_failure() && !row.owed();
-  const bool test_has_failed = row.test().verdict() == pb::BackupTest::FAILED;
-  if (row.vm_id() != 0) covered_[row.policy()].insert(row.vm());
-  if (!row.has_failure() && !test_has_failed && row.late_ms() == 0 && row.warning().empty()) return;
-  const auto key = "backup/" + row.key();
-  const auto* policy = in_.policies.find(row.policy());
-  if (policy == nullptr || policy->paused()) return;
-  const subject about{row.tenant(), row.vm()};
-  const auto what =
-      std::string{policy->action() == pb::Policy::SNAPSHOT ? "the snapshot of "
-                                                           : "the backup of "} +
-      (row.vm_id() == 0 ? "the cluster state" : noun_of_vm(row.vm_id()) + " " + about.text()) +
-      " by policy " + row.policy();
-  const auto fix = "remove the cause, then run `policy run " + row.policy() + "`";
-  const std::vector<std::string> again{"policy", "run", row.policy()};
-  // An attempt that will be repeated is no problem yet, but does not resolve an earlier failure.
-  if (has_failed || (row.has_failure() && is_known(key + "/failed")))
-    add(alert_kinds::backup_failed, key + "/failed", about,
-        {with_cause(what + " has failed", row.failure()), fix, again});
-  if (!row.warning().empty())
-    add(alert_kinds::policy_broken, key + "/warning", about,
-        {what + " has a warning: " + row.warning(), fix, again});
-  if (row.late_ms() != 0)
-    add(alert_kinds::backup_late, key + "/late", about, {what + " is overdue", fix, again});
-  if (test_has_failed)
-    add(alert_kinds::backup_test_failed, key + "/test", about,
-        {with_cause(what + " has failed its restore test", row.test().why()),
-         "take a new backup, then run `backup test " + about.text() + "`",
-         {"backup", "test", about.text()}});
-}
-
-/// A cluster without any backup policy may be backed up in another way.
-void problem_search::check_unprotected() {
-  std::vector<const pb::Policy*> policies;
-  in_.policies.items().for_each([&](const auto& i) {
-    if (i.message->action() == pb::Policy::BACKUP) policies.push_back(&*i.message);
-  });
-  if (policies.empty()) return;
-  pb::Policy of_all;
-  of_all.set_action(pb::Policy::BACKUP);
-  of_all.set_tenant(std::string{everywhere});
-  std::map<std::string, name_list> by_tenant;
-  in_.vms.for_each([&](const vm_ptr& vm) {
-    const auto selects = [&](const pb::Policy* policy) { return policy_selects(*policy, *vm); };
-    if (selects(&of_all) && std::ranges::none_of(policies, selects))
-      by_tenant[vm->spec().tenant()].add(subject{vm->spec().tenant(), vm->spec().name()}.text());
-  });
-  for (const auto& [tenant, names] : by_tenant)
-    add(alert_kinds::backup_missing, "unprotected/" + tenant, {tenant},
-        {"no policy backs up " + names.text(), "extend a backup policy, or create one"});
-}
-
-void problem_search::check_policy(const pb::Policy& policy) {
-  const subject about{policy.tenant() == everywhere ? "" : policy.tenant(), policy.name()};
-  const auto key = "policy/" + policy.name();
-  if (policy.paused() && policy.action() == pb::Policy::BACKUP)
-    add(alert_kinds::policy_paused, key + "/paused", about,
-        "policy " + policy.name() + " is paused, and takes no backups",
-        {advice_of({run_step({"policy", "set", policy.name(), "--resume"})})});
-  if (policy.paused()) return;
-  if (lacks_secrets(in_.targets, policy))
-    add(alert_kinds::policy_broken, key + "/secrets", about,
-        {"policy " + policy.name() + " lacks the secrets of its target",
-         "run `policy set " + policy.name() + " --secrets FILE`"});
-  if (const auto what = unmatched_by(policy, covered_[policy.name()]); !what.empty())
-    add(alert_kinds::policy_broken, key + "/selection", about,
-        {"policy " + policy.name() + " matches " + what,
-         "correct its names, labels or tenant; see `policy show " + policy.name() + "`"});
-  in_.policies.items().for_each([&](const auto& i) {
-    const auto& other = *i.message;
-    const auto is_shared = [&](std::string_view vm) { return covered_[other.name()].contains(vm); };
-    if (policy.name() < other.name() && are_opposed(policy, other) &&
-        std::ranges::any_of(covered_[policy.name()], is_shared))
-      add(alert_kinds::policy_broken, key + "/clash", about,
-          {"policies " + policy.name() + " and " + other.name() +
-               " start and stop the same VMs at the same time",
-           "change a time with `policy set " + policy.name() + " --at TIME`"});
-  });
-  if (policy.zone_unknown())
-    add(alert_kinds::policy_broken, key + "/zone", about,
-        {"policy " + policy.name() + " runs by UTC, because the leader does not know the zone " +
-             policy.zone(),
-         "install tzdata on all hosts"});
 }
 
 void problem_search::check_networks() {

@@ -17,6 +17,7 @@
 //
 //   policies.cpp        client commands, permissions   policy_runs.cpp     runs
 //   policy_sweep.cpp    due dates, VM selection        policy_answers.cpp  queries
+//   policy_problems.cpp what has failed or was skipped
 #pragma once
 
 #include <cstddef>
@@ -105,6 +106,10 @@ struct next_run {
 [[nodiscard]] next_run next_run_of(const machine::tables& t, const pb::Cover& row,
                                    const run_load& load, std::int64_t now_ms);
 
+/// Returns the node that a run for the VM would read its disks on, or 0 if there is none.
+[[nodiscard]] std::uint64_t node_for_vm(const inventory& in, const image_table& images,
+                                        const pb::Vm& vm, const pb::Cover& row);
+
 /// Returns the policy's target, whose secrets may be the policy's own. Null if there are none.
 [[nodiscard]] const pb::BackupTarget* target_of_policy(const target_table& all,
                                                        const pb::Policy& policy);
@@ -112,7 +117,8 @@ struct next_run {
   return !policy.url().empty() && target_of_policy(all, policy) == nullptr;
 }
 
-/// Returns true if the policy starts or stops VMs. Such a policy has no coverage rows.
+/// Returns true if the policy starts or stops VMs. Such a policy has coverage rows only for the
+/// VMs that it has had to skip.
 [[nodiscard]] inline bool is_power_policy(const pb::Policy& policy) noexcept {
   return policy.action() == pb::Policy::START || policy.action() == pb::Policy::STOP;
 }
@@ -125,6 +131,8 @@ struct next_run {
 [[nodiscard]] bool policy_selects(const pb::Policy& policy, const pb::Vm& vm);
 /// Returns true if the VM's disks are blank: no node has a replica yet, and none has an image.
 [[nodiscard]] bool has_no_disk_data(const pb::Vm& vm, std::uint32_t level) noexcept;
+/// Returns the warning of the row's last run, or else that its repository is not being pruned.
+[[nodiscard]] std::string warning_of(const pb::Policy& policy, const pb::Cover& row);
 /// Returns the policy with the response fields that tell why a part of it has no effect.
 [[nodiscard]] pb::Policy with_warnings(const machine::tables& t, pb::Policy policy);
 /// Returns the policy's coverage row for `vm`, or a new row that is not stored yet. A null `vm`

@@ -71,15 +71,21 @@ class policy_presenter {
                why != reason::NOTHING && why != reason::RUN_IN_LINE) {
       *out.mutable_waits() = make_reason(why, {}, {policy.name()});
     }
-    if (const auto vm = subject_of(t_.vms_and_nodes, row); vm && has_no_disk_data(*vm, t_.level()))
+    out.set_warning(warning_of(policy, row));
+    if (const auto vm = subject_of(t_.vms_and_nodes, row);
+        vm && !is_power_policy(policy) && has_no_disk_data(*vm, t_.level()))
       out.set_warning(stands_for_disk(vm->id()) ? "skipped until a VM has used the disk"
                                                 : "skipped until the VM has used its disk");
     if (out.has_test()) out.mutable_test()->set_reason(reason_text(row.test().why()));
     if (out.has_untried()) out.mutable_untried()->set_reason(reason_text(row.untried().why()));
+    const auto add_trouble = [&out](const std::string& text) {
+      out.mutable_trouble()->append(out.trouble().empty() ? "" : "; ").append(text);
+    };
     if (out.has_waits() || out.has_failure())
-      out.set_trouble(reason_text(out.has_waits() ? out.waits() : out.failure()));
-    else if (row.test().verdict() == pb::BackupTest::FAILED)
-      out.set_trouble("the backup failed its restore test: " + out.test().reason());
+      add_trouble(reason_text(out.has_waits() ? out.waits() : out.failure()));
+    if (row.test().verdict() == pb::BackupTest::FAILED)
+      add_trouble("the backup failed its restore test: " + out.test().reason());
+    if (row.has_untried()) add_trouble("the backup could not be tested: " + out.untried().reason());
     return out;
   }
 

@@ -18,6 +18,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_policy_bugs.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
@@ -57,42 +58,21 @@ bool is_retry_due(const pb::Cover& row, std::int64_t now_ms) noexcept {
 
 /// Chooses a node for a run that any node can execute. Each retry uses another node, in case the
 /// previous one could not reach the target.
-std::uint64_t any_node_for(const fleet& all, const pb::Cover& row) {
+std::uint64_t any_node_for(const inventory& in, const pb::Cover& row) {
   std::vector<std::uint64_t> nodes_up;
-  all.inventory().nodes.for_each_from(node_id{}, [&](const node_usage& n) {
-    if (all.is_present(n.id)) nodes_up.push_back(n.id.value());
+  in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
+    if (is_healthy(*n.info)) nodes_up.push_back(n.id.value());
     return nodes_up.size() < state_backup_nodes_max;
   });
   return nodes_up.empty() ? 0 : nodes_up[row.attempts() % nodes_up.size()];
 }
 
 /// Returns a node with a healthy replica of an idle VM that has not failed to read it, or 0.
-std::uint64_t untried_replica(const machine::tables& t, const pb::Vm& vm, const pb::Cover& row) {
-  if (t.level() < backup_coverage_level) return 0;
-  for (const auto node : healthy_idle_replicas(vm, t.vms_and_nodes.inventory()))
+std::uint64_t untried_replica(const inventory& in, const pb::Vm& vm, const pb::Cover& row) {
+  if (in.level < backup_coverage_level) return 0;
+  for (const auto node : healthy_idle_replicas(vm, in))
     if (std::ranges::count(row.unreadable_on(), node) == 0) return node;
   return 0;
-}
-
-/// Prefers a healthy replica of an idle VM, then the VM's node if it is up, then any in-sync
-/// replica that is up. Disks without replicas are read from their image, preferably on a node that
-/// has it. Returns 0 if no node can read the disks.
-std::uint64_t node_for_vm(const machine::tables& t, const pb::Vm& vm, const pb::Cover& row) {
-  const auto& all = t.vms_and_nodes;
-  if (const auto healthy = untried_replica(t, vm, row)) return healthy;
-  if (all.is_present(node_id{vm.node()})) return vm.node();
-  if (vm.disks().empty()) return 0;
-  const auto& disk = vm.disks(0);
-  for (const auto& replica : disk.copies())
-    if (is_readable(usability_of(all.inventory(), vm, node_id{replica.node()})) ||
-        (injected(policy_bug::backup_of_old_replica) && all.is_present(node_id{replica.node()})))
-      return replica.node();
-  if (!disk.copies().empty() || t.level() < unstarted_backups_level) return 0;
-  const auto* image = std::get<image_table>(t.all).find(vm.spec().image());
-  if (image != nullptr && image->files(0).hash() == disk.base())
-    for (const auto node : image->files(0).nodes())
-      if (all.is_present(node_id{node})) return node;
-  return any_node_for(all, row);
 }
 
 /// Records in the snapshot that `policy` took it, and will eventually delete it.
@@ -224,7 +204,7 @@ class run_ending : command_context {
   bool skip_this_replica() {
     const auto vm = subject_of(vms_and_nodes, run_);
     row_.add_unreadable_on(run_.node());
-    return vm && !was_cancelled_ && untried_replica(tables, *vm, row_) != 0;
+    return vm && !was_cancelled_ && untried_replica(vms_and_nodes.inventory(), *vm, row_) != 0;
   }
 
   void end_standby_run(const pb::RunEnd& report, reason failure, bool was_lost) {
@@ -386,6 +366,41 @@ class run_ending : command_context {
 
 }  // namespace
 
+/// Prefers a healthy replica of an idle VM, then the VM's node if it is up, then any in-sync
+/// replica that is up. Disks without replicas are read from their image, preferably on a node that
+/// has it.
+std::uint64_t node_for_vm(const inventory& in, const image_table& images, const pb::Vm& vm,
+                          const pb::Cover& row) {
+  const auto is_up = [&in](std::uint64_t node) {
+    const auto* known = in.find(node_id{node});
+    return known != nullptr && is_healthy(*known->info);
+  };
+  if (const auto healthy = untried_replica(in, vm, row)) return healthy;
+  if (is_up(vm.node())) return vm.node();
+  if (vm.disks().empty()) return 0;
+  const auto& disk = vm.disks(0);
+  for (const auto& replica : disk.copies())
+    if (is_readable(usability_of(in, vm, node_id{replica.node()})) ||
+        (injected(policy_bug::backup_of_old_replica) && is_up(replica.node())))
+      return replica.node();
+  if (!disk.copies().empty() || in.level < unstarted_backups_level) return 0;
+  const auto* image = images.find(vm.spec().image());
+  if (image != nullptr && image->files(0).hash() == disk.base())
+    for (const auto node : image->files(0).nodes())
+      if (is_up(node)) return node;
+  return any_node_for(in, row);
+}
+
+/// Only the first attempt of a run prunes, so backups that always need a retry never do.
+std::string warning_of(const pb::Policy& policy, const pb::Cover& row) {
+  const auto pruned_ms = row.pruned_ms() != 0 ? row.pruned_ms() : row.since_ms();
+  if (!row.warning().empty() || policy.action() != pb::Policy::BACKUP ||
+      row.good_ms() - pruned_ms < 3 * prune_every_ms)
+    return row.warning();
+  return "the space of deleted backups has not been reclaimed since " + format_utc(pruned_ms) +
+         ", because no backup has succeeded at its first attempt";
+}
+
 run_load::run_load(const machine::tables& t) {
   std::get<run_table>(t.all).items().for_each([this](const run_table::item& i) {
     add(i.message->node(), i.message->vm_id(), i.message->url());
@@ -429,9 +444,10 @@ next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_l
   out.is_owed = row.owed() && !tests && is_retry_due(row, now_ms);
   if (!out.is_owed && !is_asked && !tests) return out;
   const auto& all = t.vms_and_nodes;
+  const auto& images = std::get<image_table>(t.all);
   const auto vm = subject_of(all, row);
-  const auto node = vm                   ? node_for_vm(t, *vm, row)
-                    : row.vm_id() == 0   ? any_node_for(all, row)
+  const auto node = vm                   ? node_for_vm(all.inventory(), images, *vm, row)
+                    : row.vm_id() == 0   ? any_node_for(all.inventory(), row)
                     : tests_copy         ? node_of_copies(t, row)
                     : row.has_followed() ? node_for_refresh(t, row)
                                          : 0;

@@ -34,6 +34,14 @@ bool has_label(const pb::Vm& vm, const pb::Policy::Selector& wanted) {
          wanted.negate();
 }
 
+/// Returns true if the VM is not yet what a policy that starts or stops VMs wants. A paused VM is
+/// not started.
+bool needs_switch(const pb::Policy& policy, const pb::Vm& vm) {
+  if (policy.action() == pb::Policy::STOP) return vm.desired() != pb::DESIRED_STOPPED;
+  return vm.desired() == pb::DESIRED_STOPPED ||
+         (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_STOPPED);
+}
+
 void emit_policy_event(const command_context& w, const pb::Policy& policy, reason why) {
   emit_event(w, {"policy", tenant_of(policy), policy.name()}, std::move(why));
 }
@@ -103,7 +111,9 @@ class sweeper : command_context {
     tables.who.set_name("policy " + policy_.name());
     if (sweep_.after() == 0 && !is_power_policy(policy_)) update_row(nullptr, policy_.with_state());
     std::vector<vm_ptr> batch;
-    if (performs_actions_ || !is_power_policy(policy_)) batch = next_vms();
+    if (performs_actions_ || !is_power_policy(policy_) ||
+        covers_.of(policy_.name()).counts.failing() != 0)
+      batch = next_vms();
     if (batch.size() < vms_of_a_sweep_max && policy_.action() == pb::Policy::BACKUP &&
         level() >= backup_coverage_level)
       add_disks_after(vms_and_nodes, sweep_.after(), batch);
@@ -114,9 +124,10 @@ class sweeper : command_context {
         break;
       }
       sweep_.set_after(vm->id());
-      if (!is_power_policy(policy_))
-        update_row(vm.get(), policy_selects(policy_, *vm));
-      else if (policy_selects(policy_, *vm))
+      const bool is_selected = policy_selects(policy_, *vm);
+      if (!is_power_policy(policy_) || !is_selected)
+        update_row(vm.get(), is_selected);
+      else if (performs_actions_)
         start_or_stop_vm(*vm);
     }
     if (is_finished) end();
@@ -205,8 +216,9 @@ class sweeper : command_context {
     sweep_.set_tested_ms(tested_ms);
   }
 
-  /// Runs `vm start` or `vm stop`. A paused VM is not started.
+  /// Runs `vm start` or `vm stop`.
   void start_or_stop_vm(const pb::Vm& vm) {
+    covers_.erase(cover_key(policy_.name(), vm.id()));
     const bool starts = policy_.action() == pb::Policy::START;
     // During a planned power-off, the policy only decides whether the VM starts at power-on.
     if (is_powering_off_ && vm.desired() == pb::DESIRED_STOPPED) {
@@ -217,10 +229,7 @@ class sweeper : command_context {
       ++switched_;
       return sweep_.set_acted(sweep_.acted() + 1);
     }
-    if (starts !=
-        (vm.desired() == pb::DESIRED_STOPPED ||
-         (starts && vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_STOPPED)))
-      return;
+    if (!needs_switch(policy_, vm)) return;
     pb::Command command;
     auto& action = *command.mutable_vm_action();
     action.set_tenant(vm.spec().tenant());
@@ -234,8 +243,17 @@ class sweeper : command_context {
     const auto failure = result.answer->error();
     if (failure == 0) return sweep_.set_acted(sweep_.acted() + 1);
     sweep_.set_refused(sweep_.refused() + 1);
-    emit_event(*this, {"vm", action.tenant(), action.name()},
-               make_reason(reason::POLICY_SKIPPED, {action_number(), failure}, {policy_.name()}));
+    record_skipped_switch(vm, failure);
+  }
+
+  void record_skipped_switch(const pb::Vm& vm, std::uint32_t failure) {
+    auto row = coverage_row_for(*this, policy_, &vm);
+    *row.mutable_failure() =
+        make_reason(reason::POLICY_SKIPPED, {action_number(), failure}, {policy_.name()});
+    row.set_failed_ms(time_ms);
+    row.set_ended_id(applied.value());
+    emit_coverage_event(*this, row, 0, row.failure());
+    if (level() >= skipped_switches_level) covers_.put(std::move(row));
   }
 
   void end() {
@@ -395,18 +413,20 @@ void update_coverage_rows(const command_context& w, const std::vector<std::strin
   auto& covers = std::get<coverage_table>(w.tables.all);
   if (!disks.empty()) update_rows_of_disks(w, disks);
   for (const auto& one : w.vms_and_nodes.replaced().vms) {
-    if (one.before && one.after &&
-        (!selection_may_differ(*one.before, *one.after) ||
-         injected(policy_bug::cover_outlives_label)))
-      continue;
+    const bool keeps_selection = one.before && one.after &&
+                                 (!selection_may_differ(*one.before, *one.after) ||
+                                  injected(policy_bug::cover_outlives_label));
+    if (keeps_selection && one.before->generation() == one.after->generation()) continue;
     const auto id = (one.after ? one.after : one.before)->id();
     std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
       const pb::Policy& policy = *i.message;
-      if (is_power_policy(policy)) return;
+      const bool switches = is_power_policy(policy);
+      if (switches ? covers.of(policy.name()).counts.failing() == 0 : keeps_selection) return;
       const auto key = cover_key(policy.name(), id);
-      if (!one.after || !policy_selects(policy, *one.after))
+      if (!one.after || !policy_selects(policy, *one.after) ||
+          (switches && !needs_switch(policy, *one.after)))
         covers.erase(key);
-      else if (covers.find(key) == nullptr)
+      else if (!switches && covers.find(key) == nullptr)
         covers.put(coverage_row_for(w, policy, one.after.get()));
     });
   }

@@ -21,7 +21,7 @@ struct affected_rows {
   const pb::Cover* example = nullptr;
 };
 struct standby_findings {
-  affected_rows late, misfit, failing, unbootable;
+  affected_rows late, misfit, failing, unbootable, untested;
   const pb::Cover* list_row = nullptr;
 };
 
@@ -31,7 +31,8 @@ void problem_search::check_standby() {
   std::map<std::string, standby_findings> by_policy;
   in_.covers.items.for_each([&](const auto& i) {
     const pb::Cover& row = *i.message;
-    if (!row.has_followed() || in_.policies.find(row.policy())->paused()) return;
+    const auto* policy = row.has_followed() ? in_.policies.find(row.policy()) : nullptr;
+    if (policy == nullptr || policy->paused()) return;
     auto& found = by_policy[row.policy()];
     if (row.vm_id() == 0) return (void)(found.list_row = &row);
     const auto note = [&](bool applies, affected_rows& to) {
@@ -43,6 +44,7 @@ void problem_search::check_standby() {
     note(!row.followed().misfit().empty(), found.misfit);
     note(row.followed().failures() >= standby_failures_min, found.failing);
     note(row.test().verdict() == pb::BackupTest::FAILED, found.unbootable);
+    note(row.has_untried() && policy->tests(), found.untested);
   });
   for (const auto& [name, found] : by_policy) {
     const auto report = [&, &policy = name](const alert_kind& kind, const char* key,
@@ -52,7 +54,7 @@ void problem_search::check_standby() {
            fix + "; see `policy show " + policy + "`",
            {"policy", "show", policy}});
     };
-    const auto& [late, misfit, failing, unbootable, list_row] = found;
+    const auto& [late, misfit, failing, unbootable, untested, list_row] = found;
     if (late.example != nullptr)
       report(alert_kinds::standby_late, "/late", " has no recent copy of " + late.names.text(),
              "check the target, and the backups of the followed cluster");
@@ -76,6 +78,11 @@ void problem_search::check_standby() {
              with_cause(" could not boot the copy of " + unbootable.names.text(),
                         unbootable.example->test().why()),
              "check the VM, then repeat the test");
+    if (untested.example != nullptr)
+      report(alert_kinds::policy_skipped, "/untested",
+             with_cause(" could not test the copy of " + untested.names.text(),
+                        untested.example->untried().why()),
+             "remove the cause, then run `policy run " + name + " --test`");
   }
 }
 

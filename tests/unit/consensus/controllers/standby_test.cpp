@@ -6,6 +6,7 @@
 
 #include <string>
 
+#include "runtime/state/rules/cluster/problems.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "tests/unit/consensus/controllers/policy_fixture.hpp"
 
@@ -65,6 +66,19 @@ struct standby : policies {
     return state::list_copies(f.sm.policies().tables(), wanted, 1).value();
   }
 };
+
+TEST_F(standby, a_copy_that_could_not_be_tested_is_a_problem) {
+  follow("tests: true");
+  end(run_on(2), fetched(f.clock_ms));
+  ASSERT_EQ(execute("policy_run { name: 'site' options { test: true } }").message(), "");
+  run_controller();
+  ASSERT_EQ(run_on(2).kind(), pb::Run::TEST);
+  fail(2);
+  const auto found = state::find_problems({f.sm.contents(), {.now_ms = f.clock_ms}});
+  ASSERT_TRUE(found.all.contains("standby/site/untested"));
+  EXPECT_EQ(found.all.at("standby/site/untested").text(),
+            "policy site could not test the copy of web: the target is full");
+}
 
 TEST_F(standby, a_flood_of_backups_with_false_dates_does_not_push_the_older_days_out) {
   follow();

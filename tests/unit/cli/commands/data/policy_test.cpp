@@ -182,6 +182,17 @@ TEST(policy, a_passphrase_given_instead_of_a_file_is_not_echoed) {
   EXPECT_EQ(target.error().message, "--secrets: expected a file name, not the passphrase itself");
 }
 
+TEST(policy, show_says_why_a_test_or_a_start_did_not_happen) {
+  EXPECT_THAT(policy_output("policy show n", R"(policies { items { name: "n"
+    covers { vm_id: 1 tenant: "default" vm: "db" test { verdict: PASSED } untried {}
+             trouble: "no room" warning: "not pruned" } } })"),
+              ::testing::ContainsRegex("not tried +no room; not pruned\n"));
+  EXPECT_THAT(policy_output("policy show n", R"(policies { items { name: "n" action: START
+    covers { vm_id: 1 tenant: "default" vm: "db" action: START failed_ms: 86400000
+             trouble: "no room" } } })"),
+              ::testing::ContainsRegex("SKIPPED +NOTE\ndb +1970-01-02 00:00:00Z +no room\n"));
+}
+
 TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {
   const auto text = policy_output("vm show db", R"(vm { spec { name: "db" }
     policies { policy: "nightly" vm_id: 1 standing: GOOD good_ms: 1798851612000

@@ -1,0 +1,158 @@
+// Tests that scheduled work which was refused, skipped or could not begin shows its reason and is a
+// problem until it succeeds.
+#include <gmock/gmock.h>
+
+#include "runtime/state/rules/cluster/problems.hpp"
+#include "tests/unit/consensus/controllers/policy_fixture.hpp"
+
+namespace blixard::consensus::policy_tests {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::SizeIs;
+using ::testing::StartsWith;
+
+struct skipped_work : policies {
+  skipped_work() { level = limits::level; }
+
+  state::problem_input input() { return {f.sm.contents(), {.now_ms = f.clock_ms}}; }
+  static std::vector<pb::Alert> alerts(const state::problem_input& in, const std::string& kind) {
+    std::vector<pb::Alert> out;
+    for (const auto found = state::find_problems(in); const auto& [key, one] : found.all)
+      if (one.kind() == kind) out.push_back(one);
+    return out;
+  }
+  names problems(const std::string& kind = "policy.skipped") {
+    names out;
+    for (const auto& one : alerts(input(), kind)) out.push_back(one.text());
+    return out;
+  }
+  void must(const std::string& command) {
+    ASSERT_EQ(execute(command).message(), "");
+    run_controller();
+  }
+  /// Lets the policy `morning` try to start the VM `db`, for which the two nodes have no memory.
+  void skip_a_start() {
+    const auto large = "memory_bytes: " + std::to_string(3000 * state::testing::GiB);
+    vm("db", 0, large + " desired: DESIRED_STOPPED");
+    vm("hog", 1, large);
+    vm("pig", 2, large);
+    ASSERT_EQ(create("morning", "action: START minute: 420 vms: 'db'").message(), "");
+    at(31 * hour);
+    ASSERT_THAT(events("policy.skipped"), SizeIs(1));
+  }
+};
+
+struct skipped_work_at_level_5 : skipped_work {
+  skipped_work_at_level_5() { level = 5; }
+};
+
+TEST_F(skipped_work, a_test_that_was_not_tried_is_a_problem_while_the_policy_tests) {
+  replicated_vm("db");
+  nightly("tests: true expect: 'is up'");
+  at(26 * hour);
+  end(run_on(1));
+  ASSERT_EQ(run_on(1).kind(), pb::Run::TEST);
+  fail(1);
+  EXPECT_EQ(cover("db").trouble(), "the backup could not be tested: the target is full");
+  EXPECT_THAT(listed().items(0).covers(), SizeIs(1));
+  EXPECT_THAT(problems(), ElementsAre("the backup of VM db by policy nightly could not be tested: "
+                                      "the target is full"));
+  EXPECT_THAT(alerts(input(), "policy.skipped").at(0).fix(),
+              HasSubstr("`backup test db --expect 'is up'`"));
+  must("policy_set { fields: 12 policy { name: 'nightly' } }");
+  EXPECT_THAT(problems(), IsEmpty());
+}
+
+TEST_F(skipped_work, a_run_that_no_node_can_begin_is_a_problem_until_one_can) {
+  replicated_vm("db");
+  add_node(3);
+  nightly();
+  f.node_down(2);
+  f.node_down(1);
+  EXPECT_THAT(problems(), IsEmpty()) << "nothing is due yet";
+  at(26 * hour);
+  EXPECT_THAT(problems(), ElementsAre("the backup of VM db by policy nightly cannot begin: no node "
+                                      "with an in-sync replica of its disk is up"));
+  add_node(1, 2);
+  run_controller();
+  EXPECT_THAT(finish_runs(), ElementsAre("db"));
+  EXPECT_THAT(problems(), IsEmpty());
+}
+
+TEST_F(skipped_work, a_date_that_the_leader_does_not_begin_is_a_problem_after_an_hour) {
+  replicated_vm("db");
+  nightly();
+  f.clock_ms = new_year + 27 * hour;
+  EXPECT_THAT(problems(), IsEmpty());
+  ++f.clock_ms;
+  EXPECT_THAT(problems(), ElementsAre(StartsWith("the leader has not begun the run of policy")));
+  run_controller();
+  EXPECT_THAT(problems(), IsEmpty());
+}
+
+TEST_F(skipped_work, backups_that_always_need_a_retry_warn_that_nothing_is_pruned) {
+  replicated_vm("db");
+  nightly();
+  for (int date = 1; date <= 20; ++date) {
+    EXPECT_EQ(cover("db").warning(), "") << date;
+    at(date * day + 2 * hour);
+    fail(1);
+    at(date * day + 3 * hour);
+    end(run_on(1));
+  }
+  EXPECT_THAT(cover("db").warning(), HasSubstr("has not been reclaimed since 2027-01-01"));
+  EXPECT_THAT(problems("policy.broken"), ElementsAre(HasSubstr("has not been reclaimed")));
+  must("policy_run { name: 'nightly' }");
+  ASSERT_TRUE(run_on(1).prunes());
+  end(run_on(1), "pruned: true");
+  EXPECT_THAT(problems("policy.broken"), IsEmpty());
+}
+
+TEST_F(skipped_work, a_refused_start_is_a_problem_until_the_next_run_succeeds) {
+  skip_a_start();
+  const std::string why = "not started by policy morning: no node can take it";
+  EXPECT_EQ(cover("db").trouble(), why);
+  EXPECT_THAT(query("policy_show { name: 'morning' }").policies().items(0).covers(), SizeIs(1));
+  add_node(3);
+  EXPECT_THAT(problems(), ElementsAre("VM db was " + why));
+  at(55 * hour);
+  EXPECT_EQ(f.vm("db").desired(), pb::DESIRED_RUNNING);
+  EXPECT_THAT(problems(), IsEmpty());
+}
+
+TEST_F(skipped_work, a_refused_start_is_forgotten_once_a_user_has_started_the_vm) {
+  skip_a_start();
+  add_node(3);
+  ASSERT_THAT(problems(), SizeIs(1));
+  must("vm_action { name: 'db' action: VM_START }");
+  must("vm_action { name: 'db' action: VM_STOP }");
+  EXPECT_THAT(problems(), IsEmpty());
+}
+
+TEST_F(skipped_work, a_refused_start_is_forgotten_once_the_policy_leaves_the_vm_out) {
+  skip_a_start();
+  must("policy_set { fields: 6 policy { name: 'morning' minute: 421 } }");
+  EXPECT_THAT(problems(), SizeIs(1));
+  must("policy_set { fields: 5 policy { name: 'morning' vms: 'hog' } }");
+  EXPECT_THAT(problems(), IsEmpty());
+}
+
+TEST_F(skipped_work_at_level_5, a_refused_start_leaves_no_row_that_an_older_member_would_lack) {
+  skip_a_start();
+  EXPECT_THAT(query("policy_show { name: 'morning' }").policies().items(0).covers(), IsEmpty());
+}
+
+TEST_F(skipped_work, starts_and_stops_that_find_no_vm_or_oppose_each_other_are_problems) {
+  create("morning", "action: START minute: 420 vms: 'db'");
+  EXPECT_THAT(problems("policy.broken"), ElementsAre("policy morning matches no VM named db"));
+  vm("db", 1);
+  EXPECT_THAT(problems("policy.broken"), IsEmpty());
+  create("evening", "action: STOP minute: 420");
+  EXPECT_THAT(problems("policy.broken"), ElementsAre(HasSubstr("start and stop the same VMs")));
+}
+
+}  // namespace
+}  // namespace blixard::consensus::policy_tests
