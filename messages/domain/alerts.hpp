@@ -76,7 +76,7 @@ inline constexpr alert_kind two_voters{"cluster.two_voters", pb::SEVERITY_INFO};
 inline constexpr alert_kind ca_expiring{"cluster.ca_expiring", pb::SEVERITY_WARNING};
 inline constexpr alert_kind image_lost{"image.lost", pb::SEVERITY_WARNING};
 inline constexpr alert_kind restore_unfinished{"restore.unfinished", pb::SEVERITY_WARNING};
-inline constexpr alert_kind backup_missing{"backup.missing", pb::SEVERITY_INFO};
+inline constexpr alert_kind backup_missing{"backup.missing", pb::SEVERITY_WARNING};
 inline constexpr alert_kind policy_paused{"policy.paused", pb::SEVERITY_INFO};
 inline constexpr alert_kind standby_late{"standby.late", pb::SEVERITY_WARNING};
 inline constexpr alert_kind standby_misfit{"standby.does_not_fit", pb::SEVERITY_WARNING};

@@ -11,6 +11,14 @@ namespace blixard {
 /// A node label. Disk replicas and voters are spread across its values.
 inline constexpr std::string_view zone_label = "zone";
 
+/// Returns true if the VM has the label backup=none, by which a user says that it needs no backup
+/// policy. The label does not keep a policy from selecting the VM.
+[[nodiscard]] inline bool needs_no_backup(const pb::VmSpec& spec) {
+  return std::ranges::any_of(spec.labels(), [](const pb::Label& label) {
+    return label.key() == "backup" && label.value() == "none";
+  });
+}
+
 [[nodiscard]] inline bool satisfies(const google::protobuf::RepeatedPtrField<pb::Label>& labels,
                                     const pb::Constraint& c) {
   const auto it = std::ranges::find(labels, c.key(), &pb::Label::key);

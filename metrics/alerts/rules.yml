@@ -398,7 +398,7 @@ groups:
             {{ if match "cluster.no_majority|node.(down|disk_full|network_conflict)" $labels.kind }}critical
             {{- else if match "pool.unavailable|vm.(failed|pending)|disk.lost" $labels.kind }}critical
             {{- else if match "standby.split_brain" $labels.kind }}critical
-            {{- else if match "cluster.two_voters|node.unconfined|backup.missing|policy.paused" $labels.kind }}info
+            {{- else if match "cluster.two_voters|node.unconfined|policy.paused" $labels.kind }}info
             {{- else if match "rule.no_effect|quota.reached|token.expiring|access.open" $labels.kind }}info
             {{- else }}warning{{ end }}
         annotations:

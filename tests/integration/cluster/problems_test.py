@@ -35,8 +35,8 @@ ELSEWHERE = {
     "integration/disks/rescue_test.py": {"disk.lost", "disk.copy_kept"},
     "integration/stores/site_test.py": {"image.lost", "restore.unfinished"},
     "integration/stores/standby_test.py": {"standby.late", "standby.does_not_fit", "standby.split_brain"},
-    "integration/page/backups_test.py": {"backup.missing", "policy.paused"},
-    "unit/consensus/controllers/skipped_work_test.cpp": {"policy.skipped"},
+    "integration/page/backups_test.py": {"policy.paused"},
+    "unit/consensus/controllers/skipped_work_test.cpp": {"backup.missing", "policy.skipped"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.
 QEMU = """#!/bin/bash

@@ -95,16 +95,16 @@ class Setup(TaskCase):
 
     def check_gaps_are_closed(self, target, passphrase):
         def gaps():
-            return {p["kind"] for p in self.blixard("problem list")["problems"]} & {"backup.missing", "policy.paused"}
+            return {p["kind"] for p in self.blixard("problem list")["problems"]} & {"policy.paused"}
 
         b = self.b
         self.blixard("policy set backups --pause")
-        eventually("the command line lists both", lambda: len(gaps()) == 2)
+        eventually("the command line lists it", gaps)
         _, _, error = run("ctl", "--connect", self.demo.nodes[0].address, "backup", "run", "shop/till",
                           env=self.demo.nodes.client_env)
         self.assertIn(f"policy create till --vm till --tenant shop --to {target}", error)
         self.open("")
-        b.sees("policy backups is paused.*no policy backs up shop/till", ".issues")
+        b.sees("policy backups is paused", ".issues")
         self.look("advice")
         b.click("Resume the policy")
         self.submit("Run")
@@ -113,7 +113,7 @@ class Setup(TaskCase):
         b.click("Continue")
         b.sees("^1 VM: shop/till", ".dry-run")
         self.finish("shop-till", "shop/till", target, passphrase)
-        eventually("both are gone", lambda: not gaps())
+        eventually("it is gone", lambda: not gaps())
 
     def test_a_target_that_lacks_the_expected_backups_gets_a_warning(self):
         target = self.directory / "unmounted"

@@ -110,9 +110,8 @@ class Screens(PageCase):
         self.addCleanup(self.blixard, "vm delete debian --now")
         self.assertTrue(self.blixard("vm show debian")["first_boot"]["has_password"])
 
-    def test_the_overview_lists_unprotected_vms_and_a_drain_says_how_much_it_copies(self):
+    def test_the_overview_shows_usage_and_a_drain_says_how_much_it_copies(self):
         b = self.b
-        b.sees("unprotected no policy backs up office/files", ".issues")
         b.sees("CPU used Memory used Disk used Allocated", "main")
         self.open(f"node/host-{self.blixard('vm show cart --tenant shop')['node']}")
         b.find("button", "Prepare for a reboot")
@@ -236,7 +235,7 @@ class Screens(PageCase):
         self.blixard("quota set shop --vms 3")
         self.addCleanup(self.blixard, "quota set shop --vms 2")
         b.keys("6")
-        b.sees("unprotected no policy backs up shop/orders", ".issues")
+        b.sees("shop/orders unprotected", "main")
         self.screenshot("backups")
         b.click("shop/cart")
         row = eventually("the backup is listed", lambda: b.run(

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/labels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/site_trial.hpp"
@@ -411,7 +412,7 @@ class site_restore final : public procedure {
       if (!vm.result->ok() || !vm.backup.copy().is_foreign()) continue;
       const auto& now = vm.result->answer->vm();
       policy = vm.backup.copy().key().substr(0, vm.backup.copy().key().find('/'));
-      if (!vm.is_disk() &&
+      if (!vm.is_disk() && !needs_no_backup(now.spec()) &&
           std::ranges::count(now.policies(), pb::Policy::BACKUP, &pb::Cover::action) == 0)
         unprotected.add(vm.shown());
       restored.add(vm.shown());

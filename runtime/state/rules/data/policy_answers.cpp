@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/labels.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -144,7 +145,7 @@ std::uint64_t count_vms_without_backups(const machine::tables& t, const std::str
   t.vms_and_nodes.vms().for_each([&](const vm_item& i) {
     const auto selects = [&i](const pb::Policy* policy) { return policy_selects(*policy, *i.vm); };
     if (selects(&of_all_vms) && caller.sees(i.vm->spec().tenant()) &&
-        std::ranges::none_of(policies, selects))
+        !needs_no_backup(i.vm->spec()) && std::ranges::none_of(policies, selects))
       ++count;
   });
   return count;

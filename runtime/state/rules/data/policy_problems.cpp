@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/labels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -20,6 +21,7 @@
 namespace blixard::state {
 namespace {
 
+constexpr std::int64_t unprotected_after_ms = 86'400'000;
 /// A leader begins a run within a second. This allows for differences between the nodes' clocks.
 constexpr std::int64_t schedule_overdue_ms = 3'600'000;
 
@@ -29,6 +31,13 @@ std::string unmatched_by(const pb::Policy& policy, const std::set<std::string_vi
   for (const auto& name : policy.vms())
     if (!covered.contains(name)) return "no VM named " + name;
   return covered.empty() && !policy.labels().empty() ? "no VMs" : "";
+}
+
+/// A restored VM, as after a failover, continues one that was backed up, so it gets no day of
+/// grace. A copy beside its original, which starts out of services, is a new VM.
+bool is_old_enough_for_backups(const pb::Vm& vm, std::int64_t now_ms) {
+  return now_ms - vm.created_ms() >= unprotected_after_ms ||
+         (vm.restored_ms() != 0 && !vm.spec().out_of_services());
 }
 
 }  // namespace
@@ -124,25 +133,38 @@ void problem_search::check_skipped_switch(const pb::Cover& row) {
        {"vm", verb, about.text()}});
 }
 
-/// A cluster without any backup policy may be backed up in another way.
+/// A tenant has one problem, which names its first few VMs.
 void problem_search::check_unprotected() {
   std::vector<const pb::Policy*> policies;
   in_.policies.items().for_each([&](const auto& i) {
     if (i.message->action() == pb::Policy::BACKUP) policies.push_back(&*i.message);
   });
-  if (policies.empty()) return;
   pb::Policy of_all;
   of_all.set_action(pb::Policy::BACKUP);
   of_all.set_tenant(std::string{everywhere});
-  std::map<std::string, name_list> by_tenant;
+  struct unprotected_vms {
+    name_list names;
+    subject first;
+  };
+  std::map<std::string, unprotected_vms> by_tenant;
   in_.vms.for_each([&](const vm_ptr& vm) {
     const auto selects = [&](const pb::Policy* policy) { return policy_selects(*policy, *vm); };
-    if (selects(&of_all) && std::ranges::none_of(policies, selects))
-      by_tenant[vm->spec().tenant()].add(subject{vm->spec().tenant(), vm->spec().name()}.text());
+    if (!is_old_enough_for_backups(*vm, now_ms_) || !selects(&of_all) ||
+        has_no_disk_data(*vm, nodes_.level) || needs_no_backup(vm->spec()) ||
+        std::ranges::any_of(policies, selects))
+      return;
+    const subject about{vm->spec().tenant(), vm->spec().name()};
+    auto& found = by_tenant[about.tenant];
+    if (found.names.empty()) found.first = about;
+    found.names.add(about.text());
   });
-  for (const auto& [tenant, names] : by_tenant)
+  for (const auto& [tenant, found] : by_tenant)
     add(alert_kinds::backup_missing, "unprotected/" + tenant, {tenant},
-        {"no policy backs up " + names.text(), "extend a backup policy, or create one"});
+        {"no policy backs up " + found.names.text(),
+         "extend a backup policy, or run `policy create NAME --all" +
+             (tenant == default_tenant ? "" : " --tenant " + tenant) +
+             " --to URL --secrets FILE`; if a VM needs no backups, run `vm set " +
+             found.first.text() + " --label backup=none`"});
 }
 
 void problem_search::check_policy(const pb::Policy& policy) {

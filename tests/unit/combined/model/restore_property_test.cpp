@@ -153,7 +153,8 @@ class restore_scenario {
       const bool is_true =
           (has_lost_site && (one.kind() == "image.lost" || one.kind() == "policy.broken" ||
                              one.kind().starts_with("backup."))) ||
-          without_backup.contains(one.name());
+          without_backup.contains(one.name()) ||
+          one.kind() == "backup.missing";  // the model takes its backups without a policy
       EXPECT_TRUE(is_true) << one.kind() << ": " << one.text();
     }
   }

@@ -228,6 +228,14 @@ TEST_F(restored_cluster, a_vm_that_the_saved_state_lacks_is_a_problem_until_it_i
     EXPECT_NE(one.kind(), "restore.unfinished") << key;
 }
 
+TEST_F(restored_cluster, a_restored_vm_needs_a_backup_policy_at_once_unless_it_is_a_copy) {
+  run("backup restore --vm db --as copy");
+  EXPECT_FALSE(problems().all.contains("unprotected/default"));
+  do_all({"vm delete db --now"});
+  run("backup restore --vm db");
+  EXPECT_EQ(problems().all["unprotected/default"].text(), "no policy backs up db");
+}
+
 TEST_F(restored_cluster, a_missing_vm_that_is_created_anew_is_no_problem) {
   f.run(from_text<pb::Command>("restore_expect { backups: 'default/web' }"));
   EXPECT_TRUE(problems().all.contains("restore/backup/default/web"));

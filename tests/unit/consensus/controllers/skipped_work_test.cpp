@@ -1,5 +1,5 @@
 // Tests that scheduled work which was refused, skipped or could not begin shows its reason and is a
-// problem until it succeeds.
+// problem until it succeeds, and which VMs are a problem for lack of a backup policy.
 #include <gmock/gmock.h>
 
 #include "runtime/state/rules/cluster/problems.hpp"
@@ -152,6 +152,31 @@ TEST_F(skipped_work, starts_and_stops_that_find_no_vm_or_oppose_each_other_are_p
   EXPECT_THAT(problems("policy.broken"), IsEmpty());
   create("evening", "action: STOP minute: 420");
   EXPECT_THAT(problems("policy.broken"), ElementsAre(HasSubstr("start and stop the same VMs")));
+}
+
+TEST_F(skipped_work, a_vm_with_data_needs_a_backup_policy_or_the_label_after_a_day) {
+  replicated_vm("db");
+  vm("blank", 0, "desired: DESIRED_STOPPED");
+  vm("cache", 1, "labels { key: 'backup' value: 'none' }");
+  vm("files", 1, "labels { key: 'backup' value: 'daily' }");
+  create("daily", "action: SNAPSHOT keep { days: 1 }");
+  f.clock_ms = f.vm("db").created_ms() + day - 1;
+  EXPECT_THAT(problems("backup.missing"), IsEmpty());
+  f.clock_ms += hour;
+  ASSERT_THAT(problems("backup.missing"), ElementsAre("no policy backs up db, files"));
+  const auto problem = alerts(input(), "backup.missing")[0];
+  EXPECT_EQ(problem.severity(), pb::SEVERITY_WARNING);
+  EXPECT_THAT(problem.fix(), HasSubstr("`policy create NAME --all --to URL --secrets FILE`"));
+  EXPECT_THAT(problem.fix(), HasSubstr("`vm set db --label backup=none`"));
+  EXPECT_EQ(listed().vms_without_backups(), 3U);
+  nightly();
+  EXPECT_THAT(problems("backup.missing"), IsEmpty());
+}
+
+TEST_F(skipped_work, many_vms_without_a_backup_policy_are_one_short_problem) {
+  for (int i = 0; i < 300; ++i) vm("vm-" + std::to_string(i), 1, "memory_bytes: 16777216");
+  f.clock_ms += 2 * day;
+  EXPECT_THAT(problems("backup.missing"), ElementsAre(::testing::EndsWith(" and 295 more")));
 }
 
 }  // namespace
