@@ -69,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 52> values;
+  std::array<std::string_view, 53> values;
   std::size_t count;
 };
 
@@ -154,8 +154,9 @@ inline constexpr std::array<label_info, label_count> labels{{
       "standby.late",
       "standby.does_not_fit",
       "standby.split_brain",
-      "policy.skipped"},
-     52},
+      "policy.skipped",
+      "disk.unverified"},
+     53},
     {"peer", {}, 0},
 }};
 

@@ -1,4 +1,4 @@
-// Finds the disks that are damaged, or were (problems.hpp).
+// Finds the disks that are damaged, were damaged, or have not been verified (problems.hpp).
 #include <algorithm>
 
 #include "messages/domain/idle_disks.hpp"
@@ -70,6 +70,22 @@ void problem_search::check_undo(const pb::Disk& disk, const subject& about) {
   ways.push_back(advice_of({run_step({"disk", "delete", about.text()})}, "to give it up"));
   add(alert_kinds::disk_damaged, "undo/" + about.tenant + "/" + about.name, about,
       "disk " + about.text() + " is incomplete: the disk that it is copied from " + why, ways);
+}
+
+void problem_search::note_unverified(const subject& about, std::string_view why) {
+  if (why.empty()) return;
+  const auto entry = unverified_.try_emplace(about.tenant, unverified_disks{{}, about.text(), why});
+  entry.first->second.names.add(about.text());
+}
+
+/// A tenant has one problem, because verifications take turns and so fall behind together.
+void problem_search::report_unverified() {
+  for (const auto& [tenant, disks] : unverified_)
+    add(alert_kinds::disk_unverified, "unverified/" + tenant, {tenant},
+        {"the verification of " + disks.names.text() + " is overdue: " + disks.first + " " +
+             std::string{disks.why},
+         "remove the cause, then run `disk verify " + disks.first + "`",
+         {"disk", "verify", disks.first}});
 }
 
 }  // namespace blixard::state

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "messages/domain/alerts.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/describe/advice.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/rules/cluster/links.hpp"
@@ -52,6 +53,11 @@ class problem_search {
     const pb::Node* node;
     const pb::FoundDisk* file;
     bool is_in_former_root;
+  };
+  struct unverified_disks {
+    name_list names;
+    std::string first;
+    std::string_view why;  // applies to `first`
   };
   /// What the best node can do, against which the others are judged.
   struct best_host {
@@ -97,6 +103,9 @@ class problem_search {
   void report_kept_copy(const kept_copy& one);
   void check_damage(const char* noun, const subject& about, bool differs, const pb::Vm& vm);
   void check_undo(const pb::Disk& disk, const subject& about);
+  /// Does nothing if `why` is empty.
+  void note_unverified(const subject& about, std::string_view why);
+  void report_unverified();
   void check_images();
   /// Returns true if the VM or disk waits for its backup, which explains its other troubles.
   bool check_unrestored(const pb::Vm& vm, const subject& about);
@@ -127,6 +136,7 @@ class problem_search {
   std::map<std::string, std::string> damaged_files_;  // the names of unusable snapshots, by hash
   std::set<std::pair<std::uint64_t, std::string>>
       stalled_pools_;                                   // of paused guests, with the node
+  std::map<std::string, unverified_disks> unverified_;  // by tenant
   int restore_searches_ = 0;
   problem_list out_;
 };

@@ -31,6 +31,7 @@
 #include "runtime/state/rules/cluster/problem_search.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/detached_replicas.hpp"
+#include "runtime/state/rules/data/verify.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -102,6 +103,7 @@ problem_input::problem_input(const machine::tables& t, node_knowledge k)
       full_networks(state::full_networks(t)),
       quotas(quotas_with_usage(t)),
       notify_after_seconds(state::notify_after_seconds(settings_of(t))),
+      verify_every_seconds(verify_every(t)),
       term(t.applied_term.value()) {
   if (const auto* last = last_maintenance(t)) maintenance = *last;
   pb::Who unlisted;
@@ -138,8 +140,10 @@ problem_list problem_search::run() {
     check_loss(wrapped, about);
     check_damage("disk ", about, disk.differs(), wrapped);
     check_undo(disk, about);
+    note_unverified(about, why_unverified(*i.message, in_.verify_every_seconds, now_ms_));
   });
   check_kept_copies();
+  report_unverified();
   check_policies();
   check_standby();
   check_networks();
@@ -224,6 +228,7 @@ void problem_search::check_vm(const pb::Vm& vm) {
     check_replicas("VM ", about, vm);
   check_loss(vm, about);
   if (nodes_.level >= stored_checksums_level) check_damage("VM ", about, has_known_damage(vm), vm);
+  note_unverified(about, why_unverified(vm, in_.verify_every_seconds, now_ms_, nodes_.level));
   check_outage(vm, about);
   if (vm.desired() == pb::DESIRED_STOPPED) return;
   const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;

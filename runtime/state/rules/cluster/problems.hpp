@@ -72,6 +72,7 @@ struct problem_input {
   std::vector<pb::Quota> quotas;  // with their usage
   bool is_anyone_admin = false;
   std::uint32_t notify_after_seconds = 0;
+  std::uint32_t verify_every_seconds = 0;
   std::uint64_t term = 0;
 };
 

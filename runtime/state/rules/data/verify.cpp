@@ -30,11 +30,7 @@ namespace blixard::state {
 namespace {
 
 constexpr std::int64_t after_abort_ms = std::int64_t{24} * 3600 * 1000;
-
-std::uint32_t verify_every(const machine::tables& t) {
-  const auto& all = settings_of(t);
-  return all.has_verify_every_seconds() ? all.verify_every_seconds() : default_verify_every_seconds;
-}
+constexpr std::int64_t overdue_after_ms = std::int64_t{7} * 24 * 3600 * 1000;
 
 enum class purpose : std::uint8_t { report, repair, schedule };
 
@@ -308,7 +304,32 @@ void record_when_they_differed(const command_context& w, pb::Vm& vm) {
   }
 }
 
+/// `since_ms` is when the disks were created. They may have got their second replica only now, so
+/// their first verification is not overdue while that replica is filled, or while it runs.
+std::string_view why_overdue(const pb::Vm& vm, std::int64_t since_ms, std::uint32_t every_seconds,
+                             std::int64_t now_ms) {
+  const auto last_ms = vm.has_verified() ? vm.verified().time_ms() : since_ms;
+  if (every_seconds == 0 ||
+      now_ms - last_ms <= std::int64_t{every_seconds} * 1000 + overdue_after_ms)
+    return {};
+  if (vm.phase() == pb::PHASE_PAUSED) return "is paused";
+  if (vm.has_verifying() && now_ms - vm.verifying().since_ms() > overdue_after_ms)
+    return "has a verification that does not end";
+  if (vm.verify_aborted_ms() > last_ms) return "had its last verification aborted";
+  if (vm.has_verifying()) return vm.has_verified() ? "is being verified now" : "";
+  if (!std::ranges::all_of(vm.disks(0).copies(), [](const auto& c) { return is_in_sync(c); }))
+    return vm.has_verified() ? "has a replica that is out of date" : "";
+  return vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_STOPPED
+             ? "waits for its nodes to finish other verifications"
+             : "is neither running nor stopped";
+}
+
 }  // namespace
+
+std::uint32_t verify_every(const machine::tables& t) {
+  const auto& all = settings_of(t);
+  return all.has_verify_every_seconds() ? all.verify_every_seconds() : default_verify_every_seconds;
+}
 
 bool has_replicas_to_compare(const inventory& in, const pb::Vm& vm) {
   const auto is_left = [&](const pb::Disk::Copy& c) {
@@ -346,6 +367,20 @@ bool is_due_to_verify(const pb::NamedDisk& disk, std::uint32_t every_seconds, st
          has_comparable_files(disk) && disk.disk().copies_size() > 1 &&
          std::abs(now_ms - last_ms) >= std::int64_t{every_seconds} * 1000 &&
          std::ranges::all_of(disk.disk().copies(), [](const auto& c) { return is_in_sync(c); });
+}
+
+std::string_view why_unverified(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_t now_ms,
+                                std::uint32_t level) {
+  if (!can_be_verified(vm, level)) return {};
+  return why_overdue(vm, std::max(vm.created_ms(), vm.restored_ms()), every_seconds, now_ms);
+}
+
+std::string_view why_unverified(const pb::NamedDisk& disk, std::uint32_t every_seconds,
+                                std::int64_t now_ms) {
+  if (!has_comparable_files(disk) || disk.disk().copies_size() < 2) return {};
+  auto vm = as_vm(disk);
+  vm.set_phase(pb::PHASE_STOPPED);
+  return why_overdue(vm, disk.since_ms(), every_seconds, now_ms);
 }
 
 void abort_verifying(const command_context& w, pb::Vm& vm) {

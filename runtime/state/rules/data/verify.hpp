@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
@@ -17,6 +18,9 @@
 namespace blixard::state {
 
 inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
+
+/// Returns the interval of scheduled verifications in seconds; 0 means never.
+[[nodiscard]] std::uint32_t verify_every(const machine::tables& t);
 
 /// Returns true if two replicas can be read now, or the only one.
 [[nodiscard]] bool has_replicas_to_compare(const inventory& in, const pb::Vm& vm);
@@ -28,6 +32,12 @@ inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
                                     std::int64_t now_ms, std::uint32_t level) noexcept;
 [[nodiscard]] bool is_due_to_verify(const pb::NamedDisk& disk, std::uint32_t every_seconds,
                                     std::int64_t now_ms, std::uint32_t level);
+/// Returns what holds up a scheduled verification that is more than a week overdue, as text that
+/// follows the name of the VM or disk. Empty if none is overdue.
+[[nodiscard]] std::string_view why_unverified(const pb::Vm& vm, std::uint32_t every_seconds,
+                                              std::int64_t now_ms, std::uint32_t level);
+[[nodiscard]] std::string_view why_unverified(const pb::NamedDisk& disk,
+                                              std::uint32_t every_seconds, std::int64_t now_ms);
 /// Ends the verification in progress without a result. The caller stores the VM.
 void abort_verifying(const command_context& w, pb::Vm& vm);
 /// Adds the result in pb::Vm.verified to the VM's history, and updates Disk.differed_index.

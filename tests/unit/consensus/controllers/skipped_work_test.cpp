@@ -154,6 +154,31 @@ TEST_F(skipped_work, starts_and_stops_that_find_no_vm_or_oppose_each_other_are_p
   EXPECT_THAT(problems("policy.broken"), ElementsAre(HasSubstr("start and stop the same VMs")));
 }
 
+TEST_F(skipped_work, a_verification_is_a_problem_once_it_is_a_week_overdue) {
+  replicated_vm("db");
+  vm("single", 1);
+  f.clock_ms = f.vm("db").created_ms() + 37 * day;
+  EXPECT_THAT(problems("disk.unverified"), IsEmpty());
+  ++f.clock_ms;
+  EXPECT_THAT(problems("disk.unverified"),
+              ElementsAre("the verification of db is overdue: db waits for its nodes to finish "
+                          "other verifications"));
+  must("disk_verify { name: 'db' }");
+  EXPECT_THAT(problems("disk.unverified"), IsEmpty()) << "its first verification is running";
+  must("disk_verify { name: 'db' abort: true }");
+  EXPECT_THAT(problems("disk.unverified"), ElementsAre(HasSubstr("verification aborted")));
+  must("disk_verify { name: 'db' }");
+  f.clock_ms += 8 * day;
+  EXPECT_THAT(problems("disk.unverified"), ElementsAre(HasSubstr("does not end")));
+  auto turned_off = input();
+  turned_off.verify_every_seconds = 0;
+  EXPECT_THAT(alerts(turned_off, "disk.unverified"), IsEmpty());
+  must("copies_change { what: VERIFY node: 1 vm: " + std::to_string(f.vm("db").id()) +
+       " verified { id: " + std::to_string(f.vm("db").verifying().id()) +
+       " copies { node: 2 } } }");
+  EXPECT_THAT(problems("disk.unverified"), IsEmpty());
+}
+
 TEST_F(skipped_work, a_vm_with_data_needs_a_backup_policy_or_the_label_after_a_day) {
   replicated_vm("db");
   vm("blank", 0, "desired: DESIRED_STOPPED");
