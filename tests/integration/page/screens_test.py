@@ -110,6 +110,28 @@ class Screens(PageCase):
         self.addCleanup(self.blixard, "vm delete debian --now")
         self.assertTrue(self.blixard("vm show debian")["first_boot"]["has_password"])
 
+    def test_a_restore_test_that_was_not_tried_shows_its_reason_until_one_passes(self):
+        b, why = self.b, "could not be tested: tenant 'shop' may have 2 VMs"
+        self.blixard("policy set nightly --test on")
+        self.addCleanup(self.blixard, "policy set nightly --test off")
+        self.assertNotEqual(self.demo.nodes.ctl("backup", "test", "shop/cart")[0], 0)
+        b.sees(why, ".issues")
+        for path, text in (("backups", f"{why}.* restore test not tried"), ("backups?tab=policies", f"cart: .*{why}"),
+                           ("vm/shop/cart", f"restore test not tried.*{why}")):
+            self.open(path)
+            b.sees(text, "main")
+            self.inspect(f"untested-{path}")
+        self.blixard("quota set shop --vms 3")
+        self.addCleanup(self.blixard, "quota set shop --vms 2")
+        self.blixard("backup test shop/cart --expect done")
+        b.sees("^(?!.*not tried).*restore test passed", "main")
+
+    def test_a_vm_that_needs_no_backups_is_not_called_unprotected(self):
+        self.blixard("vm set office/files --label backup=none")
+        self.addCleanup(self.blixard, "vm set office/files --no-label backup")
+        self.open("backups")
+        self.b.sees("office/files exempt", "main")
+
     def test_the_overview_shows_usage_and_a_drain_says_how_much_it_copies(self):
         b = self.b
         b.sees("CPU used Memory used Disk used Allocated", "main")

@@ -11,7 +11,7 @@ const STATE_STYLES = [
   ['warn', 'clock', 'pending'],
   ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined warning lossy'],
   ['idle', 'paused', 'paused suspended frozen'],
-  ['idle', 'stopped', 'stopped left deleted new unknown info silenced never cancelled drained'],
+  ['idle', 'stopped', 'stopped left deleted new unknown info silenced never cancelled drained exempt'],
 ];
 
 const styleOf = state => STATE_STYLES.find(([, , names]) => names.split(' ').includes(state)) ?? ['bad', 'warning'];

@@ -30,6 +30,14 @@ async function readCoverage() {
 /** Maps the full name of each VM to its status in every backup policy that selects it. Null while it is loading. */
 export const backupCoverage = (options = {}) => cachedQuery('policy show', {}, { get: readCoverage, ...options }).value;
 
+export const needsNoBackup = ({ labels }) => labels.backup === 'none';
+
+/** Returns the state of a VM that no backup policy selects. */
+export const stateWithoutPolicy = vm => needsNoBackup(vm) ? 'exempt' : 'unprotected';
+
+/** Returns the reasons why a policy's work for one VM has failed or was skipped. */
+export const notesOf = ({ trouble, warning }) => [trouble, warning].filter(Boolean);
+
 export const countVmsWithDisks = () => searchVms('has:disk', { fields: 'id', limit: 1 }).value?.matching;
 
 /** Reading a backup target runs restic, which takes seconds. */

@@ -18,7 +18,7 @@ const SCREENS = {
   nodes: ['node', 'cluster'],
 };
 
-/** These are only notes to the cluster, which must not change exit codes, but a person should see them. */
+/** These have a state of their own, and are shown whatever their severity. */
 const STATES = { 'backup.missing': 'unprotected', 'policy.paused': 'paused' };
 
 const belongsTo = screen => ({ kind }) => SCREENS[screen].some(prefix => kind.startsWith(prefix));

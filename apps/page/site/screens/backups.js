@@ -10,7 +10,8 @@ import { taskCard } from '../components/tasks.js';
 import { relativeText, timeView } from '../components/time.js';
 import { badge, emptyNote, stateBadge, tags, withNote } from '../components/widgets.js';
 import {
-  TARGET_QUERY, backupCoverage, backupsLink, countVmsWithDisks, retentionText, scheduleText,
+  TARGET_QUERY, backupCoverage, backupsLink, countVmsWithDisks, notesOf, retentionText, scheduleText,
+  stateWithoutPolicy,
 } from '../data/backups.js';
 import { fullName, tasks } from '../data/cluster.js';
 import { allOf, screenIssues } from '../data/issues.js';
@@ -19,7 +20,7 @@ import { cachedQuery } from '../data/query.js';
 import { plural, shortList, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { standbyTab } from './standby.js';
-import { testStatus } from './vm_backups.js';
+import { testBadges } from './vm_backups.js';
 
 const TASK_KINDS = ['backup', 'restore', 'cluster-backup', 'backup-test', 'attach', 'browse'];
 const POLICY_FORM = {
@@ -54,11 +55,13 @@ export function backupsScreen() {
   };
 }
 
-function lastGood({ state, good_ms, bytes, trouble }) {
+function lastGood(cover) {
+  const { state, good_ms, bytes } = cover;
+  const notes = notesOf(cover).join('; ');
   const [tone, iconName] = { good: ['good', 'check'], never: ['idle', 'clock'] }[state] ?? ['bad', 'warning'];
   const text = [good_ms ? relativeText(good_ms) : 'never', ['late', 'failing'].includes(state) && state];
   return withNote(badge(tone, iconName, text.filter(Boolean).join(', ')),
-    trouble ? messageView(trouble) : bytes > 0 && size(bytes));
+    notes ? messageView(notes) : bytes > 0 && size(bytes));
 }
 
 function lastBackups(coverage) {
@@ -67,23 +70,35 @@ function lastBackups(coverage) {
     title: 'VMs with disks',
     columns: {
       VM: vm => h('a', { href: backupsLink(vm) }, fullName(vm)),
-      'Last good backup': vm => covers(vm).length ? covers(vm).map(lastGood) : coverage && stateBadge('unprotected'),
+      'Last good backup': vm => covers(vm).length ? covers(vm).map(lastGood)
+        : coverage && stateBadge(stateWithoutPolicy(vm)),
       Policy: vm => covers(vm).map(cover => h('p', cover.policy)),
-      'Restore test': vm => covers(vm).map(({ test }) => test && h('p', testStatus(test))),
+      'Restore test': vm => covers(vm).flatMap(testBadges).map(one => h('p', one)),
     },
     nameOf: fullName,
     actions: vm => !covers(vm).length ? [coverage && setUpBackupsAction(vm)] : [browseAction(vm), restoreAction(vm),
       taskAction('Back up now', 'backup run', ['operator', vm.tenant], () => backUp(vm))],
     empty: 'No VM has a disk.',
-  }, { terms: 'has:disk', fields: 'name,tenant' });
+  }, { terms: 'has:disk', fields: 'name,tenant,labels' });
 }
 
-function policyStatus({ paused, next_ms, counts, warnings }) {
+/** Returns what has failed or was skipped. The list of policies has only the first few such VMs of each. */
+function troublesOf({ covers, cluster_state, standby }) {
+  const about = (name, cover) => notesOf(cover ?? {}).map(note => `${name}: ${note}`);
+  return [
+    ...about('cluster state', cluster_state),
+    ...about('list of VMs', standby),
+    ...covers.flatMap(cover => about(fullName({ tenant: cover.tenant, name: cover.vm }), cover)),
+  ];
+}
+
+function policyStatus(policy) {
+  const { paused, next_ms, counts, warnings } = policy;
   const results = ['good', 'never', 'failing', 'late'].filter(key => counts[key])
     .map(key => `${counts[key]} ${key === 'never' ? 'not yet run' : key}`);
   return [
     withNote(paused ? stateBadge('paused') : next_ms > 0 && `next run ${relativeText(next_ms)}`, results.join(', ')),
-    warnings.map(warning => h('p', h('small', messageView(warning)))),
+    [...warnings, ...troublesOf(policy)].map(warning => h('p', h('small', messageView(warning)))),
   ];
 }
 

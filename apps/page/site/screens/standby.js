@@ -10,7 +10,7 @@ import { CLUSTER_ADMIN } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { plural } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { testStatus } from './vm_backups.js';
+import { testBadges } from './vm_backups.js';
 
 const nameOf = ({ tenant, vm }) => fullName({ tenant, name: vm });
 
@@ -27,7 +27,7 @@ function copiesCard({ name, standby: { cluster } }) {
     columns: {
       VM: nameOf,
       'Newest copy': newestCopy,
-      'Boot test': ({ test }) => test ? testStatus(test) : 'not yet',
+      'Boot test': cover => cover.test || cover.later_test ? testBadges(cover).map(one => h('p', one)) : 'not yet',
       Failover: ({ standby }) => standby.fits ? badge('good', 'check', 'fits')
         : badge('bad', 'warning', 'does not fit'),
       Note: ({ trouble, standby }) => [trouble, standby.note].filter(Boolean).map(text => h('p', messageView(text))),

@@ -1,7 +1,7 @@
 // The columns of the VM list. The node sorts by most of them. It cannot sort by usage, because each node measures only
 // its own VMs, so the columns that have a `rank` are sorted here.
 import { labelLinks, stateBadge } from '../components/widgets.js';
-import { backupCoverage } from '../data/backups.js';
+import { backupCoverage, stateWithoutPolicy } from '../data/backups.js';
 import { fullName, nodeName, vmReason, vmSince, vmState, vmUsage } from '../data/cluster.js';
 import { now } from '../data/connection.js';
 import { clock, duration, naturalCompare, plural, roughSize, size } from '../lib/format.js';
@@ -24,7 +24,7 @@ const memoryOf = (vm, data) => figuresOf(vm, data).guest_memory_bytes ?? figures
 
 /** Returns the status in the policy with the newest backup. A VM without a disk has none. */
 const backupOf = (vm, { coverage }) => coverage?.get(fullName(vm))?.reduce((a, b) => b.good_ms > a.good_ms ? b : a) ??
-  (coverage && vm.disk_bytes > 0 ? { state: 'unprotected', good_ms: -1 } : undefined);
+  (coverage && vm.disk_bytes > 0 ? { state: stateWithoutPolicy(vm), good_ms: -1 } : undefined);
 
 function backupCell({ state = '', good_ms = 0 } = {}) {
   if (good_ms <= 0) return state && stateBadge(state);
