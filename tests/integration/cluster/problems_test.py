@@ -36,7 +36,8 @@ ELSEWHERE = {
     "integration/stores/site_test.py": {"image.lost", "restore.unfinished"},
     "integration/stores/standby_test.py": {"standby.late", "standby.does_not_fit", "standby.split_brain"},
     "integration/page/backups_test.py": {"policy.paused"},
-    "unit/consensus/controllers/skipped_work_test.cpp": {"backup.missing", "policy.skipped", "disk.unverified"},
+    "integration/stores/scheduled_test.py": {"backup.missing", "policy.skipped"},
+    "unit/consensus/controllers/skipped_work_test.cpp": {"disk.unverified"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.
 QEMU = """#!/bin/bash
