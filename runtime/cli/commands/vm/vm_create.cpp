@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "messages/domain/labels.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/names.hpp"
@@ -38,6 +39,8 @@ pb::VmSpec template_of(pb::Vm vm) {
   for (const auto& setting : model::vm_settings())
     if (setting.like != model::copying::copied) model::clear_field(out, setting.path());
   for (auto& nic : *out.mutable_nics()) nic.clear_address6();
+  if (needs_no_backup(out))  // that says nothing about the new VM's data
+    out.mutable_labels()->erase(std::ranges::find(out.labels(), "backup", &pb::Label::key));
   return out;
 }
 
