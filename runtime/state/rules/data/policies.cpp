@@ -301,6 +301,17 @@ void create_policy(const command_context& w, const pb::PolicySet& request, pb::A
   store_policy(w, std::move(policy), request, answer);
 }
 
+/// No later test would replace them.
+void forget_untried_tests(const command_context& w, const std::string& policy) {
+  auto& covers = std::get<coverage_table>(w.tables.all);
+  const auto keys = covers.of(policy).problem_rows;
+  keys.for_each([&](const std::string& key) {
+    auto row = *covers.find(key);
+    row.clear_untried();
+    covers.put(std::move(row));
+  });
+}
+
 void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answer& answer) {
   const auto* old =
       find_visible_policy(w.tables, change.policy().name(), w.tables.caller_permissions);
@@ -317,7 +328,9 @@ void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answe
     policy.clear_next_ms();
     policy.set_turn(w.applied.value());
   }
+  const bool ends_tests = old->tests() && !policy.tests() && w.level() >= skipped_switches_level;
   store_policy(w, std::move(policy), change, answer);
+  if (ends_tests && answer.error() == 0) forget_untried_tests(w, change.policy().name());
 }
 
 /// The policy's backups and snapshots are kept, and so are the secrets needed to read them.

@@ -133,7 +133,8 @@ void problem_search::check_skipped_switch(const pb::Cover& row) {
        {"vm", verb, about.text()}});
 }
 
-/// A tenant has one problem, which names its first few VMs.
+/// A tenant has one problem, which names its first few VMs. A paused policy counts for a day after
+/// its last backup of the VM.
 void problem_search::check_unprotected() {
   std::vector<const pb::Policy*> policies;
   in_.policies.items().for_each([&](const auto& i) {
@@ -149,9 +150,15 @@ void problem_search::check_unprotected() {
   std::map<std::string, unprotected_vms> by_tenant;
   in_.vms.for_each([&](const vm_ptr& vm) {
     const auto selects = [&](const pb::Policy* policy) { return policy_selects(*policy, *vm); };
+    const auto backs_up = [&](const pb::Policy* policy) {
+      if (!policy->paused()) return selects(policy);
+      const auto* row =
+          in_.covers.items.find(std::string_view{cover_key(policy->name(), vm->id())});
+      return row != nullptr && now_ms_ - row->message->good_ms() < unprotected_after_ms;
+    };
     if (!is_old_enough_for_backups(*vm, now_ms_) || !selects(&of_all) ||
         has_no_disk_data(*vm, nodes_.level) || needs_no_backup(vm->spec()) ||
-        std::ranges::any_of(policies, selects))
+        std::ranges::any_of(policies, backs_up))
       return;
     const subject about{vm->spec().tenant(), vm->spec().name()};
     auto& found = by_tenant[about.tenant];
@@ -161,7 +168,7 @@ void problem_search::check_unprotected() {
   for (const auto& [tenant, found] : by_tenant)
     add(alert_kinds::backup_missing, "unprotected/" + tenant, {tenant},
         {"no policy backs up " + found.names.text(),
-         "extend a backup policy, or run `policy create NAME --all" +
+         "extend or resume a backup policy, or run `policy create NAME --all" +
              (tenant == default_tenant ? "" : " --tenant " + tenant) +
              " --to URL --secrets FILE`; if a VM needs no backups, run `vm set " +
              found.first.text() + " --label backup=none`"});
@@ -170,9 +177,10 @@ void problem_search::check_unprotected() {
 void problem_search::check_policy(const pb::Policy& policy) {
   const subject about{policy.tenant() == everywhere ? "" : policy.tenant(), policy.name()};
   const auto key = "policy/" + policy.name();
-  if (policy.paused() && policy.action() == pb::Policy::BACKUP)
+  if (policy.paused())
     add(alert_kinds::policy_paused, key + "/paused", about,
-        "policy " + policy.name() + " is paused, and takes no backups",
+        "policy " + policy.name() + " is paused" +
+            (policy.action() == pb::Policy::BACKUP ? ", and takes no backups" : ""),
         {advice_of({run_step({"policy", "set", policy.name(), "--resume"})})});
   if (policy.paused()) return;
   if (in_.known.has_leader && policy.next_ms() != 0 &&
@@ -191,9 +199,12 @@ void problem_search::check_policy(const pb::Policy& policy) {
          "correct its names, labels or tenant; see `policy show " + policy.name() + "`"});
   in_.policies.items().for_each([&](const auto& i) {
     const auto& other = *i.message;
-    const auto is_shared = [&](std::string_view vm) { return covered_[other.name()].contains(vm); };
-    if (policy.name() < other.name() && are_opposed(policy, other) &&
-        std::ranges::any_of(covered_[policy.name()], is_shared))
+    if (policy.name() >= other.name() || !are_opposed(policy, other)) return;
+    bool share_a_vm = false;
+    in_.vms.for_each([&](const vm_ptr& vm) {
+      share_a_vm = share_a_vm || (policy_selects(policy, *vm) && policy_selects(other, *vm));
+    });
+    if (share_a_vm)
       add(alert_kinds::policy_broken, key + "/clash", about,
           {"policies " + policy.name() + " and " + other.name() +
                " start and stop the same VMs at the same time",

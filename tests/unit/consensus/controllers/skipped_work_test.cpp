@@ -64,6 +64,7 @@ TEST_F(skipped_work, a_test_that_was_not_tried_is_a_problem_while_the_policy_tes
               HasSubstr("`backup test db --expect 'is up'`"));
   must("policy_set { fields: 12 policy { name: 'nightly' } }");
   EXPECT_THAT(problems(), IsEmpty());
+  EXPECT_EQ(cover("db").trouble(), "");
 }
 
 TEST_F(skipped_work, a_run_that_no_node_can_begin_is_a_problem_until_one_can) {
@@ -152,6 +153,32 @@ TEST_F(skipped_work, starts_and_stops_that_find_no_vm_or_oppose_each_other_are_p
   EXPECT_THAT(problems("policy.broken"), IsEmpty());
   create("evening", "action: STOP minute: 420");
   EXPECT_THAT(problems("policy.broken"), ElementsAre(HasSubstr("start and stop the same VMs")));
+}
+
+TEST_F(skipped_work, policies_for_namesakes_in_two_tenants_do_not_oppose_each_other) {
+  vm("web", 1, "tenant: 'a' labels { key: 'k' value: 'x' }");
+  vm("web", 1, "tenant: 'b' labels { key: 'k' value: 'y' }");
+  must(
+      "policy_create { policy { name: 'up' tenant: '*' action: START minute: 420 zone: 'UTC' "
+      "labels { key: 'k' value: 'x' } } }");
+  must(
+      "policy_create { policy { name: 'down' tenant: '*' action: STOP minute: 420 zone: 'UTC' "
+      "labels { key: 'k' value: 'y' } } }");
+  EXPECT_THAT(problems("policy.broken"), IsEmpty());
+  must("policy_set { policy { name: 'up' paused: true } fields: 15 }");
+  EXPECT_THAT(problems("policy.paused"), ElementsAre("policy up is paused"));
+}
+
+TEST_F(skipped_work, a_paused_policy_protects_a_vm_for_a_day_after_its_last_backup) {
+  replicated_vm("db");
+  nightly();
+  at(26 * hour);
+  ASSERT_THAT(finish_runs(), ElementsAre("db"));
+  must("policy_set { policy { name: 'nightly' paused: true } fields: 15 }");
+  f.clock_ms = cover("db").good_ms() + day - 1;
+  EXPECT_THAT(problems("backup.missing"), IsEmpty());
+  ++f.clock_ms;
+  EXPECT_THAT(problems("backup.missing"), ElementsAre("no policy backs up db"));
 }
 
 TEST_F(skipped_work, a_verification_is_a_problem_once_it_is_a_week_overdue) {
