@@ -8,15 +8,11 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-import permissions_test  # noqa: E402
 from harness import BIN, environment, eventually, main, run  # noqa: E402
-from permissions_test import NOT_ALLOWED, User  # noqa: E402
-from tls_test import TlsCase  # noqa: E402
+from permissions_test import NOT_ALLOWED, RolesCase, User  # noqa: E402
 
 
-class Events(TlsCase):
-    locked, person = permissions_test.Locked.locked, permissions_test.Locked.person
-
+class Events(RolesCase):
     def follow(self, who: User, nodes, name):
         """Starts `event follow`. Returns the process and a function that returns the events printed so far."""
         path = self.directory / name

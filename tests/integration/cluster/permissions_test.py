@@ -42,15 +42,11 @@ class User:
         return answer["error"]
 
 
-class Locked(TlsCase):
-    """A cluster in which `*` has no role. The client certificate is named admin and has no role either."""
-
+class RolesCase(Case):
     def locked(self, size):
-        self.nodes = self.tls_cluster(size)
-        self.cert_user = User(self, self.nodes, self.certs.env("client"))
-        self.root = User(self, self.nodes, self.certs.env("node-1"))
-        self.cert_user.ok("access revoke *")
-        self.nodes.client_env.update(self.root.env)
+        """Starts a cluster in which `*` has no role."""
+        self.nodes = self.cluster(size)
+        self.root = User(self, self.nodes, self.nodes[0].root_env)
         return self.nodes
 
     def person(self, name, *grants):
@@ -59,15 +55,15 @@ class Locked(TlsCase):
         [token] = set(re.findall("blx1[a-z0-9]+", json.dumps(self.root.ok(f"token create {name}"))))
         return User(self, self.nodes, {"BLIXARD_TOKEN": token})
 
-    def connect_wire(self, node, name="client"):
-        return wire.Wire(node, wire.hello(), tls=tls_context(*self.certs.files(name)))
 
+class Roles(RolesCase):
     def test_users_can_only_use_and_see_their_tenants_through_any_node(self):
         nodes = self.locked(3)
         self.root.ok("vm create db --tenant crm --node 2 --env PASSWORD=hush", *CHATTY)
         self.root.ok("vm create ledger --tenant bank --node 3", *CHATTY)
         self.root.ok("wait vm db --tenant crm")
         alice = self.person("alice", "operator --tenant shop", "viewer --tenant crm")
+        stranger = self.person("stranger")
         for node in nodes:
             with self.subTest(node.number):
                 alice.ok(f"vm create web{node.number} --tenant shop --memory 32M", at=node)
@@ -87,7 +83,7 @@ class Locked(TlsCase):
                              f"cluster backup {self.directory}/backup", "vm create x --tenant shop --command id",
                              "access grant alice admin --tenant shop"):
                     alice.fails(NOT_ALLOWED, line, at=node)
-                self.cert_user.fails(NOT_ALLOWED, "vm list", at=node)
+                stranger.fails(NOT_ALLOWED, "vm list", at=node)
         self.assertIn("hush", json.dumps(self.root.ok("vm show db --tenant crm")))
 
         # The nodes' own operations are not restricted.
@@ -108,8 +104,46 @@ class Locked(TlsCase):
             node.kill()
         eventually("there is no leader", lambda: nodes[0].ok("cluster", "status", "--stale")["leader"] == 0)
         self.assertIn("web1", json.dumps(alice.ok("vm list --stale")))
-        self.cert_user.fails(NOT_ALLOWED, "vm list --stale")
+        stranger.fails(NOT_ALLOWED, "vm list --stale")
         self.root.fails(NO_NODE, "access grant alice admin --tenant crm")
+
+    def test_a_task_records_its_user_and_only_its_tenant_can_see_or_cancel_it(self):
+        nodes = self.locked(2)
+        alice, bob = self.person("alice", "operator --tenant shop"), self.person("bob", "viewer --tenant shop")
+        eve = self.person("eve", "operator --tenant crm")
+        with connect(nodes[1].url) as line:
+            line.sendall(b"PUT /v1/image/add?image=half&tenant=shop HTTP/1.1\r\nContent-Length: 1000000\r\n"
+                         b"Authorization: Bearer " + alice.env["BLIXARD_TOKEN"].encode() + b"\r\n\r\n")
+
+            def after_more(condition):
+                line.sendall(bytes(range(256)) * 2)  # keep the upload alive without finishing it
+                return condition()
+            [task] = eventually("the upload appears as a task",
+                                lambda: after_more(lambda: bob.ok("task list", at=nodes[0])["tasks"]))
+            self.assertEqual((task["by"], task["tenant"]), ("alice", "shop"))
+            self.assertEqual(eve.ok("task list")["tasks"], [])
+            eve.fails(NOT_FOUND, f"task cancel {task['id']}")
+            bob.fails(NOT_ALLOWED, f"task cancel {task['id']}")
+            alice.ok(f"task cancel {task['id']}", at=nodes[0])
+            eventually("the task has ended", lambda: not bob.ok("task list")["tasks"])
+            line.sendall(bytes(1))
+            self.assertIn("was cancelled", line.makefile().read())
+
+
+@without_init("it tests users who have a client certificate, which only an own CA can issue")
+class CertificateUsers(TlsCase, RolesCase):
+    """The client certificate is named admin, and has no role."""
+
+    def locked(self, size):
+        self.nodes = self.tls_cluster(size)
+        self.cert_user = User(self, self.nodes, self.certs.env("client"))
+        self.root = User(self, self.nodes, self.certs.env("node-1"))
+        self.cert_user.ok("access revoke *")
+        self.nodes.client_env.update(self.root.env)
+        return self.nodes
+
+    def connect_wire(self, node, name="client"):
+        return wire.Wire(node, wire.hello(), tls=tls_context(*self.certs.files(name)))
 
     def test_revocation_applies_to_open_connections_and_images_belong_to_their_tenant(self):
         [node] = self.locked(1)
@@ -152,28 +186,6 @@ class Locked(TlsCase):
             finally:
                 following.kill()
         self.assertEqual(following.returncode, NOT_ALLOWED, err)
-
-    def test_a_task_records_its_user_and_only_its_tenant_can_see_or_cancel_it(self):
-        nodes = self.locked(2)
-        alice, bob = self.person("alice", "operator --tenant shop"), self.person("bob", "viewer --tenant shop")
-        eve = self.person("eve", "operator --tenant crm")
-        with connect(nodes[1].url, tls_context(self.certs.files("client")[0])) as line:
-            line.sendall(b"PUT /v1/image/add?image=half&tenant=shop HTTP/1.1\r\nContent-Length: 1000000\r\n"
-                         b"Authorization: Bearer " + alice.env["BLIXARD_TOKEN"].encode() + b"\r\n\r\n")
-
-            def after_more(condition):
-                line.sendall(bytes(range(256)) * 2)  # keep the upload alive without finishing it
-                return condition()
-            [task] = eventually("the upload appears as a task",
-                                lambda: after_more(lambda: bob.ok("task list", at=nodes[0])["tasks"]))
-            self.assertEqual((task["by"], task["tenant"]), ("alice", "shop"))
-            self.assertEqual(eve.ok("task list")["tasks"], [])
-            eve.fails(NOT_FOUND, f"task cancel {task['id']}")
-            bob.fails(NOT_ALLOWED, f"task cancel {task['id']}")
-            alice.ok(f"task cancel {task['id']}", at=nodes[0])
-            eventually("the task has ended", lambda: not bob.ok("task list")["tasks"])
-            line.sendall(bytes(1))
-            self.assertIn("was cancelled", line.makefile().read())
 
     def test_a_flood_of_denied_requests_adds_few_log_entries(self):
         [node] = self.locked(1)
