@@ -232,5 +232,7 @@ inline constexpr std::uint32_t recovered_retention_level = 6;
 inline constexpr std::uint32_t callers_level = 6;
 /// A VM that a policy could not start or stop has a coverage row with the reason.
 inline constexpr std::uint32_t skipped_switches_level = 6;
+/// Each tenant has its own names for firewall rules.
+inline constexpr std::uint32_t rule_names_level = 6;
 
 }  // namespace blixard

@@ -15,6 +15,15 @@ inline constexpr std::string_view by_dhcp = "dhcp";
 inline constexpr std::string_view from_range = "auto";
 /// Begins the name of a network that is simply a bridge of the hosts.
 inline constexpr std::string_view bridge_prefix = "bridge:";
+/// Returns what identifies a firewall rule. The keys sort by name first, like those of the releases
+/// in which a name was unique in the cluster, so both write the same snapshots.
+[[nodiscard]] inline std::string rule_key(std::string_view tenant, std::string_view name) {
+  return std::string{name} + "," + std::string{tenant};
+}
+[[nodiscard]] inline std::string key_of_rule(const pb::Rule& rule) {
+  return rule_key(rule.to_tenant(), rule.name());
+}
+
 /// As pb::Rule.from_addresses: all addresses of both IP versions.
 inline constexpr std::string_view any_address = "any";
 

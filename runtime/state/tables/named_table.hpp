@@ -2,8 +2,8 @@
 //
 //     using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
 //
-// The message type must have its own field in pb::SnapshotRecord. Rows are immutable and shared,
-// like all objects in the state.
+// The key is a field, or a function of the message. The message type must have its own field in
+// pb::SnapshotRecord. Rows are immutable and shared, like all objects in the state.
 #pragma once
 
 #include <google/protobuf/descriptor.h>
@@ -25,7 +25,7 @@
 
 namespace blixard::state {
 
-template <class Message, const std::string& (Message::*Name)() const, const rule_set& (*Rules)()>
+template <class Message, auto Name, const rule_set& (*Rules)()>
 class named_table {
  public:
   struct item {
@@ -35,7 +35,7 @@ class named_table {
   };
   struct order {
     using key_type = std::string;
-    static std::string_view key_of(const item& i) noexcept { return ((*i.message).*Name)(); }
+    static decltype(auto) key_of(const item& i) { return std::invoke(Name, *i.message); }
     static std::strong_ordering compare(std::string_view a, std::string_view b) noexcept {
       return a.compare(b) <=> 0;
     }
@@ -87,7 +87,7 @@ class named_table {
     const auto& reflection = *record.GetReflection();
     if (!reflection.HasField(record, field())) return restored::other_table;
     const auto& message = static_cast<const Message&>(reflection.GetMessage(record, field()));
-    if (find((message.*Name)()) != nullptr) return restored::contradicts;
+    if (find(std::invoke(Name, message)) != nullptr) return restored::contradicts;
     put(message);
     return restored::yes;
   }
@@ -144,7 +144,7 @@ class named_listing final : public chunked_listing {
     begin_step();
     bool more = false;
     items_.for_each_from(std::string_view{from_}, [&](const typename Table::item& i) {
-      const auto name = Table::order::key_of(i);
+      const auto& name = Table::order::key_of(i);
       if (!may_visit()) {
         from_ = name;
         more = true;

@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "messages/domain/networks.hpp"
 #include "runtime/state/tables/coverage_table.hpp"
 #include "runtime/state/tables/event_table.hpp"
 #include "runtime/state/tables/fleet.hpp"
@@ -39,7 +40,7 @@ using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
 using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_rules>;
 using image_table = named_table<pb::Image, &pb::Image::name, image_rules>;
 using network_table = named_table<pb::Network, &pb::Network::name, network_rules>;
-using rule_table = named_table<pb::Rule, &pb::Rule::name, firewall_rules>;
+using rule_table = named_table<pb::Rule, key_of_rule, firewall_rules>;
 using service_table = named_table<pb::Service, &pb::Service::key, service_rules>;
 using access_table = named_table<pb::Access, &pb::Access::name, access_rules>;
 using token_table = named_table<pb::Token, &pb::Token::id, token_rules>;

@@ -82,16 +82,16 @@ const portsText = ports => ports.map(({ first, last }) => first === last ? first
 const rules = () => listCard({
   title: 'Firewall rules',
   columns: {
-    Rule: rule => withNote(h('b', rule.name),
+    Rule: rule => withNote(h('b', fullName(rule)),
       [rule.outbound && 'outbound', rule.network && `on ${rule.network}`].filter(Boolean).join(', ')),
     Action: rule => rule.deny ? badge('bad', 'blocked', 'deny') : badge('good', 'check', 'allow'),
     From: rule => endpoint(rule.from_addresses, rule.from_tenant, rule.from),
     To: rule => endpoint(rule.to_addresses, rule.to_tenant, rule.to),
     Traffic: rule => `${rule.protocol} ${portsText(rule.ports)}`,
   },
-  nameOf: rule => rule.name,
-  actions: ({ name, tenant }) =>
-    [action('Delete', 'rule delete', ['operator', tenant], { of: name, targets: [{ name }], danger: true })],
+  nameOf: fullName,
+  actions: ({ name, tenant }) => [action('Delete', 'rule delete', ['operator', tenant],
+    { of: fullName({ name, tenant }), targets: [{ name, tenant }], without: ['tenant'], danger: true })],
   add: [action('Create a rule', 'rule create', ['operator'], {
     values: homeTenant(),
     first: ['name', 'tenant', 'from', 'to', 'from_address', 'port', 'deny'],

@@ -410,7 +410,7 @@ void site_plan::add_networks(const pb::NetworkItems& present) {
 /// the former cluster has added or replaced the rule since it saved its state, that is repeated
 /// here.
 bool site_plan::plan_rule(const site_vm& vm, const pb::Rule& rule) {
-  const auto known = rules_.find(rule.name());
+  const auto known = rules_.find(key_of_rule(rule));
   if (known != rules_.end() && is_same_rule(known->second, rule)) return true;
   if (continues_saved_state(vm)) {
     const auto newest =
@@ -419,9 +419,12 @@ bool site_plan::plan_rule(const site_vm& vm, const pb::Rule& rule) {
   } else if (known != rules_.end() || selects_existing(rule.to_tenant(), rule.to())) {
     return false;
   }
-  if (known != rules_.end())
-    settings.emplace_back("rule " + rule.name(), pb::Command{}).second.set_rule_delete(rule.name());
-  rules_[rule.name()] = rule;
+  if (known != rules_.end()) {
+    auto& deletion = settings.emplace_back("rule " + rule.name(), pb::Command{}).second;
+    deletion.set_rule_delete(rule.name());
+    deletion.set_tenant(rule.to_tenant());
+  }
+  add_rule(rule);
   *settings.emplace_back("rule " + rule.name(), pb::Command{}).second.mutable_rule_create() = rule;
   return true;
 }

@@ -22,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/networks.hpp"
 #include "runtime/cli/commands/data/restore_trial.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
@@ -76,7 +77,7 @@ class site_plan {
   /// Call it when all have their manifests.
   void select(std::int64_t now_ms);
   void add_networks(const pb::NetworkItems& present);
-  void add_rule(const pb::Rule& rule) { rules_[rule.name()] = rule; }
+  void add_rule(const pb::Rule& rule) { rules_[key_of_rule(rule)] = rule; }
   /// Completes `settings`, and sets the `fetch` of each VM.
   void finish();
 
@@ -134,7 +135,7 @@ class site_plan {
   std::map<std::uint64_t, bool> is_up_;          // for each member
   std::map<std::string, existing_vm> existing_;  // by shown name
   std::map<std::string, std::string> names_;     // the same keys, by tenant and UUID
-  std::map<std::string, pb::Rule> rules_;        // those that exist or are being created, by name
+  std::map<std::string, pb::Rule> rules_;        // those that exist or are being created, by key
   std::set<std::string> unrestored_;  // the shown names of what the former cluster has left behind
   std::set<std::string> lans_;        // the networks on a bridge, here or in a backup
   std::int64_t newest_ms_ = 0;

@@ -10,6 +10,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -71,6 +72,11 @@ constexpr std::array rule_flags{
         .name = "--deny",
         .help = "deny the traffic, even if other rules allow it; existing connections stay open"},
     tenant};
+constexpr std::array rule_delete_flags{flag_spec{.name = "--tenant",
+                                                 .value = "T",
+                                                 .help = "tenant name",
+                                                 .kind = completes::name,
+                                                 .by_default = "the one that has such a rule"}};
 constexpr std::array rule_list_flags{of_tenant, limit, after, stale};
 
 checked check_rule_name(const invocation& i) {
@@ -176,6 +182,7 @@ result delete_rule(const invocation& i, const request_context& c) {
   if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   command.set_rule_delete(i.args[0]);
+  command.set_tenant(i.value("--tenant").value_or(""));
   return propose(frame_kind::command, command, c);
 }
 
@@ -213,7 +220,7 @@ std::string rules_text(const pb::RuleItems& rules) {
     const auto own = selected_vms_text(r.to_tenant(), r.to());
     const auto peer = r.from_addresses().empty() ? selected_vms_text(r.from_tenant(), r.from())
                                                  : r.from_addresses();
-    table.add({r.name(), std::string{r.deny() ? "deny" : "allow"} + (r.outbound() ? " out" : ""),
+    table.add({shown_name(r.to_tenant(), r.name()), std::string{r.deny() ? "deny" : "allow"} + (r.outbound() ? " out" : ""),
                r.outbound() ? own : peer, r.outbound() ? peer : own, what,
                dash_if(r.network().empty(), r.network())});
   }
@@ -251,7 +258,7 @@ const resource& rule_resource() {
                     action::request, create_rule},
                    {"rule", "list", no_args, rule_list_flags, "list firewall rules", "rule list",
                     contract::read("RuleList"), action::request, list_rules},
-                   {"rule", "delete", rule_arg, no_flags, "delete a firewall rule",
+                   {"rule", "delete", rule_arg, rule_delete_flags, "delete a firewall rule",
                     "rule delete web-in", contract::log_entry(), action::request, delete_rule}},
       .views = {{pb::Answer::kRulesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {

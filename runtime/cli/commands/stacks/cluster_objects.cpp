@@ -119,7 +119,7 @@ void cluster_objects::add_page(const pb::Answer& page) {
     if (!one.has_source() && !one.passing()) add({ref::IMAGE, {}, one.name()}, one);
   }
   for (const auto& one : page.networks().items()) add({ref::NETWORK, {}, one.name()}, one);
-  for (const auto& one : page.rules().items()) add({ref::RULE, {}, one.name()}, one);
+  for (const auto& one : page.rules().items()) add({ref::RULE, one.to_tenant(), one.name()}, one);
   for (const auto& one : page.services().items())
     add({ref::SERVICE, one.tenant(), one.name()}, one);
   for (const auto& one : page.policies().items())

@@ -10,11 +10,10 @@ namespace {
 
 using failed_kind = pb::ObjectRef;
 
-bool rule_covers_vm(const settings& rule, const object_id& vm, const settings& of_vm) {
+bool rule_covers_vm(const settings& rule, const settings& of_vm) {
   const auto& labels = values_in(of_vm, "label");
   const auto& selector = values_in(rule, value_in(rule, "outbound") == "true" ? "from" : "to");
-  return tenant_or_default(value_in(rule, "tenant")) == vm.tenant &&
-         std::ranges::all_of(selector, [&](const std::string& one) {
+  return std::ranges::all_of(selector, [&](const std::string& one) {
            return one.find('=') == std::string::npos || std::ranges::count(labels, one) != 0;
          });
 }
@@ -54,9 +53,9 @@ bool failed_steps::needs_failed_object(const object_id& id, bool starts) const {
   if (without_disk_.contains(id) ||
       (!values.contains("network") && failed_.contains({failed_kind::NETWORK, {}, "default"})))
     return true;
-  for (auto rule = failed_.lower_bound({failed_kind::RULE, {}, {}});
-       rule != failed_.end() && rule->kind == failed_kind::RULE; ++rule)
-    if (declared_.contains(*rule) && rule_covers_vm(declared(*rule), id, values)) return true;
+  for (auto rule = failed_.lower_bound({failed_kind::RULE, id.tenant, {}});
+       rule != failed_.end() && rule->kind == failed_kind::RULE && rule->tenant == id.tenant; ++rule)
+    if (declared_.contains(*rule) && rule_covers_vm(declared(*rule), values)) return true;
   return false;
 }
 

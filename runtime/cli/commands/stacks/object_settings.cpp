@@ -292,8 +292,7 @@ settings settings_of(const pb::Rule& r) {
     return std::to_string(p.first()) +
            (p.last() == p.first() ? "" : "-" + std::to_string(p.last()));
   };
-  settings out{{"tenant", {r.to_tenant()}},
-               {own, in_any_order(r.to(), pair_setting)},
+  settings out{{own, in_any_order(r.to(), pair_setting)},
                {peer, in_any_order(r.from(), pair_setting)},
                {"port", in_any_order(r.ports(), port_setting)},
                {"network", {r.network()}}};

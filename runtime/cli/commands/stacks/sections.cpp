@@ -50,7 +50,7 @@ constexpr auto section_rows = std::to_array<section_row>({
      {},
      {},
      "bridge|vlan"},
-    {object_ref::RULE, "rules", "rule create", false, "tenant=default"},
+    {object_ref::RULE, "rules", "rule create", true},
     {object_ref::VM, "vms", "vm create", true,
      "replica_lag=0s|iops=0|bandwidth=0|max_per_node=1|network=default",
      "disk|pool|replicas|backend|firmware|screen|uuid|ip|mac|nic_name|protection",

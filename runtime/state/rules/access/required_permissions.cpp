@@ -12,6 +12,7 @@
 #include "runtime/model/vm_settings.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/lans.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/vm/warm.hpp"
@@ -340,9 +341,8 @@ void service_change(const tables& t, const pb::Command& c, permission_check& j) 
 
 void rule_delete(const tables& t, const pb::Command& c, permission_check& j) {
   j.require_in_any_tenant(pb::ROLE_OPERATOR, "`rule delete`");
-  const auto* rule = std::get<rule_table>(t.all).find(c.rule_delete());
-  if (rule != nullptr && j.has().sees(rule->to_tenant()))
-    j.require(pb::ROLE_OPERATOR, rule->to_tenant(), "`rule delete`");
+  if (const auto rules = rules_to_delete(t, c, j.has()); rules.size() == 1)
+    j.require(pb::ROLE_OPERATOR, rules[0]->to_tenant(), "`rule delete`");
 }
 
 // ---------------------------------------------------------------- queries

@@ -13,6 +13,7 @@
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/describe/events.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -155,10 +156,10 @@ command_summary image_summary_by_name(const machine::tables& t, const std::strin
   return {.about = {"image", {}, name}};
 }
 
-command_summary rule_summary_by_name(const machine::tables& t, const std::string& name) {
-  const auto* rule = std::get<rule_table>(t.all).find(name);
-  const bool is_visible = rule != nullptr && t.caller_permissions.sees(rule->to_tenant());
-  return {.about = {"rule", is_visible ? rule->to_tenant() : std::string_view{}, name}};
+command_summary rule_deletion_summary(const machine::tables& t, const pb::Command& c) {
+  const auto rules = rules_to_delete(t, c, t.caller_permissions);
+  return {.about = {"rule", rules.size() == 1 ? rules[0]->to_tenant() : std::string_view{},
+                    c.rule_delete()}};
 }
 
 command_summary policy_summary_by_name(const machine::tables& t, const std::string& name,
@@ -304,7 +305,7 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
       return {.about = {"rule", tenant_or_default(c.rule_create().to_tenant()),
                         c.rule_create().name()}};
     case cmd::kRuleDelete:
-      return rule_summary_by_name(t, c.rule_delete());
+      return rule_deletion_summary(t, c);
     case cmd::kStackAdopt: {
       const auto& object = c.stack_adopt().object();
       return {.about = {noun_of(object.kind()), tenant_or_none(object.tenant()), object.name()}};

@@ -376,11 +376,11 @@ void problem_search::check_networks() {
     const pb::Rule& rule = *i.message;
     const auto why = warning_for(rule, in_.rules, in_.networks);
     if (why.empty()) return;
-    auto& problem =
-        add(alert_kinds::rule_idle, "rule/" + rule.name(), {rule.to_tenant(), rule.name()},
-            {"rule " + rule.name() + " has no effect: " + why,
-             "change that, or run `rule delete " + rule.name() + "`",
-             {"rule", "delete", rule.name()}});
+    const subject about{rule.to_tenant(), rule.name()};
+    auto& problem = add(alert_kinds::rule_idle, "rule/" + about.text(), about,
+                        {"rule " + about.text() + " has no effect: " + why,
+                         "change that, or run `rule delete " + about.text() + "`",
+                         {"rule", "delete", about.text()}});
     if (rule.deny()) problem.set_severity(pb::SEVERITY_WARNING);
   });
 }

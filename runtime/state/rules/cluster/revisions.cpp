@@ -11,6 +11,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -49,14 +50,18 @@ std::optional<object_ref> vm_or_disk_changed_by(const pb::Command& c) {
 }
 
 /// Returns nothing if the command is not about one object that has a revision.
-std::optional<object_ref> object_changed_by(const pb::Command& c) {
+std::optional<object_ref> object_changed_by(const machine::tables& t, const pb::Command& c) {
   if (c.has_stack_adopt()) return c.stack_adopt().object();
   if (c.has_image_delete()) return ref_to(object_ref::IMAGE, c.image_delete());
   if (c.has_network_create()) return ref_to(object_ref::NETWORK, c.network_create().name());
   if (c.has_network_set()) return ref_to(object_ref::NETWORK, c.network_set().network().name());
   if (c.has_network_delete()) return ref_to(object_ref::NETWORK, c.network_delete());
-  if (c.has_rule_create()) return ref_to(object_ref::RULE, c.rule_create().name());
-  if (c.has_rule_delete()) return ref_to(object_ref::RULE, c.rule_delete());
+  if (c.has_rule_create())
+    return ref_to(object_ref::RULE, c.rule_create().name(), c.rule_create().to_tenant());
+  if (c.has_rule_delete()) {
+    const auto rules = rules_to_delete(t, c, t.caller_permissions);
+    return ref_to(object_ref::RULE, c.rule_delete(), rules.empty() ? "~" : rules[0]->to_tenant());
+  }
   if (c.has_service_create()) return ref_in_tenant(object_ref::SERVICE, c.service_create());
   if (c.has_service_set()) return ref_in_tenant(object_ref::SERVICE, c.service_set());
   if (c.has_service_delete()) return ref_in_tenant(object_ref::SERVICE, c.service_delete());
@@ -85,7 +90,8 @@ void with_object(const machine::tables& t, const object_ref& ref, F&& f) {
   const auto key = disk_key(ref.tenant(), name);
   const auto kind = ref.kind();
   if (kind == object_ref::IMAGE) return in_table(std::get<image_table>(t.all), name);
-  if (kind == object_ref::RULE) return in_table(std::get<rule_table>(t.all), name);
+  if (const auto* rule = kind == object_ref::RULE ? find_rule(t, ref.tenant(), name) : nullptr)
+    return in_table(std::get<rule_table>(t.all), key_of_rule(*rule));
   if (kind == object_ref::SERVICE) return in_table(std::get<service_table>(t.all), key);
   if (kind == object_ref::POLICY) return in_table(std::get<policy_table>(t.all), name);
   if (kind == object_ref::QUOTA) return in_table(std::get<quota_table>(t.all), name);
@@ -130,7 +136,7 @@ bool may_use_stack(const machine::tables& t, const pb::Command& c) {
   const auto& stack = c.stack();
   if (may_add_to_stack(t, stack)) return true;
   bool is_member = false;
-  if (const auto ref = object_changed_by(c))
+  if (const auto ref = object_changed_by(t, c))
     with_object(t, *ref, [&](const auto& object, const auto& /*store*/) {
       is_member = meta_of(object).stack() == stack;
     });
@@ -142,7 +148,7 @@ void authorize_adoption(const machine::tables& t, const pb::Command& c, permissi
   constexpr std::string_view what = "--adopt";
   const auto& ref = c.stack_adopt().object();
   const auto* image = std::get<image_table>(t.all).find(ref.name());
-  const auto* rule = std::get<rule_table>(t.all).find(ref.name());
+  const auto* rule = find_rule(t, ref.tenant(), ref.name());
   const auto* policy = std::get<policy_table>(t.all).find(ref.name());
   const auto kind = ref.kind();
   if (kind == object_ref::VM || kind == object_ref::DISK || kind == object_ref::SERVICE)
@@ -204,7 +210,7 @@ bool check_conditions(const machine::tables& t, const pb::Command& c, pb::Answer
   if (c.has_cluster_set() && t.level() >= settings_revision_level)
     return revision_of(settings_in_effect(t)) == c.if_revision() ||
            has_changed("a setting of the cluster");
-  const auto ref = object_changed_by(c);
+  const auto ref = object_changed_by(t, c);
   if (!ref) {
     refuse(answer, errc::invalid_argument, "this command does not change an object with a revision",
            "omit If-Match");

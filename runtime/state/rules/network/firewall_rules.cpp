@@ -32,6 +32,16 @@ constexpr std::array protocols{any, tcp, udp, std::string_view{"icmp"}};
 
 const rule_table& rules_in(const machine::tables& t) { return std::get<rule_table>(t.all); }
 
+/// Returns the rules of all tenants that have the name.
+std::vector<const pb::Rule*> rules_named(const machine::tables& t, std::string_view name) {
+  std::vector<const pb::Rule*> out;
+  rules_in(t).items().for_each_from(rule_key({}, name), [&](const rule_table::item& i) {
+    if (i.message->name() == name) out.push_back(i.message.get());
+    return i.message->name() == name;
+  });
+  return out;
+}
+
 bool is_valid_peer_range(const command_context& w, const std::string& text) {
   return parse_subnet(text) ||
          (w.level() >= lans_level && (text == any_address || parse_prefix(text)));
@@ -148,9 +158,10 @@ bool has_matching_vm(const fleet& all, const std::string& tenant, const Test& ma
 
 std::unique_ptr<listing> list_rules(const machine::tables& t, const pb::Query& query,
                                     const list_options& options) {
+  auto after = query.rule_list().after();
+  if (is_dns_label(after)) after = rule_key("~", after);  // a name stands for all that have it
   return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
-      pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
-      query.rule_list().after(),
+      pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(), std::move(after),
       [caller = options.caller_permissions, rules = rules_in(t),
        networks = std::get<network_table>(t.all)](const auto& i) {
         if (!caller.sees(i.message->to_tenant())) return std::string{};
@@ -170,7 +181,7 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
   // Earlier releases accepted inbound rules on any cluster.
   if (w.level() >= lans_level && rule.outbound() && !check_enforceable(w, false, answer)) return;
   auto& table = std::get<rule_table>(w.tables.all);
-  const auto* old = table.find(rule.name());
+  const auto* old = find_rule(w.tables, rule.to_tenant(), rule.name());
   // With the rule's revision, the command replaces it, so that there is no moment without the rule.
   const bool replaces = old != nullptr && w.level() >= stacks_level &&
                         w.tables.scratch.has_if_revision() &&
@@ -183,18 +194,24 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
                   "the cluster has " + std::to_string(rules_max) + " rules, its limit");
   if (!w.tables.has_capacity(rule.ByteSizeLong(), answer)) return;
   rule.set_created_ms(w.time_ms);
-  if (replaces) *rule.mutable_meta() = old->meta();
+  if (replaces) {
+    *rule.mutable_meta() = old->meta();
+    table.erase(key_of_rule(*old));  // below rule_names_level, its tenant may differ
+  }
   record_change(w, rule);
   *answer.mutable_rules()->add_items() = rule;
   table.put(std::move(rule));
 }
 
 void remove_rule(const command_context& w, const std::string& name, pb::Answer& answer) {
-  const auto* rule = rules_in(w.tables).find(name);
-  if (rule == nullptr || !w.tables.caller_permissions.sees(rule->to_tenant()))
+  const auto rules = rules_to_delete(w.tables, w.tables.scratch, w.tables.caller_permissions);
+  if (rules.empty())
     return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
+  if (rules.size() > 1)
+    return refuse(answer, errc::invalid_argument, "several tenants have a " + rule_label(name),
+                  "add --tenant");
   emit_deletion_event(w);
-  std::get<rule_table>(w.tables.all).erase(name);
+  std::get<rule_table>(w.tables.all).erase(key_of_rule(*rules[0]));
   answer.mutable_done();
 }
 
@@ -308,10 +325,28 @@ bool matches_port(const pb::Rule& rule, std::string_view protocol, std::uint32_t
          });
 }
 
-std::vector<std::string> rules_of_network(const machine::tables& t, std::string_view network) {
-  std::vector<std::string> out;
+const pb::Rule* find_rule(const machine::tables& t, std::string_view tenant,
+                          std::string_view name) {
+  if (t.level() >= rule_names_level)
+    return rules_in(t).find(rule_key(tenant_or_default(tenant), name));
+  const auto all = rules_named(t, name);
+  return all.empty() ? nullptr : all[0];
+}
+
+std::vector<const pb::Rule*> rules_to_delete(const machine::tables& t, const pb::Command& c,
+                                             const permissions& caller) {
+  const bool has_tenant = t.level() >= rule_names_level && !c.tenant().empty();
+  auto out = rules_named(t, c.rule_delete());
+  std::erase_if(out, [&](const pb::Rule* rule) {
+    return !caller.sees(rule->to_tenant()) || (has_tenant && rule->to_tenant() != c.tenant());
+  });
+  return out;
+}
+
+std::vector<const pb::Rule*> rules_of_network(const machine::tables& t, std::string_view network) {
+  std::vector<const pb::Rule*> out;
   rules_in(t).items().for_each([&](const rule_table::item& i) {
-    if (i.message->network() == network) out.push_back(i.message->name());
+    if (i.message->network() == network) out.push_back(i.message.get());
   });
   return out;
 }

@@ -42,9 +42,16 @@ inline constexpr std::string_view udp = "udp";
 
 /// Returns "rule 'db-in'".
 [[nodiscard]] std::string rule_label(std::string_view name);
-/// Returns the names of the rules that apply only on that network.
-[[nodiscard]] std::vector<std::string> rules_of_network(const machine::tables& t,
-                                                        std::string_view network);
+/// Returns the rule that a command names, or null. Below rule_names_level, the tenant is ignored.
+[[nodiscard]] const pb::Rule* find_rule(const machine::tables& t, std::string_view tenant,
+                                        std::string_view name);
+/// Returns the rules that `rule delete` may mean, among those that the caller sees.
+[[nodiscard]] std::vector<const pb::Rule*> rules_to_delete(const machine::tables& t,
+                                                           const pb::Command& c,
+                                                           const permissions& caller);
+/// Returns the rules that apply only on that network.
+[[nodiscard]] std::vector<const pb::Rule*> rules_of_network(const machine::tables& t,
+                                                            std::string_view network);
 /// Returns why the rule has no effect, whichever VMs exist, or an empty string.
 [[nodiscard]] std::string warning_for(const pb::Rule& r, const rule_table& rules,
                                       const network_table& networks);

@@ -210,9 +210,11 @@ bool check_no_rules(const command_context& w, const std::string& name, const cha
   const auto rules = rules_of_network(w.tables, name);
   if (w.level() < network_checks_level || rules.empty()) return true;
   const auto more = rules.size() == 1 ? "" : " and " + std::to_string(rules.size() - 1) + " more";
-  refuse(answer, errc::invalid_state,
-         network_label(name) + relation + "rule " + quote(rules.front()) + more,
-         "`rule delete " + rules.front() + "` first; see `rule list`");
+  const auto& first = *rules.front();
+  const auto shown =
+      (first.to_tenant() == default_tenant ? "" : first.to_tenant() + "/") + first.name();
+  refuse(answer, errc::invalid_state, network_label(name) + relation + rule_label(shown) + more,
+         "`rule delete " + shown + "` first; see `rule list`");
   return false;
 }
 

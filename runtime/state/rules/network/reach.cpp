@@ -248,7 +248,7 @@ class reach_explainer {
   }
 
   /// Returns the first matching rule with that action, or null.
-  [[nodiscard]] const pb::Rule* find_rule(bool outbound, bool is_deny, const connection& c) const {
+  [[nodiscard]] const pb::Rule* matching_rule(bool outbound, bool is_deny, const connection& c) const {
     const auto& own = outbound ? c.from : c.to;
     const auto& peer = outbound ? c.to : c.from;
     const auto has_peer = [&](const pb::Rule& rule) {
@@ -275,7 +275,7 @@ class reach_explainer {
   }
 
   bool passes_deny_rules(bool outbound, const connection& c) {
-    const auto* rule = find_rule(outbound, true, c);
+    const auto* rule = matching_rule(outbound, true, c);
     return rule == nullptr || deny(rule_text(*rule) + " denies traffic to " + destination_text(c));
   }
 
@@ -322,7 +322,7 @@ class reach_explainer {
       add_line("traffic to " + destination_text(c) + " is allowed: the port is published");
       return true;
     }
-    const auto* rule = find_rule(outbound, false, c);
+    const auto* rule = matching_rule(outbound, false, c);
     if (rule != nullptr) add_line(rule_text(*rule) + " allows traffic to " + destination_text(c));
     return rule != nullptr || passes_policy(outbound, c);
   }

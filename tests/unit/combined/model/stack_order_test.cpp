@@ -235,6 +235,11 @@ TEST_F(stack_order, no_vm_starts_if_a_rule_that_protects_it_has_failed) {
   EXPECT_TRUE(has_vm("web"));
 }
 
+TEST_F(stack_order, two_tenants_have_rules_of_one_name) {
+  expect_change("rules: {in: {port: 1}, shop/in: {port: 2}, crm/in: {port: 3}}",
+                "rules: {in: {port: 4, tenant: shop}, crm/in: {port: 3}}");
+}
+
 TEST_F(stack_order, the_callers_own_role_goes_last_and_stays_after_a_failure) {
   ASSERT_THAT(apply("grants: {ann: {'*': admin}, bob: {'*': admin}}"), HasSubstr("2 created"));
   c.user = "ann";

@@ -106,6 +106,40 @@ TEST_F(firewall, an_explanation_does_not_name_the_vms_and_rules_of_other_tenants
               HasSubstr("the outbound policy of another tenant's network is deny"));
 }
 
+TEST_F(firewall, each_tenant_has_its_own_names_for_rules) {
+  ok("access grant alice operator --tenant shop");
+  ok("rule create db-in --tenant crm --port 1");
+  EXPECT_EQ(refusal("rule delete db-in", "alice"), "there is no rule 'db-in'");
+  EXPECT_EQ(refusal("rule delete crm/db-in", "alice"), "there is no rule 'db-in'");
+  ok("rule create shop/db-in --port 2", "alice");
+  EXPECT_EQ(refusal("rule create db-in --tenant shop", "alice"), "rule 'db-in' exists");
+  ok("rule create db-in-2");
+  const auto first = ok("rule list --limit 1").rules();
+  EXPECT_EQ(first.items(0).to_tenant(), "crm");
+  EXPECT_EQ(ok("rule list --after " + first.next()).rules().items(0).to_tenant(), "shop");
+  EXPECT_EQ(ok("rule list --after db-in").rules().items(0).name(), "db-in-2");
+  EXPECT_EQ(refusal("rule delete db-in"), "several tenants have a rule 'db-in'");
+  EXPECT_EQ(refusal("rule delete db-in --tenant default"), "there is no rule 'db-in'");
+  ok("rule delete db-in", "alice");
+  EXPECT_EQ(ok("rule list").rules().items(0).ports(0).first(), 1U);
+  ok("rule delete db-in");
+  EXPECT_EQ(ok("rule list").rules().items_size(), 1);
+}
+
+TEST_F(firewall, a_conflict_names_nothing_of_another_tenant) {
+  ok("access grant alice operator --tenant shop");
+  run_vm("secret", 1, "--ip 10.77.0.9 --mac 52:54:00:00:00:09 --publish 8081:80");
+  run_vm("secret-too", 1, "--network lan --ip 10.99.0.105");
+  ok("service create secret --select a=b --publish 8082:80");
+  ok("service create secret-too --select a=b --publish 80:80 --network lan --ip 10.99.0.50");
+  for (const std::string line :
+       {"vm create a --ip 10.77.0.9", "vm create a --mac 52:54:00:00:00:09",
+        "vm create a --network lan --ip 10.99.0.105", "vm create a --port 8081:80",
+        "vm create a --port 8082:80",
+        "service create a --select a=b --publish 80:80 --network lan --ip 10.99.0.50"})
+    EXPECT_THAT(refusal(line + " --tenant shop", "alice"), HasSubstr("another")) << line;
+}
+
 TEST_F(firewall, an_explanation_knows_the_fixed_rules_and_stopped_vms) {
   EXPECT_EQ(explain("web --reach 10.99.0.2:7001"), "no | VMs cannot reach the nodes' ports");
   EXPECT_THAT(explain("web --reach 10.99.0.2:4789/udp"), StartsWith("no | VMs cannot send to"));

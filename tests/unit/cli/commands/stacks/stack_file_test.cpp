@@ -65,7 +65,7 @@ TEST(stack_files, profiles_and_the_tenant_apply_to_all_files) {
                     "tenant: shop\nprofiles:\n  p: {vcpus: 1, cpu: host, label: {a: 1, b: 2}}\n"
                     "  q: {vcpus: 2}"}}),
       "vm shop/w-1 label:a=1 label:b=3 vcpus:2\nvm shop/w-2 label:a=1 label:b=3 vcpus:2\n"
-      "vm lab/x\nrule r tenant:shop\ngrant group:Ops in shop role:viewer\n"
+      "vm lab/x\nrule shop/r\ngrant group:Ops in shop role:viewer\n"
       "grant bob in lab role:admin\n");
 }
 
