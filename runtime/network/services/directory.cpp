@@ -1,8 +1,11 @@
 #include "runtime/network/services/directory.hpp"
 
+#include <algorithm>
+
 #include "messages/domain/identity.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/guard/shared/tap.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 
 namespace blixard::network {
@@ -19,6 +22,7 @@ subnet6 subnet6_for(ipv6 address, const ipv4_range& subnet) {
 
 directory::directory(const desired_state& all, const host& here)
     : all_(static_cast<const state::host_view&>(all)),
+      range6_(all.range6()),
       unavailable_networks_(here.unavailable_networks) {
   all.each_nearby_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != here.self) return;
@@ -54,6 +58,15 @@ std::optional<ipv6> directory::address6_of(const pb::Vm& vm, const pb::Nic& nic)
   return nic.has_lan() || has_ipv6(all_, vm) ? parse_ipv6(nic.address6()) : std::nullopt;
 }
 
+bool directory::may_learn(const slot& caller, const pb::Vm& vm, const pb::Nic& nic) const {
+  if (vm.spec().tenant() == caller.tenant) return true;
+  const auto* client = all_.names.find(state::vm_name{caller.tenant, caller.offered.hostname});
+  return client != nullptr && std::ranges::any_of((*client)->nics(), [&](const pb::Nic& own) {
+           return state::rules_admit(all_.of<state::rule_table>(), {**client, own}, {vm, nic},
+                                     range6_);
+         });
+}
+
 std::optional<name_addresses> directory::look_up(const slot& caller, std::string_view name) const {
   if (name != vm_domain && !name.ends_with("." + std::string{vm_domain})) return std::nullopt;
   name.remove_suffix(std::min(name.size(), vm_domain.size() + 1));
@@ -67,7 +80,7 @@ std::optional<name_addresses> directory::look_up(const slot& caller, std::string
   name_addresses same_network, all;
   for (const auto& nic : (*found)->nics()) {
     const auto address = parse_ipv4(nic.address());
-    if (!address || unavailable_networks_.contains(nic.network())) continue;
+    if (!address || unavailable_networks_.contains(nic.network()) || !may_learn(caller, **found, nic)) continue;
     auto& to = nic.network() == caller.network ? same_network : all;
     to.addresses.push_back(*address);
     if (const auto address6 = address6_of(**found, nic)) to.addresses6.push_back(*address6);

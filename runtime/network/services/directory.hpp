@@ -2,7 +2,7 @@
 // names of all VMs. Pure.
 //
 //   db.vm.internal        the VM `db` in the client's own tenant
-//   db.shop.vm.internal   the VM `db` in the tenant `shop`
+//   db.shop.vm.internal   the VM `db` in the tenant `shop`, if a rule of `shop` admits the client
 #pragma once
 
 #include <map>
@@ -42,16 +42,18 @@ class directory {
   /// Keyed by interface name.
   [[nodiscard]] const std::map<std::string, slot>& slots() const noexcept { return slots_; }
   /// Resolves `name` for the VM `caller`, preferring addresses on the caller's network. Returns
-  /// nullopt if the name is outside the VM domain, and an empty list if the VM does not exist or is
-  /// unhealthy.
+  /// nullopt if the name is outside the VM domain, and an empty list if the VM does not exist, is
+  /// unhealthy, or is hidden from the caller.
   [[nodiscard]] std::optional<name_addresses> look_up(const slot& caller,
                                                       std::string_view name) const;
 
  private:
+  [[nodiscard]] bool may_learn(const slot& caller, const pb::Vm& vm, const pb::Nic& nic) const;
   /// Returns nothing if the VM's node has no IPv6.
   [[nodiscard]] std::optional<ipv6> address6_of(const pb::Vm& vm, const pb::Nic& nic) const;
 
   state::host_view all_;
+  std::string range6_;
   std::set<std::string> unavailable_networks_;
   std::map<std::string, slot> slots_;
 };

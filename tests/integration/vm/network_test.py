@@ -114,7 +114,12 @@ class Network(Case):
             self.wait_for_ping(third, web, "db")
             self.wait_for_ping(third, db, "web")
             self.assertIn("NXDOMAIN", run_in_guest(first, web, "nslookup nobody.vm.internal"))
-            self.assertIn(other, run_in_guest(first, web, "nslookup db.shop.vm.internal"))
+        with self.subTest("another tenant's name resolves only by a rule of that tenant"):
+            self.assertEqual(run_in_guest(first, web, "nslookup -type=a db.shop.vm.internal"),
+                             run_in_guest(first, web, "nslookup -type=a no.shop.vm.internal").replace("no.", "db."))
+            self.assertNotIn("shop", run_in_guest(first, web, f"nslookup {other}"))
+            cluster.ok("rule", "create", "in", "--tenant", "shop", "--from-tenant", "default", "--port", "5432")
+            eventually("it resolves", lambda: other in run_in_guest(first, web, "nslookup db.shop.vm.internal"))
         with self.subTest("vm explain reports whether a port is reachable"):
             def explain_reach(target):
                 return "\n".join(cluster.ok("vm", "explain", "web", "--reach", target)["lines"])

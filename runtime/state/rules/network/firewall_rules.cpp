@@ -110,6 +110,18 @@ bool can_take_effect(const pb::Rule& r, pb::Answer& answer) {
   return true;
 }
 
+/// Returns true if `outer` matches all protocols and ports that `inner` matches.
+bool covers_ports(const pb::Rule& outer, const pb::Rule& inner) {
+  const auto has_ports = [&](const pb::PortRange& p) {
+    return std::ranges::any_of(outer.ports(), [&](const pb::PortRange& o) {
+      return o.first() <= p.first() && p.last() <= o.last();
+    });
+  };
+  return (outer.protocol() == any || outer.protocol() == inner.protocol()) &&
+         (outer.ports().empty() ||
+          (!inner.ports().empty() && std::ranges::all_of(inner.ports(), has_ports)));
+}
+
 /// Returns true if all traffic that `inner` matches is also matched by `outer`.
 bool covers(const pb::Rule& outer, const pb::Rule& inner) {
   const auto has_all = [](const auto& have, const auto& wanted) {
@@ -118,17 +130,10 @@ bool covers(const pb::Rule& outer, const pb::Rule& inner) {
           have, [&](const auto& l) { return l.key() == w.key() && l.value() == w.value(); });
     });
   };
-  const auto has_ports = [&](const pb::PortRange& p) {
-    return std::ranges::any_of(outer.ports(), [&](const pb::PortRange& o) {
-      return o.first() <= p.first() && p.last() <= o.last();
-    });
-  };
   if (outer.outbound() != inner.outbound() || outer.to_tenant() != inner.to_tenant() ||
       !has_all(inner.to(), outer.to()) ||
       (!outer.network().empty() && outer.network() != inner.network()) ||
-      (outer.protocol() != any && outer.protocol() != inner.protocol()) ||
-      (!outer.ports().empty() &&
-       (inner.ports().empty() || !std::ranges::all_of(inner.ports(), has_ports))))
+      !covers_ports(outer, inner))
     return false;
   if (outer.from_addresses().empty())
     return inner.from_addresses().empty() && outer.from_tenant() == inner.from_tenant() &&
@@ -294,6 +299,25 @@ std::optional<ip_range> peer_prefix(const pb::Rule& rule, std::string_view range
   const auto four = is_6 && rule.deny() ? parse_subnet(text) : std::nullopt;
   if (!four) return std::nullopt;
   return prefix_of(*four) == 0 ? everything : parse_prefix(ipv6_for(range6, *four));
+}
+
+bool rules_admit(const rule_table::tree& rules, const vm_nic& from, const vm_nic& to,
+                 std::string_view range6) {
+  return std::ranges::any_of(std::array{false, true}, [&](bool is_6) {
+    const auto address = parse_ip(address_of(from.nic, is_6));
+    if (!address) return false;
+    std::vector<const pb::Rule*> allowing, denying;
+    for (const auto& i : rules) {
+      const auto& rule = *i.message;
+      if (rule.outbound() || !is_protected(rule, to.vm, to.nic)) continue;
+      const auto prefix = peer_prefix(rule, range6, is_6);
+      if (prefix ? prefix->has(*address) : is_peer(rule, from.vm, from.nic))
+        (rule.deny() ? denying : allowing).push_back(&rule);
+    }
+    return std::ranges::any_of(allowing, [&](const pb::Rule* allow) {
+      return std::ranges::none_of(denying, [&](auto* deny) { return covers_ports(*deny, *allow); });
+    });
+  });
 }
 
 bool check_enforceable(const command_context& w, bool on_bridges, pb::Answer& answer) {

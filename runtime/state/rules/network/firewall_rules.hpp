@@ -28,6 +28,16 @@ inline constexpr std::string_view user_mode_network = "nat";
 /// prefix also covers the corresponding addresses in `range6`, the cluster's IPv6 range.
 [[nodiscard]] std::optional<ip_range> peer_prefix(const pb::Rule& rule, std::string_view range6,
                                                   bool is_6);
+
+struct vm_nic {
+  const pb::Vm& vm;
+  const pb::Nic& nic;
+};
+/// Returns true if an inbound rule of `to` allows traffic from the assigned addresses of `from`,
+/// and no single deny rule overrides it.
+[[nodiscard]] bool rules_admit(const rule_table::tree& rules, const vm_nic& from, const vm_nic& to,
+                               std::string_view range6);
+
 // As pb::Rule.protocol.
 inline constexpr std::string_view tcp = "tcp";
 inline constexpr std::string_view udp = "udp";

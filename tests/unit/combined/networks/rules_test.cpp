@@ -1,5 +1,6 @@
 // Tests which firewall rules and policies are accepted, and how `vm explain --reach` describes
 // them. packets_test.cpp compares its verdicts with the kernel's.
+#include "runtime/network/services/directory.hpp"
 #include "tests/unit/combined/networks/typed_cluster.hpp"
 
 namespace blixard::lan_tests {
@@ -124,6 +125,32 @@ TEST_F(firewall, each_tenant_has_its_own_names_for_rules) {
   EXPECT_EQ(ok("rule list").rules().items(0).ports(0).first(), 1U);
   ok("rule delete db-in");
   EXPECT_EQ(ok("rule list").rules().items_size(), 1);
+}
+
+TEST_F(firewall, dns_has_only_the_names_of_other_tenants_that_their_rules_allow) {
+  const auto client = run_vm("client", 1, "--tenant shop --label role=app --ip 10.77.0.9");
+  const auto resolves_with = [&](const std::vector<std::string>& rules) {
+    for (std::size_t i = 0; i < rules.size(); ++i)
+      ok("rule create r" + std::to_string(i) + " " + rules[i]);
+    network::desired_state all{node_id{1}};
+    all.advance(f.sm.for_hosts(), [](auto, auto) {});
+    for (std::size_t i = 0; i < rules.size(); ++i) ok("rule delete r" + std::to_string(i));
+    const network::directory names{all, {.self = node_id{1}}};
+    const auto found = names.look_up(names.slots().at("bxt0a4d0009"), "web.default.vm.internal");
+    return !found->addresses.empty() || !found->addresses6.empty();
+  };
+  EXPECT_FALSE(resolves_with({}));
+  EXPECT_TRUE(resolves_with({"--from-tenant shop --from role=app --to role=web --port 80"}));
+  EXPECT_TRUE(resolves_with({"--from-address 10.77.0.8/30"}));
+  EXPECT_TRUE(resolves_with({"--from-address " + client.nics(0).address6()}));
+  EXPECT_TRUE(resolves_with({"--from-tenant shop", "--deny --from-tenant shop --port 22"}));
+  EXPECT_FALSE(resolves_with({"--from-tenant shop --port 22", "--deny --from-address 10.77.0.9"}));
+  for (const auto* rule :
+       {"--from-tenant shop --from role=db", "--from-tenant shop --to role=nas",
+        "--from-tenant crm", "--from-address 10.77.0.8", "--deny --from-tenant shop",
+        "--outbound --to-tenant shop", "--tenant shop --outbound --to-tenant default",
+        "--tenant shop --from-tenant default"})
+    EXPECT_FALSE(resolves_with({rule})) << rule;
 }
 
 TEST_F(firewall, a_conflict_names_nothing_of_another_tenant) {

@@ -598,7 +598,7 @@ TEST_F(host_plan, names_are_resolved_in_the_callers_tenant) {
   const auto d = directory_for(all(), {.self = node_id{1}});
   const auto& web = d.slots().at("bxt0a4d0002");
   EXPECT_EQ(d.look_up(web, "db.vm.internal")->addresses, (std::vector<ipv4>{0x0a4d0003}));
-  EXPECT_EQ(d.look_up(web, "db.shop.vm.internal")->addresses, (std::vector<ipv4>{0x0a4d0004}));
+  EXPECT_EQ(d.look_up(web, "db.shop.vm.internal")->addresses, std::vector<ipv4>{});
   EXPECT_EQ(d.look_up(web, "nobody.vm.internal")->addresses, std::vector<ipv4>{});
   EXPECT_EQ(d.look_up(web, "vm.internal")->addresses, std::vector<ipv4>{});
   EXPECT_FALSE(d.look_up(web, "example.org"));
