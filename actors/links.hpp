@@ -145,6 +145,8 @@ struct shared_info {
   std::atomic<std::uint64_t> image_bandwidth{0};
   /// Whether the default guest is installed on this host. Writer: VM actor.
   std::atomic<bool> has_guest{true};
+  /// The addresses of this host and of its NFS servers; null until they are read. Writer: VM actor.
+  atomic_value<pb::HostAddresses> host_addresses;
   /// When this node's certificate expires, in Unix time; 0 if it has none. Writer: node.cpp.
   std::atomic<std::int64_t> certificate_ends{0};
   /// Replaces the record with which this node registers; usually null. Writer: kvm_watch.

@@ -291,6 +291,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vm_crashes, "blixard_vm_crashes_total", counter, none, "Times a VM on this node exited unexpectedly or failed to start.") \
   X(vm_adopted, "blixard_vm_adopted_total", counter, none, "Running VMs that this node process found at startup and took over.") \
   X(vm_lease_kills, "blixard_vm_lease_kills_total", counter, none, "VMs killed because this node's lease expired.") \
+  X(vm_host_access_blocked, "blixard_vm_host_access_blocked_total", counter, none, "Blocked attempts of this node's guests to reach a host, or an NFS server of their host.") \
   X(vm_qmp_timeouts, "blixard_vm_qmp_timeouts_total", counter, none, "QMP commands to QEMU that timed out.") \
   X(vm_migrations_arrived, "blixard_vm_moves_arrived_total", counter, none, "Successful live migrations to this node.") \
   X(vm_migrations_failed, "blixard_vm_moves_failed_total", counter, none, "Failed live migrations, after which the VM stayed on this node or was restarted on it.") \

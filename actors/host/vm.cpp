@@ -13,6 +13,8 @@
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/disks/replication/entries.hpp"
 #include "runtime/net/io/loop.hpp"
+#include "runtime/network/host/host_network.hpp"
+#include "runtime/network/host/own_addresses.hpp"
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -69,6 +71,9 @@ void vm_manager::bind(metrics::registry& r) {
   counted.operator()<metric::vm_adopted>(&vm::supervisor_stats::adopted);
   counted.operator()<metric::vm_lease_kills>(&vm::supervisor_stats::lease_kills);
   counted.operator()<metric::vm_qmp_timeouts>(&vm::supervisor_stats::qmp_timeouts);
+  bindings_.push_back(r.bind<metric::vm_host_access_blocked>([host = info_.network] {
+    return host == nullptr ? 0 : static_cast<double>(host->blocked_host_access());
+  }));
 }
 
 vm_manager::behavior_type vm_manager::make_behavior() {
@@ -326,13 +331,16 @@ void vm_manager::report_files() {
   propose_throttled(c);
 }
 
-/// Checks the default guest and the free disk space, both of which can change while the node runs.
+/// Checks the default guest, the addresses and the free disk space, which can change while the node
+/// runs.
 void vm_manager::check_host() {
   const auto now = net::monotonic_ns();
   if (now - host_checked_ns_ < host_check_interval_ns) return;
   host_checked_ns_ = now;
   info_.has_guest.store(vm::default_guest().has_value(), std::memory_order_relaxed);
   if (info_.data_dir.empty()) return;
+  info_.host_addresses.store(
+      std::make_shared<const pb::HostAddresses>(network::read_host_addresses()));
   const auto before = info_.data_dir_space.load(std::memory_order_relaxed);
   info_.data_dir_space.store(storage::check_free_space(info_.data_dir, before),
                              std::memory_order_relaxed);

@@ -18,6 +18,7 @@
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/net/io/loop.hpp"
 #include "runtime/network/host/host_network.hpp"
+#include "runtime/network/host/own_addresses.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
@@ -314,6 +315,9 @@ consensus::registration::moment node_state::moment() const {
   std::vector<std::string> problems;
   if (info_.network != nullptr)
     for (const auto& one : info_.network->problems()) problems.push_back(vm::clean_line(one));
+  auto addresses = info_.host_addresses.load();
+  if (addresses && addresses->is_truncated())
+    problems.emplace_back(network::too_many_addresses_message);
   const auto lans = info_.network != nullptr ? info_.network->lans() : pb::NodeLans{};
   return {.now_ns = net::monotonic_ns(),
           .boottime_ns = net::boottime_ns(),
@@ -329,6 +333,7 @@ consensus::registration::moment node_state::moment() const {
           .network_reason = vm::clean_line(self_->network_reason()),
           .network_problems = std::move(problems),
           .lans = lans ? std::make_shared<const pb::NodeLans>(*lans) : nullptr,
+          .host_addresses = std::move(addresses),
           .has_maintenance_hook = host_agent_.has_hook(),
           .drive = raft ? raft->drive : drive_status{}};
 }

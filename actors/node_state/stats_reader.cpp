@@ -6,6 +6,7 @@
 #include "actors/node_state/state_reader.hpp"
 #include "actors/post.hpp"
 #include "actors/watchdog.hpp"
+#include "runtime/network/host/host_network.hpp"
 #include "runtime/state/core/permissions.hpp"
 #include "runtime/stats/recorder.hpp"
 
@@ -37,13 +38,17 @@ void state_reader::answer_stats(const origin& from, const pb::Query& q, const fr
   pb::Answer head;
   complete_header(head);
   head.set_index(machine_.applied_index().value());
-  auto make = [recorder, head, vm, wanted = q.top(), caller = machine_.permissions_of(q.who())] {
+  const auto blocked = info_.network != nullptr ? info_.network->blocked_host_access() : 0;
+  auto make = [recorder, head, vm, blocked, wanted = q.top(),
+               caller = machine_.permissions_of(q.who())] {
     const auto sees = [&caller](std::string_view tenant) { return caller.sees(tenant); };
     auto a = head;
     if (vm)
       *a.mutable_figures() = recorder->of(*vm, stats::this_moment());
     else
       *a.mutable_top() = recorder->top(wanted, sees, stats::this_moment());
+    if (!a.top().nodes().empty())
+      a.mutable_top()->mutable_nodes(0)->set_blocked_host_access(blocked);
     return a;
   };
   system_.spawn<stats_reader>(to_, from, stats_reader::answer_fn{std::move(make)});

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -41,7 +42,7 @@ std::uint32_t registration::former_lease_seconds(const moment& at,
 
 // A registered node updates its record when its longer lease has run out, when the default guest
 // was created or deleted (placement depends on it), when its certificate's expiry changed, when its
-// maintenance hook was installed or removed, or when the state of its networks changed. It keeps
+// maintenance hook was installed or removed, or when its networks or addresses changed. It keeps
 // its incarnation, because a new one ends the node's tasks.
 slice registration::register_node(const state::machine& m, const moment& at) {
   if (m.inventory()->level < limits::level_min) return {};
@@ -56,13 +57,17 @@ slice registration::register_node(const state::machine& m, const moment& at) {
       known && at.lans &&
       (known->lans().SerializeAsString() != at.lans->SerializeAsString() ||
        (!known->has_lans() && state::reach_of(*known).who != pb::Node::REACH_NONE));
-  const bool is_update =
-      known && (shortens_lease || lans_changed || known->guest_missing() != at.guest_missing ||
-                known->certificate_ends() != at.certificate_ends ||
-                known->has_maintenance_hook() != at.has_maintenance_hook ||
-                known->accelerator() != self_->accelerator() ||
-                known->network_reason() != network.network_reason() ||
-                !std::ranges::equal(known->troubles(), network.troubles()));
+  const bool reports_addresses = at.host_addresses && m.inventory()->level >= host_protection_level;
+  const bool addresses_changed =
+      known && reports_addresses &&
+      known->host_addresses().SerializeAsString() != at.host_addresses->SerializeAsString();
+  const bool is_update = known && (shortens_lease || lans_changed || addresses_changed ||
+                                   known->guest_missing() != at.guest_missing ||
+                                   known->certificate_ends() != at.certificate_ends ||
+                                   known->has_maintenance_hook() != at.has_maintenance_hook ||
+                                   known->accelerator() != self_->accelerator() ||
+                                   known->network_reason() != network.network_reason() ||
+                                   !std::ranges::equal(known->troubles(), network.troubles()));
   // A node that was declared down for its hung drive stays down until that responds.
   if (stopping_ || at.drive.is_hung() || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
@@ -86,6 +91,7 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   node.set_network_reason(network.network_reason());
   *node.mutable_troubles() = network.troubles();
   if (at.lans) *node.mutable_lans() = *at.lans;
+  if (reports_addresses) *node.mutable_host_addresses() = *at.host_addresses;
   // The local state may be out of date. If the normal lease has been shortened since, the lease
   // page still holds a lease of the former length.
   node.set_lease_seconds(injected(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));

@@ -49,6 +49,7 @@ class registration {
     std::string network_reason;         // why the node uses its network mode
     std::vector<std::string> network_problems;  // conflicts with other software on the host
     std::shared_ptr<const pb::NodeLans> lans = nullptr;  // null until the node has looked at them
+    std::shared_ptr<const pb::HostAddresses> host_addresses = nullptr;  // likewise
     bool has_maintenance_hook = false;
     drive_status drive = {};
 

@@ -236,6 +236,7 @@ void host_network::handle_wakeup(wakeup&& o) {
     missing.erase(component::table);  // there is no evidence of interference
   report_missing(missing, o.changes);
   inspect_firewalls(o, is_full_check);
+  if (o.is_poll_due && !plan_.taps.empty()) count_blocked_host_access();
 }
 
 void host_network::report_missing(const std::set<component>& missing,
@@ -358,7 +359,7 @@ void host_network::inspect_kernel() {
 
 /// Reports when a VM has reached its connection limit, because the cause is invisible in the guest.
 std::vector<std::string> host_network::connection_limit_problems() {
-  const auto refused_now = refused_flows();
+  const auto refused_now = refused_flows("crowded");
   if (refused_now <= std::exchange(refused_flows_, refused_now)) return {};
   return {
       "a VM on this node has reached its connection limit, so new connections are rejected: the "
@@ -366,6 +367,12 @@ std::vector<std::string> host_network::connection_limit_problems() {
       std::to_string(here_.connections_max) +
       ", divided equally among its addresses; raise `sysctl net.netfilter.nf_conntrack_max` to "
       "allow more"};
+}
+
+void host_network::count_blocked_host_access() {
+  const auto now = refused_flows("blocked");
+  const auto before = std::exchange(blocked_in_tables_, now);
+  blocked_total_ += now < before ? now : now - before;  // rewriting a table resets its counter
 }
 
 /// Checks for blocking firewalls. The result is only reported and does not affect the plan.

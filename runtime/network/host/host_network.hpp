@@ -3,6 +3,7 @@
 // them into batches, computes a plan and applies it.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <map>
@@ -47,6 +48,9 @@ class host_network {
   [[nodiscard]] std::vector<std::string> problems();
   /// Returns what this host can do on LANs; nothing until it has seen the state. Thread-safe.
   [[nodiscard]] std::optional<pb::NodeLans> lans();
+  /// Returns how many attempts of guests to use their host's access were blocked, as of the last
+  /// poll. Never decreases. Thread-safe.
+  [[nodiscard]] std::uint64_t blocked_host_access() const { return blocked_total_.load(); }
   /// Tells `addresses` which floating addresses the firewall covers. Call it before update().
   void cover(std::shared_ptr<floating_addresses> addresses);
   /// Tests whether a VM on this host listens on the port, and returns the result as a message.
@@ -80,6 +84,7 @@ class host_network {
   void report_lans();
   void inspect_firewalls(const wakeup& o, bool is_full_check);
   [[nodiscard]] std::vector<std::string> connection_limit_problems();
+  void count_blocked_host_access();
   void report_problems(std::vector<std::string>& known, std::vector<std::string> found);
   void stop();
   /// Returns the host ports that must be forwarded into the private namespace.
@@ -105,7 +110,9 @@ class host_network {
   bool kernel_probed_ = false;
   std::map<std::string, steady::time_point> arrivals_;  // taps, and when they were last incoming
   std::uint64_t refused_flows_ = 0;  // connections rejected by the per-VM limit, at the last check
-  pb::NodeLans bridges_;             // the last bridge_report()
+  std::uint64_t blocked_in_tables_ = 0;           // the counter `blocked`, at the last poll
+  std::atomic<std::uint64_t> blocked_total_ = 0;  // written only by the thread
+  pb::NodeLans bridges_;                          // the last bridge_report()
   // The problems last reported: conflicts, blocking firewalls, interference by other programs, and
   // VMs at their connection limit.
   std::vector<std::string> conflicts_, firewall_problems_, interference_problems_,

@@ -1,9 +1,7 @@
 #include "runtime/network/host/reconciler.hpp"
 
 #include <fcntl.h>
-#include <ifaddrs.h>
 #include <net/if.h>
-#include <netinet/in.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -23,6 +21,7 @@
 #include "runtime/guard/shared/tap.hpp"
 #include "runtime/network/host/kernel_settings.hpp"
 #include "runtime/network/host/links.hpp"
+#include "runtime/network/host/own_addresses.hpp"
 #include "runtime/network/host/sysctl_files.hpp"
 #include "runtime/network/plan/filter_change.hpp"
 #include "runtime/network/plan/tools.hpp"
@@ -68,22 +67,6 @@ bool is_tunnel_link(const std::string& link) {
   return std::ranges::find(tunnel_links, link) != tunnel_links.end();
 }
 
-/// Returns the host's addresses as raw bytes in network order.
-std::set<std::string> own_addresses() {
-  std::set<std::string> out;
-  ifaddrs* all = nullptr;
-  if (::getifaddrs(&all) != 0) return out;
-  for (const auto* one = all; one != nullptr; one = one->ifa_next) {
-    if (one->ifa_addr == nullptr) continue;
-    if (one->ifa_addr->sa_family == AF_INET)
-      out.emplace(raw_bytes(reinterpret_cast<const sockaddr_in*>(one->ifa_addr)->sin_addr));
-    if (one->ifa_addr->sa_family == AF_INET6)
-      out.emplace(raw_bytes(reinterpret_cast<const sockaddr_in6*>(one->ifa_addr)->sin6_addr));
-  }
-  ::freeifaddrs(all);
-  return out;
-}
-
 /// Returns true if a tap has the sysctls that make_tap() sets.
 bool is_tap_configured(const link_state& l, bool has_ipv6) {
   return l.proxy_arp && l.arp_ignore == tap_arp_ignore && l.has_ipv6 == has_ipv6 &&
@@ -115,7 +98,8 @@ bool has_empty_chain(const std::string& table) {
 
 /// The returned checkers hold references into `wanted`.
 std::vector<flow_checker> checkers_for(const plan& wanted) {
-  const auto own = own_addresses();
+  std::set<std::string> own;
+  for (const auto& one : read_link_addresses()) own.insert(bytes_of(one.address));
   std::vector<flow_checker> checkers;
   checkers.reserve(wanted.policies.size());
   for (const auto& w : wanted.policies) checkers.emplace_back(w, own);
@@ -499,11 +483,14 @@ void reconciler::set_bridge_filter(ruleset wanted) {
 
 /// Deletes conntrack entries that contradict the plan. The first packet of a connection determines
 /// its NAT mapping, so a busy connection would otherwise keep reaching a VM's old location, or keep
-/// the state that it got while the table was missing.
-void reconciler::delete_invalid_flows(const plan& wanted) {
+/// the state that it got while the table was missing. Connections to the hosts are deleted only in
+/// that case, because those from before host_protection_level stay open.
+void reconciler::delete_invalid_flows(const plan& wanted, bool was_table_missing) {
   const auto checkers = checkers_for(wanted);
   const auto deleted = delete_flows([&](const flow& f) {
-    return std::ranges::any_of(checkers, [&](const flow_checker& j) { return !j.is_valid(f); });
+    return std::ranges::any_of(checkers, [&](const flow_checker& j) {
+      return !j.is_valid(f) || (was_table_missing && j.lacks_host_access(f));
+    });
   });
   if (deleted != 0)
     add_notice(
@@ -543,7 +530,7 @@ void reconciler::apply_plan(const plan& wanted, const host& here) {
     return add_error(
         "the node's nftables table is missing, so the node does not create interfaces or routes "
         "for VMs");
-  if (!had_firewall) delete_invalid_flows(wanted);
+  if (!had_firewall) delete_invalid_flows(wanted, true);
   if (!make_links(wanted, here)) return;
   forwards_ = wanted.forwards;
   if (forwards_) enable_forwarding(wanted, here);
@@ -560,7 +547,7 @@ void reconciler::apply_plan(const plan& wanted, const host& here) {
   set_routes(wanted.routes);
   const bool published_changed = published_ != wanted.published;
   published_ = wanted.published;
-  if (had_firewall && published_changed) delete_invalid_flows(wanted);
+  if (had_firewall && published_changed) delete_invalid_flows(wanted, false);
   delete_departed_flows(wanted);
 }
 

@@ -96,7 +96,7 @@ class reconciler {
   outcome change_tables(const ruleset& from, const ruleset& to);
   void set_filter(ruleset wanted);
   void set_bridge_filter(ruleset wanted);
-  void delete_invalid_flows(const plan& wanted);
+  void delete_invalid_flows(const plan& wanted, bool was_table_missing);
   void delete_departed_flows(const plan& wanted);
   void add_error(const std::string& what) { errors_ += (errors_.empty() ? "" : "; ") + what; }
   void add_notice(const std::string& what) { notices_ += (notices_.empty() ? "" : "; ") + what; }

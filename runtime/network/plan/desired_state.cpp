@@ -38,7 +38,7 @@ std::string network_fields(const pb::Vm* known, bool may_serve) {
 }
 
 bool have_same_nodes(const state::inventory& a, const state::inventory& b) {
-  bool same = true;
+  bool same = a.level == b.level;
   state::node_tree::compare(a.nodes, b.nodes, [&](const auto* was, const auto* is) {
     return same = same && was != nullptr && is != nullptr && was->info == is->info;
   });

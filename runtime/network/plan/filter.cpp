@@ -11,8 +11,11 @@
 // to_guest   A VM accepts replies, traffic from nodes and published ports, traffic that a rule
 //            allows, and what its network's policy allows.
 // from_guest The outbound rules and policies, if there are any.
-// ports_in, ports_out, leaving
-//            NAT. Host ports are forwarded to VMs, and outbound traffic uses the host's address.
+// to_host, past_host, host_access
+//            A VM needs a rule to reach this host, or other hosts and NFS servers through it.
+// ports_in, ports_out, leaving, low_ports
+//            NAT. Host ports are forwarded to VMs, and outbound traffic uses the host's address,
+//            with a source port below 1024 only by such a rule.
 //
 // There is one table for IPv4 and, if the host has IPv6, an equivalent one for IPv6. The text lacks
 // the elements of the sets that grow with the cluster (vm_sets). Only the difference from the
@@ -44,6 +47,9 @@ struct family {
     return text;
   }
 };
+/// Matches TCP, UDP and SCTP, whose number nft would look up in /etc/protocols.
+constexpr const char* with_ports = "meta l4proto { tcp, udp, 132 } ";
+
 const family family4;
 const family family6{"ip6", "ipv6_addr", "icmpv6", icmp6_protocol};
 
@@ -81,6 +87,9 @@ class table {
     const auto endpoint_text = [&](const address_port& p) {
       return p.first + " . " + port_text(p.second);
     };
+    const auto host_port_text = [&](const host_port& p) {
+      return std::string{p.udp ? "udp" : "tcp"} + " . " + port_text(p.number);
+    };
     const auto ranges = family_.address + "; flags interval";
     auto out = isolation_sets() + format_set("inside", ranges, policy_.inside) +
                format_set("natted", ranges, policy_.natted) +
@@ -91,12 +100,16 @@ class table {
                format_collection(
                    "set", "seats", "ifname . " + family_.address, policy_.slots,
                    [](const auto& slot) { return "\"" + slot.second + "\" . " + slot.first; });
-    out += format_collection("map", "published",
-                             "inet_proto . inet_service : " + family_.address + " . inet_service",
-                             policy_.published, [&](const auto& p) {
-                               return std::string{p.first.udp ? "udp" : "tcp"} + " . " +
-                                      port_text(p.first.number) + " : " + endpoint_text(p.second);
-                             });
+    out += format_set("host_addresses", family_.address, policy_.host_addresses) +
+           format_collection("set", "nfs", family_.address + " . inet_service", policy_.nfs_ports,
+                             endpoint_text) +
+           format_collection("set", "served", "inet_proto . inet_service", policy_.served,
+                             host_port_text) +
+           "  counter blocked { packets 0 bytes 0 }\n";
+    out += format_collection(
+        "map", "published", "inet_proto . inet_service : " + family_.address + " . inet_service",
+        policy_.published,
+        [&](const auto& p) { return host_port_text(p.first) + " : " + endpoint_text(p.second); });
     out += format_collection(
         "map", "forwarded", "inet_service : " + family_.address + " . inet_service",
         policy_.forwarded,
@@ -287,31 +300,75 @@ class table {
     iifname . oifname . ether daddr @routed drop
     iifname "bxt*" IP daddr . tcp dport @members reject with tcp reset
 )") + by_uplink +
+           (policy_.protects_hosts ? "    ct state new iifname \"bxt*\" jump past_host\n" : "") +
            connection_limit("iifname", "saddr") + connection_limit("oifname", "daddr") +
            "    oifname \"bxt*\" jump to_guest\n  }\n" +
            family_.expand(
                R"(  chain from_host { type filter hook output priority filter; policy accept;
     IP daddr @remote IP daddr @inside jump denied
   }
-)") + guest_chains();
+)") + guest_chains() +
+           host_chains();
   }
 
   /// Applies the outbound rules to traffic for the host, except for what configures the guest.
   [[nodiscard]] std::string outbound_to_host() const {
-    if (!policy_.filters_outbound) return {};
+    const auto dns = policy_.gateways.empty()
+                         ? ""
+                         : "    ip daddr { " + gateway_list() +
+                               " } meta l4proto { tcp, udp } th dport 53 return\n";
     return "    iifname != \"bxt*\" return\n" +
            (family_.is_6() ? "    icmpv6 type { nd-router-solicit, nd-neighbor-solicit, "
                              "nd-neighbor-advert } return\n    udp dport 547 return\n"
-                           : "    udp dport 67 return\n    ip daddr { " + gateway_list() +
-                                 " } meta l4proto { tcp, udp } th dport 53 return\n") +
-           "    jump from_guest\n";
+                           : "    udp dport 67 return\n" + dns) +
+           (policy_.filters_outbound ? "    jump from_guest\n" : "") +
+           (policy_.protects_hosts ? "    jump to_host\n" : "");
+  }
+
+  /// Returns the rules for connections that are established, here or before a live migration.
+  static std::string known(const std::string& link, const std::string& verdict) {
+    return "    ct state established,related " + verdict + "\n    " + link + " @arrivals " +
+           tcp_continuation + " " + verdict + "\n";
+  }
+
+  /// These chains look at the destination before NAT, because other software, such as Docker, also
+  /// forwards ports of the host.
+  [[nodiscard]] std::string host_chains() const {
+    if (!policy_.protects_hosts) return {};
+    return format_chain("to_host", known("iifname", "return") + "    goto host_access\n") +
+           format_chain(
+               "past_host",
+               for_services("    ct status dnat IP daddr @lan_backends return\n") +
+                   family_.expand(
+                       R"(    IP daddr @inside IP daddr != @nodes return
+)" + known("iifname", "return") +
+                       R"(    meta l4proto { tcp, udp } IP daddr . th dport @nfs goto host_access
+    IP daddr @host_addresses meta l4proto . th dport @served return
+    ct original IP daddr @host_addresses goto host_access
+)")) +
+           format_chain("host_access",
+                        "    " + family_.icmp + " type echo-request return\n" +
+                            host_access_rules() +
+                            "    meta pkttype != host drop\n    counter name blocked " +
+                            reject_verdict() + "\n");
+  }
+  [[nodiscard]] std::string host_access_rules() const {
+    std::string out;
+    for (const auto& w : policy_.rules) {
+      if (!w.rule->host_access()) continue;
+      const auto begin = family_.expand("    IP saddr @" + w.own + " ct original IP daddr ") +
+                         prefix_text(*w.peer_range) + " ";
+      if (w.rule->ports().empty())
+        out += begin + port_match(*w.rule, family_.icmp_protocol) + "return\n";
+      // nft cannot read its own listing of a set of these ports.
+      for (const auto& range : w.rule->ports())
+        out += begin + "meta l4proto " + w.rule->protocol() + " ct original proto-dst " +
+               port_range_text(range) + " return\n";
+    }
+    return out;
   }
 
   [[nodiscard]] std::string guest_chains() const {
-    const auto known = [](const std::string& link, const std::string& verdict) {
-      return "    ct state established,related " + verdict + "\n    " + link + " @arrivals " +
-             tcp_continuation + " " + verdict + "\n";
-    };
     // The other nodes have applied the deny rules to the client's own address.
     const auto checked =
         family_.expand("    iifname @between IP saddr @nodes IP daddr @entered return\n");
@@ -350,10 +407,6 @@ class table {
         gateways.empty() ? ""
                          : "    iifname \"bxt*\" ip daddr { " + gateways +
                                " } meta l4proto { tcp, udp } th dport { 53, 67 } return\n";
-    // Prefer SNAT: the kernel deletes a masqueraded connection when its output interface changes,
-    // which happens when the VM migrates to this host.
-    const std::string source_nat =
-        policy_.self.empty() ? "masquerade\n" : "snat to " + policy_.self + "\n";
     // Every host serves a floating address to its own VMs, so that rules see their addresses.
     const auto floating =
         for_services("    IP daddr @floating fib daddr type local goto floating_ports\n");
@@ -367,19 +420,36 @@ class table {
            "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" +
            floating + skip_node_ports + services +
            (family_.is_6() ? "" : "    ip daddr 127.0.0.1 dnat ip to tcp dport map @forwarded\n") +
-           not_loopback6 + published +
-           "  }\n  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n" +
-           for_services("    ct status dnat IP daddr @lan_backends masquerade\n") +
-           (family_.is_6() ? ""
-                           : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
-                             "    ip saddr 127.0.0.0/8 oifname @between " +
-                                 source_nat) +
-           family_.expand(R"(    IP saddr @natted IP daddr != @inside masquerade
-    ct status dnat oifname @between )" +
-                          source_nat +
-                          R"(    ct status dnat IP saddr @inside oifname "bxt*" masquerade
+           not_loopback6 + published + "  }\n" + leaving();
   }
-)");
+
+  [[nodiscard]] std::string leaving() const {
+    std::string out =
+        "  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n";
+    if (policy_.protects_hosts)
+      out += family_.expand(std::string{"    "} + with_ports +
+                            "th sport < 1024 IP saddr @inside IP saddr != @nodes jump low_ports\n");
+    out += source_nat(false) + "  }\n";
+    if (!policy_.protects_hosts) return out;
+    return out + format_chain("low_ports", host_access_rules() + source_nat(true));
+  }
+
+  /// The kernel keeps a source port if it can, and never replaces a high one by a low one.
+  [[nodiscard]] std::string source_nat(bool to_high_port) const {
+    const auto begin = std::string{"    "} + (to_high_port ? with_ports : "");
+    const std::string ports = to_high_port ? ":1024-65535\n" : "\n";
+    const auto masquerade = (to_high_port ? "masquerade to " : "masquerade") + ports;
+    // Prefer SNAT: the kernel deletes a masqueraded connection when its output interface changes,
+    // which happens when the VM migrates to this host.
+    const auto self = family_.is_6() && to_high_port ? "[" + policy_.self + "]" : policy_.self;
+    const auto as_node = policy_.self.empty() ? masquerade : "snat to " + self + ports;
+    auto out = for_services(begin + "ct status dnat IP daddr @lan_backends " + masquerade);
+    if (!family_.is_6() && !to_high_port)
+      out += "    ip saddr 127.0.0.0/8 oifname \"bxt*\" " + masquerade +
+             "    ip saddr 127.0.0.0/8 oifname @between " + as_node;
+    return out + family_.expand(begin + "IP saddr @natted IP daddr != @inside " + masquerade +
+                                begin + "ct status dnat oifname @between " + as_node + begin +
+                                "ct status dnat IP saddr @inside oifname \"bxt*\" " + masquerade);
   }
 
   [[nodiscard]] std::string chains() const {

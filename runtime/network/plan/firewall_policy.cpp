@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "messages/domain/identity.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/base/text/endpoint.hpp"
@@ -13,6 +14,7 @@
 #include "runtime/network/plan/vm_selectors.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
+#include "runtime/state/rules/network/host_protection.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/network/services.hpp"
 
@@ -48,6 +50,7 @@ class policy_builder {
       const auto published = out_.published.find(forwarded.first);
       return published != out_.published.end() && published->second.first != forwarded.second.first;
     });
+    if (all_.nodes->level >= host_protection_level) protect_hosts();
     return std::move(out_);
   }
 
@@ -74,6 +77,19 @@ class policy_builder {
       return;
     out_.members.emplace(at->host, at->port);
     out_.hosts.insert(at->host);
+  }
+
+  void protect_hosts() {
+    out_.protects_hosts = true;
+    out_.host_addresses = out_.gateways;
+    const auto usual = std::ranges::find(all_.networks, default_network, &pb::Network::name);
+    for (const auto& [address, node] : state::all_host_addresses(*all_.nodes, **usual))
+      if (address.is_6 == out_.is_6) out_.host_addresses.insert(to_text(address));
+    for (const auto& [address, port] : state::nfs_ports_of(*all_.nodes, here_.self))
+      if (address.is_6 == out_.is_6) out_.nfs_ports.emplace(to_text(address), port);
+    for (const auto& [port, target] : out_.published) out_.served.insert(port);
+    for (const auto& [at, target] : out_.services)
+      if (at.first.empty() && !target.backends.empty()) out_.served.insert(at.second);
   }
 
   /// Returns an empty string if the NIC has no address in this family, or its network is
@@ -269,6 +285,26 @@ bool flow_checker::is_valid(const flow& f) const {
       ends_inside ? f.is_dnat() && (!is_local || is_in(inside_, f.from)) : is_in(natted_, f.from);
   if (needs_address && f.reply_to == f.from) return false;
   return !is_local || may_arrive(f);
+}
+
+bool flow_checker::lacks_host_access(const flow& f) const {
+  const auto from = policy_address_text(f.from);
+  const auto to = policy_address_text(f.to);
+  const std::string_view protocol = protocol_name(f);
+  if (!policy_.protects_hosts || !policy_.slots.contains(from) || protocol == state::icmp ||
+      (policy_.gateways.contains(to) && (f.to_port == 53 || f.to_port == 67)))
+    return false;
+  const bool is_protected =
+      is_host_address(f.to)
+          ? mappings_of(f).empty()
+          : (policy_.nfs_ports.contains({to, f.to_port}) && !is_in(inside_, f.to)) ||
+                (policy_.host_addresses.contains(to) && !policy_.floating.contains(to) &&
+                 !policy_.served.contains({f.to_port, f.protocol == IPPROTO_UDP}));
+  return is_protected && std::ranges::none_of(policy_.rules, [&](const policy_rule& w) {
+           return w.rule->host_access() && policy_.sets.members.at(w.own).contains(from) &&
+                  w.peer_range->has(ip_from_bytes(f.to)) &&
+                  state::matches_port(*w.rule, protocol, f.to_port);
+         });
 }
 
 bool flow_checker::has_left(const flow& f, const std::set<std::string>& addresses) const {

@@ -71,6 +71,11 @@ struct firewall_policy {
   /// Port mappings: `published` on all host addresses, `forwarded` on 127.0.0.1 only.
   std::map<host_port, address_port> published, forwarded;
   std::set<std::uint16_t> own_ports;  // the node's TCP ports, which are never mapped to a VM
+  /// What guests reach only by a rule (runtime/state/rules/network/host_protection.hpp).
+  bool protects_hosts = false;
+  std::set<std::string> host_addresses;
+  std::set<address_port> nfs_ports;
+  std::set<host_port> served;  // the ports that all hosts forward to VMs
 };
 
 /// Returns the LANs that have a firewall and are available on this host.
@@ -86,6 +91,8 @@ class flow_checker {
   /// `own` holds the host's addresses as raw bytes in network order.
   flow_checker(const firewall_policy& by, std::set<std::string> own);
   [[nodiscard]] bool is_valid(const flow& f) const;
+  /// Returns true if the `to_host` or the `past_host` chain would have blocked the flow.
+  [[nodiscard]] bool lacks_host_access(const flow& f) const;
   /// Returns true if the flow belongs to one of the departed VM `addresses` and no longer passes
   /// through this host. If the VM returned, its packets would not match the stale entry.
   [[nodiscard]] bool has_left(const flow& f, const std::set<std::string>& addresses) const;

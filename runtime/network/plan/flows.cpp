@@ -72,11 +72,11 @@ std::size_t delete_flows(const std::function<bool(const flow&)>& should_delete) 
   return deleted;
 }
 
-std::uint64_t refused_flows() {
+std::uint64_t refused_flows(const char* counter) {
   std::uint64_t all = 0;
   for (const char* family : {"ip", "ip6"}) {
     const auto listed =
-        run_tool({find_tool("nft"), "--json", "list", "counter", family, "blixard", "crowded"});
+        run_tool({find_tool("nft"), "--json", "list", "counter", family, "blixard", counter});
     all += value_at<std::uint64_t>(nlohmann::json::parse(listed.output, nullptr, false),
                                    "/nftables/1/counter/packets");
   }

@@ -29,8 +29,8 @@ struct flow {
 /// namespace. Returns the number of deleted entries.
 std::size_t delete_flows(const std::function<bool(const flow&)>& should_delete);
 
-/// Returns how many IPv4 and IPv6 connections the per-VM limit has rejected since the tables were
-/// last rewritten in full.
-[[nodiscard]] std::uint64_t refused_flows();
+/// Returns how many IPv4 and IPv6 packets a counter of our tables has seen since they were last
+/// rewritten in full.
+[[nodiscard]] std::uint64_t refused_flows(const char* counter);
 
 }  // namespace blixard::network

@@ -31,13 +31,16 @@ std::string format_chain(const std::string& name, const std::string& rules) {
   return "  chain " + name + " {\n" + rules + "  }\n";
 }
 
+std::string port_range_text(const pb::PortRange& range) {
+  // Some nft releases reject a range such as "80-80", and with it the whole table.
+  return std::to_string(range.first()) +
+         (range.last() == range.first() ? "" : "-" + std::to_string(range.last()));
+}
+
 std::string port_match(const pb::Rule& rule, const std::string& icmp) {
   std::string ports;
-  for (const auto& range : rule.ports()) {
-    ports += (ports.empty() ? "" : ", ") + std::to_string(range.first());
-    // Some nft releases reject a range such as "80-80", and with it the whole table.
-    if (range.last() != range.first()) ports += "-" + std::to_string(range.last());
-  }
+  for (const auto& range : rule.ports())
+    ports += (ports.empty() ? "" : ", ") + port_range_text(range);
   if (!ports.empty()) return rule.protocol() + " dport { " + ports + " } ";
   if (rule.protocol() == "any") return {};
   return "meta l4proto " + (rule.protocol() == "icmp" ? icmp : rule.protocol()) + " ";

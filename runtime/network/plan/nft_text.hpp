@@ -26,6 +26,7 @@ template <class Elements, class Text>
 /// `rules` are complete lines.
 [[nodiscard]] std::string format_chain(const std::string& name, const std::string& rules);
 
+[[nodiscard]] std::string port_range_text(const pb::PortRange& range);
 /// Returns the match for a rule's protocol and ports, with a trailing space; empty for all traffic.
 /// `icmp` is the protocol, or the set of protocols, that "icmp" stands for.
 [[nodiscard]] std::string port_match(const pb::Rule& rule, const std::string& icmp);

@@ -7,6 +7,7 @@
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/survey.hpp"
+#include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -53,6 +54,7 @@ void enter_level(const command_context& w, std::uint32_t level, cluster_id clust
   if (reaches(return_vms_level)) assign_all_placement_indexes(all);
   if (reaches(retention_records_level) || reaches(recovered_retention_level))
     record_policies_in_snapshots(w);
+  if (reaches(host_protection_level)) clear_unchecked_host_access(w.tables);
   if (now < problems_level) update_missing_networks(w);
   if (now < rescue_level)
     all.frozen().inventory.nodes.for_each([&](const node_usage& n) {

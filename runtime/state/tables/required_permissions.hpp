@@ -39,6 +39,7 @@ void vm_set(const tables& t, const pb::Command& c, permission_check& j);
 void image_add(const tables& t, const pb::Command& c, permission_check& j);
 void image_delete(const tables& t, const pb::Command& c, permission_check& j);
 void service_change(const tables& t, const pb::Command& c, permission_check& j);
+void rule_create(const tables& t, const pb::Command& c, permission_check& j);
 void rule_delete(const tables& t, const pb::Command& c, permission_check& j);
 /// Restoring a VM that another user deleted also requires the permissions to create that VM.
 void vm_undelete(const tables& t, const pb::Command& c, permission_check& j);

@@ -114,6 +114,8 @@ HOT_PATHS = [
     ("firewall", "1,000 rules / none, routed: TCP throughput", "", "stream", "thousand_rules/routed/.*", None,
      ">= 0.9"),
     ("firewall", "  new connections", "", "connections", "thousand_rules/routed/.*", None, ">= 0.9"),
+    ("firewall", "protected hosts / unprotected: TCP throughput", "", "stream", "host_protection/.*", None, ">= 0.95"),
+    ("firewall", "  new connections", "", "connections", "host_protection/.*", None, ">= 0.95"),
     ("policy", "longest check for due backups: 10,000 VMs, 100 nodes", "ms", "longest_look_ms", "a_night/100/10000",
      None, None),
     ("events", "memory of a full event table", "MB", "MB", "full_stream/120000/8/.*", None, "<= 45"),

@@ -5,7 +5,8 @@
 // firewall. One thread drives both ends of TCP connections between VMs on different hosts,
 // alternating between the sites. The counters are median ratios of speed per CPU time, with rules /
 // without: `stream` for bytes through one connection, and `connections` for opening and closing
-// connections.
+// connections. `host_protection` compares two sites without rules in the same way: one that
+// protects its hosts, and one at the feature level before.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
@@ -23,6 +24,8 @@ constexpr int server_port = 80;
 
 class site : lan_hosts {
  public:
+  explicit site(std::uint32_t level = limits::level) : lan_hosts(level) {}
+
   /// Returns false if this kernel cannot enforce the rules.
   bool build(const std::string& network, int rules) {
     SetUp();
@@ -86,10 +89,11 @@ double cpu_time_of(const site& where, void (site::*work)() const) {
   return static_cast<double>(std::clock() - start);
 }
 
-void thousand_rules(benchmark::State& run, const std::string& network) {
-  site without;
+void compare_sites(benchmark::State& run, const std::string& network, int rules,
+                   std::uint32_t baseline_level) {
+  site without{baseline_level};
   site with;
-  if (::geteuid() != 0 || !without.build(network, 0) || !with.build(network, 1000)) {
+  if (::geteuid() != 0 || !without.build(network, 0) || !with.build(network, rules)) {
     run.SkipWithError("needs root, and a kernel with this firewall");
     return;
   }
@@ -105,6 +109,14 @@ void thousand_rules(benchmark::State& run, const std::string& network) {
     run.counters[name] = all[all.size() / 2];
   }
 }
+
+void thousand_rules(benchmark::State& run, const std::string& network) {
+  compare_sites(run, network, 1000, limits::level);
+}
+void host_protection(benchmark::State& run) {
+  compare_sites(run, "default", 0, host_protection_level - 1);
+}
+BENCHMARK(host_protection)->Iterations(45);
 BENCHMARK_CAPTURE(thousand_rules, bridge, "lan")->Iterations(15);
 BENCHMARK_CAPTURE(thousand_rules, routed, "default")->Iterations(15);
 

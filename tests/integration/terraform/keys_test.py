@@ -74,7 +74,7 @@ VALUES = {
     "rule": {"to": PAIRS, "from": PAIRS, "from_tenant": TENANTS, "from_address": ("10.1.0.0/16", "10.2.0.0/16"),
              "to_tenant": (*TENANTS, {"outbound": True}), "port": (["80"], ["443", "8000-8100"]),
              "to_address": ("10.1.0.0/16", "10.2.0.0/16", {"outbound": True}), "protocol": ("tcp", "udp"),
-             "network": ("private", "default"), "tenant": TENANTS},
+             "network": ("private", "default"), "host_access": (..., ..., {"outbound": True}), "tenant": TENANTS},
     "vm": {"vcpus": ("2", "3"), "cpu": ("Nehalem", "Westmere"), "memory": ("48M", "64M"), "disk": SIZES,
            "pool": ("fast", "slow"), "replicas": ("1", "3"), "replica_lag": ("5s", "9s"),
            "backend": ("qemu", "process", {}, PROCESS), "kernel": ("@DIR/one", "@DIR/two"),

@@ -92,6 +92,30 @@ class Network(Case):
                                and vm["last_move"], hosts.BOOT_SECONDS)
         self.assertEqual((migration["outcome"], migration["reason"]), ("arrived", ""))
 
+    def check_protection_of_hosts(self, cluster, web):
+        """`web` is on the first host. The kernel may lack NFS, so that host's node gets a made-up list of mounts."""
+        first, second, _ = cluster
+        run_on_host(second, "ip", "address", "add", f"{PREFIX}22/24", "dev", "eth0")
+        for number in (1, 2):
+            self.serve(lan.on_host(number, lambda: http.server.ThreadingHTTPServer(("", 22), AddressEcho)))
+        self.serve(http.server.ThreadingHTTPServer((TEST, 2049), AddressEcho))
+        mounts, pid = self.directory / "mounts", first.process.pid
+        mounts.write_text(f"nas:/backups /mnt nfs4 rw,vers=4.2,addr={TEST} 0 0\n")
+        lan.sh("nsenter", f"--mount=/proc/{pid}/ns/mnt", "mount", "--bind", mounts, f"/proc/{pid}/mounts")
+        targets = (f"{PREFIX}1:22", "10.77.0.1:22", f"{PREFIX}2:22", f"{PREFIX}22:22", f"{TEST}:2049")
+
+        def answered():
+            script = "; ".join(f"wget -qO- http://{target}/ >/dev/null 2>&1 && echo {target}" for target in targets)
+            return tuple(run_in_guest(first, web, script).split())
+        eventually("nothing answers", lambda: not answered())
+        self.assertIn("--host-access", str(cluster.ok("vm", "explain", "web", "--reach", f"{TEST}:2049")["lines"]))
+        eventually("the attempts are counted",
+                   lambda: cluster.ok("node", "top", "--node", "1")["nodes"][0]["blocked_host_access"] >= len(targets))
+        self.assertRegex(output_of("curl", "-s", f"http://{first.metrics}/metrics"),
+                         r"\nblixard_vm_host_access_blocked_total [1-9]")
+        cluster.ok("rule", "create", "hosts", "--outbound", "--host-access", "--port", "22,2049")
+        eventually("all answer", lambda: answered() == targets)
+
     def test_vms_reach_each_other_across_hosts_and_keep_their_addresses(self):
         self.serve(socketserver.ThreadingUDPServer((TEST, 53), DnsHandler))
         self.serve(http.server.ThreadingHTTPServer((TEST, 80), AddressEcho))
@@ -140,8 +164,11 @@ class Network(Case):
             self.assertEqual(run_in_guest(first, web, "wget -qO- http://some.where/"), f"{PREFIX}1")
         with self.subTest("other tenants and the cluster's own ports are unreachable"):
             self.assertIn("0 packets received", run_in_guest(first, web, f"ping -c 1 -W 1 {other}"))
-            for address in (PREFIX + "1", PREFIX + "2", "10.77.255.1", "10.77.255.2"):
+            for address in (PREFIX + "1", PREFIX + "2", "10.77.255.1"):
                 self.assertIn("refused", run_in_guest(first, web, f"nc {address} 7001 </dev/null"))
+            self.assertIn("No route to host", run_in_guest(first, web, "nc 10.77.255.2 7001 </dev/null"))
+        with self.subTest("the hosts and their NFS server are unreachable without a rule"):
+            self.check_protection_of_hosts(cluster, web)
         with self.subTest("a published port answers on every host"):
             for number in (1, 2, 3):
                 page = output_of("curl", "-sm", "8", f"http://{PREFIX}{number}:8080/")

@@ -6,12 +6,13 @@ import os
 import pathlib
 import shutil
 import signal
+import socket
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import hosts  # noqa: E402
-from lan import PREFIX, require  # noqa: E402
+from lan import PREFIX, on_host, require  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 
 USER = "1234"
@@ -84,6 +85,13 @@ class Rootless(Case):
             eventually("the VM responds at its address", lambda: page(other, address))
             eventually("the VM responds on the published port", lambda: page(other, "127.0.0.1:8080")
                        or page(node, f"{PREFIX}2:8080"))
+        with self.subTest("the guest reaches its host only by a rule"):
+            def connects():
+                return "open" in hosts.run_in_guest(other, address, f"nc {PREFIX}1 22 -e true && echo open")
+            with on_host(1, lambda: socket.create_server((f"{PREFIX}1", 22))):
+                self.assertFalse(connects())
+                cluster.ok("rule", "create", "ssh", "--outbound", "--host-access", "--port", "22")
+                eventually("the guest connects", connects)
         with self.subTest("its traffic is counted"):
             def traffic():
                 return is_reached() and node.ok("vm", "stats", "web")["figures"]

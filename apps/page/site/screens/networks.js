@@ -83,7 +83,8 @@ const rules = () => listCard({
   title: 'Firewall rules',
   columns: {
     Rule: rule => withNote(h('b', fullName(rule)),
-      [rule.outbound && 'outbound', rule.network && `on ${rule.network}`].filter(Boolean).join(', ')),
+      [rule.outbound && 'outbound', rule.host_access && 'host access', rule.network && `on ${rule.network}`]
+        .filter(Boolean).join(', ')),
     Action: rule => rule.deny ? badge('bad', 'blocked', 'deny') : badge('good', 'check', 'allow'),
     From: rule => endpoint(rule.from_addresses, rule.from_tenant, rule.from),
     To: rule => endpoint(rule.to_addresses, rule.to_tenant, rule.to),
@@ -95,7 +96,7 @@ const rules = () => listCard({
   add: [action('Create a rule', 'rule create', ['operator'], {
     values: homeTenant(),
     first: ['name', 'tenant', 'from', 'to', 'from_address', 'port', 'deny'],
-    groups: { Outbound: ['outbound', 'to_tenant', 'to_address'] },
+    groups: { Outbound: ['outbound', 'to_tenant', 'to_address', 'host_access'] },
   })],
   empty: "There are no rules, so each network's defaults apply.",
 }, cachedQuery('rule list'), list => list.rules);

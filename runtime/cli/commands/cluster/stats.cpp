@@ -191,6 +191,7 @@ json measured_node_json(const pb::NodeFigures& node) {
   if (node.memory_bytes() != 0) out["memory_bytes"] = node.memory_bytes();
   if (node.disk_bytes() != 0) out["disk_bytes"] = node.disk_bytes();
   out["figures"] = stats_now_json(node);
+  out["blocked_host_access"] = node.blocked_host_access();
   return out;
 }
 
@@ -292,6 +293,11 @@ std::string node_top_text(const command_result& r, const invocation& inv, std::s
     rows.push_back(top_row({names.of(node.node()), std::to_string(node.vms())}, node, node.cpus()));
   auto out = missing_nodes_text(items, names, "it is not shown") +
              (rows.empty() ? "" : top_table("NODE", ">VMS", rows, columns));
+  for (const auto& node : items.nodes())
+    if (node.blocked_host_access() != 0)
+      out += "blocked attempts of guests on node " + names.of(node.node()) +
+             " to reach a host or its NFS server: " + std::to_string(node.blocked_host_access()) +
+             "\n";
   if (inv.has("--node") && !rows.empty())
     out += period_text(items.nodes(0), &statistic::hour, "last hour:") +
            period_text(items.nodes(0), &statistic::day, "last day:");

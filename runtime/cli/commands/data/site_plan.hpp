@@ -57,7 +57,7 @@ struct site_vm : chosen_backup {
 
 /// Returns true if the VMs are restored even if this command of site_plan::settings fails.
 [[nodiscard]] inline bool is_optional_setting(const pb::Command& c) {
-  return c.has_service_create() || c.has_vm_set();
+  return c.has_service_create() || c.has_vm_set() || c.rule_create().host_access();
 }
 
 class site_plan {

@@ -1,4 +1,5 @@
 // The `rule` commands, which manage the firewall rules for VMs.
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/names.hpp"
@@ -50,6 +51,10 @@ constexpr std::array rule_flags{
     flag_spec{.name = "--to-address",
               .value = "RANGE",
               .help = "with --outbound: destination address or range instead of VMs"},
+    flag_spec{.name = "--host-access",
+              .help = "with --outbound: also allow the hosts, their NFS servers and source ports "
+                      "below 1024; requires the admin role in all tenants",
+              .level = host_protection_level},
     flag_spec{.name = "--port",
               .value = "N",
               .help = "destination ports, such as 443, 8000-8100, 80,443 or 53/udp",
@@ -167,6 +172,7 @@ result create_rule(const invocation& i, const request_context& c) {
   rule.set_protocol(i.value("--protocol").value_or(""));
   rule.set_network(i.value("--network").value_or(""));
   rule.set_deny(i.has("--deny"));
+  rule.set_host_access(i.has("--host-access"));
   const auto ok = check_direction(i)
                       .and_then([&] { return parse_selector(i, own, *rule.mutable_to()); })
                       .and_then([&] { return parse_selector(i, peer, *rule.mutable_from()); })
@@ -217,10 +223,12 @@ std::string rules_text(const pb::RuleItems& rules) {
     if (!r.warning().empty()) warnings += "warning: " + printable(warning_of(r)) + "\n";
     std::string what = r.protocol();
     for (const auto& p : r.ports()) what += " " + port_text(p);
+    if (r.host_access()) what += ", host access";
     const auto own = selected_vms_text(r.to_tenant(), r.to());
     const auto peer = r.from_addresses().empty() ? selected_vms_text(r.from_tenant(), r.from())
                                                  : r.from_addresses();
-    table.add({shown_name(r.to_tenant(), r.name()), std::string{r.deny() ? "deny" : "allow"} + (r.outbound() ? " out" : ""),
+    table.add({shown_name(r.to_tenant(), r.name()),
+               std::string{r.deny() ? "deny" : "allow"} + (r.outbound() ? " out" : ""),
                r.outbound() ? own : peer, r.outbound() ? peer : own, what,
                dash_if(r.network().empty(), r.network())});
   }
@@ -244,7 +252,8 @@ json rule_json(const pb::Rule& r) {
                     {"warning", r.warning()},
                     {"outbound", r.outbound()},
                     {"to_tenant", r.outbound() ? r.from_tenant() : r.to_tenant()},
-                    {"to_addresses", r.outbound() ? r.from_addresses() : ""}},
+                    {"to_addresses", r.outbound() ? r.from_addresses() : ""},
+                    {"host_access", r.host_access()}},
                    r.meta());
 }
 

@@ -303,6 +303,7 @@ settings settings_of(const pb::Rule& r) {
     out[peer + "_tenant"] = {r.from_tenant()};
   if (r.protocol() != (r.ports().empty() ? "any" : "tcp")) out["protocol"] = {r.protocol()};
   if (r.outbound()) out["outbound"] = {"true"};
+  if (r.host_access()) out["host_access"] = {"true"};
   if (r.deny()) out["deny"] = {"true"};
   return without_defaults(pb::ObjectRef::RULE, std::move(out));
 }

@@ -121,7 +121,6 @@ typed_command tenant_command(const pb::Command& c) {
   if (c.has_disk_verify()) return {"`disk verify`", c.disk_verify().tenant()};
   if (c.has_trash_delete()) return {"`trash delete`", c.trash_delete().tenant()};
   if (c.has_snapshot_restore()) return {"`snapshot restore`", c.snapshot_restore().tenant()};
-  if (c.has_rule_create()) return {"`rule create`", c.rule_create().to_tenant()};
   if (c.has_service_delete()) return {"`service delete`", c.service_delete().tenant()};
   return {"this command", everywhere};
 }
@@ -337,6 +336,12 @@ void service_change(const tables& t, const pb::Command& c, permission_check& j) 
   if (c.has_service_create() ||
       (old != nullptr && old->network().empty() && !wanted.ports().empty()))
     j.require(pb::ROLE_OPERATOR, everywhere, "--publish on every host");
+}
+
+void rule_create(const tables& t, const pb::Command& c, permission_check& j) {
+  j.require(pb::ROLE_OPERATOR, tenant_or_default(c.rule_create().to_tenant()), "`rule create`");
+  if (t.level() >= host_protection_level && c.rule_create().host_access())
+    j.require(pb::ROLE_ADMIN, everywhere, "--host-access");
 }
 
 void rule_delete(const tables& t, const pb::Command& c, permission_check& j) {

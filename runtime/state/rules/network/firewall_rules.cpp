@@ -28,7 +28,7 @@ constexpr std::size_t rules_max = 1000;
 constexpr int rule_list_items_max = 16;  // limit for each list of labels or port ranges
 // Values of pb::Rule.protocol.
 constexpr std::string_view any = "any";
-constexpr std::array protocols{any, tcp, udp, std::string_view{"icmp"}};
+constexpr std::array protocols{any, tcp, udp, icmp};
 
 const rule_table& rules_in(const machine::tables& t) { return std::get<rule_table>(t.all); }
 
@@ -93,11 +93,15 @@ bool is_valid_rule(const command_context& w, const pb::Rule& r, pb::Answer& answ
 }
 
 /// Checks for parts of the rule that can never have an effect.
-bool can_take_effect(const pb::Rule& r, pb::Answer& answer) {
+bool can_take_effect(const command_context& w, const pb::Rule& r, pb::Answer& answer) {
   const auto reject = [&](std::string message, std::string hint) {
     refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
     return false;
   };
+  if (w.level() >= host_protection_level && r.host_access() &&
+      (!r.outbound() || r.deny() || r.from_addresses().empty()))
+    return reject("--host-access is for an outbound rule that allows traffic to addresses",
+                  "add --outbound, and omit --deny, --to and --to-tenant");
   if (!r.from_addresses().empty() && r.from_tenant() != r.to_tenant())
     return reject("the source of a rule is either a tenant's VMs or an address range, not both",
                   "omit --from-tenant or --from-address");
@@ -182,7 +186,7 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
   if (rule.from_tenant().empty()) rule.set_from_tenant(rule.to_tenant());
   if (rule.protocol().empty()) rule.set_protocol(std::string{rule.ports().empty() ? any : tcp});
   if (!is_valid_rule(w, rule, answer)) return;
-  if (w.level() >= network_checks_level && !can_take_effect(rule, answer)) return;
+  if (w.level() >= network_checks_level && !can_take_effect(w, rule, answer)) return;
   // Earlier releases accepted inbound rules on any cluster.
   if (w.level() >= lans_level && rule.outbound() && !check_enforceable(w, false, answer)) return;
   auto& table = std::get<rule_table>(w.tables.all);
@@ -412,13 +416,22 @@ void show_rule_warning(const machine::tables& t, const permissions& caller, pb::
   if (rule.warning().empty()) rule.set_warning(warning_about_published_ports(t, rule));
 }
 
+void clear_unchecked_host_access(machine::tables& t) {
+  auto& table = std::get<rule_table>(t.all);
+  for (const auto before = table.items(); const auto& i : before) {
+    if (!i.message->host_access()) continue;
+    auto rule = *i.message;
+    rule.clear_host_access();
+    table.put(std::move(rule));
+  }
+}
+
 const rule_set& firewall_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
       .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, size_check::asked,
-                    replica_effect::none, needs::tenant_operator,
-                    run<&c::rule_create, create_rule>},
+                    replica_effect::none, needs::rule_create, run<&c::rule_create, create_rule>},
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     replica_effect::none, needs::rule_delete, run<&c::rule_delete, remove_rule>}},
       .queries = {

@@ -41,6 +41,7 @@ struct vm_nic {
 // As pb::Rule.protocol.
 inline constexpr std::string_view tcp = "tcp";
 inline constexpr std::string_view udp = "udp";
+inline constexpr std::string_view icmp = "icmp";
 
 /// Returns true if the rule covers the protocol ("tcp", "udp", "icmp" or "any") and the port.
 [[nodiscard]] bool matches_port(const pb::Rule& rule, std::string_view protocol,
@@ -65,5 +66,9 @@ inline constexpr std::string_view udp = "udp";
 /// Returns why the rule has no effect, whichever VMs exist, or an empty string.
 [[nodiscard]] std::string warning_for(const pb::Rule& r, const rule_table& rules,
                                       const network_table& networks);
+
+/// For the step to host_protection_level. Earlier releases stored pb::Rule.host_access as an
+/// unknown field, whoever had set it.
+void clear_unchecked_host_access(machine::tables& t);
 
 }  // namespace blixard::state

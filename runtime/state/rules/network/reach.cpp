@@ -1,9 +1,11 @@
 #include "runtime/state/rules/network/reach.hpp"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "runtime/base/text/endpoint.hpp"
@@ -11,6 +13,7 @@
 #include "runtime/state/core/network_status.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
+#include "runtime/state/rules/network/host_protection.hpp"
 #include "runtime/state/rules/network/lans.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/network/services.hpp"
@@ -55,6 +58,7 @@ class reach_explainer {
         lines_(*out.mutable_lines()),
         protocol_(q.protocol().empty() ? "tcp" : q.protocol()),
         range6_(network_of(t, default_network)->subnet6()),
+        hosts_(all_host_addresses(t.vms_and_nodes.inventory(), *network_of(t, default_network))),
         is_6_(q.ipv6() || (q.to_address() + q.from_address()).find(':') != std::string::npos) {
     lines_.set_allowed(false);
   }
@@ -182,8 +186,12 @@ class reach_explainer {
     return service == nullptr ? "" : "service " + quote(service->name());
   }
 
-  [[nodiscard]] bool is_host_address(const ip_address& address) const {
-    return host_addresses(t_.vms_and_nodes.inventory()).contains(address);
+  /// Returns the node whose host has the address, as seen from `source`, or 0.
+  [[nodiscard]] node_id host_with(const ip_address& address, const connection_end& source) const {
+    const auto plan = source.is_routed() ? address_plan::of(source.network) : std::nullopt;
+    if (plan && address == ip_address{false, plan->gateway()}) return node_id{source.vm->node()};
+    const auto found = hosts_.find(address);
+    return found == hosts_.end() ? node_id{} : found->second;
   }
 
   [[nodiscard]] std::optional<ip_address> host_address(node_id id) const {
@@ -198,11 +206,13 @@ class reach_explainer {
     pb::PublishedPort wanted;
     wanted.set_host(q_.port());
     wanted.set_udp(protocol_ == udp);
-    const bool is_host = is_host_address(address);
-    const auto* service = is_host ? service_with_host_port(t_, wanted) : nullptr;
+    const pb::Service* service = nullptr;
     if (const auto lan = network_with(t_, address))
       for (const auto* one : services_on(t_, lan->name()))
         if (one->address() == to_text(address)) service = one;
+    const auto host = host_with(address, source);
+    const bool is_host = host && service == nullptr;
+    if (is_host) service = service_with_host_port(t_, wanted);
     const auto vm = t_.vms_and_nodes.vm(
         is_host ? t_.vms_and_nodes.by<address_book>().publisher_of(wanted) : vm_id{});
     if (!has_protocol(wanted) || (service == nullptr && !vm)) return false;
@@ -217,7 +227,7 @@ class reach_explainer {
     }
     // Only a VM's own host forwards its packets with their source address.
     const bool is_direct =
-        source.is_routed() && (!is_host || address == host_address(node_id{source.vm->node()}));
+        source.is_routed() && (!is_host || host == node_id{source.vm->node()});
     if (!is_direct && !passes(true, {source, {.address = address}, q_.port()})) return true;
     auto client = is_direct ? source : seen_on_lan(source);
     if (!client.is_assigned) client = {.address = client.address};  // routing hides its MAC address
@@ -248,7 +258,8 @@ class reach_explainer {
   }
 
   /// Returns the first matching rule with that action, or null.
-  [[nodiscard]] const pb::Rule* matching_rule(bool outbound, bool is_deny, const connection& c) const {
+  [[nodiscard]] const pb::Rule* matching_rule(bool outbound, bool is_deny, const connection& c,
+                                              bool needs_host_access = false) const {
     const auto& own = outbound ? c.from : c.to;
     const auto& peer = outbound ? c.to : c.from;
     const auto has_peer = [&](const pb::Rule& rule) {
@@ -261,6 +272,7 @@ class reach_explainer {
     std::get<rule_table>(t_.all).items().for_each([&](const rule_table::item& i) {
       const auto& rule = *i.message;
       if (out == nullptr && rule.outbound() == outbound && rule.deny() == is_deny &&
+          (rule.host_access() || !needs_host_access) &&
           is_protected(rule, *own.vm, *own.nic) && matches_port(rule, protocol_, c.port) &&
           has_peer(rule))
         out = &rule;
@@ -316,7 +328,7 @@ class reach_explainer {
     const bool is_open = !outbound && !own.is_routed() && own.nic == &own.vm->nics(0) &&
                          own.is_assigned && service_to(*own.vm, c.port) != nullptr;
     const bool is_exempt =
-        is_open && !c.is_forwarded && !is_6_ && c.from.address && is_host_address(*c.from.address);
+        is_open && !c.is_forwarded && !is_6_ && c.from.address && host_addresses(t_.vms_and_nodes.inventory()).contains(*c.from.address);
     if (!is_exempt && !passes_deny_rules(outbound, c)) return false;
     if (is_open || (!outbound && c.is_forwarded)) {
       add_line("traffic to " + destination_text(c) + " is allowed: the port is published");
@@ -327,10 +339,33 @@ class reach_explainer {
     return rule != nullptr || passes_policy(outbound, c);
   }
 
+  /// Returns true if the destination is a host, or an NFS server of the source's host.
+  [[nodiscard]] bool needs_host_access(const connection& c) const {
+    return t_.level() >= host_protection_level && c.from.is_routed() && !c.to.is_routed() &&
+           c.to.address && protocol_ != icmp &&
+           (host_with(*c.to.address, c.from) ||
+            nfs_ports_of(t_.vms_and_nodes.inventory(), node_id{c.from.vm->node()})
+                .contains({*c.to.address, c.port}));
+  }
+
+  bool passes_host_protection(const connection& c) {
+    if (!needs_host_access(c)) return true;
+    if (const auto* rule = matching_rule(true, false, c, true)) {
+      add_line(rule_text(*rule) + " makes an exception with --host-access");
+      return true;
+    }
+    add_line(host_with(*c.to.address, c.from)
+                 ? "by default, guests reach the hosts only for DHCP, DNS, ping and published ports"
+                 : "by default, guests cannot reach an NFS server that their host has mounted");
+    return deny("an admin of all tenants can allow it: `rule create NAME --tenant " +
+                c.from.vm->spec().tenant() + " --outbound --host-access --to-address " +
+                to_text(*c.to.address) + " --port " + std::to_string(c.port) + "/" + protocol_ + "`");
+  }
+
   // ---------------------------------------------------------------- the path
 
   bool explain(connection c) {
-    if (!is_link_up(c.from) || !is_link_up(c.to) || !are_connected(c) || !passes(true, c))
+    if (!is_link_up(c.from) || !is_link_up(c.to) || !are_connected(c) || !passes(true, c) || !passes_host_protection(c))
       return false;
     if (c.to.vm == nullptr) return explain_outside(c);
     if (c.from.is_routed() && !c.to.is_routed()) {
@@ -356,14 +391,14 @@ class reach_explainer {
   /// Explains a connection of a routed VM that no rule can change. Returns false for any other.
   bool explain_fixed_rules(const connection_end& source, const ip_address& address) {
     constexpr std::uint32_t dns_port = 53;
+    constexpr std::uint32_t dhcp_port = 67;
     if (!source.is_routed()) return false;
     const auto plan = address_plan::of(source.network);
-    const auto hosts = host_addresses(t_.vms_and_nodes.inventory());
-    const auto host = hosts.find(address);
-    const auto node = t_.vms_and_nodes.node(host == hosts.end() ? node_id{} : host->second);
+    const auto node = t_.vms_and_nodes.node(host_with(address, source));
     const auto where = parse_endpoint(node ? node->address() : "");
-    if (plan && address == ip_address{false, plan->gateway()} && q_.port() == dns_port) {
-      add_line("the node's DNS is always allowed");
+    const bool is_dhcp = protocol_ == udp && q_.port() == dhcp_port;
+    if (plan && address == ip_address{false, plan->gateway()} && (q_.port() == dns_port || is_dhcp)) {
+      add_line(is_dhcp ? "the node's DHCP is always allowed" : "the node's DNS is always allowed");
       lines_.set_allowed(true);
     } else if (protocol_ == udp && q_.port() == overlay_port) {
       add_line("VMs cannot send to udp port 4789, which the tunnel between hosts uses");
@@ -379,7 +414,7 @@ class reach_explainer {
     const auto& address = *c.to.address;
     if (parse_prefix("169.254.0.0/16")->has(address))
       return deny("VMs cannot reach cloud metadata addresses");
-    if (const auto network = network_with(t_, address); network && !is_lan(*network))
+    if (const auto network = network_with(t_, address); network && !is_lan(*network) && !host_with(address, c.from))
       return deny("no VM has the address " + to_text(address));
     add_line("the firewall lets traffic to " + destination_text(c) + " out");
     if (c.from.is_routed() && !has_nat(c.from.network))
@@ -444,6 +479,7 @@ class reach_explainer {
   pb::TextLines& lines_;
   const std::string protocol_;
   const std::string range6_;  // the cluster's IPv6 range
+  const std::map<ip_address, node_id> hosts_;
   const bool is_6_;
 };
 

@@ -26,6 +26,8 @@ using network::net_namespace;
 
 class lan_hosts : public ::testing::Test, protected typed_cluster {
  protected:
+  explicit lan_hosts(std::uint32_t level = limits::level) : typed_cluster(level) {}
+
   struct test_host {
     net_namespace where;
     std::atomic<std::uint64_t> lease_incarnation = 1;

@@ -26,9 +26,13 @@ class typed_cluster {
  public:
   state::testing::fixture f;
 
-  typed_cluster() {
+  explicit typed_cluster(std::uint32_t level = limits::level) {
     for (const std::uint64_t id : {1, 2, 3}) register_node(node(id));
-    f.run(from_text<pb::Command>("cluster_level { level: 3 cluster_id: 0xc253d65d451d38dd }"));
+    raise_level(level);
+  }
+  void raise_level(std::uint32_t level) {
+    f.run(from_text<pb::Command>("cluster_level { level: " + std::to_string(level) +
+                                 " cluster_id: 0xc253d65d451d38dd }"));
   }
 
   static pb::Node node(std::uint64_t id, std::uint64_t incarnation = 1) {

@@ -305,7 +305,7 @@ TEST_F(hosts, one_vm_cannot_fill_the_connection_tracking_table) {
   EXPECT_EQ(delivered_from(web), static_cast<long>(limit));
   EXPECT_THAT(host.where.tool("nft list counter ip blixard crowded"), HasSubstr("packets 15 "));
   EXPECT_EQ(delivered_from(db), static_cast<long>(limit)) << "each VM has its own connection limit";
-  EXPECT_EQ(host.where.in(refused_flows), 30U);
+  EXPECT_EQ(host.where.in([] { return refused_flows("crowded"); }), 30U);
 }
 
 TEST_F(hosts, vms_on_a_vlan_reach_only_that_vlan) {

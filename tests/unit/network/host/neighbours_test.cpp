@@ -321,7 +321,7 @@ TEST_F(neighbours, rejected_ipv6_connections_are_counted) {
   for (std::uint16_t port = 6000; port < 6020; ++port)
     web.send_to("x", "fdc2:53d6:5d45::a4d:ff01", port);
   eventually("IPv6 gets half of the VM's connection limit",
-             [&] { return at["host"].in(refused_flows) == 15; });
+             [&] { return at["host"].in([] { return refused_flows("crowded"); }) == 15; });
 }
 
 }  // namespace
