@@ -14,8 +14,8 @@ bool rule_covers_vm(const settings& rule, const settings& of_vm) {
   const auto& labels = values_in(of_vm, "label");
   const auto& selector = values_in(rule, value_in(rule, "outbound") == "true" ? "from" : "to");
   return std::ranges::all_of(selector, [&](const std::string& one) {
-           return one.find('=') == std::string::npos || std::ranges::count(labels, one) != 0;
-         });
+    return one.find('=') == std::string::npos || std::ranges::count(labels, one) != 0;
+  });
 }
 
 }  // namespace
@@ -28,6 +28,8 @@ void failed_steps::add(const object_id& object) {
   const auto& values = declared(object);
   if (values.contains("anti_affinity"))
     failed_groups_.emplace(object.tenant, value_in(values, "anti_affinity"));
+  if (object.kind == failed_kind::RULE && value_in(values, "deny") == "true")
+    lacks_deny_rule_ = true;
   if (object.kind == failed_kind::DISK)
     without_disk_.insert({failed_kind::VM, object.tenant, value_in(values, "vm")});
 }
@@ -54,7 +56,8 @@ bool failed_steps::needs_failed_object(const object_id& id, bool starts) const {
       (!values.contains("network") && failed_.contains({failed_kind::NETWORK, {}, "default"})))
     return true;
   for (auto rule = failed_.lower_bound({failed_kind::RULE, id.tenant, {}});
-       rule != failed_.end() && rule->kind == failed_kind::RULE && rule->tenant == id.tenant; ++rule)
+       rule != failed_.end() && rule->kind == failed_kind::RULE && rule->tenant == id.tenant;
+       ++rule)
     if (declared_.contains(*rule) && rule_covers_vm(declared(*rule), values)) return true;
   return false;
 }
@@ -78,6 +81,7 @@ bool failed_steps::blocks(const plan_step& step, plan_phase phase) const {
   if (failed_.empty()) return false;
   const auto& id = step.about;
   if (phase == plan_phase::own_grants) return true;  // the caller has to be able to try again
+  if (step.needs_deny_rules && lacks_deny_rule_) return true;
   if (phase == plan_phase::restart &&
       failed_groups_.contains({id.tenant, value_in(declared(id), "anti_affinity")}) &&
       step.stops_guest)

@@ -27,6 +27,7 @@ class failed_steps {
   const pb::Plan& plan_;
   std::map<object_id, const settings*> declared_;  // filled at the first failure
   std::set<object_id> failed_;
+  bool lacks_deny_rule_ = false;
   std::set<std::pair<std::string, std::string>> failed_groups_;  // tenant and anti-affinity group
   std::set<object_id> without_disk_;                             // VMs
   mutable std::map<object_kind, bool> lacks_replacements_;       // until the next failure

@@ -123,9 +123,8 @@ tl::unexpected<error> object_plan::refusal(const std::string& message, std::stri
       make_error(code, place + printable(id.label()) + ": " + message, std::move(hint)));
 }
 
-tl::expected<invocation, error> object_plan::resolved(std::string_view command,
+tl::expected<invocation, error> object_plan::resolved(object_id target, std::string_view command,
                                                       const settings& values) const {
-  auto target = id;
   if (command.starts_with("disk ")) target.kind = pb::ObjectRef::DISK;  // also a VM's own
   auto out = command_for(command, target, values);
   if (!out) return out;
@@ -148,7 +147,7 @@ settings object_plan::creation_values() const {
 /// Builds the command that would create the object, which checks the values, and reads them back.
 tl::expected<settings, error> object_plan::canonical_values() const {
   const auto created_by = [&](std::string_view command, const settings& values) {
-    return resolved(command, values).and_then([&](invocation inv) {
+    return resolved(id, command, values).and_then([&](invocation inv) {
       // Like a copy, an existing Windows VM needs no installer.
       if (existing != nullptr && id.kind == pb::ObjectRef::VM) inv.flags["--like"] = {id.name};
       return inv.spec->build(inv, {}).map([&](const request& r) {
@@ -293,19 +292,19 @@ settings object_plan::changed_values() const {
   return out;
 }
 
-build::checked object_plan::run(plan_stage stage, std::string_view command,
-                                const settings& values) {
+build::checked object_plan::run_on(const object_id& target, plan_stage stage,
+                                   std::string_view command, const settings& values) {
   if (existing != nullptr && context.stack.stack.empty() && !existing->meta.stack().empty())
     return refusal("it belongs to stack " + printable(existing->meta.stack()),
                    "change it in the files of that stack", errc::already_exists);
-  auto inv = resolved(command, values);
+  auto inv = resolved(target, command, values);
   // An object keeps the former name of its stack, unless it is created again.
-  const bool has_former_name = existing != nullptr && !context.stack.former_name.empty() &&
-                               existing->meta.stack() == context.stack.former_name &&
-                               change.action() != pb::Plan::REPLACE;
+  const bool has_former_name =
+      existing != nullptr && target == id && !context.stack.former_name.empty() &&
+      existing->meta.stack() == context.stack.former_name && change.action() != pb::Plan::REPLACE;
   if (inv)
     inv->conditions = {has_former_name ? context.stack.former_name : context.stack.stack,
-                       revision_};
+                       target == id ? revision_ : std::nullopt};
   const auto built = inv.and_then([](const invocation& i) { return i.spec->build(i, {}); });
   if (!built) return tl::unexpected(declared ? declared->locate(id, built.error()) : built.error());
   for (const auto& warning : unit_warnings(*inv))
@@ -337,7 +336,8 @@ build::checked object_plan::run(plan_stage stage, std::string_view command,
   step.deletes = verb == "delete" || verb == "revoke";
   last_ = &context.plan.stages[stage].emplace_back(std::move(step));
   has_commands_ = true;
-  if (verb != "start" && verb != "stop" && verb != "resume" && verb != "restart") revision_.reset();
+  if (target == id && verb != "start" && verb != "stop" && verb != "resume" && verb != "restart")
+    revision_.reset();
   return {};
 }
 

@@ -24,6 +24,7 @@ struct plan_context {
   std::set<object_id> vms_with_disks = {};  // they are created stopped, and get their disks first
   std::set<object_id> deleted_vms = {};     // including those that are replaced
   std::map<object_id, int> start_depths = {};
+  std::set<std::string> lost_selectors = {};  // the labels and networks that VMs are going to lose
   // Only with plan_options::makes_room (room.cpp):
   name_list deleted_first = {};
   std::map<std::string, object_id> claims = {};   // declared addresses and host ports
@@ -74,7 +75,12 @@ class object_plan {
 
   /// Adds a command for the object. Errors: those of its flags.
   [[nodiscard]] build::checked run(plan_stage stage, std::string_view command,
-                                   const settings& values = {});
+                                   const settings& values = {}) {
+    return run_on(id, stage, command, values);
+  }
+  /// The same for another object, whose command succeeds or fails as a part of this one's change.
+  [[nodiscard]] build::checked run_on(const object_id& target, plan_stage stage,
+                                      std::string_view command, const settings& values = {});
   /// Returns the step that run() has just added.
   [[nodiscard]] plan_step& last_step() { return *last_; }
   void await(plan_stage stage, const object_id& vm, vm_goal goal);
@@ -92,7 +98,7 @@ class object_plan {
   [[nodiscard]] bool has_wanted_addresses(std::string_view key) const;
   [[nodiscard]] bool may_adopt() const;
   [[nodiscard]] build::checked check_owner();
-  [[nodiscard]] tl::expected<invocation, error> resolved(std::string_view command,
+  [[nodiscard]] tl::expected<invocation, error> resolved(object_id target, std::string_view command,
                                                          const settings& values) const;
 
   std::optional<std::uint64_t> revision_;  // until a step has changed it
@@ -105,6 +111,14 @@ class object_plan {
 [[nodiscard]] build::checked plan_vm_deletion(object_plan& vm);
 /// For plan_options::compares: completes the differences of an existing VM, after compare().
 void compare_vm(object_plan& vm);
+
+// For deny rules that change together with their VMs (kept_rules.cpp):
+/// Adds to plan_context::lost_selectors. Returns true if the VM loses a label or a network.
+bool note_lost_selectors(const object_plan& vm, bool is_deleted);
+/// Plans a temporary copy of a rule that is going to change, if it needs one.
+[[nodiscard]] build::checked keep_old_rule(object_plan& rule);
+/// Returns true for such a copy of a declared rule.
+[[nodiscard]] bool is_kept_rule(const plan_context& context, const object_id& id);
 
 // For plan_options::makes_room (room.cpp):
 /// Returns true if a pruned VM, service or policy is deleted before the new objects are created.

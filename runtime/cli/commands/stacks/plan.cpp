@@ -212,6 +212,7 @@ build::checked plan_declared(object_plan& plan) {
   if (kind == planned_kind::IMAGE) return plan_image_change(plan);
   if (kind == planned_kind::POLICY) return plan_policy_change(plan);
   if (plan.change.settings().empty()) return {};
+  if (auto ok = kind == planned_kind::RULE ? keep_old_rule(plan) : build::checked{}; !ok) return ok;
   // With the object's revision, these commands replace it.
   if (kind == planned_kind::RULE || kind == planned_kind::GRANT)
     return plan.run(stage, create, plan.creation_values());
@@ -310,9 +311,14 @@ build::checked prune(plan_context& context, bool vms) {
   name_list kept;
   for (const auto& [id, object] : context.cluster.all()) {
     const bool is_permanent = id.kind == planned_kind::NETWORK && id.name == default_network;
-    if (!context.stack.owns(object.meta) || context.declared.contains(id) || is_permanent) continue;
-    if (!context.options.prune) kept.add(id.label());
-    if (!context.options.prune || (id.kind == planned_kind::VM) != vms) continue;
+    const bool is_leftover = !context.options.compares && is_kept_rule(context, id) &&
+                             object.meta.stack() == context.stack.stack;
+    if ((!context.stack.owns(object.meta) && !is_leftover) || context.declared.contains(id) ||
+        is_permanent)
+      continue;
+    const bool deletes = context.options.prune || is_leftover;
+    if (!deletes) kept.add(id.label());
+    if (!deletes || (id.kind == planned_kind::VM) != vms) continue;
     object_plan plan{context, id, nullptr};
     if (auto ok = plan_deletion(plan); !ok) return ok;
     plan.finish();

@@ -232,6 +232,8 @@ class vm_planner {
     if (stage.round < 0 && values.contains("after")) order.insert(values.extract("after"));
     auto ok = values.empty() && command == "vm set" ? build::checked{}
                                                     : plan_.run(stage, command, values);
+    if (ok && command == "vm set" && !values.empty())
+      plan_.last_step().needs_deny_rules = note_lost_selectors(plan_, false);
     if (ok && !order.empty())
       ok = plan_.run({plan_phase::vms, start_depth(context_, plan_.id)}, "vm set", order);
     return ok;
@@ -473,6 +475,7 @@ build::checked plan_vm_deletion(object_plan& vm) {
       !old.spec().qemu().disk_image().empty() || !old.spec().first_boot().network_config().empty();
   const auto phase = is_in_the_way ? plan_phase::delete_first : plan_phase::delete_vms;
   vm.context.deleted_vms.insert(vm.id);
+  note_lost_selectors(vm, true);
   vm.await({phase, 1}, vm.id, vm_goal::deleted);
   // An interrupted run may have begun the deletion.
   return vm.existing == nullptr ? build::checked{} : vm.run({phase}, "vm delete");

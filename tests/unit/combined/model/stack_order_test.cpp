@@ -1,6 +1,7 @@
 // Tests the order in which `apply` works, what it does after a failure, and who owns a stack.
 #include <gmock/gmock.h>
 
+#include "messages/domain/labels.hpp"
 #include "tests/unit/combined/model/applied_stacks.hpp"
 
 namespace blixard::model {
@@ -233,6 +234,51 @@ TEST_F(stack_order, no_vm_starts_if_a_rule_that_protects_it_has_failed) {
       AllOf(HasSubstr("failed: rule wall"), HasSubstr("because of that: create vm db")));
   EXPECT_FALSE(has_vm("db"));
   EXPECT_TRUE(has_vm("web"));
+}
+
+/// Returns true if a deny rule protects each VM that has the label `tier`.
+bool are_all_covered(const applied_stacks& c) {
+  const auto rules = c.f.ask(from_text<pb::Query>("rule_list {}")).rules();
+  return std::ranges::all_of(c.f.sm.vms_after({}, SIZE_MAX), [&](const auto& vm) {
+    return vm->spec().labels().empty() || std::ranges::any_of(rules.items(), [&](const auto& rule) {
+             return rule.deny() && satisfies(vm->spec().labels(), rule.to());
+           });
+  });
+}
+
+std::string walled(const std::string& vm, const std::string& tier) {
+  return "vms: {" + vm + ": {label: tier=" + tier +
+         "}}, rules: {wall: {deny: true, to: tier=" + tier + "}}";
+}
+
+TEST_F(stack_order, a_vm_stays_covered_wherever_a_change_of_its_label_and_deny_rule_stops) {
+  for (const auto& [head, vm, apply] : {std::tuple{"{stack: s, ", "db", "apply"},
+                                        {"{", "db", "apply"},
+                                        {"{stack: s, ", "next", "apply --prune"}})
+    for (int commands = 0;; ++commands) {
+      SCOPED_TRACE(std::string{head} + vm + " after " + std::to_string(commands));
+      applied_stacks fresh;
+      fresh.stack("apply", head + walled("db", "a") + "}");
+      fresh.commands_left = commands;
+      const auto out = fresh.stack(apply, head + walled(vm, "b") + "}");
+      EXPECT_TRUE(are_all_covered(fresh));
+      fresh.commands_left = -1;
+      if (out == "interrupted")
+        EXPECT_THAT(fresh.stack(apply, head + walled(vm, "b") + "}"), Not(HasSubstr("error")));
+      EXPECT_THAT(fresh.stack("export"), Not(HasSubstr("tier: a")));
+      EXPECT_EQ(fresh.f.ask(from_text<pb::Query>("rule_list {}")).rules().items_size(), 1);
+      if (out != "interrupted") break;
+    }
+}
+
+TEST_F(stack_order, a_vm_stays_covered_if_a_step_of_that_change_fails) {
+  for (int failing = 0; failing < 4; ++failing) {
+    applied_stacks fresh;
+    fresh.stack("apply", "{stack: s, " + walled("db", "a") + "}");
+    fresh.refuses = [count = 0, failing](const pb::Command&) mutable { return count++ == failing; };
+    EXPECT_THAT(fresh.stack("apply", "{stack: s, " + walled("db", "b") + "}"), HasSubstr("error"));
+    EXPECT_TRUE(are_all_covered(fresh)) << failing;
+  }
 }
 
 TEST_F(stack_order, two_tenants_have_rules_of_one_name) {
