@@ -236,5 +236,7 @@ inline constexpr std::uint32_t skipped_switches_level = 6;
 inline constexpr std::uint32_t rule_names_level = 6;
 /// Guests on routed networks need a rule to reach the hosts and their NFS servers.
 inline constexpr std::uint32_t host_protection_level = 6;
+/// A VM's NICs can be disconnected.
+inline constexpr std::uint32_t disconnected_nics_level = 6;
 
 }  // namespace blixard

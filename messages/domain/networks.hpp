@@ -15,6 +15,11 @@ inline constexpr std::string_view by_dhcp = "dhcp";
 inline constexpr std::string_view from_range = "auto";
 /// Begins the name of a network that is simply a bridge of the hosts.
 inline constexpr std::string_view bridge_prefix = "bridge:";
+
+[[nodiscard]] inline bool is_disconnected(const pb::Vm& vm, const pb::Nic& nic) {
+  return std::ranges::count(vm.spec().disconnected(), nic.network()) != 0;
+}
+
 /// Returns what identifies a firewall rule. The keys sort by name first, like those of the releases
 /// in which a name was unique in the cluster, so both write the same snapshots.
 [[nodiscard]] inline std::string rule_key(std::string_view tenant, std::string_view name) {

@@ -21,6 +21,7 @@
 #include "runtime/vm/hooks/guest_hook.hpp"
 #include "runtime/vm/hooks/health_hook.hpp"
 #include "runtime/vm/hooks/job_hook.hpp"
+#include "runtime/vm/hooks/links_hook.hpp"
 #include "runtime/vm/hooks/nat_ports_hook.hpp"
 #include "runtime/vm/hooks/qemu_hook.hpp"
 #include "runtime/vm/hooks/resize_hook.hpp"
@@ -141,6 +142,7 @@ class vm_entry {
   vm_start start_{vm_, guard_, snapshots_, suspension_, devices_, warm_};
   disks_hook disks_{vm_, guard_, qemu_, snapshots_};
   resize_hook resize_{vm_, qemu_, agent_};
+  links_hook links_{vm_, qemu_};
   nat_ports_hook nat_ports_{vm_, guard_, qemu_};
   migration_source_hook migration_source_{vm_, guard_, qemu_, agent_,
                                           [this] { return is_being_changed(); }};

@@ -342,6 +342,7 @@ void apply_mapping(const pb::NameMapping& names, manifest& m) {
   std::ranges::for_each(*m.spec.mutable_nics(), rename);
   std::ranges::for_each(*m.had.mutable_nics(), rename);
   std::ranges::for_each(m.services, rename);
+  for (auto& name : *m.spec.mutable_disconnected()) name = mapped(names.networks(), name, name);
   for (auto& rule : m.rules)
     if (!rule.network().empty()) rename(rule);
   std::erase_if(m.networks, [&](const pb::Network& network) {

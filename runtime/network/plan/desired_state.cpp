@@ -28,6 +28,7 @@ std::string network_fields(const pb::Vm* known, bool may_serve) {
   *spec.mutable_labels() = vm.spec().labels();
   *spec.mutable_ports() = vm.outgrown() ? vm.runs_as().ports() : vm.spec().ports();
   *spec.mutable_publish() = vm.spec().publish();
+  *spec.mutable_disconnected() = vm.spec().disconnected();
   spec.set_allows_dhcp_server(vm.spec().allows_dhcp_server());
   spec.set_allows_router(vm.spec().allows_router());
   spec.set_out_of_services(vm.spec().out_of_services());

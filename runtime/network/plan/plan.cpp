@@ -202,15 +202,15 @@ class layout_builder {
     if (!runs_here) out_.incoming_taps.insert(vm::tap_name(generated_mac_of(nic)));
     const auto network = all_.network_of(nic);
     if (network->name().empty()) return;
-    if (is_lan(*network))
-      add_bridged(vm, nic, *network);
-    else if (is_available(nic.network()))
-      add_tap(vm, nic, *network);
-    else
+    if (is_disconnected(vm, nic) || (!is_lan(*network) && !is_available(nic.network())))
       add_disconnected(nic);
+    else if (is_lan(*network))
+      add_bridged(vm, nic, *network);
+    else
+      add_tap(vm, nic, *network);
   }
 
-  /// Keeps the tap of an unavailable network, because the VM has it open, but disconnects it.
+  /// Keeps the tap, because the VM has it open, but disconnects it.
   void add_disconnected(const pb::Nic& nic) {
     const auto tap = vm::tap_name(generated_mac_of(nic));
     out_.taps.insert(tap);

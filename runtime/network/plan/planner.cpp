@@ -14,7 +14,9 @@ namespace {
 
 void count_routes(const pb::Vm& vm, const pb::Nic& nic, plan& in, int by) {
   const auto& context = in.context;
-  if (is_on_lan(nic) || context.unavailable_networks.contains(nic.network())) return;
+  if (is_on_lan(nic) || is_disconnected(vm, nic) ||
+      context.unavailable_networks.contains(nic.network()))
+    return;
   route_peer way;
   if (node_id{vm.node()} == context.self) {
     way.next_hop = " dev " + vm::tap_name(generated_mac_of(nic));

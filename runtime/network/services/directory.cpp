@@ -31,7 +31,9 @@ directory::directory(const desired_state& all, const host& here)
       const auto network = all.network_of(nic);
       const auto address = parse_ipv4(nic.address());
       const auto plan = state::address_plan::of(*network);  // none on a LAN, which has no DHCP
-      if (!address || !plan || unavailable_networks_.contains(nic.network())) continue;
+      if (!address || !plan || is_disconnected(vm, nic) ||
+          unavailable_networks_.contains(nic.network()))
+        continue;
       const auto address6 = address6_of(vm, nic);
       const auto& dns = network->dns();
       const bool is_first = &nic == &vm.nics(0);
@@ -80,7 +82,9 @@ std::optional<name_addresses> directory::look_up(const slot& caller, std::string
   name_addresses same_network, all;
   for (const auto& nic : (*found)->nics()) {
     const auto address = parse_ipv4(nic.address());
-    if (!address || unavailable_networks_.contains(nic.network()) || !may_learn(caller, **found, nic)) continue;
+    if (!address || unavailable_networks_.contains(nic.network()) ||
+        !may_learn(caller, **found, nic))
+      continue;
     auto& to = nic.network() == caller.network ? same_network : all;
     to.addresses.push_back(*address);
     if (const auto address6 = address6_of(**found, nic)) to.addresses6.push_back(*address6);

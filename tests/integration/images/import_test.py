@@ -138,13 +138,16 @@ class Import(SharedCluster):
         _, answer = self.nodes.ctl("image", "add", "mac", str(path))
         self.assertIn("is a macOS disk (dmg)", answer["error"]["message"])
 
-    def test_the_report_warns_of_a_disconnected_nic_and_of_an_unknown_guest(self):
+    def test_a_disconnected_nic_stays_so_and_the_report_warns_of_an_unknown_guest(self):
         (self.directory / "disk.raw").write_bytes(counting_disk.image())
         (self.directory / "1.conf").write_text("name: spare\nmemory: 32\nscsi0: local:disk.raw\n"
                                                "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0,link_down=1\n")
         rows = self.imported("1.conf", "--check", "--network", "default")["rows"]
-        self.assertIn({"fate": "lost", "what": "link of NIC 1", "was": "disconnected", "becomes": "connected"}, rows)
+        self.assertIn({"fate": "taken", "what": "link of NIC 1", "was": "disconnected", "becomes": "disconnected"},
+                      rows)
         self.assertIn("add --os windows", str(rows))
+        self.imported("1.conf", "--network", "default")
+        self.assertEqual(self.nodes.ok("vm", "show", "spare")["disconnected"], ["default"])
 
     def pack(self, name, checksum):
         (self.directory / "web.mf").write_text(f"SHA256(system.vmdk)= {checksum}\r\n")

@@ -98,6 +98,7 @@ VALUES = {
            "network": (["private"], ["private", "default"]), "publish": (["21@N:22"], ["22@N:53/udp"]),
            "ip": (["10.9.0.201"], ["10.9.0.202"], {"network": ["private"]}), "nic_name": (["ens1"], ["ens2"]),
            "mac": (["52:54:00:00:00:01"], ["52:54:00:00:00:02"]), "allow_dhcp_server": (..., ..., ON_LAN),
+           "disconnect": (["private"], ["default"], {"network": ["private", "default"]}),
            "allow_router": (..., ..., ON_LAN), "hostname": ("a", "b"), "user": ("ann", "bob"),
            "ssh_key": ([SSH_KEY + "a"], [SSH_KEY + "b"]), "password_hash": tuple(HASHES),
            "ssh_password": (..., ..., {"password_hash": HASHES[0]}), "user_data": ("#!/bin/sh\na\n", "#!/bin/sh\nb\n"),

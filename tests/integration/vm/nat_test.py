@@ -193,6 +193,18 @@ class Nat(Case):
         self.shell("web", "killall httpd")
         eventually("the port of the unhealthy VM is closed", lambda: "refused" in fetch("127.0.0.1:8082", "/")[1])
 
+    @full
+    def test_a_disconnected_nic_has_no_link(self):
+        self.begin(1, "nat")
+        self.ok("vm", "create", "web", "--publish", "8080:80", "--disconnect", "default")
+        self.wait_until_running("web")
+
+        def carrier():
+            return self.shell("web", "ip link set eth0 up; cat /sys/class/net/eth0/carrier")
+        self.assertEqual(carrier(), "0")
+        self.ok("vm", "set", "web", "--no-disconnect")
+        eventually("the link is up", lambda: carrier() == "1")
+
     def test_no_nic_reaches_loopback_except_with_the_answers_of_a_published_udp_port(self):
         self.begin(1, "nat")
         self.ok("network", "create", "lab", "--subnet", "10.88.0.0/24")

@@ -182,6 +182,15 @@ class Network(Case):
                 self.assertEqual(run_on_host(node, "curl", "-sm", "8", "http://localhost:8080/"),
                                  "blixard guest\n")
 
+        with self.subTest("a disconnected NIC loses its link, and gets it back"):
+            def link_losses():
+                return run_in_guest(third, other, "cat /sys/class/net/eth0/carrier_down_count", 2).strip()
+            before = int(eventually("the guest answers", link_losses))
+            cluster.ok("vm", "set", "shop/db", "--disconnect", "default")
+            eventually("the guest does not answer", lambda: not link_losses())
+            cluster.ok("vm", "set", "shop/db", "--no-disconnect")
+            self.assertEqual(int(eventually("the guest answers again", link_losses)), before + 1)
+
         with self.subTest("a bridged VM is on the hosts' LAN"):
             mac = "00:50:56:0a:0b:0c"
             self.create(cluster, "printer", "--node", "2", "--network", "bridge:br0", "--mac", mac)

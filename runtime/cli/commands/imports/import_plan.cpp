@@ -229,8 +229,8 @@ class import_planner {
       add_row(report_row::TRANSLATED, what, was,
               nic.network().empty() ? "?" : "on " + nic.network());
       if (!card.is_connected) {
-        add_row(report_row::LOST, "link of " + what, "disconnected", "connected");
-        out_.connects_nics = true;
+        add_row(report_row::TAKEN, "link of " + what, "disconnected", "disconnected");
+        if (n <= spec_.nics_size()) spec_.add_disconnected(nic.network());
       }
       const auto* generated = card.mac.empty() && !inv_.has("--new-identity")
                                   ? "generated: if the guest's settings have the old one, add --mac"

@@ -20,7 +20,6 @@ struct import_plan {
   pb::ForeignVm disks;                // for ImageImport.foreign
   std::vector<imports::layer> files;  // indexed by pb::ForeignFile.place
   pb::ImportReport report;            // if it lists problems, the plan may be incomplete
-  bool connects_nics = false;         // a NIC that was disconnected in the source gets a network
   struct source_address {
     int nic = 0;
     ip_address address;

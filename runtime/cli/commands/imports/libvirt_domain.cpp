@@ -189,6 +189,7 @@ class domain_writer {
     const auto card = add(devices_, "interface", {{"type", type}});
     add(card, "source", {{type, nic.network().substr(is_bridge ? bridge_prefix.size() : 0)}});
     add(card, "mac", {{"address", hex_encode(nic.mac(), ":")}});
+    if (is_disconnected(vm_, nic)) add(card, "link", {{"state", "down"}});
     add(card, "model",
         {{"type", is_windows() && starts_with_emulated_nics(vm_) ? "e1000e" : "virtio"}});
     if (is_windows())
@@ -237,7 +238,7 @@ bool is_in_domain(const model::vm_setting& setting) {
   return setting.field.starts_with("first_boot.") || setting.field.starts_with("nics") ||
          imports::is_one_of(setting.flag,
                             "--vcpus --memory --disk --backend --image --firmware --os --hardware "
-                            "--tpm --new-tpm --watchdog --screen --uuid");
+                            "--tpm --new-tpm --watchdog --screen --uuid --disconnect");
 }
 
 }  // namespace

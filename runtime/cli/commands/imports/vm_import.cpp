@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
@@ -246,10 +247,25 @@ class vm_import final : public vm_from_files {
     return send_one(build::make_request(frame_kind::query, query, context()));
   }
 
+  /// A witness does not know the feature level, so the leader is asked before the import fails.
+  task::step on_low_level() {
+    if (std::exchange(has_asked_leader_, true))
+      return end_with_report(result_of(
+          make_error(errc::unsupported,
+                     "some nodes run an earlier release, which would connect a disconnected NIC",
+                     "update those nodes; `cluster status` shows the versions")));
+    pb::Query query;
+    query.mutable_cluster_status();
+    return send_one(build::make_request(frame_kind::query, query, context()));
+  }
+
   /// Starts the dry run. The VM is checked as if it were to run, because importing a VM that no
   /// node can start is pointless.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (!got.ok()) return end_with_report(std::move(got));
+    if (got.answer->has_status() && got.answer->status().level() < disconnected_nics_level &&
+        !plan_.spec.disconnected().empty())
+      return on_low_level();
     if (got.answer->has_networks())
       keep_addresses(plan_, got.answer->networks());
     else if (!plan_.addresses.empty())
@@ -302,7 +318,10 @@ class vm_import final : public vm_from_files {
   [[nodiscard]] std::string last_note(const std::vector<std::string>& found) const override {
     std::string out;
     for (const auto& note : found) out += printable(note) + "; ";
-    if (plan_.connects_nics) out += "a NIC that was disconnected in the source is connected here; ";
+    if (!plan_.spec.disconnected().empty())
+      out += "a NIC stays disconnected until `" +
+             command_about("vm set", plan_.spec.tenant(), plan_.spec.name()) +
+             " --no-disconnect`; ";
     return out + "shut down the source VM, then run `" +
            command_about("vm start", plan_.spec.tenant(), plan_.spec.name()) + "`";
   }
@@ -310,6 +329,7 @@ class vm_import final : public vm_from_files {
   std::optional<import_body> body_;
   imports::source source_;
   import_plan plan_;
+  bool has_asked_leader_ = false;
   pb::ImageImport image_;
 };
 

@@ -201,6 +201,7 @@ const vm_key vm_keys[] = {
     {"track_changes", [](const pb::Vm& vm) -> json { return vm.spec().tracks_changes(); }},
     {"protected", [](const pb::Vm& vm) -> json { return vm.spec().is_protected(); }},
     {"in_services", [](const pb::Vm& vm) -> json { return !vm.spec().out_of_services(); }},
+    {"disconnected", [](const pb::Vm& vm) -> json { return array_of(vm.spec().disconnected()); }},
     {"unaccepted",
      [](const pb::Vm& vm)
          -> json { return std::vector(vm.unaccepted().begin(), vm.unaccepted().end()); }},

@@ -246,6 +246,8 @@ void add_network_rows(const pb::Vm& vm, text_fields& f) {
   f.add("ipv6", addresses6_text(vm));
   f.add("guest reports", reported_addresses_text(vm));
   f.add("link down", down_links_text(vm));
+  for (const auto& network : spec.disconnected())
+    f.add("disconnected", "the NIC on " + printable(network));
   f.add("note", manual_address_note(vm));
   f.add("may act as", spec.allows_router() && spec.allows_dhcp_server() ? "router, DHCP server"
                       : spec.allows_router()                            ? "router"

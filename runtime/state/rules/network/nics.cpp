@@ -350,6 +350,21 @@ void adopt_addresses(const command_context& w, pb::Vm& vm) {
   if (!assign_addresses(w, vm, ignored)) vm.clear_nics();
 }
 
+bool check_disconnected(const command_context& w, const pb::Vm& vm, pb::Answer& answer) {
+  if (w.level() < disconnected_nics_level) return true;
+  const auto& all = vm.spec().disconnected();
+  for (const auto& network : all) {
+    const bool has_nic = std::ranges::count(vm.nics(), network, &pb::Nic::network) != 0 ||
+                         std::ranges::count(vm.next().nics(), network, &pb::Nic::network) != 0;
+    if (has_nic && std::ranges::count(all, network) == 1) continue;
+    refuse(answer, errc::invalid_argument,
+           "--disconnect: " + (has_nic ? network_label(network) + " is given twice"
+                                       : "the VM has no NIC on " + network_label(network)));
+    return false;
+  }
+  return true;
+}
+
 void show_down_links(const inventory& in, pb::Vm& vm) {
   const auto* node = in.find(node_id{vm.node()});
   if (node == nullptr) return;

@@ -18,6 +18,10 @@ namespace blixard::state {
 /// still starts, without one.
 void adopt_addresses(const command_context& w, pb::Vm& vm);
 
+/// Returns false and sets the error in `answer` unless each disconnected network is the VM's.
+[[nodiscard]] bool check_disconnected(const command_context& w, const pb::Vm& vm,
+                                      pb::Answer& answer);
+
 /// Fills in pb::Vm.down_links from the report of the VM's node.
 void show_down_links(const inventory& in, pb::Vm& vm);
 

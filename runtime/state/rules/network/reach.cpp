@@ -226,8 +226,7 @@ class reach_explainer {
       return true;
     }
     // Only a VM's own host forwards its packets with their source address.
-    const bool is_direct =
-        source.is_routed() && (!is_host || host == node_id{source.vm->node()});
+    const bool is_direct = source.is_routed() && (!is_host || host == node_id{source.vm->node()});
     if (!is_direct && !passes(true, {source, {.address = address}, q_.port()})) return true;
     auto client = is_direct ? source : seen_on_lan(source);
     if (!client.is_assigned) client = {.address = client.address};  // routing hides its MAC address
@@ -272,9 +271,8 @@ class reach_explainer {
     std::get<rule_table>(t_.all).items().for_each([&](const rule_table::item& i) {
       const auto& rule = *i.message;
       if (out == nullptr && rule.outbound() == outbound && rule.deny() == is_deny &&
-          (rule.host_access() || !needs_host_access) &&
-          is_protected(rule, *own.vm, *own.nic) && matches_port(rule, protocol_, c.port) &&
-          has_peer(rule))
+          (rule.host_access() || !needs_host_access) && is_protected(rule, *own.vm, *own.nic) &&
+          matches_port(rule, protocol_, c.port) && has_peer(rule))
         out = &rule;
     });
     return out;
@@ -327,8 +325,8 @@ class reach_explainer {
     if (!own.is_filtered()) return true;
     const bool is_open = !outbound && !own.is_routed() && own.nic == &own.vm->nics(0) &&
                          own.is_assigned && service_to(*own.vm, c.port) != nullptr;
-    const bool is_exempt =
-        is_open && !c.is_forwarded && !is_6_ && c.from.address && host_addresses(t_.vms_and_nodes.inventory()).contains(*c.from.address);
+    const bool is_exempt = is_open && !c.is_forwarded && !is_6_ && c.from.address &&
+                           host_addresses(t_.vms_and_nodes.inventory()).contains(*c.from.address);
     if (!is_exempt && !passes_deny_rules(outbound, c)) return false;
     if (is_open || (!outbound && c.is_forwarded)) {
       add_line("traffic to " + destination_text(c) + " is allowed: the port is published");
@@ -359,13 +357,15 @@ class reach_explainer {
                  : "by default, guests cannot reach an NFS server that their host has mounted");
     return deny("an admin of all tenants can allow it: `rule create NAME --tenant " +
                 c.from.vm->spec().tenant() + " --outbound --host-access --to-address " +
-                to_text(*c.to.address) + " --port " + std::to_string(c.port) + "/" + protocol_ + "`");
+                to_text(*c.to.address) + " --port " + std::to_string(c.port) + "/" + protocol_ +
+                "`");
   }
 
   // ---------------------------------------------------------------- the path
 
   bool explain(connection c) {
-    if (!is_link_up(c.from) || !is_link_up(c.to) || !are_connected(c) || !passes(true, c) || !passes_host_protection(c))
+    if (!is_link_up(c.from) || !is_link_up(c.to) || !are_connected(c) || !passes(true, c) ||
+        !passes_host_protection(c))
       return false;
     if (c.to.vm == nullptr) return explain_outside(c);
     if (c.from.is_routed() && !c.to.is_routed()) {
@@ -397,7 +397,8 @@ class reach_explainer {
     const auto node = t_.vms_and_nodes.node(host_with(address, source));
     const auto where = parse_endpoint(node ? node->address() : "");
     const bool is_dhcp = protocol_ == udp && q_.port() == dhcp_port;
-    if (plan && address == ip_address{false, plan->gateway()} && (q_.port() == dns_port || is_dhcp)) {
+    if (plan && address == ip_address{false, plan->gateway()} &&
+        (q_.port() == dns_port || is_dhcp)) {
       add_line(is_dhcp ? "the node's DHCP is always allowed" : "the node's DNS is always allowed");
       lines_.set_allowed(true);
     } else if (protocol_ == udp && q_.port() == overlay_port) {
@@ -414,7 +415,8 @@ class reach_explainer {
     const auto& address = *c.to.address;
     if (parse_prefix("169.254.0.0/16")->has(address))
       return deny("VMs cannot reach cloud metadata addresses");
-    if (const auto network = network_with(t_, address); network && !is_lan(*network) && !host_with(address, c.from))
+    if (const auto network = network_with(t_, address);
+        network && !is_lan(*network) && !host_with(address, c.from))
       return deny("no VM has the address " + to_text(address));
     add_line("the firewall lets traffic to " + destination_text(c) + " out");
     if (c.from.is_routed() && !has_nat(c.from.network))
@@ -444,6 +446,8 @@ class reach_explainer {
   bool is_link_up(const connection_end& end) {
     const auto node = end.vm != nullptr ? t_.vms_and_nodes.node(node_id{end.vm->node()}) : nullptr;
     if (!node) return true;
+    if (is_disconnected(*end.vm, *end.nic))
+      return deny("the NIC on " + network_text(end) + " is disconnected");
     const auto on_node = "on node " + std::to_string(node->id());
     if (is_6_ && end.is_routed() && !reach_of(*node).has_ipv6)
       return deny("VMs " + on_node + " have no IPv6");

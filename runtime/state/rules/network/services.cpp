@@ -69,7 +69,8 @@ std::string why_not_serving(const inventory& in, const pb::Vm& vm, bool is_6) {
   if (reach.who == pb::Node::REACH_NONE || vm.missing_addresses() == pb::MISSING_ALL)
     return "its node has no VM networking";
   const auto& down = node->info->lans().down();
-  return std::ranges::count(down, nic.network(), &pb::DownLink::network) != 0 ? "link down" : "";
+  const bool is_down = std::ranges::count(down, nic.network(), &pb::DownLink::network) != 0;
+  return is_down || is_disconnected(vm, nic) ? "link down" : "";
 }
 
 pb::Service with_backends(const inventory& in, pb::Service service,

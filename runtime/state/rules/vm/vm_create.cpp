@@ -355,6 +355,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (w.level() != 0 && !is_test &&
       !(assign_addresses(w, vm, answer) && check_requested_ports(w, vm, answer)))
     return false;
+  if (!create.has_restored() && !check_disconnected(w, vm, answer)) return false;
   record_creation(w, vm);
   begin_job(create, w.now(), vm);
   if (w.level() == 0) return true;

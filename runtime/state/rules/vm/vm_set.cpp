@@ -451,7 +451,8 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
     if (!assign_addresses(*this, next, answer) || !check_nic_slots(old, next, answer)) return false;
   }
   if (!is_at_rest(old)) defer_until_start(*this, old, next);
-  return true;
+  return std::ranges::equal(before.disconnected(), to.disconnected()) ||
+         check_disconnected(*this, next, answer);
 }
 
 /// With `--cpu`, chooses the CPU model again for the next start. Returns false and sets the error

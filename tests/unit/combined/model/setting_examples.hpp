@@ -53,6 +53,7 @@ inline example example_of(const vm_setting& s) {
       {"--ip", {"10.77.0.99"}},
       {"--mac", {"52:54:00:12:34:56"}},
       {"--nic-name", {"ens192"}},
+      {"--disconnect", {"default"}},
       {"--hostname", {"www", "--user alice"}},
       {"--ssh-key", {"'" + ssh_key + "'", "--user alice"}},
       {"--network-config", {"network-config", "--user alice"}},

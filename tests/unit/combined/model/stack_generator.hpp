@@ -37,7 +37,7 @@ inline choices vm_choices() {
       {"state": "running"}, {"disk": "1G"}, {"tenant": "default"}, {"image": "i0"}])")
           .get<choices>();
   for (const auto& key : cli::section_of(pb::ObjectRef::VM).keys)
-    if (key.of_vm != nullptr) {
+    if (key.of_vm != nullptr && key.name != "disconnect") {  // see add_dependent_keys()
       auto one = keys_of_flags(example_of(*key.of_vm).context);
       one.update(keys_of_flags(typed(*key.of_vm)));
       if (key.name == "replicas" || key.name == "replica_lag" || key.name == "pool" ||
@@ -162,12 +162,27 @@ class stack_generator {
           stack = std::move(next);
         }
       }
-    return shuffled(stack, random);
+    stack = shuffled(stack, random);
+    add_dependent_keys(stack);
+    return stack;
   }
 
   std::set<std::pair<std::string, std::string>> used;  // sections and keys
 
  private:
+  /// Adds the keys that are valid only with certain values of the others.
+  void add_dependent_keys(json& stack) {
+    if (const json::json_pointer vm{"/vms/v1"}; stack.contains(vm / "network")) {
+      stack[vm / "disconnect"] = stack[vm].value("network", "");
+      used.emplace("vms", "disconnect");
+    }
+    if (const json::json_pointer rule{"/rules/r1"};
+        stack.contains(rule / "to_address") && !stack.contains(rule / "deny")) {
+      stack[rule / "host_access"] = true;
+      used.emplace("rules", "host_access");
+    }
+  }
+
   /// Draws from a deck, so that few seeds cover all choices.
   static const json& draw(generated_section& section, std::mt19937& random) {
     if (section.drawn % section.more.size() == 0) std::ranges::shuffle(section.more, random);

@@ -370,5 +370,30 @@ TEST_F(on_a_lan, the_host_itself_reaches_a_vm_behind_the_firewall) {
   EXPECT_FALSE(probes.succeeds({&hosts.at(2).where, "10.99.0.2", address, "tcp", 80}));
 }
 
+TEST_F(lan_hosts, a_disconnected_nic_passes_nothing_until_it_is_connected) {
+  for (const std::string network : {"default", "lan"}) {
+    const auto vm = boot(network, 1, "--network " + network + " --disconnect " + network);
+    const auto is_up = [&] {
+      return hosts.at(1).where.tool("ip link show up dev " + tap_of(vm)).find("UP") !=
+             std::string::npos;
+    };
+    boot(network + "-too", 1, "--network " + network);
+    send_state();
+    eventually("the host is ready",
+               [&] { return pings(guests.at(network + "-too"), "10.99.0.254"); });
+    EXPECT_FALSE(is_up());
+    EXPECT_FALSE(pings(guests.at(network), "10.99.0.254"));
+    EXPECT_THAT(explain(network + " --reach 10.99.0.254"), ::testing::HasSubstr("is disconnected"));
+    EXPECT_THAT(refusal("vm set " + network + " --disconnect lab"),
+                ::testing::HasSubstr("has no NIC on"));
+    ok("vm set " + network + " --no-disconnect");
+    send_state();
+    eventually("it is connected", [&] { return pings(guests.at(network), "10.99.0.254"); });
+    ok("vm set " + network + " --disconnect " + network);
+    send_state();
+    eventually("it is disconnected", [&] { return !is_up(); });
+  }
+}
+
 }  // namespace
 }  // namespace blixard::lan_tests
