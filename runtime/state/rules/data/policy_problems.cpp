@@ -126,10 +126,11 @@ void problem_search::check_skipped_switch(const pb::Cover& row) {
   const subject about{row.tenant(), row.vm()};
   const std::string verb =
       in_.policies.find(row.policy())->action() == pb::Policy::START ? "start" : "stop";
+  const auto* command = verb == "start" ? "`vm start " : "`vm stop ";
   add(alert_kinds::policy_skipped, "skipped/" + row.key(), about,
       {"VM " + about.text() + " was " +
            describe::sentence_for(row.failure(), limits::level, names_),
-       "run `vm " + verb + " " + about.text() + "`, which gives the details if it fails too",
+       std::string{"run "} + command + about.text() + "`, which gives the details if it fails too",
        {"vm", verb, about.text()}});
 }
 
