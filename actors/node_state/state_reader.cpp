@@ -205,7 +205,7 @@ const state_reader::rule* state_reader::find_rule(pb::Query::QCase what) {
       rule{q::kSsoCheck, uses::data, needs::admin_of_all, &state_reader::check_sso},
       rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_enrollment},
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_enrollment},
-      rule{q::kTrial, uses::data, needs::any_operator, &state_reader::dry_run},
+      rule{q::kTrial, uses::data, needs::dry_run, &state_reader::dry_run},
       rule{q::kTrials, uses::data, needs::any_operator, &state_reader::dry_run},
       rule{q::kDigest, uses::data, needs::any_role, &state_reader::digest},
       rule{q::kStoreErrand, uses::data, needs::target_request, &state_reader::answer_store_query},

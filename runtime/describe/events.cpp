@@ -123,6 +123,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kTokenCreate, 0, {"token.create", "created for $", "create it for $"}},
     {cmd::kTokenCreate, 1, {"node.invite", "created to invite a host", "invite a host"}},
     {cmd::kTokenRevoke, 0, {"token.revoke", "revoked", "revoke it"}},
+    {cmd::kTokenRevokeExcept, 0, {"token.revoke", "revoked", "revoke it"}},
     {cmd::kHostClaim, 0, {"token.used", "used by the host at $", "admit the host at $"}},
     {cmd::kAuthoritySet,
      0,

@@ -57,7 +57,7 @@ class task {
     std::optional<command_result> result;  // final for `finish`, otherwise a partial result
     std::string note;                      // a message to show to the user immediately
     std::string progress;                  // like `note`, but replaces the previous progress line
-    std::string question;                  // for `ask`: a yes/no question
+    std::string question;                  // for `ask`: its last line is a yes/no question
   };
 
   /// `timeout_ms` limits the whole command, unless the command has its own --timeout. @pre the

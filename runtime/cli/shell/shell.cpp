@@ -310,7 +310,10 @@ class shell {
   }
 
   bool confirm(const std::string& question) {
-    const auto answer = terminal_->read_line(question + " [y/N] ");
+    const auto last_line = question.rfind('\n') + 1;  // a prompt has only one line
+    std::fputs(for_terminal(question.substr(0, last_line)).c_str(), options_.out);
+    std::fflush(options_.out);
+    const auto answer = terminal_->read_line(question.substr(last_line) + " [y/N] ");
     return answer && is_yes(*answer);
   }
 

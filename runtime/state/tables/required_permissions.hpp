@@ -61,6 +61,8 @@ void admin_of_all(const tables& t, const pb::Query& q, permission_check& j);
 /// For uploads and jobs in progress, whose owner is checked by the node that runs them
 /// (runtime/images/jobs.hpp).
 void any_operator(const tables& t, const pb::Query& q, permission_check& j);
+/// A dry run requires an operator, except that everybody can preview a revocation.
+void dry_run(const tables& t, const pb::Query& q, permission_check& j);
 void job_start(const tables& t, const pb::Query& q, permission_check& j);
 void file_read(const tables& t, const pb::Query& q, permission_check& j);
 /// Naming a backup target requires the admin role, because a node connects to that address.

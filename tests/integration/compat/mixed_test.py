@@ -54,6 +54,8 @@ class MixedVersions(Case):
         """
         image = self.directory / "image.raw"
         image.write_bytes(b"\1" * 4096)
+        for _ in range(3):
+            token = cluster.ok("token", "create", f"{tag}-user")
         with Session([cluster.node(2)]) as client:
             for expected, line in (
                 ("ok", f"vm create {tag} --memory 32M --disk 1M --stopped"),
@@ -100,6 +102,11 @@ class MixedVersions(Case):
                 ("fail", "image delete none"),
                 ("ok", "cluster set --voters 3"),
                 ("fail", "cluster set --voters 4"),
+                ("ok", f"token revoke {token['id']}"),
+                ("ok", f"token revoke {tag}-user"),
+                ("fail", f"token revoke {tag}-user"),
+                ("ok", f"access grant {tag}-user viewer --tenant shop"),
+                ("ok", f"access offboard {tag}-user"),
                 ("ok", "node drain 3 --force"),
                 ("ok", "node undrain 3"),
                 ("ok", f"vm delete {tag}"),

@@ -2,6 +2,7 @@
 """Does the main tasks with VMs and people in the web UI, as an admin and as a tenant's operator."""
 import base64
 import hashlib
+import json
 import pathlib
 import re
 import sys
@@ -10,6 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import painting_disk  # noqa: E402
 import small_cd  # noqa: E402
+from browser import ENTER  # noqa: E402
 from harness import eventually, free_port, full, main, run  # noqa: E402
 from page_case import ROOT  # noqa: E402
 from task_case import TaskCase  # noqa: E402
@@ -192,6 +194,43 @@ class Tasks(TaskCase):
                          env={"BLIXARD_TOKEN": self.demo.tokens["eve"]})
         self.assertNotEqual(code, 0)
         self.assertNotIn("eve", [user["name"] for user in self.blixard("access list")["names"]])
+
+    @full
+    def test_the_dialogs_show_which_tokens_end_with_a_token_or_a_person_and_can_keep_one(self):
+        b, nodes = self.b, self.demo.nodes
+
+        def create(name, parent):
+            out = run("token", "create", name, "-o", "json", env={"BLIXARD_TOKEN": parent["token"]})[1]
+            return json.loads(out)["result"]
+
+        def left():
+            return [token["id"] for token in nodes.ok("token", "list")["tokens"] if token["name"] == "deploy"]
+
+        nodes.ok("access", "grant", "mallory", "admin", "--tenant", "*")
+        first, second = (nodes.ok("token", "create", "mallory") for _ in range(2))
+        of_first, kept, dropped = create("deploy", first), create("deploy", second), create("deploy", second)
+        self.addCleanup(nodes.ok, "token", "revoke", "deploy")
+        self.open("access")
+        self.act(first["id"], "Revoke")
+        b.sees(f"Keep token {of_first['id']} of deploy Created by mallory .*This revokes 2 tokens", "dialog")
+        self.look("revoke-token")
+        self.submit("Revoke")
+        self.assertCountEqual(left(), [kept["id"], dropped["id"]])
+        self.close_toasts()
+        b.run("scrollTo(0, 0)")  # or the row can be behind the top bar
+        self.act("mallory", "Remove")
+        b.click(f"Keep token {kept['id']} of deploy")
+        b.sees(f"This revokes 2 tokens.* stay valid.* token {kept['id']} of deploy.* --keep {kept['id']}",
+               "dialog footer")
+        self.look("keep-token")
+        b.click("Remove")
+        b.sees("mallory was removed, with 2 tokens", "dialog")
+        self.assertEqual(left(), [kept["id"]])
+        self.open("access")
+        b.sees(f"{kept['id']} standalone", "[aria-label=Tokens]")
+        b.keys(":token revoke" + ENTER)
+        b.fill("ID", "deploy")
+        b.sees(f"This revokes 1 token.* token {kept['id']} of deploy", ".dry-run")
 
     def test_an_operator_is_not_offered_the_tasks_of_an_admin(self):
         self.create("shop/till", "--image counter --stopped")

@@ -10,7 +10,7 @@ NOT_ALLOWED = 4
 
 
 class Offboarding(ByTheManual):
-    def test_her_token_and_invitation_end_and_what_she_may_have_kept_is_listed(self):
+    def test_what_she_holds_or_has_created_ends_and_a_standalone_token_is_listed(self):
         self.init()
         self.shell("ssh-keygen -q -t ed25519 -N '' -C eve@laptop -f eve")
         self.create_web("--ssh-key", str(self.directory / "eve.pub"))
@@ -18,10 +18,11 @@ class Offboarding(ByTheManual):
             self.host.ok("access", "grant", user, "admin", "--tenant", "*")
         eve = {"BLIXARD_TOKEN": self.host.ok("token", "create", "eve")["token"]}
         ci = {"BLIXARD_TOKEN": run("token", "create", "ci", env=eve)[1].strip()}
-        invitation = join_test.JOIN_COMMAND.search(run("node", "invite", env=eve)[1])[1]
+        alone = {"BLIXARD_TOKEN": run("token", "create", "ci", "--standalone", env=eve)[1].strip()}
+        invitation = join_test.JOIN_COMMAND.search(run("node", "invite", env=ci)[1])[1]
 
         ended, found, events = map(self.shell, OFFBOARD.splitlines())
-        self.assertRegex(ended, r"may have kept them:\n.*\n[0-9a-f]{6} +ci ")
+        self.assertRegex(ended, r"(?s)revoked token \w{6} of ci\n.*may have kept them:\n.*\n\w{6} +ci .*\(standalone\)")
         self.assertIn("web", found)
         self.assertIn("1 key (eve@laptop)", self.host.root("vm", "show", "web"))
         self.assertIn("created for ci", events)
@@ -29,9 +30,9 @@ class Offboarding(ByTheManual):
         self.assertNotEqual(code, 0)
         self.assertIn("revoked", output)
         self.host.ok("access", "grant", "eve", "viewer", "--tenant", "*")  # a new colleague
-        self.assertEqual([run("vm", "list", env=who)[0] for who in (eve, ci)], [NOT_ALLOWED, 0])
+        self.assertEqual([run("vm", "list", env=who)[0] for who in (eve, ci, alone)], [NOT_ALLOWED, NOT_ALLOWED, 0])
         self.host.ok("token", "revoke", "ci")
-        self.assertEqual(run("vm", "list", env=ci)[0], NOT_ALLOWED)
+        self.assertEqual(run("vm", "list", env=alone)[0], NOT_ALLOWED)
 
     @full
     def test_the_old_passphrase_opens_only_the_old_backups(self):

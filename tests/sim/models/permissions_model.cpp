@@ -154,21 +154,34 @@ void permissions_model::check_command(const pb::Command& c, const pb::Answer& an
   if (is_allowed) carry_out(c, has, m);
 }
 
-void permissions_model::make_token(const pb::Command& c, const roles& has) {
+void permissions_model::make_token(const pb::Command& c, const roles& has, bool records_lineage) {
   const auto& wanted = c.token_create();
   const auto id = hex_encode(wanted.hash().substr(0, 3));
   token made{wanted.name(), c.time_ms() + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000};
   made.creator = c.who().name();
   if (c.who().node() == 0) made.first_creator = made.creator;
-  if (const auto with = tokens_.find(c.who().token()); with != tokens_.end() &&
-                                                       with->second.name == made.name &&
-                                                       !is_at_least(pb::ROLE_ADMIN, has, "*")) {
-    made.ends_ms = std::min(made.ends_ms, with->second.ends_ms);
-    made.lineage = with->second.lineage;
-    made.first_creator = with->second.first_creator;
+  if (const auto with = tokens_.find(c.who().token()); with != tokens_.end()) {
+    const bool is_own = with->second.name == made.name;
+    const bool is_bound = is_own && !is_at_least(pb::ROLE_ADMIN, has, "*");
+    if (is_bound) made.ends_ms = std::min(made.ends_ms, with->second.ends_ms);
+    if (is_bound || records_lineage) {
+      made.lineage = with->second.lineage;
+      if (is_own) made.first_creator = with->second.first_creator;
+    }
   }
   made.lineage.insert(id);
   tokens_[id] = std::move(made);
+}
+
+/// Ends these tokens and their descendants, except for join tokens whose host has joined.
+void permissions_model::revoke(const std::set<std::string>& ids, const state::machine& m) {
+  std::erase_if(tokens_, [&](const auto& one) {
+    const token& t = one.second;
+    const auto host = m.node(node_id{t.host});
+    const bool has_joined = host && !t.key.empty() && host->key() == t.key;
+    return !has_joined &&
+           std::ranges::any_of(t.lineage, [&](const auto& id) { return ids.contains(id); });
+  });
 }
 
 /// Returns true if another user would gain the role through a token that they created for this
@@ -192,21 +205,22 @@ void permissions_model::remove_user(const pb::AccessSet& set, const state::machi
   const bool has_default_role = !roles_of("*").empty();
   if (set.offboards() && has_default_role) rows_[set.name()];
   if (!set.offboards() && (has_default_role || !had_row)) return;
-  std::erase_if(tokens_, [&](const auto& one) {
-    const token& t = one.second;
-    const auto host = m.node(node_id{t.host});
-    const bool has_joined = host && !t.key.empty() && host->key() == t.key;
-    return t.name == set.name() || (t.name.empty() && t.creator == set.name() && !has_joined);
-  });
+  const bool ends_created = m.inventory()->level >= token_lineage_level;
+  std::set<std::string> ids;
+  for (const auto& [id, t] : tokens_)
+    if (t.name == set.name() || ((t.name.empty() || ends_created) && t.creator == set.name()))
+      ids.insert(id);
+  revoke(ids, m);
 }
 
 void permissions_model::carry_out(const pb::Command& c, const roles& has, const state::machine& m) {
-  if (c.has_token_create()) make_token(c, has);
+  if (c.has_token_create()) make_token(c, has, m.inventory()->level >= token_lineage_level);
   if (const auto t = tokens_.find(c.token_revoke());
       t != tokens_.end() && (may_act_for(c.who(), has, t->second.name) ||
-                             (!c.who().name().empty() && t->second.creator == c.who().name())))
-    std::erase_if(tokens_,
-                  [&](const auto& one) { return one.second.lineage.contains(c.token_revoke()); });
+                             (!c.who().name().empty() && t->second.creator == c.who().name()))) {
+    tokens_.erase(t);
+    revoke({c.token_revoke()}, m);
+  }
   if (c.has_access_set() && escalates_through_token(c)) return;
   if (!c.has_access_set()) return;
   const auto& set = c.access_set();

@@ -39,7 +39,7 @@ class permissions_model {
     std::string creator{};
     // its own id and those of its parents; revoking any of them revokes it
     std::set<std::string> lineage{};
-    // who created the first token of `lineage`; nullopt for a node
+    // who created the first token of `lineage` that has this name; nullopt for a node
     std::optional<std::string> first_creator{};
   };
   struct first_time {
@@ -54,7 +54,8 @@ class permissions_model {
   [[nodiscard]] bool may(const pb::Command& c, const roles& has) const;
   [[nodiscard]] bool is_repeat(const pb::Command& c, const pb::Answer& answer);
   void check_command(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
-  void make_token(const pb::Command& c, const roles& has);
+  void make_token(const pb::Command& c, const roles& has, bool records_lineage);
+  void revoke(const std::set<std::string>& ids, const state::machine& m);
   [[nodiscard]] bool escalates_through_token(const pb::Command& c) const;
   void carry_out(const pb::Command& c, const roles& has, const state::machine& m);
   void remove_user(const pb::AccessSet& set, const state::machine& m);

@@ -29,7 +29,7 @@ const TITLES = {
   'notify test': 'Send a test message',
   'cluster remove': 'Remove the node',
   'access revoke': 'Revoke the roles',
-  'token revoke': 'Revoke the token',
+  'token create': 'Create a new token',
   'rule delete': 'Delete the rule',
 };
 

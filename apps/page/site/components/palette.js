@@ -2,12 +2,13 @@
 import { IMPORT_COMMAND, commands } from '../data/commands.js';
 import { mayRun } from '../data/permissions.js';
 import { h } from '../lib/view.js';
-import { openImport } from '../tasks/index.js';
+import { openImport, openRevocationForm } from '../tasks/index.js';
 import { openDialog } from './dialog.js';
 import { openForm } from './form.js';
 import { emptyNote } from './widgets.js';
 
-const open = name => name === IMPORT_COMMAND ? openImport() : openForm(name);
+const open = name => name === IMPORT_COMMAND ? openImport()
+  : ['token revoke', 'access offboard'].includes(name) ? openRevocationForm(name) : openForm(name);
 
 export function openPalette() {
   let query = '';

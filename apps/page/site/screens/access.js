@@ -13,7 +13,7 @@ import { CLUSTER_ADMIN, hasRole, homeTenant, roleText } from '../data/permission
 import { cachedQuery } from '../data/query.js';
 import { duration, number, size, sizeOf } from '../lib/format.js';
 import { h } from '../lib/view.js';
-import { openAddPerson, openRemovePerson } from '../tasks/index.js';
+import { openAddPerson, openRemovePerson, openRevokeToken } from '../tasks/index.js';
 
 /** The resources that a quota limits: the key in the JSON, and the name. */
 const QUOTA_RESOURCES = { vms: 'VMs', vcpus: 'vCPUs', memory_bytes: 'Memory', disk_bytes: 'Disk' };
@@ -61,8 +61,14 @@ const users = () => listCard({
   add: [grant('Grant a role', [{}])],
 }, cachedQuery('access list'), list => list.names);
 
-const tokenKind = ({ id, name, session }) =>
-  [!name && 'joins a host', session && 'session', id === connection.who.token && 'in use here'].filter(Boolean);
+const tokenKind = ({ id, name, session, standalone }) => [!name && 'joins a host', session && 'session',
+  standalone && 'standalone', id === connection.who.token && 'in use here'].filter(Boolean);
+
+const revocation = ({ id, name }) => ({
+  ...taskAction('Revoke', 'token revoke', [name === connection.who.name ? 'viewer' : 'admin'],
+    () => openRevokeToken({ id })),
+  danger: true,
+});
 
 const tokens = () => listCard({
   title: 'Tokens',
@@ -75,8 +81,7 @@ const tokens = () => listCard({
     Expires: token => timeView(token.ends_ms),
   },
   nameOf: token => token.id,
-  actions: ({ id, name }) => [action('Revoke', 'token revoke', [name === connection.who.name ? 'viewer' : 'admin'],
-    { of: `token ${id}`, targets: [{ id }], danger: true }), name && removal('Remove its user', { name })],
+  actions: ({ id, name }) => [revocation({ id, name }), name && removal('Remove its user', { name })],
   add: [action('Create a token', 'token create', ['viewer'], { values: { name: connection.who.name } })],
   empty: 'There are no tokens.',
 }, cachedQuery('token list'), list => list.tokens);

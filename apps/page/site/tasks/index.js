@@ -15,5 +15,7 @@ export const openImport = opener(() => import('./import.js'), 'openImport');
 export const openMigrate = opener(() => import('./migrate.js'), 'openMigrate');
 export const openRemovePerson = opener(() => import('./people.js'), 'openRemovePerson');
 export const openRestore = opener(() => import('./restore.js'), 'openRestore');
+export const openRevocationForm = opener(() => import('./people.js'), 'openRevocationForm');
+export const openRevokeToken = opener(() => import('./people.js'), 'openRevokeToken');
 export const openRollback = opener(() => import('./snapshots.js'), 'openRollback');
 export const openSnapshot = opener(() => import('./snapshots.js'), 'openSnapshot');

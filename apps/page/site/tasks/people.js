@@ -1,6 +1,8 @@
-// Adds a person, with a role and a token, and removes one, with everything that lets them in.
+// Adds a person, with a role and a token, and removes one, with everything that lets them in. Revokes a token.
 import { commandBox } from '../components/command_box.js';
-import { fullWidth, radioCards, selectInput, textInput } from '../components/inputs.js';
+import { openForm } from '../components/form.js';
+import { checkbox, fullWidth, radioCards, selectInput, textInput } from '../components/inputs.js';
+import { notifyDone } from '../components/run.js';
 import { openTask } from '../components/task_form.js';
 import { badge } from '../components/widgets.js';
 import { listed, tenants } from '../data/choices.js';
@@ -66,30 +68,76 @@ export const openAddPerson = () => openTask('Add a person',
 
 const revokedText = ({ revoked }) =>
   plural(revoked.length, 'token, session or invitation', 'tokens, sessions or invitations');
+const tokenText = ({ id, name }) => name ? `token ${id} of ${name}` : `invitation ${id}`;
 
-const othersWarning = (name, { for_others: tokens }) => tokens.length > 0 && badge('warn', 'warning',
-  `The tokens that ${name} created for ${shortList([...new Set(tokens.map(token => token.name))])} stay valid.`);
+const othersWarning = ({ for_others: tokens = [] }) => tokens.length > 0 && badge('warn', 'warning',
+  `These stay valid, although the same person may have kept them: ${shortList(tokens.map(tokenText))}.`);
 
-export function openRemovePerson({ name, roles = [] }) {
-  const step = { command: 'access offboard', values: { name } };
-  openTask(`Remove ${name}?`, {}, ({ checked: { value } }) => ({
-    body: fullWidth(
-      h('p', `${name} is signed out at once`,
-        roles.length > 0 && `, and is no longer ${shortList(roles.map(roleText))}`,
-        '. Their VMs keep running.'),
-      name === connection.who.name && badge('bad', 'warning', 'This is you.')),
-    button: 'Remove',
+/** The state of these forms maps a token's ID to whether it is kept. */
+const keptIds = ({ state }) => Object.keys(state).filter(id => state[id]);
+
+/** Lists the tokens that end along with those for which `isNamed` is true. An admin of all tenants can keep them. */
+function dependents(form, isNamed) {
+  const { revoked = [], for_others: others = [] } = form.checked.value || {};
+  const tokens = [...revoked.filter(token => !isNamed(token)), ...others.filter(({ id }) => id in form.state)]
+    .sort((a, b) => a.id.localeCompare(b.id));
+  return tokens.length > 0 && fullWidth(h('p', 'The same person may have these, so they are revoked too:'),
+    tokens.map(token => hasRole('admin', '*')
+      ? checkbox(form, token.id, `Keep ${tokenText(token)}`, `Created by ${token.by}`) : h('p', tokenText(token))));
+}
+
+/** A cluster that is still being updated answers `token revoke` without a list. */
+const revocationSummary = plan => plan?.revoked &&
+  [badge('good', 'check', `This revokes ${revokedText(plan)}.`), othersWarning(plan)];
+
+/** The general form of either command, which names what will end while the user types. */
+export const openRevocationForm = command => openForm(command, {
+  danger: true,
+  dryRun: plan => [revocationSummary(plan), plan.revoked && h('small', shortList(plan.revoked.map(tokenText)))],
+});
+
+export const openRevokeToken = ({ id }) => openTask(`Revoke token ${id}?`, {}, form => {
+  const step = { command: 'token revoke', values: { id, keep: keptIds(form) } };
+  return {
+    body: [fullWidth(h('p', 'Whoever uses it is signed out at once.'),
+      id === connection.who.token && badge('bad', 'warning', 'You are signed in with it.')),
+    dependents(form, token => token.id === id)],
+    button: 'Revoke',
     danger: true,
+    isBlocked: form.checked.isPending,
     steps: [step],
     check: step,
-    summary: value && [badge('good', 'check', `This revokes ${revokedText(value)}.`), othersWarning(name, value)],
-    done: result => () => [
-      h('p', badge('good', 'check', `${name} was removed, with ${revokedText(result)}.`)),
-      othersWarning(name, result),
-      isListed(name) &&
-        h('p', `${name} stays in the list without roles, and so does not get those of everyone who is not listed.`),
-      h('p', 'Their SSH keys stay in the guests, and they may know the passphrase of the backups. ',
-        h('a', { href: link(['vms'], { q: `${name}@` }) }, 'Find VMs with their keys')),
+    summary: revocationSummary(form.checked.value),
+    done: (_, line) => notifyDone(`Token ${id}: revoked`, line),
+  };
+});
+
+const farewell = (name, result) => [
+  h('p', badge('good', 'check', `${name} was removed, with ${revokedText(result)}.`)),
+  othersWarning(result),
+  isListed(name) &&
+    h('p', `${name} stays in the list without roles, and so does not get those of everyone who is not listed.`),
+  h('p', 'Their SSH keys stay in the guests, and they may know the passphrase of the backups. ',
+    h('a', { href: link(['vms'], { q: `${name}@` }) }, 'Find VMs with their keys')),
+];
+
+export const openRemovePerson = ({ name, roles = [] }) => openTask(`Remove ${name}?`, {}, form => {
+  const step = { command: 'access offboard', values: { name, keep: keptIds(form) } };
+  return {
+    body: [
+      fullWidth(
+        h('p', `${name} is signed out at once`,
+          roles.length > 0 && `, and is no longer ${shortList(roles.map(roleText))}`,
+          '. Their VMs keep running.'),
+        name === connection.who.name && badge('bad', 'warning', 'This is you.')),
+      dependents(form, token => token.name === name),
     ],
-  }));
-}
+    button: 'Remove',
+    danger: true,
+    isBlocked: form.checked.isPending,
+    steps: [step],
+    check: step,
+    summary: revocationSummary(form.checked.value),
+    done: result => () => farewell(name, result),
+  };
+});

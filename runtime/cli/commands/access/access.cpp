@@ -70,18 +70,6 @@ result set_access(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-result offboard_user(const invocation& i, const request_context& c) {
-  if (!is_dns_label(i.arg(0)) && (!is_sso_user(i.arg(0)) || !is_utf8(i.arg(0))))
-    return refuse(build::quoted(i.arg(0)) + " is not the name of a user",
-                  "see `access list` and `token list`");
-  pb::Command command;
-  auto& wanted = *command.mutable_access_set();
-  wanted.set_name(i.args[0]);
-  wanted.set_forget(true);
-  wanted.set_offboards(true);
-  return propose(frame_kind::command, command, c);
-}
-
 result list_access(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
@@ -252,9 +240,7 @@ const resource& access_resource() {
                    {"access", "delete", user_arg, no_flags,
                     "remove a user's own roles, so the default roles apply", "access delete alice",
                     contract::log_entry(), action::request, set_access},
-                   {"access", "offboard", user_arg, no_flags,
-                    "remove a person: roles, tokens, sessions, invitations", "access offboard eve",
-                    contract::log_entry("Offboarding"), action::request, offboard_user},
+                   access_offboard_command(),
                    {"", "whoami", no_args, stale_flag, "show your identity and roles", "whoami",
                     contract::read("Caller"), action::request, whoami}},
       .views = {{pb::Answer::kAccessFieldNumber, access_text,

@@ -50,7 +50,14 @@ class permissions_procedure : public procedure {
 [[nodiscard]] command_spec node_invite_command();
 [[nodiscard]] command_spec cluster_rekey_command();
 
-/// The result of `access offboard` consists of tokens, so token.cpp formats it.
+[[nodiscard]] std::string token_owner_text(const pb::Token& t);
+/// Returns who has created the token, and with which other token.
+[[nodiscard]] std::string token_origin_text(const pb::Token& t);
+[[nodiscard]] json token_json(const pb::Token& t);
+
+/// The commands that revoke tokens, and their common result (revocation.cpp).
+[[nodiscard]] command_spec token_revoke_command();
+[[nodiscard]] command_spec access_offboard_command();
 [[nodiscard]] std::string offboarding_text(const pb::Offboarding& done);
 [[nodiscard]] json offboarding_json(const pb::Offboarding& done);
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "messages/domain/identities.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -31,13 +32,15 @@ constexpr bounds join_token_count{1, 100};
 
 constexpr std::array owner_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "access"}};
-constexpr std::array token_arg{
-    arg_spec{.name = "ID", .kind = completes::listed, .choices = "token"}};
-constexpr std::array token_flags{flag_spec{.name = "--days",
-                                           .value = "N",
-                                           .help = "days until the token expires, such as 7 or 0.5",
-                                           .kind = completes::number,
-                                           .by_default = "90"}};
+constexpr std::array token_flags{
+    flag_spec{.name = "--days",
+              .value = "N",
+              .help = "days until the token expires, such as 7 or 0.5",
+              .kind = completes::number,
+              .by_default = "90"},
+    flag_spec{.name = "--standalone",
+              .help = "the token stays valid when you leave, or when your own token is revoked",
+              .level = token_lineage_level}};
 constexpr std::array token_list_flags{limit, after, stale};
 constexpr std::array invite_flags{
     flag_spec{.name = "--count",
@@ -77,6 +80,7 @@ tl::expected<pb::TokenCreate, error> token_command_of(const invocation& i) {
     if (!is_dns_label(i.arg(0)) && (!is_sso_user(i.arg(0)) || !is_utf8(i.arg(0))))
       return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
     out.set_name(i.args[0]);
+    out.set_is_standalone(i.has("--standalone"));
     return out;
   }
   const auto id = number_flag(i, "--id", {.min = 1}, 0);
@@ -98,21 +102,6 @@ result propose_token(const pb::TokenCreate& wanted, const request_context& c) {
 /// Only validates the command line. The procedure sends the actual request.
 result create_token(const invocation& i, const request_context& c) {
   return token_command_of(i).and_then([&](const auto& wanted) { return propose_token(wanted, c); });
-}
-
-bool is_token_id(std::string_view text) {
-  return !text.empty() && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
-}
-
-result revoke_token(const invocation& i, const request_context& c) {
-  // Reject a full token pasted by mistake: the secret must not reach the Raft log.
-  const bool is_user = (is_dns_label(i.arg(0)) && !i.arg(0).starts_with("blx1")) ||
-                       (is_sso_user(i.arg(0)) && is_utf8(i.arg(0)));
-  if (!is_token_id(i.arg(0)) && !is_user)
-    return refuse("that is not a token ID or a user", "`token list` shows the IDs, such as 7f3a9c");
-  pb::Command command;
-  command.set_token_revoke(i.args[0]);
-  return propose(frame_kind::command, command, c);
 }
 
 result list_tokens(const invocation& i, const request_context& c) {
@@ -242,11 +231,6 @@ std::vector<std::string> printed_tokens(const command_result& r) {
   return split_words(r.text).value_or(std::vector<std::string>{});
 }
 
-std::string token_owner_text(const pb::Token& t) {
-  if (!t.name().empty()) return t.name();
-  return t.host() == 0 ? "(a new host)" : "(node " + std::to_string(t.host()) + ")";
-}
-
 std::string tokens_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& tokens = r.answer->tokens();
   if (tokens.items().empty()) return "no tokens\n";
@@ -261,27 +245,9 @@ std::string tokens_text(const command_result& r, const invocation& inv, std::siz
   }
   text_table table({"ID", "FOR", "EXPIRES", "CREATED BY", "LAST USED", "USED FROM"});
   for (const auto& t : tokens.items())
-    table.add({t.id(), token_owner_text(t), format_utc(t.ends_ms()),
-               t.is_session() ? "(a sign-in)"
-                              : t.by() + (t.parent().empty() ? "" : " with token " + t.parent()),
+    table.add({t.id(), token_owner_text(t), format_utc(t.ends_ms()), token_origin_text(t),
                format_utc(t.used_ms()), dash_if(t.used_from().empty(), t.used_from())});
   return table.str() + truncation_note(tokens.truncated(), tokens.next());
-}
-
-json token_json(const pb::Token& t) {
-  return {{"id", t.id()},
-          {"name", t.name()},
-          {"node", t.host()},
-          {"by", t.by()},
-          {"parent", t.parent()},
-          {"created_ms", t.created_ms()},
-          {"ends_ms", t.ends_ms()},
-          {"used_ms", t.used_ms()},
-          {"used_from", t.used_from()},
-          {"session", t.is_session()},
-          {"issuer", t.identity().issuer()},
-          {"subject", t.identity().subject()},
-          {"groups", std::vector(t.identity().groups().begin(), t.identity().groups().end())}};
 }
 
 json tokens_json(const command_result& r, const invocation* inv) {
@@ -324,31 +290,32 @@ command_spec cluster_rekey_command() {
           make_steps<rekeying>};
 }
 
-std::string offboarding_text(const pb::Offboarding& done) {
-  const auto name = printable(done.name());
-  auto out =
-      name + (is_sso_user(name)
-                  ? ": signed out; disable the account at the provider, or it can sign in again\n"
-                  : ": has no access any more\n");
-  for (const auto& t : done.revoked())
-    out += std::string{"revoked "} +
-           (t.name().empty() ? "invitation "
-            : t.is_session() ? "session "
-                             : "token ") +
-           t.id() + "\n";
-  if (done.for_others().empty()) return out;
-  text_table table({"ID", "FOR", "EXPIRES", "LAST USED"});
-  for (const auto& t : done.for_others())
-    table.add({t.id(), printable(t.name()), format_utc(t.ends_ms()), format_utc(t.used_ms())});
-  return out + "\n" + name + " created these tokens for others, and may have kept them:\n" +
-         table.str() + "run `token revoke USER` for each of these users, and issue new ones\n";
+std::string token_owner_text(const pb::Token& t) {
+  if (!t.name().empty()) return printable(t.name());
+  return t.host() == 0 ? "(a new host)" : "(node " + std::to_string(t.host()) + ")";
 }
 
-json offboarding_json(const pb::Offboarding& done) {
-  json out{{"name", done.name()}};
-  out.update(list_json("revoked", done.revoked(), token_json));
-  out.update(list_json("for_others", done.for_others(), token_json));
-  return out;
+std::string token_origin_text(const pb::Token& t) {
+  if (t.is_session()) return "(a sign-in)";
+  if (t.is_standalone()) return printable(t.by()) + " (standalone)";
+  return printable(t.by()) + (t.parent().empty() ? "" : " with token " + t.parent());
+}
+
+json token_json(const pb::Token& t) {
+  return {{"id", t.id()},
+          {"name", t.name()},
+          {"node", t.host()},
+          {"by", t.by()},
+          {"parent", t.parent()},
+          {"standalone", t.is_standalone()},
+          {"created_ms", t.created_ms()},
+          {"ends_ms", t.ends_ms()},
+          {"used_ms", t.used_ms()},
+          {"used_from", t.used_from()},
+          {"session", t.is_session()},
+          {"issuer", t.identity().issuer()},
+          {"subject", t.identity().subject()},
+          {"groups", std::vector(t.identity().groups().begin(), t.identity().groups().end())}};
 }
 
 const resource& token_resource() {
@@ -359,9 +326,7 @@ const resource& token_resource() {
                    {"token", "list", no_args, token_list_flags,
                     "list access tokens, sessions and join tokens", "token list",
                     contract::read("TokenList"), action::request, list_tokens},
-                   {"token", "revoke", token_arg, no_flags,
-                    "revoke a token or a session by ID, or all of a user", "token revoke 7f3a9c",
-                    contract::log_entry(), action::request, revoke_token}},
+                   token_revoke_command()},
       .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;
 }

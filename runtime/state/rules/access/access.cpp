@@ -128,19 +128,17 @@ bool has_default_role(const machine::tables& t) {
   return permissions_of_user(rows(t).items(), any_user).highest_role() != pb::ROLE_NONE;
 }
 
-void revoke_credentials(const command_context& w, const pb::Offboarding& found) {
-  for (const auto& token : found.revoked()) std::get<token_table>(w.tables.all).erase(token.id());
-}
-
 /// A row without roles stays if the user's certificate would otherwise get the default roles.
-void offboard_user(const command_context& w, const std::string& name, pb::Answer& answer) {
+void offboard_user(const command_context& w, const pb::AccessSet& wanted, pb::Answer& answer) {
+  const auto& name = wanted.name();
   if (!is_dns_label(name) && !is_sso_user(name))
     return refuse(answer, errc::invalid_argument, quote(name) + " is not the name of a user");
   auto& table = std::get<access_table>(w.tables.all);
-  auto found = credentials_of(w, name);
+  auto found = credentials_of(w, name, {wanted.keep().begin(), wanted.keep().end()});
+  if (!found) return refuse(answer, found.error().code, found.error().message, found.error().hint);
   const bool keeps_row = is_dns_label(name) && has_default_role(w.tables);
   const bool had_row = table.erase(name);
-  if (!had_row && !keeps_row && found.revoked().empty() && found.for_others().empty())
+  if (!had_row && !keeps_row && found->revoked().empty() && found->for_others().empty())
     return refuse(answer, errc::not_found, quote(name) + " has no roles and no tokens",
                   "see `access list` and `token list`");
   if (keeps_row && table.items().size() >= names_max && !had_row)
@@ -152,15 +150,15 @@ void offboard_user(const command_context& w, const std::string& name, pb::Answer
     row.set_name(name);
     table.put(std::move(row));
   }
-  revoke_credentials(w, found);
-  *answer.mutable_offboarding() = std::move(found);
+  revoke_tokens(w, *found);
+  *answer.mutable_offboarding() = std::move(*found);
 }
 
 /// A token of a deleted user would work again for the next user of that name.
 void end_credentials_of_deleted(const command_context& w, const std::string& name,
                                 pb::Answer& answer) {
   constexpr int listed_max = 20;
-  const auto found = credentials_of(w, name);
+  const auto found = credentials_of(w, name).value();
   if (found.revoked().empty()) return;
   std::string ids;
   for (int i = 0; i < std::min(found.revoked_size(), listed_max); ++i)
@@ -170,13 +168,14 @@ void end_credentials_of_deleted(const command_context& w, const std::string& nam
     return answer.add_warnings(
         name + " has the default roles now, and these tokens and invitations stay valid: " + ids +
         "; `access offboard " + name + "` ends them");
-  revoke_credentials(w, found);
-  answer.add_warnings("the tokens and open invitations of " + name + " are revoked: " + ids);
+  revoke_tokens(w, found);
+  answer.add_warnings("the tokens and open invitations that " + name +
+                      " holds or has created are revoked: " + ids);
 }
 
 void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answer& answer) {
   if (wanted.forget() && wanted.offboards() && w.level() >= offboarding_level)
-    return offboard_user(w, wanted.name(), answer);
+    return offboard_user(w, wanted, answer);
   if (!is_valid_access(wanted, w.level(), answer)) return;
   auto& table = std::get<access_table>(w.tables.all);
   if (wanted.forget()) {

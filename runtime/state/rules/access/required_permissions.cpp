@@ -422,6 +422,12 @@ void any_operator(const tables& /*t*/, const pb::Query& q, permission_check& j) 
                                                                              : "managing images");
 }
 
+void dry_run(const tables& t, const pb::Query& q, permission_check& j) {
+  if (j.has().highest_role() == pb::ROLE_VIEWER)
+    if (pb::Command c; c.ParseFromString(q.trial()) && c.has_token_revoke()) return;
+  any_operator(t, q, j);
+}
+
 void job_start(const tables& /*t*/, const pb::Query& q, permission_check& j) {
   if (q.has_backup_read())
     return j.require(pb::ROLE_OPERATOR, tenant_or_default(q.backup_read().tenant()),

@@ -27,12 +27,12 @@ constexpr std::size_t sso_max_bytes = 64 * limits::KiB;
 /// How long an expired session is kept, so that its holder is told to sign in again.
 constexpr std::int64_t session_kept_ms = 86'400'000;
 
+/// Signs the matching sessions out, and revokes the matching tokens.
 template <class Test>
-void erase_tokens_if(const command_context& w, const Test& test) {
-  auto& table = std::get<token_table>(w.tables.all);
-  table.frozen().items.for_each([&](const token_table::item& i) {
-    if (test(*i.message)) table.erase(i.message->id());
-  });
+void end_tokens_if(const command_context& w, const Test& test) {
+  const auto is_revoked = [&](const pb::Token& t) { return test(t) && !t.is_session(); };
+  revoke_tokens(w, plan_revocation(w, {find_tokens(w.tables, is_revoked)}).value());
+  remove_tokens(w, find_tokens(w.tables, test));
 }
 
 pb::Sso shown_sso(pb::Sso settings) {
@@ -70,7 +70,7 @@ void set_sso(const command_context& w, const pb::Sso& wanted, pb::Answer& answer
     return refuse(answer, errc::invalid_argument, "--session must be at most 7d");
   if (now.ByteSizeLong() > sso_max_bytes)
     return refuse(answer, errc::too_large, "the settings can have at most 64 KiB");
-  erase_tokens_if(w, [&](const pb::Token& t) {
+  end_tokens_if(w, [&](const pb::Token& t) {
     return t.has_identity() &&
            (t.identity().issuer() != now.issuer() || !(t.is_session() || now.allows_tokens()));
   });
@@ -83,7 +83,7 @@ void delete_sso(const command_context& w, const pb::Empty& /*nothing*/, pb::Answ
   // A restored backup has sessions, but no settings.
   const auto& tokens = std::get<token_table>(w.tables.all).items();
   const auto before = tokens.size();
-  erase_tokens_if(w, [](const pb::Token& t) { return t.has_identity(); });
+  end_tokens_if(w, [](const pb::Token& t) { return t.has_identity(); });
   if (!std::get<sso_table>(w.tables.all).erase(sso_key) && tokens.size() == before)
     return refuse(answer, errc::not_found, sso_is_off().message);
   answer.mutable_done();
@@ -99,13 +99,13 @@ void show_sso(const machine::tables& t, const pb::Query& /*q*/, pb::Answer& out)
 /// Removes long expired sessions, and the oldest of the user's if it has too many.
 void prune_sessions(const command_context& w, const std::string& name) {
   std::vector<std::pair<std::int64_t, std::string>> own;
-  erase_tokens_if(w, [&](const pb::Token& t) {
+  auto ended = find_tokens(w.tables, [&](const pb::Token& t) {
     const bool is_old = t.is_session() && w.time_ms - t.ends_ms() > session_kept_ms;
     if (t.is_session() && !is_old && t.name() == name) own.emplace_back(t.created_ms(), t.id());
     return is_old;
   });
-  if (own.size() >= sessions_per_user_max)
-    std::get<token_table>(w.tables.all).erase(std::ranges::min(own).second);
+  if (own.size() >= sessions_per_user_max) ended.insert(std::ranges::min(own).second);
+  remove_tokens(w, ended);
 }
 
 pb::Identity with_granted_groups(const machine::tables& t, const pb::Identity& claimed) {

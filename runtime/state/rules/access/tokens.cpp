@@ -2,6 +2,7 @@
 //
 // The client generates the secret; the log holds only its hash. The authenticator checks expiry
 // with its own clock. Expired tokens are deleted when the next token for the same user is created.
+// revocation.hpp decides which other tokens end with a revoked one.
 #include "runtime/state/rules/access/tokens.hpp"
 
 #include <algorithm>
@@ -33,14 +34,14 @@ constexpr std::int64_t join_token_kept_ms = day_ms;
 
 const token_table& tokens(const machine::tables& t) { return std::get<token_table>(t.all); }
 
-/// Returns the token that was used to create this one. Null if there was none, or if it expired and
-/// has been deleted.
+/// Returns the token of the same user that was used to create this one. Null if there was none, or
+/// if it expired and has been deleted.
 const pb::Token* parent_of(const token_table& all, const pb::Token& token) {
   const auto* parent = all.find(token.parent());
   return parent != nullptr && parent->name() == token.name() ? parent : nullptr;
 }
 
-/// Returns the token followed by its ancestors.
+/// Returns the token followed by its ancestors of the same user.
 std::vector<const pb::Token*> token_ancestry(const token_table& all, const pb::Token& token) {
   std::vector<const pb::Token*> out{&token};
   while (out.size() < tokens_per_user_max) {  // a reused id could form a cycle
@@ -81,6 +82,8 @@ bool is_token_visible(const machine::tables& t, const pb::Token& token, const pb
 void authorize_token_create(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& name = c.token_create().name();
   authorize_token_owner(t, name, "`token create`", j);
+  if (c.token_create().is_standalone() && t.level() >= token_lineage_level)
+    j.require(pb::ROLE_ADMIN, everywhere, "`token create --standalone`");
   // Even a short-lived token for another user, or a join token, could be used to get lasting
   // access.
   const auto* sso = sso_settings(t);
@@ -90,10 +93,11 @@ void authorize_token_create(const machine::tables& t, const pb::Command& c, perm
                         "an admin of '*' can run `sso set --allow-tokens on`"));
 }
 
-void authorize_token_revoke(const machine::tables& /*t*/, const pb::Command& /*c*/,
+void authorize_token_revoke(const machine::tables& /*t*/, const pb::Command& c,
                             permission_check& j) {
   // Any role is enough, because revoke_token() finds only tokens that the caller can see.
   j.require_in_any_tenant(pb::ROLE_VIEWER, "`token revoke`");
+  if (c.has_token_revoke_except()) j.require(pb::ROLE_ADMIN, everywhere, "`token revoke --keep`");
 }
 
 /// Returns true if an expired token should be deleted. Other users' tokens are deleted only when
@@ -103,14 +107,6 @@ bool should_prune_token(const command_context& w, const pb::Token& token,
   const auto kept_ms = token.name().empty() ? join_token_kept_ms : token_kept_ms;
   return w.time_ms - token.ends_ms() > kept_ms &&
          (token.name() == for_name || tokens(w.tables).items().size() >= tokens_max);
-}
-
-void prune_expired_tokens(const command_context& w, const std::string& for_name) {
-  std::vector<std::string> ended;
-  tokens(w.tables).items().for_each([&](const token_table::item& i) {
-    if (should_prune_token(w, *i.message, for_name)) ended.push_back(i.message->id());
-  });
-  for (const auto& id : ended) std::get<token_table>(w.tables.all).erase(id);
 }
 
 bool validate_token(const command_context& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
@@ -131,6 +127,10 @@ bool validate_token(const command_context& w, const pb::TokenCreate& wanted, pb:
   if (tokens(w.tables).find(token_id(wanted.hash())) != nullptr)
     return reject(errc::already_exists, "the new token's id is already in use",
                   "run the command again");
+  const auto* parent = tokens(w.tables).find(w.tables.who.token());
+  if (parent != nullptr && !wanted.is_standalone() && w.level() >= token_lineage_level)
+    if (auto why = validate_parent(tokens(w.tables), *parent))
+      return reject(why->code, std::move(why->message), std::move(why->hint));
   std::size_t all = 0;
   std::size_t of_user = 0;
   tokens(w.tables).items().for_each([&](const token_table::item& i) {
@@ -147,11 +147,6 @@ bool validate_token(const command_context& w, const pb::TokenCreate& wanted, pb:
                                     "the cluster has " + std::to_string(tokens_max) +
                                         " access and join tokens, which is the limit",
                                     "`token revoke ID` removes one");
-}
-
-pb::Token without_hash(pb::Token token) {
-  token.clear_hash();
-  return token;
 }
 
 void create_token(const command_context& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
@@ -175,45 +170,70 @@ void create_token(const command_context& w, const pb::TokenCreate& wanted, pb::A
     token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
     token.set_parent(own->id());
   }
-  prune_expired_tokens(w, wanted.name());
-  *answer.mutable_tokens()->add_items() = without_hash(token);
+  if (w.level() >= token_lineage_level) {
+    if (own != nullptr) token.set_parent(own->id());
+    token.set_is_standalone(wanted.is_standalone());
+    token.add_creators(token.by());
+  }
+  const auto expired = find_tokens(
+      w.tables, [&](const pb::Token& one) { return should_prune_token(w, one, wanted.name()); });
+  *answer.mutable_tokens()->add_items() = shown_token(token);
   table.put(std::move(token));
+  remove_tokens(w, expired);
 }
 
-/// Revokes the user's tokens and sessions that the caller may revoke. Returns false if there are
-/// none.
-bool revoke_tokens_of_user(const command_context& w, const std::string& name, pb::Answer& answer) {
-  std::vector<std::string> gone;
+bool is_visible_to_caller(const command_context& w, const pb::Token& token) {
+  return is_token_visible(w.tables, token, w.tables.who, w.tables.caller_permissions);
+}
+
+/// Returns the token with this id, or else those of the user with this name, if the caller may
+/// revoke them. Below token_lineage_level, their descendants are included.
+token_ids tokens_named(const command_context& w, const std::string& name) {
   const auto& all = tokens(w.tables);
-  const auto is_visible = [&](const pb::Token* token) {
-    return is_token_visible(w.tables, *token, w.tables.who, w.tables.caller_permissions);
+  const auto* by_id = all.find(name);
+  const bool is_user = by_id == nullptr && !name.empty() && w.level() >= offboarding_level;
+  const auto is_named = [&](const pb::Token* token) {
+    return (is_user ? token->name() == name : token == by_id) && is_visible_to_caller(w, *token);
   };
-  all.items().for_each([&](const token_table::item& i) {
-    if (!name.empty() && i.message->name() == name &&
-        std::ranges::any_of(token_ancestry(all, *i.message), is_visible))
-      gone.push_back(i.message->id());
+  return find_tokens(w.tables, [&](const pb::Token& token) {
+    return w.level() >= token_lineage_level
+               ? is_named(&token)
+               : std::ranges::any_of(token_ancestry(all, token), is_named);
   });
-  for (const auto& id : gone) std::get<token_table>(w.tables.all).erase(id);
-  if (!gone.empty()) answer.mutable_done();
-  return !gone.empty();
 }
 
-void revoke_token(const command_context& w, const std::string& id, pb::Answer& answer) {
-  auto& table = std::get<token_table>(w.tables.all);
-  const auto* token = table.find(id);
-  if (token == nullptr && w.level() >= offboarding_level && revoke_tokens_of_user(w, id, answer))
+/// Leaves out the tokens that the caller may not see. Returns how many those are.
+int hide_tokens(const command_context& w, google::protobuf::RepeatedPtrField<pb::Token>& list) {
+  const int before = list.size();
+  const auto is_hidden = [&](const pb::Token& token) { return !is_visible_to_caller(w, token); };
+  list.erase(std::remove_if(list.begin(), list.end(), is_hidden), list.end());
+  return before - list.size();
+}
+
+void revoke_token_except(const command_context& w, const pb::TokenRevoke& wanted,
+                         pb::Answer& answer) {
+  const auto named = tokens_named(w, wanted.name());
+  if (named.empty())
+    return refuse(answer, errc::not_found, "there is no token " + quote(wanted.name()),
+                  "see `token list`");
+  const auto plan =
+      plan_revocation(w, {.named = named, .keep = {wanted.keep().begin(), wanted.keep().end()}});
+  if (!plan) return refuse(answer, plan.error().code, plan.error().message, plan.error().hint);
+  revoke_tokens(w, *plan);
+  if (w.level() < token_lineage_level) {
+    answer.mutable_done();
     return;
-  if (token == nullptr ||
-      !is_token_visible(w.tables, *token, w.tables.who, w.tables.caller_permissions))
-    return refuse(answer, errc::not_found, "there is no token " + quote(id), "see `token list`");
-  std::vector<std::string> gone;
-  table.items().for_each([&](const token_table::item& i) {
-    if (i.message->name() == token->name() &&
-        std::ranges::count(token_ancestry(table, *i.message), token) != 0)
-      gone.push_back(i.message->id());
-  });
-  for (const auto& one : gone) table.erase(one);
-  answer.mutable_done();
+  }
+  auto& shown = *answer.mutable_offboarding() = *plan;
+  hide_tokens(w, *shown.mutable_for_others());
+  if (const int hidden = hide_tokens(w, *shown.mutable_revoked()); hidden != 0)
+    answer.add_warnings("this also revokes tokens that you may not see: " + std::to_string(hidden));
+}
+
+void revoke_token(const command_context& w, const std::string& name, pb::Answer& answer) {
+  pb::TokenRevoke wanted;
+  wanted.set_name(name);
+  revoke_token_except(w, wanted, answer);
 }
 
 void record_token_use(const command_context& w, const pb::TokenUse& use, pb::Answer& answer) {
@@ -239,7 +259,7 @@ std::unique_ptr<listing> list_tokens(const machine::tables& t, const pb::Query& 
   return std::make_unique<named_listing<token_table, pb::TokenItems>>(
       pb::Answer::kTokensFieldNumber, sees_all ? tokens(t) : seen, query.token_list().limit(),
       query.token_list().after(),
-      [](const auto& i) { return without_hash(*i.message).SerializeAsString(); });
+      [](const auto& i) { return shown_token(*i.message).SerializeAsString(); });
 }
 
 }  // namespace
@@ -272,20 +292,29 @@ std::optional<error> validate_grant_against_tokens(const machine::tables& t,
   return why;
 }
 
-pb::Offboarding credentials_of(const command_context& w, const std::string& name) {
+tl::expected<pb::Offboarding, error> credentials_of(const command_context& w,
+                                                    const std::string& name,
+                                                    const token_ids& keep) {
+  const auto is_own = [&](const pb::Token& token) { return token.name() == name; };
+  if (w.level() >= token_lineage_level)
+    return plan_revocation(w, {find_tokens(w.tables, is_own), name, keep});
   pb::Offboarding out;
   out.set_name(name);
   tokens(w.tables).items().for_each([&](const token_table::item& i) {
     const pb::Token& token = *i.message;
-    const auto host = w.vms_and_nodes.node(node_id{token.host()});
-    const bool has_admitted =
-        host && is_member(*host) && !token.key().empty() && host->key() == token.key();
-    if (token.name() == name || (token.name().empty() && token.by() == name && !has_admitted))
-      *out.add_revoked() = without_hash(token);
+    if (is_own(token) ||
+        (token.name().empty() && token.by() == name && !has_admitted_host(w, token)))
+      *out.add_revoked() = shown_token(token);
     else if (!token.name().empty() && token.by() == name && token.ends_ms() > w.time_ms)
-      *out.add_for_others() = without_hash(token);
+      *out.add_for_others() = shown_token(token);
   });
   return out;
+}
+
+pb::Token shown_token(pb::Token token) {
+  token.clear_hash();
+  token.clear_creators();
+  return token;
 }
 
 const rule_set& token_rules() {
@@ -298,6 +327,9 @@ const rule_set& token_rules() {
                    {c::kTokenRevokeFieldNumber, permissions_level, proposer::client,
                     size_check::not_needed, replica_effect::none, authorize_token_revoke,
                     run<&c::token_revoke, revoke_token>},
+                   {c::kTokenRevokeExceptFieldNumber, token_lineage_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, authorize_token_revoke,
+                    run<&c::token_revoke_except, revoke_token_except>},
                    {c::kTokenUseFieldNumber, audit_level, proposer::node, size_check::not_needed,
                     replica_effect::none, needs::nodes_only, run<&c::token_use, record_token_use>}},
       .queries = {

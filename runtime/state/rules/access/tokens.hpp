@@ -1,4 +1,4 @@
-// The check on tokens (tokens.cpp) that granting a role has to make.
+// What the rules for users and for single sign-on need from the tokens (tokens.cpp).
 #pragma once
 
 #include <cstdint>
@@ -6,6 +6,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/schema/access.pb.h"
+#include "runtime/state/rules/access/revocation.hpp"
 #include "runtime/state/tables/machine.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -20,7 +21,12 @@ inline constexpr std::size_t tokens_max = 10'000;
                                                                  const pb::AccessSet& grant,
                                                                  std::int64_t now_ms);
 
-/// Lists what must be revoked when the user leaves: tokens, sessions and open invitations.
-[[nodiscard]] pb::Offboarding credentials_of(const command_context& w, const std::string& name);
+/// Lists what must be revoked when the user leaves. Fails like plan_revocation().
+[[nodiscard]] tl::expected<pb::Offboarding, error> credentials_of(const command_context& w,
+                                                                  const std::string& name,
+                                                                  const token_ids& keep = {});
+
+/// Returns the token without the fields that no response contains.
+[[nodiscard]] pb::Token shown_token(pb::Token token);
 
 }  // namespace blixard::state

@@ -409,8 +409,9 @@ void problem_search::check_access() {
       add(alert_kinds::token_expiring, "token/" + token.id(), {.name = token.id()},
           {"token " + token.id() + " of " + token.name() + " expires " +
                format_utc(token.ends_ms()),
-           "create a new one, then run `token revoke " + token.id() + "`",
-           {"token", "revoke", token.id()}});
+           "create a new one, and let this one expire: revoking it would also end the tokens that "
+           "it has created",
+           {"token", "create", token.name()}});
   });
   if (in_.known.has_tls && in_.is_anyone_admin)
     add(alert_kinds::access_open, "access", {},

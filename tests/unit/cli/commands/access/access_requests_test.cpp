@@ -23,6 +23,8 @@ struct permissions_requests : ::testing::Test {
   std::vector<pb::Query> queries;
   invocation inv;
   std::string note;
+  std::string question;  // the last one
+  bool agrees = true;
 
   permissions_requests() {
     caller.set_authority(std::string(16, 'a'));
@@ -41,6 +43,8 @@ struct permissions_requests : ::testing::Test {
       EXPECT_TRUE(q.ParseFromArray(r.body.data(), size));
       if (q.has_whoami()) *a.mutable_caller() = caller;
       if (q.has_access_list()) *a.mutable_access() = rows;
+      if (q.has_trial()) *a.mutable_offboarding() = offboarding;
+      if (q.has_cluster_status()) a.mutable_status()->set_level(limits::level);
       if (q.has_vm_show()) a.mutable_vm();
       if (!q.image_show().empty()) a.set_error(static_cast<std::uint32_t>(errc::not_found));
       if (q.has_job_start()) a.set_error(static_cast<std::uint32_t>(errc::permission_denied));
@@ -67,6 +71,11 @@ struct permissions_requests : ::testing::Test {
     task_clock now{1000, 0};
     auto s = t.start(now);
     for (std::size_t which = 0; s.what != task::step::kind::finish;) {
+      if (s.what == task::step::kind::ask) {
+        question = s.question;
+        s = t.on_confirmation(agrees, now);
+        continue;
+      }
       now.mono_ms += s.wait_ms;
       const auto bytes = s.send.empty() ? "" : answer(s.send[0]).SerializeAsString();
       s = s.send.empty() ? t.on_timer(now)
@@ -100,6 +109,21 @@ TEST_F(permissions_requests, offboarding_and_revocation_can_name_a_whole_user) {
   }
 }
 
+TEST_F(permissions_requests, a_revocation_first_shows_what_will_end_unless_yes_is_given) {
+  auto& child = *offboarding.add_revoked();
+  child.set_id("aaaaaa");
+  child.set_name("ci");
+  agrees = false;
+  for (const std::string line : {"access offboard eve", "token revoke eve"}) {
+    commands.clear();
+    EXPECT_EQ(run(line).failure.code, errc::cancelled);
+    EXPECT_THAT(question, ::testing::ContainsRegex("will be revoked.*aaaaaa +ci .* eve\\?$"));
+    EXPECT_TRUE(commands.empty());
+    EXPECT_TRUE(run(line + " --keep ab --keep cd --yes").ok());
+    EXPECT_THAT(commands.at(0).ShortDebugString(), HasSubstr(R"(keep: "ab" keep: "cd")"));
+  }
+}
+
 TEST_F(permissions_requests, offboarding_says_what_has_ended_and_what_is_left) {
   offboarding.set_name("eve");
   offboarding.add_revoked()->set_id("aaaaaa");
@@ -121,7 +145,8 @@ TEST_F(permissions_requests, invalid_input_is_not_sent) {
        {"access grant alice admin", "access revoke alice --tenant ''", "access delete a/b",
         "access offboard '*'", "access offboard group:ops", "token revoke BLX1AEB7K2M",
         "token create '*'", "token create alice --days 0", "token create alice --days 3651",
-        "token create alice --days nan", "token revoke blx1aeb7k2m", "node invite --count 101",
+        "token create alice --days nan", "token revoke blx1aeb7k2m",
+        "token revoke ab --keep blx1aeb7k2m", "node invite --count 101",
         "node invite --count 2 --id 3", "node invite --id 0", "network set lab --tenant a_b",
         "image add a http://h/a --tenant ''"})
     EXPECT_EQ(run(line).failure.code, errc::invalid_argument) << line;

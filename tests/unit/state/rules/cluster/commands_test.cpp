@@ -32,6 +32,7 @@ const std::vector<int> of_level_3{116, 117, 118, 119, 174, 175, 176, 177, 178, 1
                                   183, 184, 185, 205, 206, 207, 208, 215, 216, 217, 218};
 const std::vector<int> of_level_4{241, 242, 243, 244, 245, 246, 247, 248, 249};
 const std::vector<int> of_level_5{250, 251, 260, 261};
+const std::vector<int> of_level_6{280};
 
 TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -43,7 +44,8 @@ TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
     const auto contains_field = [&](const auto& numbers) {
       return std::ranges::count(numbers, field.number()) == 1;
     };
-    EXPECT_EQ(rule->level, contains_field(of_level_5)   ? 5
+    EXPECT_EQ(rule->level, contains_field(of_level_6)   ? 6
+                           : contains_field(of_level_5) ? 5
                            : contains_field(of_level_4) ? 4
                            : contains_field(of_level_3)
                                ? 3
