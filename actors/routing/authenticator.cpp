@@ -37,13 +37,16 @@ bool is_member(const authenticator_state& info, node_id id) {
 
 client_identity::kind identify_by_token(const authenticator_state& info, std::int64_t now_ms,
                                         client_identity& v) {
-  const auto* token = info.known ? info.known->token(v.credentials->token) : nullptr;
+  const auto* token = info.token_of(*v.credentials);
   if (token == nullptr) return client_identity::kind::unknown;
+  const auto session_ends_ms =
+      v.credentials->session_of ? info.sessions.ends_ms(*token, v.credentials->token) : INT64_MAX;
+  if (session_ends_ms == 0) return client_identity::kind::unknown;
   v.who.set_token(token->id());
   v.who.set_name(token->name());
   // expiry is checked when the token is claimed
   if (token->name().empty()) return client_identity::kind::invited;
-  v.ends_ms = token->ends_ms();
+  v.ends_ms = std::min(token->ends_ms(), session_ends_ms);
   v.used_ms = token->used_ms();
   return now_ms < v.ends_ms ? client_identity::kind::named : client_identity::kind::expired;
 }
@@ -136,6 +139,14 @@ std::optional<error> check_role(const authenticator_state& info, const client_id
 
 }  // namespace
 
+const pb::Token* authenticator_state::token_of(const net::proof& credentials) const {
+  if (!known) return nullptr;
+  const auto id = credentials.session_of.value_or("");
+  if (id.empty()) return known->token(credentials.token);
+  const auto* found = known->tokens.find(std::string_view{id});
+  return found == nullptr ? nullptr : found->message.get();
+}
+
 bool authenticator_state::are_permissions_in_force() const noexcept {
   return known && known->is_enforced();
 }
@@ -178,6 +189,9 @@ std::optional<error> check_access(const authenticator_state& info, const client_
   if (about == subject::unreadable)
     return make_error(errc::invalid_argument, "not a command or a query");
   if (about == subject::sign_in && !info.witness) return std::nullopt;
+  if (v.credentials && v.credentials->session_of && !info.witness &&
+      v.category != client_identity::kind::named)
+    return make_error(errc::unauthenticated, "the session has ended", "sign in again");
   switch (v.category) {
     case client_identity::kind::named:
       return check_role(info, v, request.header().kind, about);

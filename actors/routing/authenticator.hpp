@@ -1,7 +1,7 @@
 // The authenticator identifies the client at the other end of a connection, and makes the
 // permission checks that do not need the state machine.
 //
-//   certificate or token ──► client_identity
+//   certificate, token or session ──► client_identity
 //     ├─► key-value and membership requests: checked here, against the role in all tenants
 //     └─► all other requests: passed on with `who`, and checked by the state machine
 //
@@ -20,6 +20,7 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "actors/routing/local_sessions.hpp"
 #include "messages/entry.hpp"
 #include "messages/errc.hpp"
 #include "messages/frame.hpp"
@@ -44,7 +45,10 @@ struct authenticator_state {
   std::string own_key;      // this node's key, in the format of net::proof::key
   std::shared_ptr<const state::permissions_view> known;  // null until the state is available
   conf_state conf;
+  local_sessions sessions = {};
 
+  /// Returns the token that the credentials are for, or null. Their session may have ended.
+  [[nodiscard]] const pb::Token* token_of(const net::proof& credentials) const;
   [[nodiscard]] bool are_permissions_in_force() const noexcept;
 };
 
@@ -53,8 +57,8 @@ struct client_identity {
     named,    // a client certificate, an access token or a member's certificate
     outside,  // the certificate of a non-member node, which may only ask to join
     invited,  // a join token, which may only request a certificate
-    unknown,  // a token that this node does not know
-    expired   // an expired token
+    unknown,  // a token or session that this node does not know
+    expired   // an expired token or session
   };
   std::shared_ptr<const net::proof> credentials;  // null without TLS
   kind category = kind::unknown;

@@ -208,6 +208,10 @@ class router final : public hosted<router_actor::base> {
   void propose_note();
   void note_answered(const frame& answer);
 
+  // --- router_sessions.cpp
+  void change_local_session(const client_identity& v, received_frame a);
+  [[nodiscard]] std::optional<error> sign_out(const client_identity& v, const pb::Token& token);
+
   // --- router_auth.cpp
   [[nodiscard]] bool is_from_member(const received_frame& a);
   void refresh_permissions();

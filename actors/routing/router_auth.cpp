@@ -100,6 +100,7 @@ void router::refresh_permissions() {
   if (version == permissions_version_) return;
   permissions_version_ = version;
   auth_.known = info_.permissions.load();
+  if (auth_.known) auth_.sessions.forget(*auth_.known);
   if (const auto raft = info_.raft.load()) auth_.conf = raft->conf;
   ++auth_version_;
   update_keys_from_state();
@@ -202,6 +203,7 @@ void router::accept_request(client_session& session, received_frame a, subject a
   const auto least = about == subject::key_read ? pb::ROLE_VIEWER : pb::ROLE_OPERATOR;
   if (!is_about_keys(about) || session.global_role < least || is_lagging_) {
     if (const auto why = authorize(session, *a.frame, about)) return reject_request(a, *why);
+    if (about == subject::session) return change_local_session(session, std::move(a));
     if (about == subject::sign_in) {
       session.barrier = 0;  // the token may be about to become valid
       session.last_valid_ns = now();
@@ -219,7 +221,9 @@ void router::accept_request(client_session& session, received_frame a, subject a
 
 std::optional<error> router::authorize(client_session& session, const frame& f, subject about) {
   const auto kind = f.header().kind;
+  // A browser whose session cannot be verified must get the chance to sign in again.
   const bool is_unsure = session.category == client_identity::kind::unknown &&
+                         !session.credentials->session_of &&
                          (session.barrier == 0 || session.barrier > barriers_done_);
   if (is_unsure && !info_.witness)
     return make_error(errc::unavailable,

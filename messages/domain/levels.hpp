@@ -230,6 +230,8 @@ inline constexpr std::uint32_t standby_level = 5;
 inline constexpr std::uint32_t recovered_retention_level = 6;
 /// A token records where it comes from, and ends when its parent is revoked or its creator leaves.
 inline constexpr std::uint32_t token_lineage_level = 6;
+/// The cluster stores the sessions of the web UI, and sessions do not count as tokens.
+inline constexpr std::uint32_t web_sessions_level = 6;
 /// A command or query without a caller is refused, unless it is about keys.
 inline constexpr std::uint32_t callers_level = 6;
 /// A VM that a policy could not start or stop has a coverage row with the reason.

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "messages/domain/identities.hpp"
+#include "runtime/base/text/hex.hpp"
 #include "runtime/net/io/address.hpp"
 
 namespace blixard::api {
@@ -9,9 +11,10 @@ namespace {
 
 // Browsers accept a __Host- cookie only from this exact host, and only over TLS.
 constexpr std::string_view cookie_prefix = "__Host-blixard=";
-constexpr int cookie_max_age_s = 7 * 24 * 3600;
+constexpr std::string_view key_header = "Blixard-Session-Key";
+constexpr std::size_t secret_digits = 2 * net::token::part_bytes;  // in each half of a session
 
-std::string set_cookie(const std::string& value, int max_age_s) {
+std::string set_cookie(const std::string& value, std::uint32_t max_age_s) {
   return "Set-Cookie: " + std::string(cookie_prefix) + value +
          "; Path=/; Max-Age=" + std::to_string(max_age_s) +
          "; HttpOnly; Secure; SameSite=Strict\r\n";
@@ -64,23 +67,52 @@ tl::expected<net::token, error> parse_token(std::string_view text) {
 
 tl::expected<net::proof, error> request_credentials(const http_request& request,
                                                     net::proof connection_credentials) {
-  auto text = login_cookie_value(request);
-  if (const auto header = request.header("authorization")) {
-    constexpr std::string_view scheme = "bearer ";
-    if (!equal_ignoring_case(header->substr(0, scheme.size()), scheme))
-      return no_credentials("the Authorization header has no Bearer token");
-    text = header->substr(scheme.size());
+  const auto header = request.header("authorization");
+  if (!header) {
+    const auto session = browser_session::of(request);
+    if (session.is_complete()) return session.added_to(std::move(connection_credentials));
+    if (connection_credentials.holder) return connection_credentials;
+    return no_credentials(session.cookie.empty()
+                              ? "the request has no token, session or client certificate"
+                              : "the cookie is valid only with the header Blixard-Session-Key");
   }
-  if (!text && connection_credentials.holder) return connection_credentials;
-  if (!text) return no_credentials("the request has no token, cookie or client certificate");
-  return parse_token(*text).map([&](const net::token& token) {
+  constexpr std::string_view scheme = "bearer ";
+  if (!equal_ignoring_case(header->substr(0, scheme.size()), scheme))
+    return no_credentials("the Authorization header has no Bearer token");
+  return parse_token(header->substr(scheme.size())).map([&](const net::token& token) {
     connection_credentials.token = net::hash_of_secret(token.secret);
     return connection_credentials;
   });
 }
 
-std::string cookie_for(const net::token& token) {
-  return set_cookie(token.text(), cookie_max_age_s);
+browser_session browser_session::generate(std::string cookie, std::string_view token_id) {
+  return {cookie.empty() ? hex_encode(net::generate_secret()) : std::move(cookie),
+          hex_encode(net::generate_secret()) + std::string{token_id}};
+}
+
+browser_session browser_session::of(const http_request& request) {
+  browser_session out{std::string{login_cookie_value(request).value_or("")},
+                      std::string{request.header(key_header).value_or("")}};
+  if (const auto pairs = out.key.empty() ? parse_http_query(request.query) : std::nullopt)
+    for (const auto& [name, value] : *pairs)
+      if (name == session_key_parameter) out.key = value;
+  if (hex_decode(out.cookie).size() != net::token::part_bytes) out.cookie.clear();
+  if (out.key.size() < secret_digits) out.key.clear();
+  return out;
+}
+
+net::proof browser_session::added_to(net::proof credentials) const {
+  credentials.token = net::hash_of_secret(cookie + key);
+  credentials.session_of = key.substr(secret_digits);
+  return credentials;
+}
+
+std::string browser_session::headers() const {
+  return set_cookie(cookie, session_max_seconds) + std::string{key_header} + ": " + key + "\r\n";
+}
+
+bool has_foreign_cookie(const http_request& request) {
+  return login_cookie_value(request) && browser_session::of(request).cookie.empty();
 }
 
 std::string expired_cookie() { return set_cookie("", 0); }

@@ -21,12 +21,14 @@ constexpr std::string_view document_template = R"json({
   "openapi": "3.0.3",
   "info": {"title": "Blixard", "description": "Blixard's commands over HTTP. Any node serves the whole cluster."},
   "servers": [{"url": "/"}],
-  "security": [{"token": []}, {"cookie": []}],
+  "security": [{"token": []}, {"cookie": [], "sessionKey": []}],
   "paths": {},
   "components": {
     "securitySchemes": {
       "token": {"type": "http", "scheme": "bearer", "description": "a token from `token create NAME`"},
-      "cookie": {"type": "apiKey", "in": "cookie", "name": "__Host-blixard"}},
+      "cookie": {"type": "apiKey", "in": "cookie", "name": "__Host-blixard"},
+      "sessionKey": {"type": "apiKey", "in": "header", "name": "Blixard-Session-Key",
+        "description": "the response header of the same name from /v1/login"}},
     "parameters": {
       "IdempotencyKey": {"name": "Idempotency-Key", "in": "header",
         "description": "repeating a request with the same key returns the first response",
@@ -202,8 +204,8 @@ std::string openapi_text(std::string_view version) {
       "bytes of each [offset, bytes] in `headers` and `disks`, counted through all files. While "
       "the response has `result.needs`, repeat the request with its `headers` and `disks`.";
   paths["/v1/login"]["post"] = cookie_operation(
-      "login", "exchange a token for a login cookie", {{.name = "token", .required = true}},
-      results.of(*find_route("/v1/whoami").value()->spec));
+      "login", "exchange a token for a session: a cookie and a key",
+      {{.name = "token", .required = true}}, results.of(*find_route("/v1/whoami").value()->spec));
   paths["/v1/sign-in"]["post"] =
       cookie_operation("signIn", "a step of the web UI's single sign-on",
                        {{.name = "step", .choices = "probe|begin|finish", .required = true},
@@ -211,7 +213,7 @@ std::string openapi_text(std::string_view version) {
                         {.name = "state"}},
                        schema_named("SignIn"));
   paths["/v1/logout"]["post"] =
-      cookie_operation("logout", "clear the login cookie", {}, schema_named("Done"));
+      cookie_operation("logout", "end the session", {}, schema_named("Done"));
 
   auto out = json::parse(document_template);
   out["info"]["version"] = version;

@@ -6,6 +6,7 @@
 
 #include "messages/check.hpp"
 #include "messages/http.hpp"
+#include "runtime/api/caller.hpp"
 #include "runtime/base/text/json_depth.hpp"
 #include "runtime/base/text/suggest.hpp"
 #include "runtime/base/text/utf8.hpp"
@@ -388,6 +389,7 @@ tl::expected<parsed_request, error> parse_query_request(const route& r, std::str
   if (!pairs) return refuse("the query has a % without two hexadecimal digits", "write % as %25");
   given_values given(r.parameters.size());
   for (auto& [name, value] : *pairs) {
+    if (name == session_key_parameter) continue;
     const auto at = index_of(r, name);
     if (!at) return tl::unexpected(at.error());
     if (auto ok = add_text_value(r.parameters[*at], std::move(value), given[*at]); !ok)

@@ -8,6 +8,7 @@
 #include "runtime/api/caller.hpp"
 #include "runtime/api/console_socket.hpp"
 #include "runtime/api/event_stream.hpp"
+#include "runtime/api/login.hpp"
 #include "runtime/api/openapi.hpp"
 #include "runtime/api/responses.hpp"
 #include "runtime/api/screen_socket.hpp"
@@ -35,6 +36,12 @@ tl::unexpected<http_answer> invalid_request(int status, std::string message, std
   auto out =
       failure(make_error(errc::invalid_argument, std::move(message), std::move(hint)), status);
   out.headers += header;
+  return tl::unexpected(std::move(out));
+}
+
+tl::unexpected<http_answer> without_credentials(const http_request& request, const error& why) {
+  auto out = failure(why);
+  if (has_foreign_cookie(request)) out.headers += expired_cookie();
   return tl::unexpected(std::move(out));
 }
 
@@ -143,7 +150,7 @@ tl::expected<service::admitted, http_answer> service::admit(
   if (request.path == "/v1/openapi.json") out.type = admitted::kind::description;
   if (connection_credentials && !is_login_or_logout) {
     auto credentials = request_credentials(request, *connection_credentials);
-    if (!credentials) return refused(credentials.error());
+    if (!credentials) return without_credentials(request, credentials.error());
     out.credentials = std::move(*credentials);
   }
   const auto matched_route =
@@ -186,14 +193,21 @@ service::exchange_or_response service::begin(const http_request& request, admitt
   if (a.type == admitted::kind::command)
     return begin_command(request, a, body, node(a.credentials), client);
   if (a.type == admitted::kind::logout) {
-    auto out = json_answer(200, cli::render_json({}, nullptr));
-    out.headers += expired_cookie();
-    return tl::unexpected(std::move(out));
+    const auto session = browser_session::of(request);
+    if (!a.credentials || !session.is_complete()) return tl::unexpected(signed_out_response());
+    return make_logout(node(session.added_to(*a.credentials)), client);
   }
   if (a.type == admitted::kind::sign_in) {
     if (!a.credentials) return refused(make_error(errc::not_found, "single sign-on needs TLS"));
     return make_sign_in(request, body, *a.credentials, node, client)
         .map_error([](const error& why) { return failure(why); });
+  }
+  if (a.type == admitted::kind::login && a.credentials) {
+    const auto token = token_in_body(body).and_then(parse_token);
+    if (!token) return refused(token.error());
+    a.credentials->token = net::hash_of_secret(token->secret);
+    return make_login(*a.matched_route, browser_session::of(request).cookie, node(a.credentials),
+                      client);
   }
   // The authenticator checks the token. A stale `whoami` query works even without a quorum.
   call_plan plan{.matched_route = a.matched_route,
@@ -202,14 +216,6 @@ service::exchange_or_response service::begin(const http_request& request, admitt
     if (!a.credentials) return tl::unexpected(json_answer(200, description()));
     plan.on_end = [this](const cli::command_result& who, http_answer& answer) {
       if (who.ok()) answer = json_answer(200, description());
-    };
-  } else if (a.credentials) {
-    const auto token = token_in_body(body).and_then(parse_token);
-    if (!token) return refused(token.error());
-    a.credentials->token = net::hash_of_secret(token->secret);
-    plan.on_end = [cookie = cookie_for(*token)](const cli::command_result& who,
-                                                http_answer& answer) {
-      if (who.ok()) answer.headers += cookie;
     };
   }
   return make_call(std::move(plan), node(a.credentials), client);

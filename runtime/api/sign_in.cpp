@@ -17,8 +17,8 @@ constexpr std::uint32_t sign_in_timeout_ms = 25'000;
 
 class sign_in_exchange final : public exchange {
  public:
-  sign_in_exchange(pb::Query query, std::string cookie, client::port& node, client_end& client)
-      : query_(std::move(query)), cookie_(std::move(cookie)), node_(node), client_(client) {}
+  sign_in_exchange(pb::Query query, std::string headers, client::port& node, client_end& client)
+      : query_(std::move(query)), headers_(std::move(headers)), node_(node), client_(client) {}
   ~sign_in_exchange() override { node_.cancel(call_); }
 
   void turn() override {
@@ -34,12 +34,12 @@ class sign_in_exchange final : public exchange {
     auto body = nlohmann::ordered_json::parse(cli::render_json({}, nullptr));
     body["result"] = {{"url", r.answer->sign_in().url()}};
     auto out = json_answer(200, body.dump());
-    out.headers += cookie_;
+    out.headers += headers_;
     return out;
   }
 
   const pb::Query query_;
-  const std::string cookie_;
+  const std::string headers_;
   client::port& node_;
   client_end& client_;
   client::call_id call_ = 0;
@@ -62,17 +62,12 @@ tl::expected<std::unique_ptr<exchange>, error> make_sign_in(const http_request& 
   const auto host = request.header("host").value_or("");
   if ((step != "probe" && step != "begin" && step != "finish") || !is_utf8(host))
     return cli::build::refuse("step must be probe, begin or finish");
-  net::token fresh{.authority = std::string(net::token::part_bytes, '\0'),
-                   .secret = net::generate_secret(),
-                   .addresses = {}};
-  credentials.token = net::hash_of_secret(fresh.secret);
-  if (step == "finish") {
-    const auto begun = request_credentials(request, {});
-    if (!begun)
-      return cli::build::refuse("this sign-in was not started in this browser", "sign in again",
-                                errc::permission_denied);
-    credentials.token = begun->token;
-  }
+  auto session = browser_session::of(request);
+  if (step != "finish") session = browser_session::generate(session.cookie, {});
+  if (!session.is_complete())
+    return cli::build::refuse("this sign-in was not started in this browser", "sign in again",
+                              errc::permission_denied);
+  credentials = session.added_to(std::move(credentials));
   pb::Query query;
   auto& sign_in = *query.mutable_sign_in();
   sign_in.set_step(step == "probe"   ? pb::SignIn::PROBE
@@ -83,7 +78,7 @@ tl::expected<std::unique_ptr<exchange>, error> make_sign_in(const http_request& 
   sign_in.set_code(member("code"));
   sign_in.set_state(member("state"));
   return std::make_unique<sign_in_exchange>(
-      std::move(query), step == "begin" ? cookie_for(fresh) : "", node(credentials), client);
+      std::move(query), step == "begin" ? session.headers() : "", node(credentials), client);
 }
 
 }  // namespace blixard::api

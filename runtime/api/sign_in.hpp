@@ -1,12 +1,11 @@
 // Single sign-on for the web UI (runtime/sso/sign_in.hpp):
 //
-//   POST /v1/sign-in {"step": "probe"}                       fails unless single sign-on is set up
-//                    {"step": "begin"}                       sets the cookie, returns the
-//                    provider's URL
-//                    {"step": "finish", "code", "state"}     makes the cookie's token valid
+//   POST /v1/sign-in {"step": "probe"}                    fails unless single sign-on is set up
+//                    {"step": "begin"}                    returns a session and the provider's URL
+//                    {"step": "finish", "code", "state"}  makes that session valid
 //
-// The provider redirects to the web UI, whose script sends the last request. So the ordinary login
-// cookie, which other sites cannot make a browser send, also ties the steps together.
+// The provider redirects to the web UI, whose script sends the last request. So the session
+// (caller.hpp), which other sites cannot make a browser send, also ties the steps together.
 #pragma once
 
 #include <memory>

@@ -124,6 +124,8 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kTokenCreate, 1, {"node.invite", "created to invite a host", "invite a host"}},
     {cmd::kTokenRevoke, 0, {"token.revoke", "revoked", "revoke it"}},
     {cmd::kTokenRevokeExcept, 0, {"token.revoke", "revoked", "revoke it"}},
+    {cmd::kWebSessionOpen, 0, {"token.sign_in", "used to sign in to the web UI", "sign in"}},
+    {cmd::kWebSessionEnd, 0, {"token.sign_out", "signed out of the web UI", "sign out"}},
     {cmd::kHostClaim, 0, {"token.used", "used by the host at $", "admit the host at $"}},
     {cmd::kAuthoritySet,
      0,

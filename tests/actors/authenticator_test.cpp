@@ -5,6 +5,8 @@
 #include <gtest/gtest.h>
 
 #include "actors/routing/router.hpp"
+#include "messages/domain/identities.hpp"
+#include "runtime/state/rules/access/web_sessions.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "tests/actors/stubs.hpp"
 #include "tests/unit/state/helpers.hpp"
@@ -280,6 +282,43 @@ TEST_F(authentication, any_number_of_forged_tokens_costs_two_reads_and_no_log_en
   EXPECT_EQ(seen.read_batches.size(), 2U);
   EXPECT_TRUE(proposed().empty());
   EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 200"));
+}
+
+TEST_F(authentication, a_session_is_no_token_and_expires_before_its_token) {
+  commit("cluster_level { level: 6 }");
+  commit("token_create { hash: '" + a_hash + "' name: 'alice' lasts_seconds: 9999999 }");
+  const std::string hash(32, 's');
+  cluster.run(from_text<pb::Command>("web_session_open: '" + hash +
+                                     "' who { name: 'alice' token: '686868' }"));
+  apply();
+  const net::proof session{.token = hash, .session_of = "686868"};
+  EXPECT_EQ(check_query(session, "whoami {}"), errc::ok);
+  for (const auto& other : {with_token(hash), net::proof{.token = hash, .session_of = ""},
+                            net::proof{.token = a_hash, .session_of = "686868"}})
+    EXPECT_EQ(check_query(other, "whoami {}"), errc::unauthenticated);
+  cluster.clock_ms += std::int64_t{session_max_seconds} * 1000;
+  EXPECT_EQ(check_query(session, "whoami {}"), errc::unauthenticated);
+  EXPECT_EQ(check_query(with_token(a_hash), "whoami {}"), errc::ok);
+}
+
+TEST_F(authentication,
+       a_node_keeps_a_bounded_number_of_sessions_and_only_while_their_token_exists) {
+  commit(new_token);
+  const pb::Token token = *cluster.sm.for_authenticator().token(a_hash);
+  local_sessions own;
+  for (int i = 0; i <= state::web_sessions_per_token_max; ++i)
+    own.open(token, std::to_string(i), 1);
+  EXPECT_EQ(own.ends_ms(token, "0"), 0);
+  pb::Token with_stored = token;
+  state::add_web_session(with_stored, "stored", 1);
+  own.end(with_stored, "stored");
+  EXPECT_EQ(own.ends_ms(with_stored, "stored"), 0);
+  own.forget(cluster.sm.for_authenticator());
+  EXPECT_NE(own.ends_ms(with_stored, "stored"), 0) << "the state has ended it, so it is forgotten";
+  EXPECT_NE(own.ends_ms(token, "1"), 0);
+  commit("token_revoke: '686868'");
+  own.forget(cluster.sm.for_authenticator());
+  EXPECT_EQ(own.ends_ms(token, "1"), 0);
 }
 
 TEST_F(authentication, held_requests_are_bounded) {

@@ -28,7 +28,8 @@ void one(input in) {
   check(r, api::parse_query_request(r, text));
   check(r, api::parse_body_request(r, text));
   (void)api::token_in_body(text);
-  const http_request request{.headers = {{"Host", text}, {"Origin", text}, {"Cookie", text}}};
+  const http_request request{.query = text,
+                             .headers = {{"Host", text}, {"Origin", text}, {"Cookie", text}}};
   (void)api::check_host_header(request);
   (void)api::check_origin(request, true);
   if (const auto shown = api::request_credentials(request, {})) CHECK(!shown->token.empty());

@@ -60,7 +60,7 @@ function page() {
 const subPathNotice = () => h('main.sign-in', h('div.notice.warn', { role: 'alert' },
   h('h1', 'The web UI needs a host name of its own'),
   h('p', `It was opened below ${location.pathname}, where other applications on ${location.hostname} would get its ` +
-    'sign-in cookie. Let the proxy serve it at the root of another name, such as https://blixard.example.org/.')));
+    'session. Let the proxy serve it at the root of another name, such as https://blixard.example.org/.')));
 
 addEventListener('hashchange', () => {
   scrollTo(0, 0);

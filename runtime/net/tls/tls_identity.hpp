@@ -33,6 +33,9 @@ struct proof {
   std::string key;                    // SHA-256 of the certificate's public key (DER)
   std::int64_t certificate_ends = 0;  // certificate expiry, Unix time in seconds
   std::string token;  // SHA-256 of the token secret in a client's hello; empty if there was none
+  /// Set if `token` is the hash of a web UI session's secret instead: the id of the token that has
+  /// opened the session, or empty for single sign-on.
+  std::optional<std::string> session_of = {};
 };
 
 /// Parses `blixard://node/ID` (decimal, at least 1, no leading zero) or `blixard://client/NAME` (a

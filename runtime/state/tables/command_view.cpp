@@ -219,6 +219,8 @@ subject subject_of(frame_kind kind, const slice& body) noexcept {
     if (operation == q::kKvGetFieldNumber || operation == q::kKvListFieldNumber)
       return subject::key_read;
     if (operation == q::kSignInFieldNumber) return subject::sign_in;
+    if (operation == q::kLocalSessionOpenFieldNumber || operation == q::kSignOutFieldNumber)
+      return subject::session;
     return operation == q::kHostCertificateFieldNumber ? subject::invitation : subject::other;
   }
   if (operation >= c::kKvPutFieldNumber && operation <= c::kKvDeleteFieldNumber)

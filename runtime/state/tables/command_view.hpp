@@ -52,6 +52,7 @@ enum class subject : std::uint8_t {
   permissions,  // grants or revokes permissions
   invitation,   // a request from a host that has a join token
   sign_in,      // a step of single sign-on, which needs no valid credentials
+  session,      // a change to the sessions that only this node knows
   forged,       // the client has set the `who` field itself
   unreadable,   // malformed, or contains two operations
   other

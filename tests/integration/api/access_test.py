@@ -7,7 +7,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integration/cluster")]
-from api import Api, Console, Events  # noqa: E402
+from api import KEY_HEADER, Api, Console, Events  # noqa: E402
 from certificates import Certificates  # noqa: E402
 from harness import Case, Cluster, eventually, main, without_init  # noqa: E402
 from join_test import JOIN_COMMAND, Host  # noqa: E402
@@ -81,17 +81,33 @@ class Secured(Case):
                          ("alice", CLIENT_ADDRESS, token["id"]))
 
         # In a browser, one login is valid on all nodes, and a viewer's console input is discarded.
-        cookie = anonymous.post("login", token=f" {token['token']}\n").headers["Set-Cookie"]
+        login = anonymous.post("login", token=f" {token['token']}\n")
+        cookie = login.headers["Set-Cookie"]
+        self.assertEqual(login.body["result"], alice.ok("whoami"))
         self.assertRegex(cookie, "^__Host-blixard=.*; HttpOnly; Secure; SameSite=Strict$")
         browser = self.close_later(Api(hosts[1].url, tls=tls))
         browser.headers = {"Cookie": "other=1; " + cookie.partition(";")[0], "Origin": hosts[1].url}
+        self.assertIn(KEY_HEADER, browser.raw("GET", "/v1/whoami").body["error"]["message"])
+        browser.headers[KEY_HEADER] = login.headers[KEY_HEADER]
         console = self.close_later(Console(browser, name="db", tenant="crm"))
         console.next(Console.TEXT)
         console.wait_for_output(b"ready")
         console.send(b"x\n")
         self.assertRegex(console.next(Console.TEXT)["note"], "^your input was not delivered: alice is viewer in crm")
         self.assertEqual(browser.raw("GET", "/v1/whoami", headers={"Origin": root.url}).status, 403)
-        self.assertIn("Max-Age=0", browser.post("logout").headers["Set-Cookie"])
+
+        # Signing out on one node ends the session's console on another, but neither the token nor its other sessions.
+        other_session = anonymous.sign_in(token["token"])
+        signed_out = anonymous.raw("POST", "/v1/logout", "{}", {
+            **browser.headers, "Origin": root.url, "Content-Type": "application/json"})
+        self.assertIn("Max-Age=0", signed_out.headers["Set-Cookie"])
+        while "error" not in (last := console.next(Console.TEXT)):
+            pass
+        self.assertEqual(last["error"]["message"], "the session has ended")
+        self.assertEqual(browser.get("vm/list").status, 401)
+        browser.headers.update(other_session)
+        console = self.close_later(Console(browser, name="db", tenant="crm"))
+        console.wait_for_output(b"ready")
 
         # Several callers share one connection, as they do behind a proxy.
         bob = root.ok("token", "create", "bob")

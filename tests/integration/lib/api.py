@@ -16,6 +16,7 @@ import urllib.parse
 from harness import TIMEOUT, Node
 
 Response = collections.namedtuple("Response", "status headers body")
+KEY_HEADER = "Blixard-Session-Key"
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "number": (int, float), "boolean": bool}
 
 
@@ -128,6 +129,12 @@ class Api:
         response = (self.get if "get" in self.description()["paths"][f"/v1/{path}"] else self.post)(path, **members)
         assert response.status == 200, (path, members, response.status, response.body)
         return response.body["result"]
+
+    def sign_in(self, token):
+        """Exchanges the token for a session, as the web UI does. Returns the headers that hold its two halves."""
+        response = self.post("login", token=token)
+        assert response.status == 200, response.body
+        return {"Cookie": response.headers["Set-Cookie"].partition(";")[0], KEY_HEADER: response.headers[KEY_HEADER]}
 
     def description(self):
         if Api.document is None:

@@ -173,8 +173,9 @@ class Service(InContainer):
         cookies = self.root / "root/cookies"
         self.assertIn("<title>Blixard", curl("/"))
         self.assertEqual(json.loads(curl("/v1/vm/list"))["op"], "fail")
-        curl("/v1/login", "--json", json.dumps({"token": token}), "--cookie-jar", cookies)
-        self.assertIn('"web"', curl("/v1/vm/list", "--cookie", cookies))
+        login = curl("/v1/login", "--json", json.dumps({"token": token}), "--cookie-jar", cookies, "--include")
+        key = re.search(r"Blixard-Session-Key: \w+", login)[0]
+        self.assertIn('"web"', curl("/v1/vm/list", "--cookie", cookies, "--header", key))
 
     def test_3_the_node_can_query_whether_the_host_is_shutting_down(self):
         asked = ["setpriv", "--reuid=blixard", "--regid=blixard", "--clear-groups", "systemctl", "is-system-running"]

@@ -13,8 +13,9 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 from browser import Browser  # noqa: E402
 from certificates import make_server_certificate  # noqa: E402
-from harness import BIN, TIMEOUT, Case, environment, free_port, full, main, run  # noqa: E402
+from harness import BIN, TIMEOUT, Case, Cluster, environment, eventually, free_port, full, main, run  # noqa: E402
 from npm import modules_with  # noqa: E402
+from released import LEVEL_MIN, RELEASED, needs_release  # noqa: E402
 
 PROVIDER = "oidc-provider@8.8.1"
 
@@ -22,7 +23,11 @@ PROVIDER = "oidc-provider@8.8.1"
 class SingleSignOn(Case):
     def setUp(self):
         super().setUp()
-        self.node = self.cluster(1, env={"no_proxy": "*"})[0]
+        cluster = Cluster(self.directory, ["--backend", "process"], {"no_proxy": "*"})
+        self.clusters.append(cluster)
+        for cluster.program in (RELEASED, BIN) if "during_an_update" in self.id() else (BIN,):
+            self.node = cluster.add()
+        cluster.wait_ready()
         self.ca, self.port = make_server_certificate(self.directory), free_port()
         shutil.copy(HERE / "provider.mjs", self.directory)
         (self.directory / "node_modules").symlink_to(modules_with(PROVIDER))
@@ -111,6 +116,9 @@ class SingleSignOn(Case):
         self.sign_in("ann+chess+shop-team")
         self.browser.sees("shop-db")
         self.assertEqual(self.sessions()[0]["name"], session["name"])
+        self.browser.click("Sign out " + session["name"])
+        self.browser.sees("Sign in to Blixard")
+        eventually("the session has ended", lambda: not self.sessions())
 
     @full
     def test_the_claims_of_common_providers_and_a_mistyped_issuer(self):
@@ -132,6 +140,17 @@ class SingleSignOn(Case):
         self.assertEqual(len(self.sessions()), 1)
         self.node.ok(*other, "--no-check")
         self.assertEqual(self.sessions(), [])
+
+    @full
+    @needs_release
+    def test_signing_in_and_out_works_during_an_update(self):
+        self.assertEqual(self.node.ok("cluster", "status")["level"], LEVEL_MIN)
+        self.sign_in("ann+shop-team")
+        self.browser.sees("shop-db")
+        (session,) = self.sessions()
+        self.browser.click("Sign out " + session["name"])
+        self.browser.sees("Sign in to Blixard")
+        eventually("the session has ended", lambda: not self.sessions())
 
     def log_in_with_code(self):
         """Returns the environment that has the session."""

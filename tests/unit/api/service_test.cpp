@@ -17,6 +17,10 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 using header_list = std::vector<std::pair<std::string_view, std::string_view>>;
 
+constexpr std::string_view key_header = "Blixard-Session-Key";
+const std::string a_cookie = "a=b; __Host-blixard=" + std::string(32, 'c');
+const std::string a_key = std::string(32, 'd') + "7f3a9c";
+
 struct fake_client final : client_end {
   void answer(const http_answer& whole) override { answered = whole; }
   void open_stream(const http_answer& head) override { answered = head; }
@@ -130,22 +134,62 @@ TEST_F(service_test, with_tls_only_requests_with_credentials_reach_the_node) {
   EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", "__Host-blixard="}}), 401);
   EXPECT_TRUE(node.calls.empty());
   const auto bearer = "bearer " + token_with('b');
-  const auto cookie = "a=b; __Host-blixard=" + token_with('c');
-  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", cookie}}), 0);
-  EXPECT_EQ(shown.value().token, net::hash_of_secret(std::string(16, 'c')));
-  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", cookie}, {"Authorization", bearer}}), 0);
+  EXPECT_EQ(ask("/v1/vm/list", {},
+                {{"Cookie", a_cookie}, {key_header, a_key}, {"Authorization", bearer}}),
+            0);
   EXPECT_EQ(shown.value().token, net::hash_of_secret(std::string(16, 'b')));
+  EXPECT_FALSE(shown.value().session_of);
 }
 
-TEST_F(service_test, login_sets_a_cookie_only_for_a_token_that_the_node_accepts) {
+TEST_F(service_test, a_session_needs_both_its_cookie_and_its_key) {
+  certificate = net::proof{};
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{key_header, a_key}}), 401);
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", a_cookie}, {key_header, "short"}}), 401);
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", a_cookie}}), 401);
+  EXPECT_THAT(client.answered.headers, Not(HasSubstr("Cookie")));
+  const auto with_token = "__Host-blixard=" + token_with('c');
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", with_token}, {key_header, a_key}}), 401);
+  EXPECT_THAT(client.answered.headers, HasSubstr("Max-Age=0"));
+  EXPECT_TRUE(node.calls.empty());
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", a_cookie}, {key_header, a_key}}), 0);
+  const auto from_header = shown.value();
+  EXPECT_EQ(from_header.session_of, "7f3a9c");
+  EXPECT_EQ(ask("/v1/vm/list?session_key=" + a_key, {}, {{"Cookie", a_cookie}}), 0);
+  EXPECT_EQ(shown.value().token, from_header.token);
+}
+
+TEST_F(service_test, login_begins_a_session_only_for_a_token_that_the_node_accepts) {
   certificate = net::proof{};
   const auto body = R"({"token":")" + token_with('t') + "\"}";
   ASSERT_EQ(ask("/v1/login", body), 0);
   node.fail(0, errc::unauthenticated);
   EXPECT_THAT(client.answered.headers, Not(HasSubstr("Cookie")));
-  ASSERT_EQ(ask("/v1/login", body), 0);
+
+  // A session whose outcome is unknown must not be the one that this node keeps.
+  ASSERT_EQ(ask("/v1/login", body, {{"Cookie", a_cookie}}), 0);
   node.answer(0, {});
-  EXPECT_THAT(client.answered.headers, HasSubstr("Set-Cookie: __Host-blixard=" + token_with('t')));
+  const auto proposed = node.calls.at(0).command().web_session_open();
+  node.fail(0, errc::timeout);
+  const auto kept = pending_query().local_session_open();
+  EXPECT_NE(kept, proposed);
+  node.answer(0, {});
+  const auto headers = client.answered.headers;
+  EXPECT_THAT(headers, HasSubstr(a_cookie.substr(a_cookie.find("__Host")) + ";"));
+  const auto key = headers.substr(headers.find(key_header) + key_header.size() + 2, 32);
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", a_cookie}, {key_header, key}}), 0);
+  EXPECT_EQ(shown.value().token, kept);
+}
+
+TEST_F(service_test, logout_fails_if_the_session_may_still_be_valid) {
+  certificate = net::proof{};
+  for (const auto& [code, status] :
+       {std::pair{errc::unavailable, 503}, {errc::unauthenticated, 200}}) {
+    ASSERT_EQ(ask("/v1/logout", "{}", {{"Cookie", a_cookie}, {key_header, a_key}}), 0);
+    EXPECT_TRUE(pending_query().has_sign_out());
+    node.fail(0, code);
+    EXPECT_EQ(client.answered.status, status);
+    EXPECT_EQ(client.answered.headers.find("Max-Age=0") != std::string::npos, status == 200);
+  }
 }
 
 TEST(origin, must_match_the_host_which_must_be_loopback_without_tls) {

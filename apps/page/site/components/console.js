@@ -1,6 +1,6 @@
 // A VM's text console: a terminal that is connected to the node by a WebSocket. The terminal library, xterm.js, is
 // loaded on first use.
-import { apiUrl } from '../data/api.js';
+import { streamUrl } from '../data/api.js';
 import { vmParams, withNodeNames } from '../data/cluster.js';
 import { lineEditor } from '../lib/line_editor.js';
 import { h, redraw } from '../lib/view.js';
@@ -91,7 +91,7 @@ function connect(terminal, setOption, vm, signal) {
   const open = () => {
     if (signal.aborted) return;
     const decoder = new TextDecoder();
-    socket = new WebSocket(location.origin.replace(/^http/, 'ws') + apiUrl('vm console', vmParams(vm)));
+    socket = new WebSocket(location.origin.replace(/^http/, 'ws') + streamUrl('vm console', vmParams(vm)));
     socket.binaryType = 'arraybuffer';
     socket.onopen = () => {
       terminal.reset();  // the node starts by replaying the recent output

@@ -1,6 +1,6 @@
 // A VM's graphical screen. Operators get a live VNC session over a WebSocket; the client library, noVNC, is loaded on
 // first use. Viewers get a screenshot every few seconds. A hidden tab requests neither.
-import { apiUrl } from '../data/api.js';
+import { apiFetch, apiUrl, streamUrl } from '../data/api.js';
 import { vmParams, withNodeNames } from '../data/cluster.js';
 import { isOperator } from '../data/permissions.js';
 import { capitalize } from '../lib/format.js';
@@ -109,7 +109,7 @@ const sleep = ms => new Promise(resolve => { setTimeout(resolve, ms); });
 /** Returns { screenshot }, or { reason } if the request failed. */
 async function fetchScreenshot(vm, signal) {
   try {
-    const response = await fetch(apiUrl('vm screen', vmParams(vm)), { signal });
+    const response = await apiFetch(apiUrl('vm screen', vmParams(vm)), { signal });
     if (response.ok) return { screenshot: await createImageBitmap(await response.blob()) };
     const { message, hint } = (await response.json()).error;
     return { reason: hint ? `${message}: ${hint.replaceAll('`', '')}` : message };
@@ -155,7 +155,7 @@ async function showLive(element, vm, signal) {
 
 /** Opens one VNC session. The promise resolves when the session has ended. */
 function connect(RFB, element, vm, signal, takesFocus) {
-  const socket = new WebSocket(location.origin.replace(/^http/, 'ws') + apiUrl('vm screen', vmParams(vm)));
+  const socket = new WebSocket(location.origin.replace(/^http/, 'ws') + streamUrl('vm screen', vmParams(vm)));
   let wasConnected = false;
   const disconnect = () => rfb.disconnect();
   // Register this listener before noVNC's, because noVNC removes its canvas on close, and the focus is then lost.

@@ -1,4 +1,5 @@
 // Sends HTTP API requests to the node that serves the web UI. Commands are named as on the command line: 'vm list'.
+import { KEY_HEADER, sessionKey, setSessionKey } from './session.js';
 
 const TIMEOUT_MS = 15000;
 /** Larger downloads are left to the browser, which streams them to disk instead of holding them in memory. */
@@ -27,8 +28,19 @@ export function apiUrl(command, values = {}) {
   return `/v1/${command.replaceAll(' ', '/')}${String(query) && `?${query}`}`;
 }
 
+/** For event streams, WebSockets and the browser's own downloads, which cannot send the session's key in a header. */
+export const streamUrl = (command, values) => apiUrl(command, { ...values, session_key: sessionKey() });
+
+/** Like fetch(), with the session. A response can begin a new one. */
+export async function apiFetch(url, options = {}) {
+  const headers = { ...options.headers, ...sessionKey() && { [KEY_HEADER]: sessionKey() } };
+  const response = await fetch(url, { ...options, headers });
+  if (response.headers.has(KEY_HEADER)) setSessionKey(response.headers.get(KEY_HEADER));
+  return response;
+}
+
 async function request(url, options, fallback, onWarnings = null) {
-  const response = await fetch(url, options).catch(() => null);
+  const response = await apiFetch(url, options).catch(() => null);
   const body = await response?.json().catch(() => null) ?? fallback;
   if (body.warnings || body.notes) onWarnings?.(body.warnings ?? [], body.notes ?? []);
   if (body.op !== 'ok') throw new Failure(body, response?.status);
@@ -78,16 +90,15 @@ export function saveBlob(blob, name) {
 
 /** Starts with fetch(), because a plain browser download would not show the node's error message. */
 export async function download(command, values, name = '') {
-  const url = apiUrl(command, values);
   const fail = () => { throw new Failure({ ...CONNECTION_LOST, op: 'fail' }); };
-  const response = await fetch(url).catch(fail);
+  const response = await apiFetch(apiUrl(command, values)).catch(fail);
   if (!response.ok) throw new Failure(await response.json().catch(fail));
   name ||= response.headers.get('Content-Disposition').split('filename=')[1];
   if (Number(response.headers.get('Content-Length') ?? Infinity) < FETCHED_MAX_BYTES) {
     return saveBlob(await response.blob().catch(fail), name);
   }
   await response.body.cancel();
-  return save(url, name);
+  return save(streamUrl(command, values), name);
 }
 
 export const newIdempotencyKey = () => `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;

@@ -1,6 +1,7 @@
 // Loads the commands and their flags from the node's OpenAPI document, so the web UI needs no list of its own. Also
 // converts between request parameters and command lines.
 import { quoted, split } from '../lib/shell.js';
+import { apiFetch } from './api.js';
 
 /** Routes that are streams or are not commands. */
 const WITHOUT_FORM = ['login', 'logout', 'sign-in', 'vm console', 'event follow'];
@@ -13,7 +14,7 @@ export const knownImages = [];
 
 export async function loadCommands() {
   if (commands.size) return;
-  const { paths, 'x-known-images': images = [] } = await (await fetch('/v1/openapi.json')).json();
+  const { paths, 'x-known-images': images = [] } = await (await apiFetch('/v1/openapi.json')).json();
   knownImages.splice(0, Infinity, ...images);
   for (const [path, operations] of Object.entries(paths)) {
     const words = path.split('/').slice(2).join(' ');

@@ -4,8 +4,9 @@
 // connection. The web UI never applies events to its data; it only repeats its queries (query.js). A stream can
 // therefore simply be reopened after an interruption of any length.
 import { redraw } from '../lib/view.js';
-import { apiUrl, change, readLocally } from './api.js';
+import { change, readLocally, streamUrl } from './api.js';
 import { commands, loadCommands } from './commands.js';
+import { setSessionKey, watchSessionKey } from './session.js';
 
 const SILENCE_MS = 6000;     // three pulses
 const LEADERLESS_MS = 3000;  // longer than a normal election
@@ -87,7 +88,7 @@ async function connect() {
   }
   redraw();
   if (!connection.who || !commands.size || startedAt !== connectStartedAt || document.hidden) return;
-  stream = new EventSource(apiUrl('event follow', { coalesce: true }));
+  stream = new EventSource(streamUrl('event follow', { coalesce: true }));
   stream.addEventListener('pulse', event => onPulse(JSON.parse(event.data)));
   stream.addEventListener('change', () => {
     markAlive();
@@ -97,7 +98,7 @@ async function connect() {
 }
 
 /** Reloads the page after a sign-out, so that the next user cannot see the previous user's data. */
-function signedOut() {
+export function signedOut() {
   if (connection.who) location.reload();
   connection.who = connection.who ? undefined : null;  // hide the sign-in form while the page reloads
   commands.clear();
@@ -110,8 +111,8 @@ export async function signIn(token) {
 }
 
 export async function signOut() {
-  if (connection.who.session) await change('token revoke', { id: connection.who.token }).catch(() => {});
   await change('logout', {});
+  setSessionKey(null);
   signedOut();
 }
 
@@ -124,6 +125,7 @@ function tick() {
 
 export function startConnection() {
   setInterval(tick, 1000);
+  watchSessionKey(() => location.reload());
   // Browsers allow only six connections per server, so a hidden tab closes its stream.
   document.addEventListener('visibilitychange', () => {
     if (document.hidden) return disconnect();

@@ -8,7 +8,7 @@
 import { redraw } from '../lib/view.js';
 import { read } from './api.js';
 import { commands } from './commands.js';
-import { connection, outage } from './connection.js';
+import { connection, outage, signedOut } from './connection.js';
 
 const CACHE_MAX_ENTRIES = 40;
 const PAUSE_MIN_MS = 250;
@@ -51,6 +51,7 @@ async function refresh(entry, get) {
   try {
     Object.assign(entry, { value: await get(), failure: null });
   } catch (failure) {
+    if (failure.code === 'unauthenticated' && connection.who) signedOut();
     entry.failure = failure;
     if (!hasTransientError(entry)) entry.value = null;
   }

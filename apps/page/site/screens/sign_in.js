@@ -1,4 +1,4 @@
-// The sign-in screen. The web UI does not store the token: the node sets a cookie that scripts cannot read.
+// The sign-in screen. The web UI does not store the token: the node exchanges it for a session (data/session.js).
 import { commandBox } from '../components/command_box.js';
 import { messageView } from '../components/message.js';
 import { signIn } from '../data/connection.js';

@@ -147,10 +147,13 @@ void create_session(const command_context& w, const pb::SessionCreate& wanted, p
   *session.mutable_identity() = with_granted_groups(w.tables, claimed);
   const bool has_role = !session.identity().groups().empty();
   if (has_role) prune_sessions(w, name);
-  if (has_role && table.items().size() >= tokens_max)
-    return refuse(answer, errc::quota_exceeded,
-                  "the cluster has " + std::to_string(tokens_max) +
-                      " tokens and sessions, which is the limit");
+  const auto is_counted = [&](const pb::Token& t) {
+    return t.is_session() || w.level() < web_sessions_level;
+  };
+  if (has_role && find_tokens(w.tables, is_counted).size() >= tokens_max)
+    return refuse(
+        answer, errc::quota_exceeded,
+        "the cluster has reached its limit of " + std::to_string(tokens_max) + " sessions");
   emit_event(
       w, {"sso", {}, name},
       make_reason(reason::SIGNED_IN, {}, {claimed.issuer(), claimed.subject(), session.id()}));

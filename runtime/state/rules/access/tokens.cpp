@@ -16,6 +16,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/access/enrollment.hpp"
 #include "runtime/state/rules/access/sso.hpp"
+#include "runtime/state/rules/access/web_sessions.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -135,6 +136,7 @@ bool validate_token(const command_context& w, const pb::TokenCreate& wanted, pb:
   std::size_t of_user = 0;
   tokens(w.tables).items().for_each([&](const token_table::item& i) {
     if (should_prune_token(w, *i.message, wanted.name())) return;
+    if (i.message->is_session() && w.level() >= web_sessions_level) return;
     ++all;
     if (i.message->name() == wanted.name()) ++of_user;
   });
@@ -314,6 +316,7 @@ tl::expected<pb::Offboarding, error> credentials_of(const command_context& w,
 pb::Token shown_token(pb::Token token) {
   token.clear_hash();
   token.clear_creators();
+  token.clear_web_sessions();
   return token;
 }
 
@@ -330,6 +333,12 @@ const rule_set& token_rules() {
                    {c::kTokenRevokeExceptFieldNumber, token_lineage_level, proposer::client,
                     size_check::not_needed, replica_effect::none, authorize_token_revoke,
                     run<&c::token_revoke_except, revoke_token_except>},
+                   {c::kWebSessionOpenFieldNumber, web_sessions_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, authorize_web_session,
+                    run<&c::web_session_open, open_web_session>},
+                   {c::kWebSessionEndFieldNumber, web_sessions_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, authorize_web_session,
+                    run<&c::web_session_end, end_web_session>},
                    {c::kTokenUseFieldNumber, audit_level, proposer::node, size_check::not_needed,
                     replica_effect::none, needs::nodes_only, run<&c::token_use, record_token_use>}},
       .queries = {

@@ -12,7 +12,8 @@
 
 namespace blixard::state {
 
-/// The limit for access tokens, join tokens and sessions together.
+/// The limit for access and join tokens together. Sessions from single sign-on share it below
+/// web_sessions_level, and then have their own of the same size.
 inline constexpr std::size_t tokens_max = 10'000;
 
 /// Prevents privilege escalation through a token that its creator may have kept. Returns an error

@@ -324,6 +324,9 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
       return {.about = {"sso"}};
     case cmd::kTokenCreate:
       return token_summary(c.token_create());
+    case cmd::kWebSessionOpen:
+    case cmd::kWebSessionEnd:
+      return {.about = {"token", {}, c.who().token()}};
     case cmd::kHostClaim:
       return {.about = {"token", {}, c.host_claim().token()}, .detail = c.host_claim().address()};
     case cmd::kAuthoritySet:
