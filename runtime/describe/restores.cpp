@@ -2,11 +2,23 @@
 
 #include <cstdint>
 
+#include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/fixes.hpp"
 #include "runtime/describe/text.hpp"
 
 namespace blixard::describe {
+namespace {
+
+std::string hold_text(std::uint64_t cluster, const std::string& rules) {
+  std::string out = "restored but not started, because ";
+  if (cluster != 0)
+    out += "it may still run in cluster " + hex_digits(cluster) + " (see --others-are-off)" +
+           (rules.empty() ? "" : ", and ");
+  return rules.empty() ? out : out + "this cluster lacks its deny rules: " + rules;
+}
+
+}  // namespace
 
 std::string restore_sentence(const reason& why, const std::string& cause) {
   const auto first = number_of(why, 0);
@@ -31,6 +43,8 @@ std::string restore_sentence(const reason& why, const std::string& cause) {
              " did not appear on the console within " + std::to_string(first) + " s";
     case reason::ENDED_IN_TEST:
       return "the VM did not come up" + cause_suffix;
+    case reason::RESTORE_HELD:
+      return hold_text(first, std::string{name_of(why, 0)});
     case reason::CAME_FROM_BACKUP:
       return "restored from a backup of VM " + quote(name_of(why, 0)) +
              (first == 0 ? "" : ", taken at " + format_utc(static_cast<std::int64_t>(first)));

@@ -200,6 +200,8 @@ checked jobs::backup_restorer::read_manifest() {
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
   if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
+  const auto taken_by = backup_.store().cluster();
+  manifest_.cluster = taken_by == all_.services_.cluster() ? 0 : taken_by;
   if (wanted_.copy().is_selected()) archive::apply_mapping(wanted_.copy().mapping(), manifest_);
   if (manifest_.is_disk && wanted_.has_test())
     return tl::unexpected(

@@ -212,6 +212,7 @@ std::string text_of(const manifest& m) {
   out["blixard"] = m.provenance.blixard();
   out["qemu"] = m.provenance.qemu();
   if (m.provenance.replicas_differed()) out["unequal"] = true;
+  if (m.cluster != 0) out["cluster"] = hex_digits(m.cluster);
   for (const auto& nic : m.had.nics()) out["nics"].push_back(manifest_json(nic));
   out.update(manifest_json(m.files.front()));
   out["attached"] = json::array();
@@ -262,6 +263,7 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   out.provenance.set_blixard(text_at(j, "blixard"));
   out.provenance.set_qemu(text_at(j, "qemu"));
   out.provenance.set_replicas_differed(j.contains("unequal") && j["unequal"] == true);
+  out.cluster = id_at(j, "cluster");
   out.had = parse_identity(j);
   out.had.mutable_disks()->Assign(disks.begin(), disks.end());
   if (j.contains("4k_blocks")) out.had.set_uses_4k_blocks(j["4k_blocks"] == true);

@@ -34,6 +34,9 @@ struct manifest {
   bool frozen = false;   // the guest agent froze the file systems
   bool stopped = false;  // no guest was running; earlier releases did not record this
   pb::Provenance provenance;
+  /// The cluster that took the backup, which only a file records. A restore sets it to 0 if that is
+  /// the restoring cluster, and takes it from the catalog for a backup on a target.
+  std::uint64_t cluster = 0;
   pb::VmSpec spec;
   // For a backup on a target. With layers, each file is a directory (layers/layer.hpp).
   bool has_layers = false;

@@ -44,6 +44,19 @@ void apply_port_overrides(const pb::RestoreWishes& options, pb::VmCreate& create
   create.mutable_restored()->add_insists(pb::VmSpec::kPortsFieldNumber);
 }
 
+/// Gives a VM that is restored alone the checks of a site's restore. The state looks for the deny
+/// rules. A VM that only goes back to its own cluster's backup keeps the rules that it has today.
+void add_start_conditions(const manifest& m, const pb::RestoreWishes& options,
+                          pb::VmCreate& create) {
+  for (const auto& rule : m.rules)
+    if (rule.deny() && (!options.replace() || m.cluster != 0))
+      *create.mutable_restored()->add_denials() = rule;
+  const bool is_copy = create.spec().name() != m.spec.name();
+  if (m.cluster == 0 || m.is_disk || options.others_are_off() || is_copy) return;
+  create.mutable_spec()->set_desired(pb::DESIRED_STOPPED);
+  create.mutable_restored()->set_may_run_in(m.cluster);
+}
+
 /// Earlier releases recorded only how much of the disks was in each pool. Disks of equal size can
 /// therefore change places.
 void infer_pools(const manifest& m, pb::Restored& to) {
@@ -152,10 +165,16 @@ void add_missing(name_list& to, const Wanted& wanted, const Given& given, Same&&
       to.add(name(one));
 }
 
-/// Returns a note on the resources that are no longer available, or an empty string. `planned` is
-/// the VM as it will be created.
-std::string describe_omissions(const pb::VmCreate& wanted, const pb::Vm& planned) {
-  const auto& spec = wanted.spec();
+/// Returns a note on the resources that are no longer available, or an empty string.
+std::string describe_omissions(const pb::VmCreate& wanted, const pb::Answer& answer) {
+  const auto& planned = answer.vm();
+  auto spec = wanted.spec();
+  // The answer explains why a copy without its deny rules has no ports.
+  if (!wanted.restored().denials().empty() && !answer.warnings().empty() &&
+      spec.name() != wanted.restored().beside()) {
+    spec.clear_publish();
+    spec.clear_ports();
+  }
   name_list lost;
   const auto same_port = [](const auto& a, const auto& b) { return a.host() == b.host(); };
   add_missing(lost, spec.publish(), planned.spec().publish(), same_port,
@@ -227,6 +246,21 @@ void add_unpinned(std::string& note, const pb::VmSpec& had) {
           std::to_string(had.placement().node()) + ", but can now run on any node";
 }
 
+std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
+                                 const pb::Image& image, const pb::Answer& answer) {
+  const auto& planned = answer.vm();
+  auto note = describe_omissions(wanted, answer);
+  add_renamed(note, image, planned);
+  add_missing_pools(note, wanted, planned.disks());
+  if (!m.had.stack().empty() && planned.meta().stack() != m.had.stack())
+    add_to_note(note, "it is not part of stack " + excerpt(m.had.stack()));
+  if (!m.spec.out_of_services()) add_services(note, planned.spec());
+  add_unpinned(note, m.spec);
+  if (is_job(m.spec))
+    add_to_note(note, "the VM had --ttl or --on-exit, but is no longer deleted automatically");
+  return note;
+}
+
 }  // namespace
 
 tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWishes& options) {
@@ -240,6 +274,7 @@ tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWish
     return unusable_backup("\"" + excerpt(spec.name()) + "\" is not a name",
                            label_hint(spec.name()));
   spec.set_desired(options.stopped() ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
+  if (options.is_single()) add_start_conditions(m, options, out);
   spec.mutable_placement()->clear_node();
   if (spec.placement().strategy() == pb::STRATEGY_MANUAL)
     spec.mutable_placement()->clear_strategy();
@@ -267,27 +302,10 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
   return out;
 }
 
-std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
-                                 const pb::Image& image, const pb::Vm* planned) {
-  std::string note;
-  if (planned != nullptr) {
-    note = describe_omissions(wanted, *planned);
-    add_renamed(note, image, *planned);
-    add_missing_pools(note, wanted, planned->disks());
-    if (!m.had.stack().empty() && planned->meta().stack() != m.had.stack())
-      add_to_note(note, "it is not part of stack " + excerpt(m.had.stack()));
-    if (!m.spec.out_of_services()) add_services(note, planned->spec());
-  }
-  add_unpinned(note, m.spec);
-  if (is_job(m.spec))
-    note += (note.empty() ? "" : "; ") +
-            std::string{"the VM had --ttl or --on-exit, but is no longer deleted automatically"};
-  return note;
-}
-
 tl::expected<pb::BackupReturn, error> restore_command_of(manifest& m,
                                                          const pb::BackupFetch& wanted) {
-  const auto& options = wanted.restore();
+  auto options = wanted.restore();
+  if (wanted.store().empty()) options.set_is_single(true);
   m.spec.set_name(wanted.vm());
   m.spec.set_tenant(std::string{tenant_or_default(wanted.tenant())});
   if (!options.disk().empty())
@@ -298,7 +316,7 @@ tl::expected<pb::BackupReturn, error> restore_command_of(manifest& m,
   return vm_of(m, options).map([&](pb::VmCreate create) {
     pb::BackupReturn out;
     auto& restored = *create.mutable_restored();
-    if (!wanted.store().empty() && !options.is_single()) restored.clear_beside();
+    if (!options.is_single()) restored.clear_beside();
     if (m.is_disk && !options.name().empty()) {
       restored.mutable_disks(0)->clear_is_protected();
       restored.mutable_disks(0)->clear_meta();
@@ -385,7 +403,7 @@ std::string describe_restore(const manifest& m, const pb::BackupReturn& command,
   else if (command.has_replace() && !command.replace().redefines())
     add_unattached(note, m, answer.vm());
   else if (uses_manifest)
-    note = describe_differences(m, command.create(), command.image(), &answer.vm());
+    note = describe_differences(m, command.create(), command.image(), answer);
   for (const auto& warning : answer.warnings()) add_to_note(note, warning);
   return note;
 }

@@ -19,11 +19,6 @@ namespace blixard::archive {
 /// Returns the temporary image (pb::Image.passing) that holds the disks for the VM named `vm`.
 [[nodiscard]] pb::Image image_of(const manifest& m, const std::string& name, const std::string& vm);
 
-/// Returns a note on the settings that cannot be restored, or an empty string if there are none.
-/// `planned` is the VM as it will be created, or null if the cluster did not return it.
-[[nodiscard]] std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
-                                               const pb::Image& image, const pb::Vm* planned);
-
 /// Returns the command for a backup on a target, without ids and task. The catalog determines the
 /// tenant and the name, because the VM may have been renamed since, so `m` gets those. With --disk,
 /// it also loses its other files. Errors: invalid_argument, not_found.
@@ -36,7 +31,7 @@ void apply_mapping(const pb::NameMapping& names, manifest& m);
 [[nodiscard]] pb::Command network_command_of(pb::Network network);
 /// Returns the disks of the VM, or the detached disk, in the answer to that command.
 [[nodiscard]] google::protobuf::RepeatedPtrField<pb::Disk> disks_in(const pb::Answer& answer);
-/// Like describe_differences(), for that command and its answer.
+/// Returns a note on what that command could not restore, or an empty string.
 [[nodiscard]] std::string describe_restore(const manifest& m, const pb::BackupReturn& command,
                                            const pb::Answer& answer);
 /// Adds the flags of `backup restore` that help to the state's refusal.

@@ -117,7 +117,8 @@ def measure_sites(case: Any, options: argparse.Namespace) -> Report:
     seconds: dict[str, list[float]] = {vm: [] for vm in sizes}
     for vm in [*sizes] * options.rounds:
         started = time.monotonic()
-        b.ok("backup", "restore", "--vm", vm, "--cluster", first, "--accept-host-access", timeout=SECONDS)
+        b.ok("backup", "restore", "--vm", vm, "--cluster", first, "--accept-host-access", "--others-are-off",
+             timeout=SECONDS)
         b.ok("wait", "vm", vm, "--for=running", timeout=SECONDS)
         seconds[vm].append(time.monotonic() - started)
         eprint(f"{vm}: {seconds[vm][-1]:.2f} s")

@@ -94,7 +94,8 @@ class Restore(BackedUp):
                       self.refusal(other, "backup", "restore", "--vm", "web", *self.source[:3], str(wrong)))
         api = Api(other.url)
         self.addCleanup(api.close)
-        restored = api.ok("backup/restore", vm="web", secrets=self.secrets.read_text(), **{"from": str(self.target)})
+        restored = api.ok("backup/restore", vm="web", secrets=self.secrets.read_text(), others_are_off=True,
+                          **{"from": str(self.target)})
         self.assertEqual(restored["name"], "web")
         assert_restored(other)
         self.assertNotIn(restic.PASSPHRASE, other.log())
@@ -114,7 +115,7 @@ class Restore(BackedUp):
         again.ok("vm", "delete", "web", "--now")
         again.ok("wait", "vm", "web", "--for", "deleted")
         again.ok("disk", "delete", "data")
-        again.ok("backup", "restore", "--vm", "web")
+        again.ok("backup", "restore", "--vm", "web", "--others-are-off")  # the restored cluster has a new ID
         assert_restored(again)
 
     @full

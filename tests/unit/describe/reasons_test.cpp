@@ -488,6 +488,9 @@ std::vector<std::pair<reason, std::string>> restore_texts() {
       {make(reason::NO_SIGN_OF_LIFE, {600}, {"login:"}),
        "no guest agent responded and 'login:' did not appear on the console within 600 s"},
       {because(make(reason::ENDED_IN_TEST), verbatim_reason("so")), "the VM did not come up: so"},
+      {make(reason::RESTORE_HELD, {0xab}, {"out"}),
+       "restored but not started, because it may still run in cluster 00000000000000ab (see "
+       "--others-are-off), and this cluster lacks its deny rules: out"},
       {make(reason::CAME_FROM_BACKUP, {taken}, {"web"}),
        "restored from a backup of VM 'web', taken at 2026-12-26 02:00:07Z"}};
 }

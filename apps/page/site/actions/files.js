@@ -43,7 +43,7 @@ function notifyRestored(vm, line) {
 
 export const uploadBackup = () => action('Restore from a file', 'backup restore (upload)', ['operator'], {
   text: 'Choose a backup that you downloaded from the web UI. The VM keeps its original name unless you enter another.',
-  first: ['file', 'vm', 'tenant', 'stopped'],
+  first: ['file', 'vm', 'tenant', 'stopped', 'others_are_off'],
   without: ['as'],
   values: homeTenant(),
   done: notifyRestored,

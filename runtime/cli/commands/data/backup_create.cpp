@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "messages/domain/firewall_rules.hpp"
 #include "messages/domain/provenance.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -35,6 +36,8 @@ task::step backup_download::start(task_clock now) {
 
 task::step backup_download::on_reply(const reply& r, task_clock now, std::size_t which) {
   if (stage_ == stage::vm) return on_vm(result_of(r));
+  if (stage_ == stage::cluster) return on_cluster(result_of(r), now);
+  if (stage_ == stage::rules) return on_rules(r, now);
   if (stage_ == stage::copy) {
     --chunks_in_flight_;
     auto got = result_of(r);
@@ -96,6 +99,23 @@ task::step backup_download::on_vm(command_result got) {
   if (!got.ok()) return finish_with(std::move(got));
   vm_ = got.answer->vm();
   archive::record_vm(vm_, manifest_);
+  stage_ = stage::cluster;
+  return send_one(build::local_status(timeout_ms_));
+}
+
+task::step backup_download::on_cluster(const command_result& got, task_clock now) {
+  if (!got.ok()) return finish_with(got);
+  manifest_.cluster = got.answer->status().cluster_id();
+  stage_ = stage::rules;
+  return rules_.ask(now, timeout_ms_);
+}
+
+task::step backup_download::on_rules(const reply& r, task_clock now) {
+  const bool is_last = rules_.take(r);
+  if (!rules_.page().ok()) return finish_with(rules_.page());
+  for (const auto& rule : rules_.page().answer->rules().items())
+    if (is_rule_of(rule, vm_)) manifest_.rules.push_back(rule);
+  if (!is_last) return rules_.ask(now, timeout_ms_);
   stage_ = stage::snapshot;
   pb::JobStart what;
   auto& snapshot_request =

@@ -1,6 +1,7 @@
 // The steps of `backup create` that are the same for files and for streams (internal to the CLI):
 //
-//   vm show ─► snapshot ─► [subclass: copy the disks] ─► release the snapshot ─► [subclass: finish]
+//   vm show ─► cluster status ─► rule list ─► snapshot ─► [subclass: copy the disks]
+//     ─► release the snapshot ─► [subclass: finish]
 //
 // The guest does not wait for the transfer, because its node takes the snapshot before any data is
 // sent.
@@ -62,15 +63,18 @@ class backup_download : public procedure {
   command_result end_;
 
  private:
-  enum class stage : std::uint8_t { vm, snapshot, copy, release, conclude };
+  enum class stage : std::uint8_t { vm, cluster, rules, snapshot, copy, release, conclude };
 
   [[nodiscard]] task::step on_vm(command_result got);
+  [[nodiscard]] task::step on_cluster(const command_result& got, task_clock now);
+  [[nodiscard]] task::step on_rules(const reply& r, task_clock now);
   [[nodiscard]] std::vector<request> release_requests() const;
   /// Holds back the step's requests while the download is ahead of its limit.
   [[nodiscard]] task::step paced(task::step next, task_clock now);
 
   const std::uint32_t timeout_ms_;
   stage stage_ = stage::vm;
+  pages rules_{{"rule", "list"}};
   node_job job_;
   node_id snapshot_node_;  // the node that has the snapshot
   std::size_t pending_releases_ = 0;

@@ -148,7 +148,6 @@ class backup_fetch final : public procedure {
     newer_ = chosen->newer;
     if (fetch_.has_test()) return start_test(chosen->backup);
     auto wanted = fetch_;
-    wanted.mutable_restore()->set_is_single(true);
     wanted.mutable_restore()->add_nodes(got.node.value());  // it is known to reach the target
     stage_ = stage::trial;
     return send_one(trial_.emplace(std::move(wanted), *chosen).command().map([this](const auto& c) {

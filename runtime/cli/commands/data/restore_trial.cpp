@@ -18,6 +18,7 @@ tl::expected<chosen_backup, error> chosen_backup::of(const command_result& liste
     return tl::unexpected(make_error(errc::invalid_state, "the manifest of its backup is damaged"));
   chosen_backup out{report.backups(0), std::move(*parsed), {}};
   out.manifest.taken_ms = out.backup.taken_ms();
+  out.manifest.cluster = out.backup.store().is_ours() ? 0 : out.backup.store().cluster();
   const auto id = hex_digits(report.newer().store().cluster());
   if (out.backup.copy().is_selected()) {
     archive::apply_mapping(out.backup.copy().mapping(), out.manifest);

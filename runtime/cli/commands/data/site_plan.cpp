@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/firewall_rules.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/saved_state.hpp"
@@ -31,15 +32,6 @@ bool has_same_addresses(const pb::Network& a, const pb::Network& b) {
 bool has_same_firewall(const pb::Network& a, const pb::Network& b) {
   return has_firewall(a) == has_firewall(b) && policy_of(a, false) == policy_of(b, false) &&
          policy_of(a, true) == policy_of(b, true);
-}
-
-bool is_same_rule(pb::Rule a, pb::Rule b) {
-  for (auto* rule : {&a, &b}) {
-    rule->clear_created_ms();
-    rule->clear_warning();
-    rule->clear_meta();
-  }
-  return a.SerializeAsString() == b.SerializeAsString();
 }
 
 }  // namespace
@@ -411,7 +403,7 @@ void site_plan::add_networks(const pb::NetworkItems& present) {
 /// here.
 bool site_plan::plan_rule(const site_vm& vm, const pb::Rule& rule) {
   const auto known = rules_.find(key_of_rule(rule));
-  if (known != rules_.end() && is_same_rule(known->second, rule)) return true;
+  if (known != rules_.end() && effect_of(known->second) == effect_of(rule)) return true;
   if (continues_saved_state(vm)) {
     const auto newest =
         std::max(saved_->index(), known == rules_.end() ? 0 : known->second.meta().revision());

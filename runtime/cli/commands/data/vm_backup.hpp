@@ -50,8 +50,7 @@ inline constexpr std::array restore_flags{
               .offered = offered_in::calls},
     flag_spec{
         .name = "--others-are-off",
-        .help = "with --all: the hosts of the backups' cluster are off, so its VMs can start here",
-        .offered = offered_in::calls},
+        .help = "start the VMs of another cluster's backups, because they no longer run there"},
     taken_flag,
     before_flag,
     cluster_flag,

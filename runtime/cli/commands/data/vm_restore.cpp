@@ -42,6 +42,17 @@ class restore_from_file final : public vm_from_files {
     if (!*found) return wait_for_stream();
     manifest_ = std::move(**found);
     if (inv().has("--tenant")) manifest_.spec.set_tenant(tenant_of(inv()));
+    return manifest_.cluster == 0 ? plan_vm() : send_one(local_status(context().timeout_ms));
+  }
+
+ private:
+  task::step on_status(const command_result& got) {
+    if (!got.ok()) return finish_with(got);
+    if (manifest_.cluster == got.answer->status().cluster_id()) manifest_.cluster = 0;
+    return plan_vm();
+  }
+
+  task::step plan_vm() {
     auto vm =
         restore_options_of(inv()).and_then([&](const auto& as) { return vm_of(manifest_, as); });
     if (!vm) return finish_with(vm.error());
@@ -51,7 +62,6 @@ class restore_from_file final : public vm_from_files {
     return send_one(show_vm_or_disk(spec.tenant(), spec.name(), false, context()));
   }
 
- private:
   /// Validates and opens all files up front, so that each upload reads the validated file even if
   /// its path is replaced later.
   tl::expected<void, error> open_files() {
@@ -76,8 +86,9 @@ class restore_from_file final : public vm_from_files {
     return {};
   }
 
-  /// Checks that the VM's name is free.
+  /// Checks that the VM's name is free. The cluster's status may come before that answer.
   task::step on_first_answer(command_result got, task_clock now) override {
+    if (!create_.has_spec()) return on_status(got);
     if (got.ok())
       return finish_with(make_error(errc::already_exists,
                                     "VM '" + create_.spec().name() + "' already exists",
@@ -93,14 +104,19 @@ class restore_from_file final : public vm_from_files {
     if (!got.ok()) return finish_with(std::move(got));
     image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
     auto next = transfer("backup " + inv().args[0]);
-    next.note = archive::describe_differences(manifest_, create_, image_, &got.answer->vm());
+    pb::BackupReturn planned;
+    *planned.mutable_create() = create_;
+    *planned.mutable_image() = image_;
+    next.note = archive::describe_restore(manifest_, planned, *got.answer);
+    if (got.answer->vm().why().code() == pb::Why::RESTORE_HELD)
+      why_stopped_ = std::exchange(next.note, {});
     return next;
   }
 
   [[nodiscard]] std::string warning() const override {
-    return is_suspect(manifest_.provenance, manifest_.stopped)
-               ? suspect_warning("the backup", manifest_.provenance)
-               : "";
+    if (!is_suspect(manifest_.provenance, manifest_.stopped)) return why_stopped_;
+    return suspect_warning("the backup", manifest_.provenance) +
+           (why_stopped_.empty() ? "" : "; " + why_stopped_);
   }
 
   [[nodiscard]] pb::ImageImport image_to_add() const override {
@@ -136,6 +152,7 @@ class restore_from_file final : public vm_from_files {
   archive::manifest manifest_;
   pb::VmCreate create_;
   pb::Image image_;
+  std::string why_stopped_;
 };
 
 }  // namespace
@@ -165,6 +182,8 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   out.set_replace(i.has("--replace"));
   out.set_accept_loss(i.has("--accept-loss"));
   out.set_stopped(i.has("--stopped"));
+  out.set_is_single(true);
+  out.set_others_are_off(i.has("--others-are-off"));
   out.set_accepts_host(i.has(accept_host_flag.name));
   out.set_no_publish(i.has("--no-publish"));
   for (auto address : i.values("--ip")) {
@@ -186,10 +205,8 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
 
 result build::backup_restore(const invocation& i, const request_context& c) {
   if (restores_all(i)) return restore_all(i, c);
-  for (const std::string_view flag : {"--others-are-off", "--start"})
-    if (i.has(flag))
-      return refuse(std::string{flag} + " is only for --all",
-                    "a single VM starts unless --stopped is given");
+  if (i.has("--start"))
+    return refuse("--start is only for --all", "a single VM starts unless --stopped is given");
   if (i.has("--vm") && !i.args.empty())
     return refuse("FILE and --vm cannot be combined", "to rename the restored VM, use --as NAME");
   if (i.has("--vm"))

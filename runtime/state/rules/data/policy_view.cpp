@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "messages/domain/firewall_rules.hpp"
 #include "messages/domain/labels.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -11,15 +12,6 @@
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
-namespace {
-
-/// Includes a change that is pending until the VM's next start.
-bool is_on_network(const pb::Vm& vm, const std::string& network) {
-  return std::ranges::count(vm.nics(), network, &pb::Nic::network) != 0 ||
-         std::ranges::count(vm.next().nics(), network, &pb::Nic::network) != 0;
-}
-
-}  // namespace
 
 policy_view machine::policies() const noexcept { return policy_view{*t_}; }
 
@@ -63,10 +55,7 @@ std::vector<pb::Network> policy_view::networks_of(const pb::Vm& vm) const {
 std::vector<pb::Rule> policy_view::rules_of(const pb::Vm& vm) const {
   std::vector<pb::Rule> out;
   std::get<rule_table>(t_.all).items().for_each([&](const rule_table::item& i) {
-    const pb::Rule& rule = *i.message;
-    if (rule.to_tenant() == vm.spec().tenant() && satisfies(vm.spec().labels(), rule.to()) &&
-        (rule.network().empty() || is_on_network(vm, rule.network())))
-      out.push_back(rule);
+    if (is_rule_of(*i.message, vm)) out.push_back(*i.message);
   });
   return out;
 }

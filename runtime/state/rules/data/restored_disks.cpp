@@ -50,6 +50,7 @@ class file_adoption : command_context {
       : command_context(w),
         request_(request),
         wanted_(request.create().spec()),
+        should_start_(wanted_.desired() == pb::DESIRED_RUNNING),
         node_(node),
         replica_nodes_(request.nodes().begin(), request.nodes().end()),
         answer_(answer) {}
@@ -60,9 +61,11 @@ class file_adoption : command_context {
                              : request_.has_replace() ? prepare_replacement()
                                                       : prepare_new();
     if (!is_prepared || !choose_node() || !give_files()) return false;
+    if (replaced_ && hold_restored_vm(*this, request_.create().restored(), vm_, answer_))
+      should_start_ = false;
     hold_until_accepted(*this, request_, vm_, answer_);
     store_vm();
-    if (wanted_.desired() == pb::DESIRED_RUNNING && vm_.unaccepted().empty()) start_vm();
+    if (should_start_ && vm_.unaccepted().empty()) start_vm();
     *answer_.mutable_vm() = *vms_and_nodes.vm(vm_id{vm_.id()});
     return true;
   }
@@ -98,6 +101,7 @@ class file_adoption : command_context {
 
   const pb::BackupReturn& request_;
   const pb::VmSpec& wanted_;
+  bool should_start_;
   node_id node_;
   std::vector<std::uint64_t> replica_nodes_;  // in order of preference
   pb::Answer& answer_;
@@ -162,11 +166,12 @@ bool file_adoption::prepare_new() {
   auto create = request_.create();
   create.mutable_spec()->set_image(request_.image().name());
   if (!make_vm(*this, create, &request_.image(), vm_, answer_)) return false;
+  should_start_ = vm_.desired() == pb::DESIRED_RUNNING;
   take_described_disks();
   vm_.set_id(tables.next_vm_id++);
   // What a dry run has accepted may have to wait, because restores end in any order.
   const bool must_fit = is_dry_run() || (request_.only_check() && request_.nodes().empty());
-  if (!must_fit || wanted_.desired() != pb::DESIRED_RUNNING) return true;
+  if (!must_fit || !should_start_) return true;
   return plan(nodes(), vm_.spec(), {.listed_max = 1, .rejected_max = 0}).node() != 0 ||
          reject_for_room();
 }

@@ -298,9 +298,11 @@ void replace_disks_from_backup(const command_context& w, const pb::BackupReturn&
   else if (request.replace().accept_loss())
     list_abandoned_disks(w.vms_and_nodes, *before, vm);
   delete_temporary_image(w, image.name());
-  record_restore(w, request, *w.vms_and_nodes.vm(task.tenant(), name), answer);
+  pb::Vm restored = *w.vms_and_nodes.vm(task.tenant(), name);
+  const bool is_held = hold_restored_vm(w, request.create().restored(), restored, answer);
+  record_restore(w, request, std::move(restored), answer);
   finish_task(w, task.id());
-  if (request.create().spec().desired() != pb::DESIRED_RUNNING) return;
+  if (is_held || request.create().spec().desired() != pb::DESIRED_RUNNING) return;
   auto& start = *c.mutable_vm_action();
   start.set_tenant(task.tenant());
   start.set_name(name);
@@ -410,6 +412,7 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
   if (is_test && !make_test(w, task, image, create, answer)) return;
   const auto checked = check_vm_with_image(w, create, image);
   if (!nested_succeeded(checked, answer)) return;
+  if (w.level() >= restored_denials_level) *answer.mutable_warnings() = checked.warnings();
   if (request.only_check()) {
     *answer.mutable_vm() = checked.vm();
     return;

@@ -2,12 +2,15 @@
 #include "runtime/state/rules/vm/vm_create.hpp"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
+#include "messages/domain/firewall_rules.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -200,6 +203,39 @@ bool is_beside_original(const command_context& w, const pb::Restored& previous,
          (same_machine && same_machine->spec().tenant() == copy.tenant());
 }
 
+/// Returns the names of the VM's former deny rules that its tenant does not have. A rule may have
+/// another name by now, and the VM another tenant.
+name_list missing_denials(const command_context& w, const pb::Restored& previous,
+                          const std::string& tenant) {
+  name_list missing;
+  if (w.level() < restored_denials_level || previous.denials().empty()) return missing;
+  std::set<std::string> present;
+  std::get<rule_table>(w.tables.all).items().for_each([&](const rule_table::item& i) {
+    if (i.message->to_tenant() == tenant) present.insert(effect_of(*i.message));
+  });
+  for (auto rule : previous.denials()) {
+    if (rule.from_tenant() == rule.to_tenant()) rule.set_from_tenant(tenant);
+    rule.set_to_tenant(tenant);
+    if (!present.contains(effect_of(rule))) missing.add(excerpt(rule.name()));
+  }
+  return missing;
+}
+
+/// A copy under another name starts even without its deny rules, so it loses the original's ports.
+void close_ports_of_copy(const command_context& w, const pb::Restored& previous, pb::VmSpec& spec,
+                         pb::Answer& answer) {
+  if (previous.beside() == spec.name()) return;
+  const auto missing = missing_denials(w, previous, spec.tenant());
+  if (missing.empty()) return;
+  const auto had = spec.publish_size() + spec.ports_size();
+  spec.clear_publish();
+  if (!insists_on(previous, pb::VmSpec::kPortsFieldNumber)) spec.clear_ports();
+  if (spec.ports_size() != had)
+    answer.add_warnings(
+        "the copy does not get the original's ports, because this cluster lacks its deny rules: " +
+        missing.text());
+}
+
 bool is_vm_name_free(const command_context& w, const pb::VmSpec& spec, pb::Answer& answer) {
   const auto old = w.vms_and_nodes.vm(spec.tenant(), spec.name());
   if (!old) return true;
@@ -293,6 +329,17 @@ bool insists_on(const pb::Restored& previous, int field) {
   return std::ranges::count(previous.insists(), static_cast<std::uint32_t>(field)) != 0;
 }
 
+bool hold_restored_vm(const command_context& w, const pb::Restored& previous, pb::Vm& vm,
+                      pb::Answer& answer) {
+  if (w.level() < restored_denials_level || previous.beside() != vm.spec().name()) return false;
+  const auto missing = missing_denials(w, previous, vm.spec().tenant());
+  if (missing.empty() && previous.may_run_in() == 0) return false;
+  set_why(vm, w.now(),
+          make_reason(reason::RESTORE_HELD, {previous.may_run_in()}, {missing.text()}));
+  answer.add_warnings(describe::sentence_for(vm.why(), w.level()));
+  return true;
+}
+
 void copy_disk_settings(const pb::Disk& from, pb::Disk& to) {
   to.set_is_protected(from.is_protected());
   to.clear_io();
@@ -324,6 +371,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (w.level() >= screens_level && !create.has_restored() && !decide_screen(spec, answer))
     return false;
   if (is_restored) resolver.drop_conflicts(spec);
+  if (is_restored) close_ports_of_copy(w, create.restored(), spec, answer);
   const bool is_copy = is_restored && is_beside_original(w, create.restored(), spec);
   if (is_copy) spec.set_out_of_services(true);
   if (is_copy || is_test) spec.clear_is_protected();
@@ -367,6 +415,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
            plan_warm_start(w, vm, image, start_mode{create.cold()}, answer);
   restore_former_identity(resolver, create.restored(), vm);
   if (!is_copy) restore_stacks(w, create.restored(), vm);
+  if (hold_restored_vm(w, create.restored(), vm, answer)) vm.set_desired(pb::DESIRED_STOPPED);
   return true;
 }
 

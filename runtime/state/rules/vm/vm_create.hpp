@@ -34,6 +34,10 @@ void unplaceable(const std::string& name, pb::Decision verdict, std::uint32_t le
 
 /// Returns true if pb::Restored.insists has that field of pb::VmSpec.
 [[nodiscard]] bool insists_on(const pb::Restored& previous, int field);
+/// Returns true if a VM that is restored alone must not start: it may still run in another cluster,
+/// or this one lacks a deny rule that it had. The VM and the answer then say so.
+[[nodiscard]] bool hold_restored_vm(const command_context& w, const pb::Restored& previous,
+                                    pb::Vm& vm, pb::Answer& answer);
 /// Copies the protection, and the limits if they are valid.
 void copy_disk_settings(const pb::Disk& from, pb::Disk& to);
 

@@ -90,6 +90,7 @@ class applied_stacks : public typed_commands {
   }
 
   std::int64_t commands_left = -1;  // the client is interrupted before the next one
+  std::uint64_t connected_node = 1;
   std::function<void()> while_asking;
   std::string user;                                 // empty for an admin of all tenants
   std::function<bool(const pb::Command&)> refuses;  // only after the dry run
@@ -160,7 +161,8 @@ class applied_stacks : public typed_commands {
     for (const auto& bytes : query.trials().commands()) {
       EXPECT_TRUE(all.emplace_back().ParseFromString(bytes));
       sign(all.back());
-      if (all.back().has_backup_return()) all.back().mutable_backup_return()->set_tried_on(1);
+      if (all.back().has_backup_return())
+        all.back().mutable_backup_return()->set_tried_on(connected_node);
     }
     return f.sm.scratch_copy().dry_run(all);
   }

@@ -151,6 +151,7 @@ class backed_up_cluster : public applied_stacks {
   void lose_site() {
     files_.clear();
     for (auto& id : nodes) id += 100;
+    connected_node = nodes[0];
     const auto context = f.sm.load(state_.bytes());
     f.sm.begin_cluster({.former = cluster_id{cluster_++},
                         .member = node_id{nodes[0]},
@@ -301,6 +302,7 @@ class backed_up_cluster : public applied_stacks {
     }
     --restores_left;
     auto m = *archive::parse_manifest(from->manifest, {});
+    m.cluster = from->backup.store().is_ours() ? 0 : from->backup.store().cluster();
     pb::Command c;
     if (!who.name().empty()) *c.mutable_who() = who;
     auto& command = *c.mutable_backup_return() = *archive::restore_command_of(m, wanted);

@@ -236,6 +236,60 @@ TEST_F(restored_cluster, a_restored_vm_needs_a_backup_policy_at_once_unless_it_i
   EXPECT_EQ(problems().all["unprotected/default"].text(), "no policy backs up db");
 }
 
+TEST_F(restored_cluster, a_single_vm_is_not_exposed_without_its_deny_rules) {
+  const std::string deny = " --deny --to role=web --from-address 198.51.100.0/24";
+  do_all({"vm create web --disk 1G --label role=web --publish 8080:80", "rule create out" + deny,
+          "rule create in --to role=web --port 80"});
+  back_up();
+  do_all({"vm delete web --now", "rule delete out", "rule delete in",
+          "rule create out --tenant shop" + deny});
+  for (const char* line : {"backup restore --vm web --dry-run", "backup restore --vm web"})
+    EXPECT_THAT(run(line), HasSubstr("this cluster lacks its deny rules: out"));
+  EXPECT_THAT(run("vm show web"), HasSubstr("lacks its deny rules"));
+  EXPECT_EQ(f.vm("web").desired(), pb::DESIRED_STOPPED);
+  EXPECT_EQ(f.vm("web").spec().publish_size(), 1);
+
+  do_all({"vm delete web --now"});
+  const auto copied = run("backup restore --vm web --as copy");
+  EXPECT_THAT(copied, HasSubstr("does not get the original's ports"));
+  EXPECT_THAT(copied, Not(HasSubstr("in use elsewhere")));
+  EXPECT_EQ(f.vm("copy").desired(), pb::DESIRED_RUNNING);
+  EXPECT_THAT(f.vm("copy").spec().publish(), IsEmpty());
+
+  do_all({"rule create renamed" + deny});
+  EXPECT_THAT(run("backup restore --vm web"), Not(HasSubstr("not started")));
+  EXPECT_EQ(f.vm("web").desired(), pb::DESIRED_RUNNING);
+}
+
+TEST_F(restored_cluster, a_replacement_needs_the_deny_rules_only_if_it_is_from_another_cluster) {
+  do_all({"vm create web --disk 1G --label role=web",
+          "rule create out --deny --to role=web --from-address 198.51.100.0/24"});
+  back_up();
+  do_all({"rule delete out", "vm stop web"});
+  run("backup restore --vm web --replace");
+  EXPECT_EQ(f.vm("web").desired(), pb::DESIRED_RUNNING);
+  lose_site();
+  for (const std::string more : {"", " --replace"}) {
+    EXPECT_THAT(run("backup restore --vm web --others-are-off" + more),
+                HasSubstr("deny rules: out"));
+    EXPECT_EQ(f.vm("web").desired(), pb::DESIRED_STOPPED);
+  }
+  do_all({"vm start web", "vm stop web"});
+  EXPECT_THAT(run("vm show web"), HasSubstr("stopped on request"));
+}
+
+TEST_F(restored_cluster, a_single_vm_of_another_cluster_starts_only_if_that_is_off) {
+  do_all({"vm create web --disk 1G", "vm create mail --disk 1G"});
+  back_up();
+  lose_site();
+  EXPECT_THAT(run("backup restore --vm web"), HasSubstr("it may still run in cluster"));
+  EXPECT_EQ(f.vm("web").desired(), pb::DESIRED_STOPPED);
+  EXPECT_THAT(run("vm show web"), HasSubstr("it may still run in cluster"));
+  for (const char* line : {"--vm mail --others-are-off", "--vm web --as copy"})
+    EXPECT_THAT(run(std::string{"backup restore "} + line), Not(HasSubstr("not started")));
+  for (const char* name : {"mail", "copy"}) EXPECT_EQ(f.vm(name).desired(), pb::DESIRED_RUNNING);
+}
+
 TEST_F(restored_cluster, a_missing_vm_that_is_created_anew_is_no_problem) {
   f.run(from_text<pb::Command>("restore_expect { backups: 'default/web' }"));
   EXPECT_TRUE(problems().all.contains("restore/backup/default/web"));

@@ -139,6 +139,8 @@ struct disk_owner {
     a.set_node(3);
     if (query.has_vm_show()) {
       a.mutable_vm()->mutable_spec()->set_name("web");
+    } else if (query.has_cluster_status() || query.has_rule_list()) {
+      return a;
     } else if (query.has_job_start()) {
       a.mutable_job()->set_ended(true);
       auto& file = *a.mutable_job()->mutable_image()->add_files();
@@ -271,7 +273,7 @@ TEST_F(backup_test, a_cancelled_vm_backup_is_released_on_the_node) {
     const auto bytes = node(s.send.at(0)).SerializeAsString();
     return t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
   };
-  const auto job = answer(t.start({1, 0}), 0);
+  const auto job = answer(answer(answer(t.start({1, 0}), 0), 1), 2);
   const auto asked = [](const request& r) {
     pb::Query q;
     EXPECT_TRUE(q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
@@ -279,7 +281,7 @@ TEST_F(backup_test, a_cancelled_vm_backup_is_released_on_the_node) {
   };
   ASSERT_EQ(t.cleanup_requests().size(), 1U);
   EXPECT_EQ(asked(t.cleanup_requests().at(0)).job_end(), asked(job.send.at(0)).job_start().id());
-  ASSERT_EQ(answer(job, 1).send.size(), 2U) << "both chunks should be requested";
+  ASSERT_EQ(answer(job, 3).send.size(), 2U) << "both chunks should be requested";
   ASSERT_EQ(t.cleanup_requests().size(), 1U);
   EXPECT_EQ(asked(t.cleanup_requests().at(0)).file_read().offset(), 2 * disk_owner::chunk)
       << "a read past the end signals that the client has finished";

@@ -117,7 +117,7 @@ TEST(backup_restore, rejects_flags_that_contradict_each_other) {
            {"--all --replace", "go together"},
            {"--vm a --accept-loss", "needs --replace"},
            {"--vm a --replace --ip 10.0.0.2", "keeps the VM's settings"},
-           {"--vm a --others-are-off", "only for --all"},
+           {"--vm a --start", "only for --all"},
            {"a.qcow2 --replace", "--replace"}})
     EXPECT_THAT(sent("backup restore " + flags), HasSubstr(why)) << flags;
 }
