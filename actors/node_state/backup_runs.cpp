@@ -31,6 +31,7 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_inf
                                      const std::string& path,
                                      const std::function<bool()>& should_continue) {
   background pace;
+  if (auto made = write_file(path, {}, false); !made) return made;  // only the owner can read it
   std::ofstream out{path, std::ios::binary};
   storage::snapshot_encoder file{1, [&out](std::span<const std::byte> bytes) {
                                    out.write(reinterpret_cast<const char*>(bytes.data()),

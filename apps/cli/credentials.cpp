@@ -182,7 +182,7 @@ tl::expected<void, error> login::save(const login* instead_of) const {
   std::error_code ignored;
   std::filesystem::create_directories(file.parent_path().parent_path(), ignored);
   ::mkdir(file.parent_path().c_str(), 0700);
-  atomic_file next{file.string(), 0600};
+  atomic_file next{file.string()};
   if (auto begun = next.begin(); !begun) {
     if (begun.error().code != errc::conflict) return begun;
     return tl::unexpected(

@@ -24,10 +24,9 @@ class qcow2_file {
   static constexpr std::uint64_t cluster_bytes = 64 * 1024;
   using done = atomic_file::done;
 
-  /// `id` goes into the header extension. `temporary` and `mode` are as for atomic_file.
-  explicit qcow2_file(std::string path, std::uint64_t id = 0, std::string temporary = {},
-                      mode_t mode = 0640)
-      : file_(std::move(path), mode, std::move(temporary)), id_(id) {}
+  /// `id` goes into the header extension. `temporary` is as for atomic_file.
+  explicit qcow2_file(std::string path, std::uint64_t id = 0, std::string temporary = {})
+      : file_(std::move(path), std::move(temporary)), id_(id) {}
 
   /// This and the following methods return the errors of atomic_file.
   [[nodiscard]] done begin() { return file_.begin(); }

@@ -9,6 +9,7 @@ first. A layer has one letter per range (D: data, Z: zeroes, a dot: see the olde
 """
 
 import json
+import os
 from pathlib import Path
 
 RANGE_BYTES = 64 * 1024
@@ -33,6 +34,7 @@ def unpack(directory: Path, size: int) -> None:
 
 
 if __name__ == "__main__":
+    os.umask(0o077)
     here = Path(__file__).parent
     manifest = json.loads((here / "manifest.json").read_text(encoding="utf-8"))
     for entry in [manifest, *manifest["attached"]]:

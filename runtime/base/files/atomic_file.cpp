@@ -42,6 +42,9 @@ atomic_file::done atomic_file::begin() {
     return tl::unexpected(make_error(errc::conflict, "another backup is being written to " + path_,
                                      "wait for it to finish, or choose another file"));
   } while (!is_still_linked());
+  // An abandoned file keeps its mode. File systems without modes refuse the change.
+  if (struct stat found{}; ::fstat(fd_.get(), &found) == 0)
+    (void)::fchmod(fd_.get(), found.st_mode & mode_);
   return ::ftruncate(fd_.get(), 0) == 0 ? done{} : done{file_error("write", temporary_)};
 }
 

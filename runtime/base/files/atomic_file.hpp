@@ -22,9 +22,9 @@ class atomic_file {
  public:
   using done = tl::expected<void, error>;
 
-  /// `mode` is the permission mode, as for open(2). `temporary` is the path to write to, which must
-  /// be in the same directory; empty means PATH.tmp.
-  explicit atomic_file(std::string path, mode_t mode = 0640, std::string temporary = {})
+  /// `temporary` is the path to write to, which must be in the same directory; empty means
+  /// PATH.tmp. `mode` is as for open(2): by default, only the owner can read the file.
+  explicit atomic_file(std::string path, std::string temporary = {}, mode_t mode = 0600)
       : path_(std::move(path)),
         temporary_(temporary.empty() ? path_ + ".tmp" : std::move(temporary)),
         mode_(mode) {}

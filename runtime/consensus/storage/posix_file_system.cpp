@@ -318,13 +318,13 @@ posix_file_system::posix_file_system() : remover_(std::make_unique<remover>()) {
 posix_file_system::~posix_file_system() = default;
 
 result<std::unique_ptr<file>> posix_file_system::open(const std::string& path, open_mode mode) {
-  unique_fd fd{::open(path.c_str(), flags_of(mode) | O_CLOEXEC, 0640)};
+  unique_fd fd{::open(path.c_str(), flags_of(mode) | O_CLOEXEC, 0600)};
   if (fd.get() < 0) return fail_sys("open", path);
   return std::make_unique<posix_file>(std::move(fd), path);
 }
 
 result<std::unique_ptr<file_lock>> posix_file_system::lock(const std::string& path) {
-  unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0640)};
+  unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (fd.get() < 0) return fail_sys("open", path);
   const auto end = std::chrono::steady_clock::now() + lock_wait;
   while (::flock(fd.get(), LOCK_EX | LOCK_NB) != 0) {

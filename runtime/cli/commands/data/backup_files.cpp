@@ -146,7 +146,7 @@ class backup_reader final : public procedure {
     if (std::error_code ignored;
         std::filesystem::exists(std::filesystem::symlink_status(path, ignored)))
       return build::refuse(path + " exists", "name a new file", errc::already_exists);
-    return file_.emplace(path, 0600, path + "." + hex_digits(read_.id()) + ".tmp").begin();
+    return file_.emplace(path, path + "." + hex_digits(read_.id()) + ".tmp").begin();
   }
 
   task::step on_listing() {

@@ -151,8 +151,7 @@ class backup_create final : public backup_download {
     const bool is_system_disk = disk.empty();
     auto path = is_system_disk ? path_ : archive::path_beside(path_, disk, id);
     files_.push_back(std::make_unique<archive::qcow2_file>(
-        path, id, is_system_disk ? std::string{} : path_ + ".disk-" + disk + ".tmp",
-        export_ ? 0600 : 0640));
+        path, id, is_system_disk ? std::string{} : path_ + ".disk-" + disk + ".tmp"));
     manifest_.files.push_back({.disk = disk, .path = std::move(path), .id = id});
     return files_.back()->begin();
   }
@@ -274,7 +273,7 @@ class backup_create final : public backup_download {
   /// Renames all files into place. An earlier backup stays intact until the new backup is complete.
   tl::expected<void, error> rename_all_into_place() {
     const auto previous_manifest = archive::read_manifest(path_);
-    atomic_file manifest_file{archive::manifest_of(path_), 0600};  // may contain a password hash
+    atomic_file manifest_file{archive::manifest_of(path_)};
     auto done = manifest_file.begin()
                     .and_then([&] { return manifest_file.write(0, text_of(manifest_)); })
                     .and_then([&] { return manifest_file.end(); });

@@ -55,7 +55,7 @@ void export_directory::add_firmware(std::uint64_t offset, std::string_view data)
 }
 
 build::checked export_directory::write_private(std::string_view suffix, std::string_view content) {
-  auto& file = files_.emplace_back(path_of(suffix), 0600);
+  auto& file = files_.emplace_back(path_of(suffix));
   return file.begin().and_then([&] { return file.write(0, content); }).and_then([&] {
     return file.end();
   });

@@ -311,7 +311,7 @@ class copy_out_of_guest final : public guest_copy {
     if (local_.empty() || (exists(existing) && !is_regular_file(existing)))
       return fail(make_error(errc::invalid_argument, local_ + " is not a regular file"));
     if (exists(existing)) mode = static_cast<unsigned>(existing.permissions());
-    file_.emplace(local_, mode & mode_bits, local_ + ".blixard-" + hex_digits(random_bits()));
+    file_.emplace(local_, local_ + ".blixard-" + hex_digits(random_bits()), mode & mode_bits);
     if (const auto begun = file_->begin(); !begun) return fail(begun.error());
     return next_chunk();
   }

@@ -84,8 +84,7 @@ class screenshot_download final : public procedure {
       return finish_with(
           make_error(errc::invalid_argument,
                      excerpt(path_) + " is not a regular file, or its name is not UTF-8"));
-    constexpr mode_t screenshot_mode = 0640;
-    file_.emplace(path_, screenshot_mode, path_ + ".blixard-" + hex_digits(random_bits()));
+    file_.emplace(path_, path_ + ".blixard-" + hex_digits(random_bits()));
     const auto begun = file_->begin();
     return begun ? next_chunk() : finish_with(begun.error());
   }
