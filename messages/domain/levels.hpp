@@ -244,5 +244,7 @@ inline constexpr std::uint32_t host_protection_level = 6;
 inline constexpr std::uint32_t disconnected_nics_level = 6;
 /// A VM that is restored alone is not exposed without the deny rules that it had.
 inline constexpr std::uint32_t restored_denials_level = 6;
+/// Using another tenant's image or snapshot requires the operator role there.
+inline constexpr std::uint32_t data_flows_level = 6;
 
 }  // namespace blixard

@@ -37,6 +37,7 @@
 #include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/tables/host_view.hpp"
 #include "runtime/state/tables/replica_invariants.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -265,6 +266,7 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   who = c.who();
   permission_check j{c.who(), caller_permissions};
   rule->needs(*this, c, j);
+  needs::right_to_read(*this, rule->flow, c, j);
   // What nodes report and decide by themselves is recorded as the cluster's work.
   if (rule->from == proposer::node && level() >= callers_level && who.node() != 0 &&
       who.from().empty())

@@ -326,7 +326,7 @@ std::vector<const rule_set*> key_table::rule_sets() {
   using q = pb::Query;
   static const rule_set keys{
       .commands = {{c::kKvPutFieldNumber, 0, proposer::client, size_check::asked,
-                    replica_effect::none, needs::checked_by_authenticator,
+                    replica_effect::none, data_flow::none, needs::checked_by_authenticator,
                     [](const command_context& w, const c& command, applied_result& out) {
                       const auto& p = command.kv_put();
                       put_key(w,
@@ -335,12 +335,12 @@ std::vector<const rule_set*> key_table::rule_sets() {
                               out);
                     }},
                    {c::kKvCasFieldNumber, 0, proposer::client, size_check::asked,
-                    replica_effect::none, needs::checked_by_authenticator,
+                    replica_effect::none, data_flow::none, needs::checked_by_authenticator,
                     [](const command_context& w, const c& command, applied_result& out) {
                       key_commands{w}.cas(command.kv_cas(), *out.answer, out.changed);
                     }},
                    {c::kKvDeleteFieldNumber, 0, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::checked_by_authenticator,
+                    replica_effect::none, data_flow::none, needs::checked_by_authenticator,
                     [](const command_context& w, const c& command, applied_result& out) {
                       key_commands{w}.remove(command.kv_delete(), *out.answer, out.changed);
                     }}},

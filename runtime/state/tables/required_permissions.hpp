@@ -7,12 +7,14 @@
 // result for an entry.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string_view>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/permissions.hpp"
 #include "runtime/state/tables/machine.hpp"
+#include "runtime/state/tables/table.hpp"
 
 namespace blixard::state::needs {
 
@@ -43,6 +45,9 @@ void rule_create(const tables& t, const pb::Command& c, permission_check& j);
 void rule_delete(const tables& t, const pb::Command& c, permission_check& j);
 /// Restoring a VM that another user deleted also requires the permissions to create that VM.
 void vm_undelete(const tables& t, const pb::Command& c, permission_check& j);
+
+/// Requires the right to read the data that the command declares, in addition to its `needs`.
+void right_to_read(const tables& t, data_flow flow, const pb::Command& c, permission_check& j);
 
 // ---------------------------------------------------------------- queries
 
@@ -77,6 +82,9 @@ namespace blixard::state {
 /// Returns the image's tenant, or `everywhere` for an image that all tenants share.
 [[nodiscard]] std::string_view tenant_of(const pb::Image& image) noexcept;
 [[nodiscard]] bool sees(const permissions& caller, const pb::Image& image) noexcept;
+/// Returns true if the caller may give the image's content to a VM. A viewer only sees its name.
+[[nodiscard]] bool may_read(const permissions& caller, const pb::Image& image,
+                            std::uint32_t level) noexcept;
 /// Returns true if operators of that tenant may put VMs on the network.
 [[nodiscard]] bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept;
 /// Removes the tenants in which the caller has no role from the network. Returns nullopt if the

@@ -97,6 +97,15 @@ enum class replica_effect : std::uint8_t {
   remove,    // deletes disks or files
 };
 
+/// Whose guest data a command reads, and where that goes. Guest data is what disks, images, saved
+/// memory and backups contain. data_flows_test.cpp checks the declarations.
+enum class data_flow : std::uint8_t {
+  none,
+  within_tenant,    // that of the tenant on which it acts; it stays there, or in its backups
+  from_images,      // into that tenant, also from the images and snapshots that the command names
+  from_any_tenant,  // into any tenant, from the files that nodes have found
+};
+
 /// Declares the permissions that a command requires (required_permissions.hpp). It is a reference,
 /// so a rule cannot be written without one.
 using command_authorizer = void (&)(const machine::tables&, const pb::Command&, permission_check&);
@@ -108,6 +117,7 @@ struct command_rule {
   proposer from;
   state::size_check size_check;
   replica_effect effect;
+  data_flow flow;
   command_authorizer needs;
   /// Changes the tables and fills in the answer. A refused command must change nothing.
   void (*run)(const command_context&, const pb::Command&, applied_result&);

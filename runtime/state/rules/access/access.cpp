@@ -309,8 +309,8 @@ const rule_set& access_rules() {
   using q = pb::Query;
   static const rule_set names_and_roles{
       .commands = {{c::kAccessSetFieldNumber, permissions_level, proposer::client,
-                    size_check::not_needed, replica_effect::none, authorize_access_set,
-                    run<&c::access_set, set_access>}},
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    authorize_access_set, run<&c::access_set, set_access>}},
       .queries = {
           {.field = q::kAccessListFieldNumber, .needs = needs::any_role, .list = list_access},
           {.field = q::kWhoamiFieldNumber, .needs = needs::nothing, .answer = whoami}}};

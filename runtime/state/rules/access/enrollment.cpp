@@ -257,9 +257,10 @@ const rule_set& host_rules() {
   static const rule_set hosts{
       .commands = {
           {c::kHostClaimFieldNumber, permissions_level, proposer::node, size_check::not_needed,
-           replica_effect::none, needs::nodes_only, run<&c::host_claim, claim_id>},
+           replica_effect::none, data_flow::none, needs::nodes_only, run<&c::host_claim, claim_id>},
           {c::kAuthoritySetFieldNumber, permissions_level, proposer::node, size_check::not_needed,
-           replica_effect::none, needs::nodes_only, run<&c::authority_set, set_authority>}}};
+           replica_effect::none, data_flow::none, needs::nodes_only,
+           run<&c::authority_set, set_authority>}}};
   return hosts;
 }
 

@@ -292,9 +292,10 @@ const rule_set& quota_rules() {
   using q = pb::Query;
   static const rule_set quotas_and_use{
       .commands = {{c::kQuotaSetFieldNumber, 1, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::admin_of_all, run<&c::quota_set, set_quota>},
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
+                    run<&c::quota_set, set_quota>},
                    {c::kQuotaDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::admin_of_all,
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
                     run<&c::quota_delete, delete_quota>}},
       .queries = {{.field = q::kQuotaShowFieldNumber,
                    .needs = needs::any_role,

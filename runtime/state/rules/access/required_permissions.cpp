@@ -1,6 +1,7 @@
 // See required_permissions.hpp.
 #include "runtime/state/tables/required_permissions.hpp"
 #include "messages/domain/levels.hpp"
+#include "runtime/state/rules/data/images.hpp"
 
 #include <algorithm>
 #include <string>
@@ -28,6 +29,12 @@ std::string_view tenant_of(const pb::Image& image) noexcept {
 bool sees(const permissions& caller, const pb::Image& image) noexcept {
   const auto tenant = tenant_of(image);
   return tenant == everywhere ? caller.highest_role() != pb::ROLE_NONE : caller.sees(tenant);
+}
+
+bool may_read(const permissions& caller, const pb::Image& image, std::uint32_t level) noexcept {
+  const auto tenant = tenant_of(image);
+  return level < data_flows_level || tenant == everywhere ? sees(caller, image)
+                                                          : caller.changes(tenant);
 }
 
 bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept {
@@ -216,9 +223,43 @@ void authorize_image_add(std::string_view tenant, permission_check& j) {
   j.require(pb::ROLE_OPERATOR, everywhere, "`image add` without --tenant");
 }
 
+/// The command itself reports an image that the caller cannot see, as one that does not exist.
+void authorize_image(const tables& t, const std::string& name, permission_check& j) {
+  const auto* image = find_visible_image(t, name, j.has());
+  if (image != nullptr && !may_read(j.has(), *image, t.level()))
+    j.require(pb::ROLE_OPERATOR, tenant_of(*image), "reading the " + image_label(*image));
+}
+
+/// A CD that is in a drive may stay there, and a restore leaves out those that it may not read.
+void authorize_images(const tables& t, const pb::Command& c, permission_check& j) {
+  const auto& create = c.has_vm_check() ? c.vm_check().create() : c.vm_create();
+  authorize_image(
+      t, c.has_snapshot_restore() ? c.snapshot_restore().image() : create.spec().image(), j);
+  if (!create.has_restored())
+    for (const auto& name : create.spec().cdroms()) authorize_image(t, name, j);
+  const auto& change = c.vm_set();
+  const auto vm = t.vms_and_nodes.vm(tenant_or_default(change.tenant()), change.name());
+  for (const auto& name : change.spec().cdroms())
+    if (vm && std::ranges::count(vm->media(), name, &pb::Medium::image) == 0)
+      authorize_image(t, name, j);
+}
+
 }  // namespace
 
 // ---------------------------------------------------------------- commands
+
+void right_to_read(const tables& t, data_flow flow, const pb::Command& c, permission_check& j) {
+  if (t.level() < data_flows_level) return;
+  switch (flow) {
+    case data_flow::none:
+    case data_flow::within_tenant:  // whoever may change a tenant may read it
+      return;
+    case data_flow::from_images:
+      return authorize_images(t, c, j);
+    case data_flow::from_any_tenant:
+      return j.require(pb::ROLE_OPERATOR, everywhere, "reading the disks of any tenant");
+  }
+}
 
 void nodes_only(const tables& /*t*/, const pb::Command& /*c*/, permission_check& /*j*/) {}
 void checked_by_authenticator(const tables& /*t*/, const pb::Command& /*c*/,

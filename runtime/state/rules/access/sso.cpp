@@ -209,12 +209,14 @@ const rule_set& sso_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kSsoSetFieldNumber, audit_level, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::admin_of_all, run<&c::sso_set, set_sso>},
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
+                    run<&c::sso_set, set_sso>},
                    {c::kSsoDeleteFieldNumber, audit_level, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::admin_of_all, run<&c::sso_delete, delete_sso>},
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
+                    run<&c::sso_delete, delete_sso>},
                    {c::kSessionCreateFieldNumber, audit_level, proposer::node,
-                    size_check::not_needed, replica_effect::none, needs::nodes_only,
-                    run<&c::session_create, create_session>}},
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::nodes_only, run<&c::session_create, create_session>}},
       .queries = {
           {.field = pb::Query::kSsoShowFieldNumber, .needs = needs::any_role, .answer = show_sso}}};
   return all;

@@ -105,7 +105,8 @@ const rule_set& cluster_rules() {
   using q = pb::Query;
   static const rule_set cluster{
       .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, size_check::not_needed,
-                    replica_effect::adopt, needs::nodes_only, run<&c::cluster_level, raise_level>}},
+                    replica_effect::adopt, data_flow::none, needs::nodes_only,
+                    run<&c::cluster_level, raise_level>}},
       .queries = {
           {.field = q::kClusterStatusFieldNumber,
            .needs = needs::any_role_or_itself,

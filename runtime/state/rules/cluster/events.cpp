@@ -236,7 +236,7 @@ const rule_set& event_rules() {
   using c = pb::Command;
   static const rule_set events{
       .commands = {{c::kEventNoteFieldNumber, events_level, proposer::node, size_check::not_needed,
-                    replica_effect::none, needs::nodes_only,
+                    replica_effect::none, data_flow::none, needs::nodes_only,
                     run<&c::event_note, apply_event_note>}},
       .queries = {{.field = pb::Query::kEventListFieldNumber,
                    .needs = authorize_event_list,

@@ -150,7 +150,8 @@ const rule_set& link_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kLinksChangeFieldNumber, links_level, proposer::node, size_check::not_needed,
-                    replica_effect::none, needs::nodes_only, run<&c::links_change, change_links>}}};
+                    replica_effect::none, data_flow::none, needs::nodes_only,
+                    run<&c::links_change, change_links>}}};
   return all;
 }
 

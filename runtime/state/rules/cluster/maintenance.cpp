@@ -263,11 +263,11 @@ const rule_set& maintenance_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kMaintenanceStartFieldNumber, maintenance_level, proposer::client,
-                    size_check::not_needed, replica_effect::migrate, needs::admin_of_all,
-                    run<&c::maintenance_start, start_maintenance>},
+                    size_check::not_needed, replica_effect::migrate, data_flow::none,
+                    needs::admin_of_all, run<&c::maintenance_start, start_maintenance>},
                    {c::kMaintenanceUpdateFieldNumber, maintenance_level, proposer::node,
-                    size_check::not_needed, replica_effect::migrate, needs::nodes_only,
-                    run<&c::maintenance_update, update_maintenance>}}};
+                    size_check::not_needed, replica_effect::migrate, data_flow::none,
+                    needs::nodes_only, run<&c::maintenance_update, update_maintenance>}}};
   return all;
 }
 

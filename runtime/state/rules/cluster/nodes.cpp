@@ -662,22 +662,22 @@ const rule_set& node_rules() {
   using q = pb::Query;
   static const rule_set nodes{
       .commands = {{c::kNodeRegisterFieldNumber, 0, proposer::node, size_check::not_needed,
-                    replica_effect::run, needs::nodes_only,
+                    replica_effect::run, data_flow::none, needs::nodes_only,
                     run<&c::node_register, &node_commands::register_node>},
                    {c::kNodeDownFieldNumber, 0, proposer::node, size_check::not_needed,
-                    replica_effect::run, needs::nodes_only,
+                    replica_effect::run, data_flow::none, needs::nodes_only,
                     [](const command_context& w, const c& command, applied_result& out) {
                       if (command.node_down().node() != 0 || !mark_former_nodes_stopped(w, out))
                         node_commands{w}.down(command.node_down(), *out.answer);
                     }},
                    {c::kNodeCordonFieldNumber, 0, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::operator_of_all,
+                    replica_effect::none, data_flow::none, needs::operator_of_all,
                     run<&c::node_cordon, &node_commands::cordon>},
                    {c::kNodeDiskFieldNumber, 0, proposer::node, size_check::not_needed,
-                    replica_effect::none, needs::nodes_only,
+                    replica_effect::none, data_flow::none, needs::nodes_only,
                     run<&c::node_disk, &node_commands::disk>},
                    {c::kNodeLeaseFieldNumber, 1, proposer::node, size_check::not_needed,
-                    replica_effect::none, needs::nodes_only,
+                    replica_effect::none, data_flow::none, needs::nodes_only,
                     run<&c::node_lease, &node_commands::lease>}},
       .queries = {{.field = q::kNodeShowFieldNumber,
                    .needs = needs::any_role_or_itself,

@@ -327,14 +327,14 @@ const rule_set& notifier_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kNotifyCreateFieldNumber, notifications_level, proposer::client,
-                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
-                    run<&c::notify_create, create_notifier>},
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::notify_create, create_notifier>},
                    {c::kNotifyDeleteFieldNumber, notifications_level, proposer::client,
-                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
-                    run<&c::notify_delete, delete_notifier>},
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::notify_delete, delete_notifier>},
                    {c::kNotifyTestFieldNumber, notifications_level, proposer::client,
-                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
-                    run<&c::notify_test, test_notifier>}},
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::notify_test, test_notifier>}},
       .queries = {{.field = pb::Query::kNotifyListFieldNumber,
                    .needs = needs::admin_of_all,
                    .answer = list_notifiers}}};
@@ -345,20 +345,20 @@ const rule_set& notification_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kNotifyResultFieldNumber, notifications_level, proposer::node,
-                    size_check::not_needed, replica_effect::none, needs::nodes_only,
-                    run<&c::notify_result, record_delivery>}}};
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::nodes_only, run<&c::notify_result, record_delivery>}}};
   return all;
 }
 
 const rule_set& silence_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {
-          {c::kProblemSilenceFieldNumber, problems_level, proposer::client, size_check::not_needed,
-           replica_effect::none, needs::admin_of_all, run<&c::problem_silence, set_silence>},
-          {c::kProblemUnsilenceFieldNumber, problems_level, proposer::client,
-           size_check::not_needed, replica_effect::none, needs::admin_of_all,
-           run<&c::problem_unsilence, end_silence>}}};
+      .commands = {{c::kProblemSilenceFieldNumber, problems_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::problem_silence, set_silence>},
+                   {c::kProblemUnsilenceFieldNumber, problems_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::problem_unsilence, end_silence>}}};
   return all;
 }
 
@@ -366,8 +366,8 @@ const rule_set& alert_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kAlertsChangeFieldNumber, notifications_level, proposer::node,
-                    size_check::not_needed, replica_effect::none, needs::nodes_only,
-                    run<&c::alerts_change, change_alerts>}}};
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::nodes_only, run<&c::alerts_change, change_alerts>}}};
   return all;
 }
 

@@ -227,9 +227,10 @@ bool check_conditions(const machine::tables& t, const pb::Command& c, pb::Answer
 
 const rule_set& stack_rules() {
   using c = pb::Command;
-  static const rule_set all{.commands = {{c::kStackAdoptFieldNumber, stacks_level, proposer::client,
-                                          size_check::not_needed, replica_effect::none,
-                                          authorize_adoption, run<&c::stack_adopt, adopt_object>}}};
+  static const rule_set all{
+      .commands = {{c::kStackAdoptFieldNumber, stacks_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    authorize_adoption, run<&c::stack_adopt, adopt_object>}}};
   return all;
 }
 

@@ -151,10 +151,11 @@ const rule_set& settings_rules() {
   using c = pb::Command;
   static const rule_set settings{
       .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::admin_of_all, run<&c::cluster_set, set_settings>},
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
+                    run<&c::cluster_set, set_settings>},
                    {c::kRestoreExpectFieldNumber, adoption_level, proposer::client,
-                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
-                    run<&c::restore_expect, expect_restores>}},
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::restore_expect, expect_restores>}},
       .queries = {{.field = pb::Query::kSavedStateFieldNumber,
                    .needs = needs::admin_of_all,
                    .answer = [](const machine::tables& t, const pb::Query&, pb::Answer& out) {

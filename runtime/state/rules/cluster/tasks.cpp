@@ -308,13 +308,14 @@ const rule_set& task_rules() {
   using q = pb::Query;
   static const rule_set all{
       .commands = {{c::kTaskBeginFieldNumber, tasks_level, proposer::node, size_check::not_needed,
-                    replica_effect::none, authorize_task_begin,
+                    replica_effect::none, data_flow::none, authorize_task_begin,
                     run<&c::task_begin, begin_job_task>},
                    {c::kTaskSayFieldNumber, tasks_level, proposer::node, size_check::not_needed,
-                    replica_effect::run, needs::nodes_only, run<&c::task_say, update_job_task>},
+                    replica_effect::run, data_flow::none, needs::nodes_only,
+                    run<&c::task_say, update_job_task>},
                    {c::kTaskCancelFieldNumber, tasks_level, proposer::client,
-                    size_check::not_needed, replica_effect::migrate, authorize_task_cancel,
-                    cancel_task}},
+                    size_check::not_needed, replica_effect::migrate, data_flow::none,
+                    authorize_task_cancel, cancel_task}},
       .queries = {
           {.field = q::kTaskListFieldNumber, .needs = needs::any_role, .list = list_tasks},
           {.field = q::kTaskShowFieldNumber, .needs = authorize_task_show, .list = list_tasks}}};

@@ -274,10 +274,10 @@ const rule_set& file_rules() {
   using c = pb::Command;
   static const rule_set files{
       .commands = {{c::kNodeFilesFieldNumber, 1, proposer::node, size_check::not_needed,
-                    replica_effect::none, needs::nodes_only,
+                    replica_effect::none, data_flow::none, needs::nodes_only,
                     run<&c::node_files, &file_commands::node_files>},
                    {c::kDiskRemoveFieldNumber, 1, proposer::client, size_check::not_needed,
-                    replica_effect::remove, needs::operator_of_all,
+                    replica_effect::remove, data_flow::none, needs::operator_of_all,
                     run<&c::disk_remove, &file_commands::disk_remove>}}};
   return files;
 }

@@ -366,6 +366,12 @@ const pb::Image* find_visible_image(const machine::tables& t, std::string_view n
   return image != nullptr && sees(caller, *image) ? image : nullptr;
 }
 
+const pb::Image* find_readable_image(const command_context& w, std::string_view name) {
+  const auto& caller = w.tables.caller_permissions;
+  const auto* image = find_visible_image(w.tables, name, caller);
+  return image != nullptr && may_read(caller, *image, w.level()) ? image : nullptr;
+}
+
 void warn_of_suspect_base(const machine::tables& t, const permissions& caller, pb::Answer& answer) {
   if (answer.vm().disks().empty()) return;
   const auto& disk = answer.vm().disks(0);
@@ -644,22 +650,24 @@ const rule_set& image_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands =
-          {{c::kImageAddFieldNumber, 1, proposer::node, size_check::asked, replica_effect::none,
-            needs::image_add, run<&c::image_add, &image_commands::add>},
-           {c::kImageFilesFieldNumber, 1, proposer::node, size_check::not_needed,
-            replica_effect::none, needs::nodes_only, run<&c::image_files, &image_commands::files>},
-           {c::kImageDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
-            replica_effect::rollback, needs::image_delete,
-            run<&c::image_delete, &image_commands::remove>},
-           {c::kBackupReturnFieldNumber, restores_level, proposer::node, size_check::asked,
-            replica_effect::rollback, authorize_backup_restore,
-            run<&c::backup_return, restore_backup_as_vm>},
-           {c::kBackupTestedFieldNumber, restores_level, proposer::node, size_check::not_needed,
-            replica_effect::run, needs::nodes_only, run<&c::backup_tested, apply_test_report>},
-           {c::kSnapshotRestoreFieldNumber, 1, proposer::client, size_check::not_needed,
-            replica_effect::rollback, needs::tenant_operator,
-            run<&c::snapshot_restore, restore_snapshot>}},
+      .commands = {{c::kImageAddFieldNumber, 1, proposer::node, size_check::asked,
+                    replica_effect::none, data_flow::within_tenant, needs::image_add,
+                    run<&c::image_add, &image_commands::add>},
+                   {c::kImageFilesFieldNumber, 1, proposer::node, size_check::not_needed,
+                    replica_effect::none, data_flow::none, needs::nodes_only,
+                    run<&c::image_files, &image_commands::files>},
+                   {c::kImageDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
+                    replica_effect::rollback, data_flow::none, needs::image_delete,
+                    run<&c::image_delete, &image_commands::remove>},
+                   {c::kBackupReturnFieldNumber, restores_level, proposer::node, size_check::asked,
+                    replica_effect::rollback, data_flow::within_tenant, authorize_backup_restore,
+                    run<&c::backup_return, restore_backup_as_vm>},
+                   {c::kBackupTestedFieldNumber, restores_level, proposer::node,
+                    size_check::not_needed, replica_effect::run, data_flow::none, needs::nodes_only,
+                    run<&c::backup_tested, apply_test_report>},
+                   {c::kSnapshotRestoreFieldNumber, 1, proposer::client, size_check::not_needed,
+                    replica_effect::rollback, data_flow::from_images, needs::tenant_operator,
+                    run<&c::snapshot_restore, restore_snapshot>}},
       .queries = {{.field = q::kImageShowFieldNumber,
                    .needs = needs::any_role,
                    .answer = reply_filtered<&q::image_show, show_image>},

@@ -22,6 +22,8 @@ namespace blixard::state {
 /// Returns null if the image does not exist or the caller may not see it.
 [[nodiscard]] const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
                                                   const permissions& caller);
+/// Returns null if the image does not exist or the command's caller may not read it.
+[[nodiscard]] const pb::Image* find_readable_image(const command_context& w, std::string_view name);
 /// Adds a warning if the disks of the answer's VM have yet to be created from a suspect snapshot
 /// (messages/domain/provenance.hpp). Takes O(images) for a VM that awaits a rollback.
 void warn_of_suspect_base(const machine::tables& t, const permissions& caller, pb::Answer& answer);

@@ -473,15 +473,18 @@ const rule_set& policy_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands =
-          {{c::kPolicyCreateFieldNumber, policies_level, proposer::client, size_check::asked,
-            replica_effect::none, authorize_policy_create, run<&c::policy_create, create_policy>},
-           {c::kPolicySetFieldNumber, policies_level, proposer::client, size_check::asked,
-            replica_effect::none, authorize_policy_set, run<&c::policy_set, set_policy>},
-           {c::kPolicyDeleteFieldNumber, policies_level, proposer::client, size_check::not_needed,
-            replica_effect::none, authorize_policy_delete, run<&c::policy_delete, delete_policy>},
-           {c::kPolicyRunFieldNumber, policies_level, proposer::client, size_check::not_needed,
-            replica_effect::run, authorize_policy_run, run<&c::policy_run, run_policy>}},
+      .commands = {{c::kPolicyCreateFieldNumber, policies_level, proposer::client,
+                    size_check::asked, replica_effect::none, data_flow::within_tenant,
+                    authorize_policy_create, run<&c::policy_create, create_policy>},
+                   {c::kPolicySetFieldNumber, policies_level, proposer::client, size_check::asked,
+                    replica_effect::none, data_flow::within_tenant, authorize_policy_set,
+                    run<&c::policy_set, set_policy>},
+                   {c::kPolicyDeleteFieldNumber, policies_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    authorize_policy_delete, run<&c::policy_delete, delete_policy>},
+                   {c::kPolicyRunFieldNumber, policies_level, proposer::client,
+                    size_check::not_needed, replica_effect::run, data_flow::within_tenant,
+                    authorize_policy_run, run<&c::policy_run, run_policy>}},
       .queries = {{.field = q::kPolicyListFieldNumber,
                    .needs = needs::any_role,
                    .answer = reply_filtered<&q::policy_list, list_policies>},
@@ -495,29 +498,31 @@ const rule_set& target_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kPolicyForgetFieldNumber, policies_level, proposer::client,
-                    size_check::not_needed, replica_effect::none, needs::admin_of_all,
-                    run<&c::policy_forget, forget_target>}}};
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::policy_forget, forget_target>}}};
   return all;
 }
 
 const rule_set& coverage_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {
-          {c::kPolicyDueFieldNumber, policies_level, proposer::node, size_check::not_needed,
-           replica_effect::run, needs::nodes_only, run<&c::policy_due, apply_policy_due>},
-          {c::kPolicySweepFieldNumber, policies_level, proposer::node, size_check::not_needed,
-           replica_effect::run, needs::nodes_only, run<&c::policy_sweep, continue_sweep>}}};
+      .commands = {{c::kPolicyDueFieldNumber, policies_level, proposer::node,
+                    size_check::not_needed, replica_effect::run, data_flow::none, needs::nodes_only,
+                    run<&c::policy_due, apply_policy_due>},
+                   {c::kPolicySweepFieldNumber, policies_level, proposer::node,
+                    size_check::not_needed, replica_effect::run, data_flow::none, needs::nodes_only,
+                    run<&c::policy_sweep, continue_sweep>}}};
   return all;
 }
 
 const rule_set& run_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {{c::kRunBeginFieldNumber, policies_level, proposer::node, size_check::not_needed,
-                    replica_effect::none, needs::nodes_only, run<&c::run_begin, begin_run>},
-                   {c::kRunEndFieldNumber, policies_level, proposer::node, size_check::not_needed,
-                    replica_effect::none, needs::nodes_only, run<&c::run_end, end_run>}}};
+      .commands = {
+          {c::kRunBeginFieldNumber, policies_level, proposer::node, size_check::not_needed,
+           replica_effect::none, data_flow::none, needs::nodes_only, run<&c::run_begin, begin_run>},
+          {c::kRunEndFieldNumber, policies_level, proposer::node, size_check::not_needed,
+           replica_effect::none, data_flow::none, needs::nodes_only, run<&c::run_end, end_run>}}};
   return all;
 }
 

@@ -565,13 +565,15 @@ bool end_survey(const command_context& w, pb::Vm& vm) {
 const rule_set& survey_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {
-          {c::kNodeDisksFieldNumber, survey_level, proposer::node, size_check::not_needed,
-           replica_effect::adopt, needs::nodes_only, run<&c::node_disks, &survey_commands::list>},
-          {c::kSurveyEndFieldNumber, survey_level, proposer::node, size_check::not_needed,
-           replica_effect::adopt, needs::nodes_only, run<&c::survey_end, &survey_commands::end>},
-          {c::kDiskRecoverFieldNumber, survey_level, proposer::client, size_check::asked,
-           replica_effect::adopt, needs::admin_of_all, run<&c::disk_recover, recover_from_disks>}}};
+      .commands = {{c::kNodeDisksFieldNumber, survey_level, proposer::node, size_check::not_needed,
+                    replica_effect::adopt, data_flow::none, needs::nodes_only,
+                    run<&c::node_disks, &survey_commands::list>},
+                   {c::kSurveyEndFieldNumber, survey_level, proposer::node, size_check::not_needed,
+                    replica_effect::adopt, data_flow::none, needs::nodes_only,
+                    run<&c::survey_end, &survey_commands::end>},
+                   {c::kDiskRecoverFieldNumber, survey_level, proposer::client, size_check::asked,
+                    replica_effect::adopt, data_flow::from_any_tenant, needs::admin_of_all,
+                    run<&c::disk_recover, recover_from_disks>}}};
   return all;
 }
 

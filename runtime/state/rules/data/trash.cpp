@@ -409,13 +409,14 @@ const rule_set& trash_rules() {
   using c = pb::Command;
   static const rule_set trash{
       .commands = {{c::kVmUndeleteFieldNumber, trash_level, proposer::client,
-                    size_check::not_needed, replica_effect::adopt, needs::vm_undelete,
-                    run<&c::vm_undelete, undelete_vm>},
+                    size_check::not_needed, replica_effect::adopt, data_flow::within_tenant,
+                    needs::vm_undelete, run<&c::vm_undelete, undelete_vm>},
                    {c::kTrashDeleteFieldNumber, trash_level, proposer::client,
-                    size_check::not_needed, replica_effect::remove, needs::tenant_operator,
-                    run<&c::trash_delete, delete_from_trash>},
+                    size_check::not_needed, replica_effect::remove, data_flow::none,
+                    needs::tenant_operator, run<&c::trash_delete, delete_from_trash>},
                    {c::kTrashExpireFieldNumber, trash_level, proposer::node, size_check::not_needed,
-                    replica_effect::remove, needs::nodes_only, run<&c::trash_expire, expire>}},
+                    replica_effect::remove, data_flow::none, needs::nodes_only,
+                    run<&c::trash_expire, expire>}},
       .queries = {{.field = pb::Query::kTrashListFieldNumber,
                    .needs = needs::any_role,
                    .list = list_deleted}}};

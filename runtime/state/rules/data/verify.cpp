@@ -490,16 +490,17 @@ std::uint32_t machine::verify_every_seconds() const { return verify_every(*t_); 
 const rule_set& verify_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {
-          {c::kDiskVerifyFieldNumber, verify_level, proposer::client, size_check::not_needed,
-           replica_effect::verify, needs::tenant_operator, run<&c::disk_verify, verify_on_request>},
-          {c::kDiskUndoFieldNumber, evidence_level, proposer::client, size_check::asked,
-           replica_effect::adopt, needs::tenant_operator, run<&c::disk_undo, undo_disk>},
-          {c::kVerifyDueFieldNumber, verify_level, proposer::node, size_check::not_needed,
-           replica_effect::verify, needs::nodes_only, verify_by_schedule},
-          {c::kDiskVerifyDueFieldNumber, stored_checksums_level, proposer::node,
-           size_check::not_needed, replica_effect::verify, needs::nodes_only,
-           verify_detached_by_schedule}}};
+      .commands = {{c::kDiskVerifyFieldNumber, verify_level, proposer::client,
+                    size_check::not_needed, replica_effect::verify, data_flow::none,
+                    needs::tenant_operator, run<&c::disk_verify, verify_on_request>},
+                   {c::kDiskUndoFieldNumber, evidence_level, proposer::client, size_check::asked,
+                    replica_effect::adopt, data_flow::within_tenant, needs::tenant_operator,
+                    run<&c::disk_undo, undo_disk>},
+                   {c::kVerifyDueFieldNumber, verify_level, proposer::node, size_check::not_needed,
+                    replica_effect::verify, data_flow::none, needs::nodes_only, verify_by_schedule},
+                   {c::kDiskVerifyDueFieldNumber, stored_checksums_level, proposer::node,
+                    size_check::not_needed, replica_effect::verify, data_flow::none,
+                    needs::nodes_only, verify_detached_by_schedule}}};
   return all;
 }
 

@@ -431,9 +431,11 @@ const rule_set& firewall_rules() {
   using q = pb::Query;
   static const rule_set all{
       .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, size_check::asked,
-                    replica_effect::none, needs::rule_create, run<&c::rule_create, create_rule>},
+                    replica_effect::none, data_flow::none, needs::rule_create,
+                    run<&c::rule_create, create_rule>},
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::rule_delete, run<&c::rule_delete, remove_rule>}},
+                    replica_effect::none, data_flow::none, needs::rule_delete,
+                    run<&c::rule_delete, remove_rule>}},
       .queries = {
           {.field = q::kVmReachFieldNumber,
            .needs = needs::vm_viewer,

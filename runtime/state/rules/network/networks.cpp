@@ -522,12 +522,13 @@ const rule_set& network_rules() {
   using q = pb::Query;
   static const rule_set all{
       .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, size_check::asked,
-                    replica_effect::none, needs::admin_of_all,
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
                     run<&c::network_create, create_network>},
                    {c::kNetworkSetFieldNumber, 1, proposer::client, size_check::asked,
-                    replica_effect::none, needs::admin_of_all, run<&c::network_set, set_network>},
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
+                    run<&c::network_set, set_network>},
                    {c::kNetworkDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::admin_of_all,
+                    replica_effect::none, data_flow::none, needs::admin_of_all,
                     run<&c::network_delete, delete_network>}},
       .queries = {{.field = q::kNetworkShowFieldNumber,
                    .needs = needs::any_role,

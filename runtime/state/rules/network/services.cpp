@@ -472,15 +472,18 @@ const rule_set& service_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands =
-          {{c::kServiceCreateFieldNumber, lans_level, proposer::client, size_check::asked,
-            replica_effect::none, needs::service_change, run<&c::service_create, create_service>},
-           {c::kServiceSetFieldNumber, lans_level, proposer::client, size_check::asked,
-            replica_effect::none, needs::service_change, run<&c::service_set, set_service>},
-           {c::kServiceDeleteFieldNumber, lans_level, proposer::client, size_check::not_needed,
-            replica_effect::none, needs::tenant_operator, run<&c::service_delete, delete_service>},
-           {c::kAddressReleaseFieldNumber, lans_level, proposer::node, size_check::not_needed,
-            replica_effect::none, needs::nodes_only, run<&c::address_release, release_address>}},
+      .commands = {{c::kServiceCreateFieldNumber, lans_level, proposer::client, size_check::asked,
+                    replica_effect::none, data_flow::none, needs::service_change,
+                    run<&c::service_create, create_service>},
+                   {c::kServiceSetFieldNumber, lans_level, proposer::client, size_check::asked,
+                    replica_effect::none, data_flow::none, needs::service_change,
+                    run<&c::service_set, set_service>},
+                   {c::kServiceDeleteFieldNumber, lans_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::tenant_operator, run<&c::service_delete, delete_service>},
+                   {c::kAddressReleaseFieldNumber, lans_level, proposer::node,
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::nodes_only, run<&c::address_release, release_address>}},
       .queries = {
           {.field = q::kServiceShowFieldNumber,
            .needs = needs::any_role,

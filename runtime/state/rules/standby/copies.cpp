@@ -213,8 +213,8 @@ const rule_set& copy_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kPolicyClearFieldNumber, standby_level, proposer::client,
-                    size_check::not_needed, replica_effect::none, authorize_policy_clear,
-                    run<&c::policy_clear, clear_policy>}}};
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    authorize_policy_clear, run<&c::policy_clear, clear_policy>}}};
   return all;
 }
 

@@ -39,12 +39,6 @@ std::string device_hint_command(const pb::VmSpec& vm, std::string_view verb,
          (flag.empty() ? "" : " " + std::string{flag}) + "`";
 }
 
-/// Returns null if the image does not exist or the caller may not see it.
-const pb::Image* find_visible_cd(const command_context& w, const std::string& name) {
-  const auto* image = std::get<image_table>(w.tables.all).find(name);
-  return image != nullptr && sees(w.tables.caller_permissions, *image) ? image : nullptr;
-}
-
 /// Returns why node `n` cannot provide the device, or an empty reason if it can. `holder` is the VM
 /// as the inventory currently counts it (its own reservation is not a conflict), or null.
 reason device_obstacle(const inventory& in, const node_usage& n, const std::string& device,
@@ -112,7 +106,7 @@ bool decide_cd_boot(const command_context& w, pb::VmSpec& spec, pb::Answer& answ
   if (spec.boots_own_disk()) return true;
   const pb::Image* incompatible = nullptr;
   for (const auto& name : spec.cdroms()) {
-    const auto* image = find_visible_cd(w, name);
+    const auto* image = find_readable_image(w, name);
     if (image == nullptr || !(image->cd().bios() || image->cd().uefi())) continue;
     if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image->cd().uefi())
       spec.set_firmware(pb::FIRMWARE_UEFI);
@@ -136,7 +130,7 @@ bool decide_cd_boot(const command_context& w, pb::VmSpec& spec, pb::Answer& answ
 void update_cd_boot(const command_context& w, pb::VmSpec& spec) {
   if (spec.boots_own_disk() || !may_boot_cd(spec)) return;
   for (const auto& name : spec.cdroms())
-    if (const auto* image = find_visible_cd(w, name);
+    if (const auto* image = find_readable_image(w, name);
         image != nullptr && (is_uefi(spec) ? image->cd().uefi() : image->cd().bios())) {
       spec.set_boots_from_cd(true);
       spec.set_boots_own_disk(true);
@@ -145,7 +139,7 @@ void update_cd_boot(const command_context& w, pb::VmSpec& spec) {
 
 void drop_unavailable_devices(const command_context& w, pb::VmSpec& spec) {
   for (auto& name : *spec.mutable_cdroms())
-    if (const auto* image = find_visible_cd(w, name);
+    if (const auto* image = find_readable_image(w, name);
         image == nullptr || !image->has_cd() || (w.level() >= adoption_level && is_lost(*image)))
       name.clear();
   if (!spec.devices().empty() &&
@@ -166,7 +160,7 @@ bool load_drives(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
       *vm.add_media() = *kept;
       continue;
     }
-    const auto* image = find_visible_cd(w, name);
+    const auto* image = find_readable_image(w, name);
     if (image == nullptr) {
       refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
       return false;

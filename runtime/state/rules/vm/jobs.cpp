@@ -176,7 +176,8 @@ const rule_set& job_rules() {
   using c = pb::Command;
   static const rule_set jobs{
       .commands = {{c::kVmExpireFieldNumber, jobs_level, proposer::node, size_check::not_needed,
-                    replica_effect::run, needs::nodes_only, run<&c::vm_expire, expire_vm>}}};
+                    replica_effect::run, data_flow::none, needs::nodes_only,
+                    run<&c::vm_expire, expire_vm>}}};
   return jobs;
 }
 

@@ -210,14 +210,15 @@ power_on_state power_on_state_of(const inventory& in) {
 const rule_set& power_off_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {
-          {c::kPowerOffFieldNumber, host_shutdown_level, proposer::client, size_check::not_needed,
-           replica_effect::run, needs::admin_of_all, run<&c::power_off, plan_power_off>},
-          {c::kPowerOffNextFieldNumber, host_shutdown_level, proposer::client,
-           size_check::not_needed, replica_effect::run, needs::admin_of_all,
-           run<&c::power_off_next, continue_power_off>},
-          {c::kPowerOnFieldNumber, host_shutdown_level, proposer::node, size_check::not_needed,
-           replica_effect::run, needs::nodes_only, run<&c::power_on, power_on_vms>}}};
+      .commands = {{c::kPowerOffFieldNumber, host_shutdown_level, proposer::client,
+                    size_check::not_needed, replica_effect::run, data_flow::none,
+                    needs::admin_of_all, run<&c::power_off, plan_power_off>},
+                   {c::kPowerOffNextFieldNumber, host_shutdown_level, proposer::client,
+                    size_check::not_needed, replica_effect::run, data_flow::none,
+                    needs::admin_of_all, run<&c::power_off_next, continue_power_off>},
+                   {c::kPowerOnFieldNumber, host_shutdown_level, proposer::node,
+                    size_check::not_needed, replica_effect::run, data_flow::none, needs::nodes_only,
+                    run<&c::power_on, power_on_vms>}}};
   return all;
 }
 

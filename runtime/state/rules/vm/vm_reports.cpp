@@ -431,7 +431,7 @@ const rule_set& report_rules() {
   using c = pb::Command;
   static const rule_set reports{
       .commands = {{c::kVmReportFieldNumber, 0, proposer::node, size_check::not_needed,
-                    replica_effect::run, needs::nodes_only,
+                    replica_effect::run, data_flow::none, needs::nodes_only,
                     run<&c::vm_report, &vm_report_applier::apply_all>}}};
   return reports;
 }

@@ -579,10 +579,12 @@ void assign_with_fitting_spec(const command_context& w, pb::Vm& vm, node_id node
 const rule_set& vm_set_rules() {
   using c = pb::Command;
   static const rule_set setting{
-      .commands = {{c::kVmSetFieldNumber, 1, proposer::client, size_check::asked,
-                    replica_effect::attach, needs::vm_set, run<&c::vm_set, &vm_setter::set>},
-                   {c::kVmRenameFieldNumber, stacks_level, proposer::client, size_check::not_needed,
-                    replica_effect::none, needs::tenant_operator, run<&c::vm_rename, rename_vm>}}};
+      .commands = {
+          {c::kVmSetFieldNumber, 1, proposer::client, size_check::asked, replica_effect::attach,
+           data_flow::from_images, needs::vm_set, run<&c::vm_set, &vm_setter::set>},
+          {c::kVmRenameFieldNumber, stacks_level, proposer::client, size_check::not_needed,
+           replica_effect::none, data_flow::within_tenant, needs::tenant_operator,
+           run<&c::vm_rename, rename_vm>}}};
   return setting;
 }
 

@@ -621,16 +621,18 @@ const rule_set& vm_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set vms{
-      .commands =
-          {{c::kVmCreateFieldNumber, 0, proposer::planned, size_check::asked, replica_effect::run,
-            needs::vm_create, run<&c::vm_create, &vm_commands::create>},
-           {c::kVmCheckFieldNumber, restored_identity_level, proposer::client,
-            size_check::not_needed, replica_effect::none, needs::vm_create,
-            run<&c::vm_check, check_vm>},
-           {c::kVmActionFieldNumber, 0, proposer::client, size_check::not_needed,
-            replica_effect::rescue, authorize_vm_action, run<&c::vm_action, &vm_commands::act>},
-           {c::kVmPlaceFieldNumber, 0, proposer::node, size_check::not_needed, replica_effect::run,
-            needs::nodes_only, run<&c::vm_place, &vm_commands::place>}},
+      .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, size_check::asked,
+                    replica_effect::run, data_flow::from_images, needs::vm_create,
+                    run<&c::vm_create, &vm_commands::create>},
+                   {c::kVmCheckFieldNumber, restored_identity_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, data_flow::from_images,
+                    needs::vm_create, run<&c::vm_check, check_vm>},
+                   {c::kVmActionFieldNumber, 0, proposer::client, size_check::not_needed,
+                    replica_effect::rescue, data_flow::within_tenant, authorize_vm_action,
+                    run<&c::vm_action, &vm_commands::act>},
+                   {c::kVmPlaceFieldNumber, 0, proposer::node, size_check::not_needed,
+                    replica_effect::run, data_flow::none, needs::nodes_only,
+                    run<&c::vm_place, &vm_commands::place>}},
       .queries = {{.field = q::kVmShowFieldNumber,
                    .needs = needs::vm_viewer,
                    .answer = reply_filtered<&q::vm_show, query_vm>},
