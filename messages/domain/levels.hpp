@@ -246,5 +246,7 @@ inline constexpr std::uint32_t disconnected_nics_level = 6;
 inline constexpr std::uint32_t restored_denials_level = 6;
 /// Using another tenant's image or snapshot requires the operator role there.
 inline constexpr std::uint32_t data_flows_level = 6;
+/// A tenant's admin must confirm a role for a user whom others have added.
+inline constexpr std::uint32_t existing_users_level = 6;
 
 }  // namespace blixard

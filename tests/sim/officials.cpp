@@ -87,6 +87,7 @@ void officials::set_access(pb::AccessSet& out) {
   if (dice_.one_in(is_default_row ? 2 : 5)) return;  // no tenant: removes all roles of the name
   out.set_tenant(tenants[dice_.below(tenants.size())]);
   out.set_role(static_cast<pb::Role>(dice_.below(pb::ROLE_ADMIN + 1)));
+  out.set_existing_user(true);  // the same few people get roles in all tenants
 }
 
 void officials::create_token(pb::TokenCreate& out) {

@@ -28,11 +28,15 @@ constexpr std::array grant_args{
     user_arg_spec,
     arg_spec{
         .name = "ROLE", .kind = completes::choice, .choices = "viewer|operator|admin|auditor"}};
-constexpr std::array grant_flags{flag_spec{
-    .name = "--tenant",
-    .value = "T",
-    .help = "tenant in which the role applies; '*' means all tenants and cluster-wide resources",
-    .kind = completes::name}};
+constexpr std::array grant_flags{
+    flag_spec{
+        .name = "--tenant",
+        .value = "T",
+        .help =
+            "tenant in which the role applies; '*' means all tenants and cluster-wide resources",
+        .kind = completes::name},
+    flag_spec{.name = "--existing-user",
+              .help = "for a tenant's admin: NAME is a user whom somebody else has added"}};
 constexpr std::array revoke_flags{flag_spec{.name = "--tenant",
                                             .value = "T",
                                             .help = "revoke only the role in this tenant",
@@ -55,6 +59,7 @@ result set_access(const invocation& i, const request_context& c) {
     wanted.set_tenant(*where);
   }
   if (i.spec->verb != "grant") return propose(frame_kind::command, command, c);
+  wanted.set_existing_user(i.has("--existing-user"));
   if (i.arg(1) == "auditor") {
     if (i.value("--tenant").value_or(std::string{star}) != star)
       return refuse("the auditor role applies to all tenants", "omit --tenant");

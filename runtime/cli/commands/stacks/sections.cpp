@@ -15,9 +15,9 @@ namespace {
 using object_ref = pb::ObjectRef;
 
 /// Flags that say how to create an object, but not what it is.
-constexpr auto action_flags =
-    std::to_array<std::string_view>({"--like", "--if-missing", "--cold", "--stopped", "--no-tpm",
-                                     "--new-tpm", "--on-node", "--sums", "--init"});
+constexpr auto action_flags = std::to_array<std::string_view>(
+    {"--like", "--if-missing", "--cold", "--stopped", "--no-tpm", "--new-tpm", "--on-node",
+     "--sums", "--init", "--existing-user"});
 
 struct section_row {
   object_kind kind;

@@ -11,6 +11,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/principal.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
@@ -67,12 +68,16 @@ pb::Access row_after(const command_context& w, const pb::AccessSet& wanted) {
   const auto* old = rows(w.tables).find(wanted.name());
   pb::Access row = old == nullptr || wanted.tenant().empty() ? pb::Access{} : *old;
   row.set_name(wanted.name());
+  row.clear_last_tenant();
   auto& grants = *row.mutable_grants();
   const auto is_same_tenant = [&](const auto& grant) { return grant.tenant() == wanted.tenant(); };
   const auto same = std::ranges::find_if(grants, is_same_tenant);
   pb::Access::Grant grant = same != grants.end() ? *same : pb::Access::Grant{};
   grants.erase(std::remove_if(grants.begin(), grants.end(), is_same_tenant), grants.end());
-  if (wanted.role() == pb::ROLE_NONE) return row;
+  if (wanted.role() == pb::ROLE_NONE) {
+    if (grants.empty() && w.level() >= existing_users_level) row.set_last_tenant(wanted.tenant());
+    return row;
+  }
   grant.set_tenant(wanted.tenant());
   grant.set_role(wanted.role());
   grant.set_audits(wanted.audits() && w.level() >= audit_level);
@@ -122,6 +127,23 @@ bool is_valid_access(const pb::AccessSet& wanted, std::uint32_t level, pb::Answe
            reject("a role requires a tenant, or '*' for all tenants");
   return wanted.tenant() == everywhere || is_dns_label(wanted.tenant()) ||
          reject("tenant " + quote(wanted.tenant()) + name_rule);
+}
+
+/// User names are cluster-wide, and a tenant's admin cannot see who has them. Returns true if the
+/// name belongs to somebody whom the caller has not added: a listed user whose roles are or were
+/// only where the caller is no admin, or an unlisted one who holds a token.
+bool is_stranger(const command_context& w, const std::string& name) {
+  const auto& caller = w.tables.caller_permissions;
+  const auto manages = [&](std::string_view tenant) { return caller.in(tenant) == pb::ROLE_ADMIN; };
+  if (manages(everywhere) || !is_dns_label(name)) return false;
+  if (const auto* row = rows(w.tables).find(name))
+    return !manages(row->last_tenant()) &&
+           std::ranges::none_of(row->grants(), manages, &pb::Access::Grant::tenant);
+  bool has_token = false;
+  std::get<token_table>(w.tables.all).items().for_each([&](const token_table::item& i) {
+    has_token = has_token || (i.message->name() == name && i.message->ends_ms() > w.time_ms);
+  });
+  return has_token;
 }
 
 bool has_default_role(const machine::tables& t) {
@@ -186,6 +208,13 @@ void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answe
     answer.mutable_done();
     return;
   }
+  if (w.level() >= existing_users_level && wanted.role() != pb::ROLE_NONE &&
+      !wanted.existing_user() && is_stranger(w, wanted.name()))
+    return refuse(answer, errc::already_exists,
+                  "the name " + quote(wanted.name()) + " is taken, and its user would get the role",
+                  "for a new person, choose another name, such as " +
+                      derived_name(wanted.name(), wanted.tenant()) +
+                      "; if you mean that user, add --existing-user");
   const auto* old = table.find(wanted.name());
   if (auto why = validate_grant_against_tokens(w.tables, wanted, w.time_ms))
     return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
