@@ -85,7 +85,7 @@ void sync_copies(const state::machine& machine, const shared_info& info) {
 void add_followed_vms(const state::machine::tables& t, const shared_info& info,
                       blixard::backups::assignment& to) {
   const auto& run = to.run;
-  const auto* policy = std::get<state::policy_table>(t.all).find(run.policy());
+  const auto* policy = std::get<state::policy_table>(t.all).find(policy_key_of(run));
   if (policy == nullptr || !is_following(*policy)) return;
   to.policy = *policy;
   if (run.kind() == pb::Run::PLACE) {

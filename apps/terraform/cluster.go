@@ -89,6 +89,8 @@ func (r *objectResource) export(ctx context.Context, o object) (object, error) {
 	query := queryOf(object{"object": r.Noun + "/" + text(o, "name"), "format": "json"})
 	if r.PerTenant {
 		query.Set("tenant", tenantOf(o))
+	} else if tenant := r.owner(o); tenant != "" {
+		query.Set("tenant", tenant)
 	}
 	var exported struct{ Text string }
 	if err := r.api.get(ctx, "export", query, &exported); err != nil {

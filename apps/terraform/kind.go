@@ -78,7 +78,23 @@ func (k *kind) parameters(o object) object {
 	if k.PerTenant {
 		return object{k.NameParameter: o["name"], "tenant": tenantOf(o)}
 	}
+	if tenant := k.owner(o); tenant != "" {
+		return object{k.NameParameter: o["name"], "tenant": tenant}
+	}
 	return object{k.NameParameter: o["name"]}
+}
+
+// owner returns the tenant of an image or a policy, which tells it from those of other tenants.
+func (k *kind) owner(o object) string {
+	switch tenant := text(o, "tenant"); {
+	case tenant == "*":
+		return ""
+	case k.Noun == "policy":
+		return tenantOf(o)
+	case k.Noun == "image":
+		return tenant
+	}
+	return ""
 }
 
 // queryOf takes the strings and the lists of strings.

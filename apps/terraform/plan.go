@@ -107,7 +107,8 @@ func (p *planner) known() object {
 func (p *planner) certainReplacements() (names []string) {
 	for name, a := range p.Attributes {
 		if (name == "name" && differs(p.prior, p.next, name)) || (a.Fixed && p.next[name] == unknown) ||
-			(name == "tenant" && p.PerTenant && tenantOf(p.prior) != tenantOf(p.next)) {
+			(name == "tenant" && p.PerTenant && tenantOf(p.prior) != tenantOf(p.next)) ||
+			(name == "tenant" && p.owner(p.prior) != p.owner(p.next)) {
 			names = append(names, name)
 		}
 	}

@@ -236,8 +236,6 @@ inline constexpr std::uint32_t web_sessions_level = 6;
 inline constexpr std::uint32_t callers_level = 6;
 /// A VM that a policy could not start or stop has a coverage row with the reason.
 inline constexpr std::uint32_t skipped_switches_level = 6;
-/// Each tenant has its own names for firewall rules.
-inline constexpr std::uint32_t rule_names_level = 6;
 /// Guests on routed networks need a rule to reach the hosts and their NFS servers.
 inline constexpr std::uint32_t host_protection_level = 6;
 /// A VM's NICs can be disconnected.
@@ -248,5 +246,7 @@ inline constexpr std::uint32_t restored_denials_level = 6;
 inline constexpr std::uint32_t data_flows_level = 6;
 /// A tenant's admin must confirm a role for a user whom others have added.
 inline constexpr std::uint32_t existing_users_level = 6;
+/// Each tenant has its own names for images, firewall rules, and policies other than backups.
+inline constexpr std::uint32_t tenant_names_level = 6;
 
 }  // namespace blixard

@@ -20,15 +20,6 @@ inline constexpr std::string_view bridge_prefix = "bridge:";
   return std::ranges::count(vm.spec().disconnected(), nic.network()) != 0;
 }
 
-/// Returns what identifies a firewall rule. The keys sort by name first, like those of the releases
-/// in which a name was unique in the cluster, so both write the same snapshots.
-[[nodiscard]] inline std::string rule_key(std::string_view tenant, std::string_view name) {
-  return std::string{name} + "," + std::string{tenant};
-}
-[[nodiscard]] inline std::string key_of_rule(const pb::Rule& rule) {
-  return rule_key(rule.to_tenant(), rule.name());
-}
-
 /// As pb::Rule.from_addresses: all addresses of both IP versions.
 inline constexpr std::string_view any_address = "any";
 

@@ -18,6 +18,12 @@ inline constexpr flag_spec tenant{.name = "--tenant",
                                   .help = "tenant name",
                                   .kind = completes::name,
                                   .by_default = "default"};
+/// For an object whose name is enough unless the caller sees it in several tenants.
+inline constexpr flag_spec which_tenant{.name = "--tenant",
+                                        .value = "T",
+                                        .help = "tenant name",
+                                        .kind = completes::name,
+                                        .by_default = "the one that has this name"};
 inline constexpr flag_spec of_tenant{.name = "--tenant",
                                      .value = "T",
                                      .help = "list only those of this tenant",

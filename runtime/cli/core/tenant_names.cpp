@@ -12,8 +12,8 @@ namespace blixard::cli {
 namespace {
 
 bool names_tenant_object(const command_spec& c, const arg_spec& a) {
-  return a.kind == completes::vm || a.choices == "trash" || a.choices == "service" ||
-         c.group == "rule" ||
+  return a.kind == completes::vm || a.choices == "image" || a.choices == "policy" ||
+         a.choices == "trash" || a.choices == "service" || c.group == "rule" ||
          (a.kind == completes::name &&
           (c.group == "vm" || c.group == "disk" || c.group == "backup" || c.group == "service"));
 }

@@ -43,7 +43,7 @@ std::optional<pb::PolicyDue> schedule_update(const pb::Policy& policy, std::int6
     return std::nullopt;
   const auto when = schedule_of(policy);
   pb::PolicyDue due;
-  due.set_name(policy.name());
+  due.set_name(key_of_policy(policy));
   due.set_turn(policy.turn());
   due.set_next_ms(calendar::next_after(when, unix_ms).at_ms);
   due.set_zone_unknown(!calendar::is_known_zone(policy.zone()));
@@ -73,7 +73,7 @@ void advance_schedules(const state::machine::tables& t, std::int64_t unix_ms,
     const pb::Policy& policy = *i.message;
     if (policy.has_sweep()) {
       auto& sweep = *out.emplace_back().mutable_policy_sweep();
-      sweep.set_name(policy.name());
+      sweep.set_name(key_of_policy(policy));
       sweep.set_after(policy.sweep().after());
       is_switching = is_switching || state::is_power_policy(policy);
     }

@@ -1,5 +1,6 @@
 // See coverage_table.hpp.
 #include "runtime/state/tables/coverage_table.hpp"
+#include "messages/domain/object_keys.hpp"
 #include "runtime/state/core/text.hpp"
 
 #include <algorithm>
@@ -70,7 +71,7 @@ void coverage_table::count(const pb::Cover& row, bool is_added) {
   const auto changed = [is_added](std::uint64_t n, bool counts) {
     return !counts ? n : is_added ? n + 1 : n - 1;
   };
-  auto& [n, problem_rows] = tallies_[row.policy()];
+  auto& [n, problem_rows] = tallies_[policy_key_of(row)];
   const auto standing = status_of(row);
   n.set_never(changed(n.never(), standing == pb::Cover::NEVER));
   n.set_good(changed(n.good(), standing == pb::Cover::GOOD));
@@ -80,7 +81,7 @@ void coverage_table::count(const pb::Cover& row, bool is_added) {
   n.set_misfits(changed(n.misfits(), !row.followed().misfit().empty()));
   n.set_owed(changed(n.owed(), wants_run));
   if (has_problem(row)) update_set(problem_rows, row.key());
-  if (n.never() + n.good() + n.failing() + n.late() == 0) tallies_.erase(row.policy());
+  if (n.never() + n.good() + n.failing() + n.late() == 0) tallies_.erase(policy_key_of(row));
 }
 
 }  // namespace blixard::state

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "messages/domain/networks.hpp"
+#include "messages/domain/object_keys.hpp"
 #include "runtime/state/tables/coverage_table.hpp"
 #include "runtime/state/tables/event_table.hpp"
 #include "runtime/state/tables/fleet.hpp"
@@ -38,7 +39,7 @@ const rule_set& sso_rules();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
 using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_rules>;
-using image_table = named_table<pb::Image, &pb::Image::name, image_rules>;
+using image_table = named_table<pb::Image, key_of_image, image_rules>;
 using network_table = named_table<pb::Network, &pb::Network::name, network_rules>;
 using rule_table = named_table<pb::Rule, key_of_rule, firewall_rules>;
 using service_table = named_table<pb::Service, &pb::Service::key, service_rules>;
@@ -46,7 +47,7 @@ using access_table = named_table<pb::Access, &pb::Access::name, access_rules>;
 using token_table = named_table<pb::Token, &pb::Token::id, token_rules>;
 using authority_table = named_table<pb::Authority, &pb::Authority::name, host_rules>;
 using task_table = named_table<pb::Task, &pb::Task::key, task_rules>;
-using policy_table = named_table<pb::Policy, &pb::Policy::name, policy_rules>;
+using policy_table = named_table<pb::Policy, key_of_policy, policy_rules>;
 using target_table = named_table<pb::BackupTarget, &pb::BackupTarget::url, target_rules>;
 using run_table = named_table<pb::Run, &pb::Run::key, run_rules>;
 using copy_table = named_table<pb::StandbyCopy, &pb::StandbyCopy::key, copy_rules>;

@@ -176,7 +176,7 @@ void image_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto each = [this](const pb::Vm* vm, const auto& f) {
     if (vm == nullptr) return;
     if (!vm->spec().image().empty()) f(by_name_, vm->spec().image());
-    for (const auto& medium : vm->media()) f(by_medium_, medium.image());
+    for (const auto& medium : vm->media()) f(by_medium_, medium.image() + medium.hash());
     for (const auto& disk : vm->disks())
       if (!disk.base().empty()) f(disk.format().empty() ? by_base_ : by_former_base_, disk.base());
   };
@@ -190,7 +190,9 @@ void image_index::update(const pb::Vm* old, const pb::Vm* now) {
 
 vm_ids image_index::named(std::string_view image) const { return by_name_.get(image); }
 
-vm_ids image_index::in_drive(std::string_view image) const { return by_medium_.get(image); }
+vm_ids image_index::in_drive(const pb::Image& image) const {
+  return by_medium_.get(image.name() + image.files(0).hash());
+}
 
 vm_ids image_index::unwritten_from_base(std::string_view hash) const { return by_base_.get(hash); }
 

@@ -78,7 +78,7 @@ class image_index {
   /// Returns the VMs with a disk that was based on that file and has been written to since.
   [[nodiscard]] vm_ids written_from_base(std::string_view hash) const;
   /// Returns the VMs that have the image in a CD drive, now or after their next start.
-  [[nodiscard]] vm_ids in_drive(std::string_view image) const;
+  [[nodiscard]] vm_ids in_drive(const pb::Image& image) const;
 
  private:
   using users = cow_map<std::string, vm_ids>;

@@ -135,6 +135,6 @@ export function imageActions(image) {
     vm && !image.vm_deleted &&
       taskAction('Roll back', 'snapshot restore', ['operator', tenant], () => openRollback(image)),
     vm ? item('Delete', 'snapshot delete', { snapshot: name, ...tenantParam(image) })
-      : item('Delete', 'image delete', { image: name }),
+      : item('Delete', 'image delete', { image: name, ...tenant && { tenant } }),
   ];
 }

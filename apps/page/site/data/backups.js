@@ -7,10 +7,10 @@ import { cachedQuery } from './query.js';
 import { searchVms } from './vm_search.js';
 
 /** Returns the status of each of the policy's VMs and disks. */
-export async function readCovers(name) {
+export async function readCovers(name, tenant = null) {
   const covers = [];
   for (let page = { truncated: true, next: '', covers: [] }; page.truncated;) {
-    page = await read('policy show', { name, after: page.next || null });
+    page = await read('policy show', { name, tenant, after: page.next || null });
     covers.push(...page.covers);
   }
   return covers;
@@ -18,8 +18,8 @@ export async function readCovers(name) {
 
 async function readCoverage() {
   const byVm = new Map();
-  for (const { name } of (await read('policy list')).policies.filter(policy => policy.do === 'backup')) {
-    for (const cover of (await readCovers(name)).filter(({ is_disk }) => !is_disk)) {
+  for (const { name, tenant } of (await read('policy list')).policies.filter(policy => policy.do === 'backup')) {
+    for (const cover of (await readCovers(name, tenant)).filter(({ is_disk }) => !is_disk)) {
       const vm = fullName({ tenant: cover.tenant, name: cover.vm });
       byVm.set(vm, [...byVm.get(vm) ?? [], cover]);
     }

@@ -104,12 +104,13 @@ function policyStatus(policy) {
 
 function policyActions({ name, tenant, paused }) {
   const item = (title, command, options = {}, flags = {}) =>
-    action(title, command, ['admin', tenant], { of: name, targets: [{ name, ...flags }], ...options });
+    action(title, command, ['admin', tenant],
+      { of: name, targets: [{ name, tenant, ...flags }], without: ['tenant'], ...options });
   const toggle = paused ? 'resume' : 'pause';
   return [
     item('Run now', 'policy run'),
     item('Edit', 'policy set',
-      { ...POLICY_FORM, show: 'policy show', without: ['pause', 'resume', ...deniedFields()] }),
+      { ...POLICY_FORM, show: 'policy show', without: ['tenant', 'pause', 'resume', ...deniedFields()] }),
     item(paused ? 'Resume' : 'Pause', 'policy set', { first: [] }, { [toggle]: true }),
     item('Delete', 'policy delete', { danger: true }),
   ];
@@ -124,7 +125,7 @@ const policyTable = () => listCard({
     Target: policy => h('code', policy.standby?.from ?? policy.to),
     Status: policyStatus,
   },
-  nameOf: policy => policy.name,
+  nameOf: policy => policy.tenant === '*' ? policy.name : fullName(policy),
   actions: policyActions,
   add: [action('Create a policy', 'policy create', ['admin'], {
     ...POLICY_FORM,

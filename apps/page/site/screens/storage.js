@@ -119,24 +119,27 @@ const IMAGE_COLUMNS = {
 const images = () => listCard({
   title: 'Images',
   columns: {
-    Image: image => withNote(h('b', image.name), image.cd ? 'CD' : image.firmware.toUpperCase()),
+    Image: image => withNote(h('b', fullName(image)), image.cd ? 'CD' : image.firmware.toUpperCase()),
     ...IMAGE_COLUMNS,
   },
-  nameOf: image => image.name,
+  nameOf: fullName,
   actions: imageActions,
   add: addImageActions(),
   empty: 'There are no images. Add a cloud image or an installer CD to create VMs from it.',
 }, cachedQuery('image list'), list => list.images);
 
+/** A name that includes its VM has the tenant already. */
+const snapshotName = snapshot => snapshot.name.includes('@') ? snapshot.name : fullName(snapshot);
+
 const snapshots = () => listCard({
   title: 'Snapshots',
   columns: {
-    Snapshot: ({ name, memory, vm_deleted, suspect }) => withNote(h('b', name), [
+    Snapshot: ({ name, tenant, memory, vm_deleted, suspect }) => withNote(h('b', snapshotName({ name, tenant })), [
       memory && 'with memory', vm_deleted && 'its VM is deleted', suspect && 'suspect: may be corrupt',
     ].filter(Boolean).join(', ')),
     ...IMAGE_COLUMNS,
   },
-  nameOf: snapshot => snapshot.name,
+  nameOf: snapshotName,
   actions: imageActions,
   empty: 'There are no snapshots. To take one, open a VM.',
 }, cachedQuery('snapshot list'), list => list.snapshots);

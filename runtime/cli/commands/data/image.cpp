@@ -57,6 +57,8 @@ constexpr std::array add_flags{
               .choices = "pool",
               .by_default = "default"},
     time_limit};
+constexpr std::array image_show_flags{which_tenant, stale};
+constexpr std::array image_delete_flags{which_tenant};
 constexpr std::array image_list_flags{of_tenant, limit, after, stale};
 
 std::string known_image_names(const char* separator) {
@@ -112,6 +114,7 @@ result delete_image(const invocation& i, const request_context& c) {
   if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   command.set_image_delete(i.args[0]);
+  command.set_tenant(i.value("--tenant").value_or(""));
   return propose(frame_kind::command, command, c);
 }
 
@@ -119,6 +122,7 @@ result show_image(const invocation& i, const request_context& c) {
   if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.set_image_show(i.args[0]);
+  query.set_tenant(i.value("--tenant").value_or(""));
   return read_request(query, i, c);
 }
 
@@ -303,13 +307,14 @@ const resource& image_resource() {
                     "image add debian12 ./debian.qcow2",
                     contract::change("Image").waits().uploads(1), action::request, add_image,
                     make_image_add},
-                   {"image", "show", image_arg, stale_flag,
+                   {"image", "show", image_arg, image_show_flags,
                     "show an image, its nodes and the VMs that use it", "image show debian12",
                     contract::read("Image"), action::request, show_image},
                    {"image", "list", no_args, image_list_flags, "list all images", "image list",
                     contract::read("ImageList"), action::request, list_images},
-                   {"image", "delete", image_arg, no_flags, "delete an image that no VM uses",
-                    "image delete debian12", contract::log_entry(), action::request, delete_image}},
+                   {"image", "delete", image_arg, image_delete_flags,
+                    "delete an image that no VM uses", "image delete debian12",
+                    contract::log_entry(), action::request, delete_image}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& images = r.answer->images();

@@ -90,11 +90,14 @@ class image_add final : public procedure {
     c.timeout_ms = timeout_ms_;
     pb::Query q;
     q.set_image_show(inv_.args[0]);
+    q.set_tenant(import_.tenant());
     return send_one(build::make_request(frame_kind::query, q, c));
   }
 
   task::step on_name(command_result got) {
-    if (got.ok() && std::ranges::none_of(got.answer->images().items(), is_lost))
+    const bool is_in_several_tenants = got.failure.code == errc::invalid_argument;
+    if (is_in_several_tenants ||
+        (got.ok() && std::ranges::none_of(got.answer->images().items(), is_lost)))
       return finish_with(result_of(
           make_error(errc::already_exists, "image '" + inv_.args[0] + "' already exists",
                      "choose another name, or run `image delete " + inv_.args[0] + "` first")));

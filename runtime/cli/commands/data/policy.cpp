@@ -167,8 +167,11 @@ constexpr auto policy_create_flags =
 constexpr auto policy_set_flags = [] {
   auto flags = with_shared(
       {.name = "--pause", .help = "pause the policy and its alerts until --resume"},
-      {.name = "--resume", .help = "resume the policy, starting with its next scheduled time"});
+      {.name = "--resume", .help = "resume the policy, starting with its next scheduled time"},
+      which_tenant);
   for (auto& flag : flags) flag = without_default(flag);
+  flags.back() = which_tenant;
+  flags.back().group = advanced_group;
   return flags;
 }();
 constexpr std::array policy_list_flags{flag_spec{.name = "--tenant",
@@ -181,12 +184,14 @@ constexpr std::array policy_show_flags{flag_spec{.name = "--limit",
                                                  .help = "show at most N VMs",
                                                  .kind = completes::number,
                                                  .by_default = "1000"},
-                                       after, stale};
+                                       which_tenant, after, stale};
 constexpr std::array policy_run_flags{
     full_flag, full_check_flag,
     flag_spec{.name = "--test",
               .help = "with --do follow: test the failover, by booting each VM's newest copy "
-                      "without a network"}};
+                      "without a network"},
+    which_tenant};
+constexpr std::array policy_delete_flags{which_tenant};
 constexpr std::array policy_clear_flags{
     flag_spec{.name = "--vm",
               .value = "VM",
@@ -271,6 +276,7 @@ tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
       !is_following(policy))
     policy.mutable_keep()->set_last(recent_runs_kept);
   policy.set_name(i.args[0]);
+  if (!is_new) command.set_tenant(i.value("--tenant").value_or(""));
   if (i.has("--pause") && i.has("--resume"))
     return refuse("--pause and --resume cannot be combined");
   if (i.has("--pause") || i.has("--resume")) change.add_fields(P::kPausedFieldNumber);
@@ -293,6 +299,7 @@ result run_or_delete_policy(const invocation& i, const request_context& c) {
     (*command.mutable_policy_run() = run_with_options(i)).set_name(i.args[0]);
   else
     command.set_policy_delete(i.args[0]);
+  command.set_tenant(i.value("--tenant").value_or(""));
   return propose(frame_kind::command, command, c);
 }
 
@@ -329,6 +336,7 @@ result show_policy(const invocation& i, const request_context& c) {
   pb::Query query;
   auto& wanted = *query.mutable_policy_show();
   wanted.set_name(i.args[0]);
+  wanted.set_tenant(i.value("--tenant").value_or(""));
   wanted.set_limit(*most);
   wanted.set_time_ms(c.now_ms);
   wanted.set_after(i.value("--after").value_or(""));
@@ -372,7 +380,12 @@ class target_check final : public procedure {
  private:
   task::step test_target(const pb::PolicyItems& known, task_clock now) {
     const bool is_new = command_.has_policy_create();
-    const auto existing_policy = std::ranges::find(known.items(), inv_.args[0], &P::name);
+    const auto existing_policy = std::ranges::find_if(known.items(), [&](const P& p) {
+      const auto owner = is_new ? change().policy().tenant() : command_.tenant();
+      // A policy with a key of its own leaves the name free for other tenants.
+      return p.name() == inv_.args[0] &&
+             (p.tenant() == owner || owner.empty() || (is_new && p.key().empty()));
+    });
     // The name is taken (create) or unknown (set). Let the cluster report that, and leave the
     // target untouched.
     if ((existing_policy == known.items().end()) != is_new) return send_command(now);
@@ -565,7 +578,7 @@ const resource& policy_resource() {
             "run a policy now, in addition to its schedule", "policy run nightly",
             contract::log_entry("Policy").followed_by(follow_policy_run), action::request,
             run_or_delete_policy},
-           {"policy", "delete", policy_arg, no_flags,
+           {"policy", "delete", policy_arg, policy_delete_flags,
             "delete a policy; its backups and snapshots are kept", "policy delete nightly",
             contract::log_entry(), action::request, run_or_delete_policy},
            {"policy", "clear", policy_arg, policy_clear_flags,

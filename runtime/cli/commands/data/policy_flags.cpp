@@ -175,9 +175,6 @@ checked read_selection(const invocation& i, pb::PolicySet& to) {
     one.set_negate(label.negate());
   }
   for (const auto& vm : i.values("--vm")) {
-    if (!tenant_in(vm).empty())  // `policy set` cannot check it against the policy's tenant
-      return refuse("--vm: a policy selects VMs only within its tenant",
-                    "omit the tenant: --vm " + vm.substr(vm.find('/') + 1));
     if (!is_dns_label(vm))
       return refuse("--vm: " + build::quoted(vm) + " is not a name", label_hint(vm));
     to.mutable_policy()->add_vms(vm);

@@ -271,17 +271,17 @@ std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
   text_table table({"POLICY", "ACTION", "WHEN", "NEXT", "VMS"});
   std::string below;
   for (const auto& p : all.items()) {
-    table.add({p.name(), policy_action_name(p.action()), when_text(p), next_text(p),
+    const auto name = p.tenant() == "*" ? p.name() : shown_name(p.tenant(), p.name());
+    table.add({name, policy_action_name(p.action()), when_text(p), next_text(p),
                has_retention(p.action()) ? counts_text(p) : selection_text(p)});
     below += warnings_of(p);
     if (p.lacks_secrets()) continue;
     if (p.state().standing() >= pb::Cover::FAILING)
-      below +=
-          p.name() + ", " + subject_of(p.state()) + ": " + vm_status_text(p.state(), names) + "\n";
+      below += name + ", " + subject_of(p.state()) + ": " + vm_status_text(p.state(), names) + "\n";
     for (const auto& c : p.covers())
-      below += p.name() + ", " + subject_of(c) + ": " + vm_status_text(c, names) + "\n";
+      below += name + ", " + subject_of(c) + ": " + vm_status_text(c, names) + "\n";
     if (p.counts().failing() + p.counts().late() > static_cast<std::uint64_t>(p.covers_size()))
-      below += "`policy show " + p.name() + "` lists the remaining VMs\n";
+      below += "`policy show " + name + "` lists the remaining VMs\n";
   }
   if (const auto count = all.vms_without_backups(); count != 0)
     below += std::to_string(count) + (count == 1 ? " VM with a disk is" : " VMs with disks are") +

@@ -72,6 +72,7 @@ class guided_rollback final : public procedure {
   [[nodiscard]] task::step show_image(const std::string& name) const {
     pb::Query q;
     q.set_image_show(name);
+    q.set_tenant(wanted_.tenant());
     return send_one(build::make_request(frame_kind::query, q, {.timeout_ms = timeout_ms_}));
   }
 

@@ -22,7 +22,7 @@
 #include <utility>
 #include <vector>
 
-#include "messages/domain/networks.hpp"
+#include "messages/domain/object_keys.hpp"
 #include "runtime/cli/commands/data/restore_trial.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 

@@ -16,6 +16,7 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -69,7 +70,7 @@ tl::expected<snapshot_ref, error> snapshot_named_in(const invocation& i) {
   if (i.args.size() > 1) {
     const auto name = check_vm(i).and_then([&] { return full_snapshot_name(i, i.arg(1)); });
     if (!name) return tl::unexpected(name.error());
-    // Saved memory belongs to one tenant, so such a snapshot never gets a cluster-wide name.
+    // Saved memory belongs to one tenant, so such a snapshot never gets a plain name.
     if (i.has("--memory") && is_dns_label(*name))
       return snapshot_ref{tenant_of(i), i.args[0],
                           snapshot_name{tenant_of(i), i.args[0], *name}.text()};
@@ -157,6 +158,7 @@ class snapshot_create final : public procedure {
   [[nodiscard]] task::step check_name() const {
     pb::Query q;
     q.set_image_show(snapshot_->name());
+    q.set_tenant(snapshot_->tenant());
     request_context c;
     c.timeout_ms = timeout_ms_;
     return send_one(make_request(frame_kind::query, q, c));
@@ -202,10 +204,12 @@ std::unique_ptr<procedure> make_snapshot_restore(const procedure_plan& plan) {
 }
 
 result delete_snapshot(const invocation& i, const request_context& c) {
-  const auto name = full_snapshot_name(i, i.arg(0));
+  const std::string owner{tenant_in(i.arg(0))};
+  const auto name = full_snapshot_name(i, i.arg(0).substr(owner.empty() ? 0 : owner.size() + 1));
   if (!name) return tl::unexpected(name.error());
   pb::Command command;
   command.set_image_delete(*name);
+  if (is_dns_label(*name)) command.set_tenant(i.value("--tenant").value_or(owner));
   return propose(frame_kind::command, command, c);
 }
 

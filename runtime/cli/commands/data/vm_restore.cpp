@@ -76,8 +76,7 @@ class restore_from_file final : public vm_from_files {
         return ok;
       all += std::to_string(file.id()) + "/";
     }
-    // Image names are cluster-wide, even where another tenant's image is invisible, so include the
-    // tenant.
+    // The names of temporary images are cluster-wide, so include the tenant.
     if (const auto owner = tenant_or_default(create_.spec().tenant()); owner != default_tenant)
       all += owner;
     // The same files give the same image name, so the result of an earlier attempt is reused.

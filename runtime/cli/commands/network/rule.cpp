@@ -77,11 +77,7 @@ constexpr std::array rule_flags{
         .name = "--deny",
         .help = "deny the traffic, even if other rules allow it; existing connections stay open"},
     tenant};
-constexpr std::array rule_delete_flags{flag_spec{.name = "--tenant",
-                                                 .value = "T",
-                                                 .help = "tenant name",
-                                                 .kind = completes::name,
-                                                 .by_default = "the one that has such a rule"}};
+constexpr std::array rule_delete_flags{which_tenant};
 constexpr std::array rule_list_flags{of_tenant, limit, after, stale};
 
 checked check_rule_name(const invocation& i) {

@@ -116,17 +116,36 @@ void cluster_objects::add_page(const pb::Answer& page) {
     };
   for (const auto& one : page.images().items()) {
     images_[one.name()] = &one;
-    if (!one.has_source() && !one.passing()) add({ref::IMAGE, {}, one.name()}, one);
+    if (one.has_source() || one.passing()) continue;
+    auto& added = add({ref::IMAGE, {}, one.name()}, one);
+    added.owner = one.tenant().empty() ? "*" : one.tenant();
+    added.image = &one;
+    namesakes_.emplace(object_id{ref::IMAGE, {}, one.name()}, added);
   }
   for (const auto& one : page.networks().items()) add({ref::NETWORK, {}, one.name()}, one);
   for (const auto& one : page.rules().items()) add({ref::RULE, one.to_tenant(), one.name()}, one);
   for (const auto& one : page.services().items())
     add({ref::SERVICE, one.tenant(), one.name()}, one);
-  for (const auto& one : page.policies().items())
-    add({ref::POLICY, {}, one.name()}, one).lacks_secrets = one.lacks_secrets();
+  for (const auto& one : page.policies().items()) {
+    auto& added = add({ref::POLICY, {}, one.name()}, one);
+    added.owner = one.tenant();
+    added.lacks_secrets = one.lacks_secrets();
+    namesakes_.emplace(object_id{ref::POLICY, {}, one.name()}, added);
+  }
   for (const auto& one : page.quotas().items()) add({ref::QUOTA, {}, one.tenant()}, one);
   for (const auto& user : page.access().items())
     for (const auto& grant : user.grants()) add({ref::GRANT, grant.tenant(), user.name()}, grant);
+}
+
+std::vector<object_id> cluster_objects::choose_namesakes(
+    const std::function<namesake_rank(const object_id&, const existing_object&)>& rank_of) {
+  std::vector<object_id> others;
+  for (const auto& [id, object] : namesakes_) all_.erase(id);
+  for (const auto rank : {namesake_rank::meant, namesake_rank::possible})
+    for (const auto& [id, object] : namesakes_)
+      if (rank_of(id, object) == rank && !all_.emplace(id, object).second)
+        others.push_back({id.kind, object.owner, id.name});
+  return others;
 }
 
 const existing_object* cluster_objects::find(const object_id& id) const {

@@ -23,7 +23,12 @@ struct existing_object {
   std::function<settings()> values;
   const pb::Vm* vm = nullptr;  // the VM itself, or the VM that has the disk
   bool lacks_secrets = false;  // for a policy
+  std::string owner = {};      // the tenant of an image or a policy, or "*"
+  const pb::Image* image = nullptr;
 };
+
+/// How well an image or a policy suits the name by which a stack knows it.
+enum class namesake_rank : std::uint8_t { unrelated, possible, meant };
 
 class cluster_objects {
  public:
@@ -33,6 +38,11 @@ class cluster_objects {
   [[nodiscard]] task::step start(std::uint32_t timeout_ms,
                                  const stack_definition* only_for = nullptr);
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r, std::size_t which);
+
+  /// A stack knows images and policies by their names alone. Keeps the best one for each name, and
+  /// returns the others, except the unrelated ones.
+  std::vector<object_id> choose_namesakes(
+      const std::function<namesake_rank(const object_id&, const existing_object&)>& rank_of);
 
   /// Omits snapshots, and the temporary VMs and images of restores.
   [[nodiscard]] const std::map<object_id, existing_object>& all() const noexcept { return all_; }
@@ -57,6 +67,7 @@ class cluster_objects {
   std::size_t answered_ = 0;
   std::vector<std::shared_ptr<const pb::Answer>> pages_;
   std::map<object_id, existing_object> all_;
+  std::multimap<object_id, existing_object> namesakes_;  // all images and policies
   std::map<std::string, const pb::Image*> images_;
   node_names nodes_;
   pb::Caller caller_;

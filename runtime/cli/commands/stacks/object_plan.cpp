@@ -128,6 +128,8 @@ tl::expected<invocation, error> object_plan::resolved(object_id target, std::str
   if (command.starts_with("disk ")) target.kind = pb::ObjectRef::DISK;  // also a VM's own
   auto out = command_for(command, target, values);
   if (!out) return out;
+  if (existing != nullptr && !existing->owner.empty() && command != section_of(id.kind).create)
+    out->flags["--tenant"] = {existing->owner};
   return resolve_node_names(context.cluster.nodes(), *out).map([&] { return std::move(*out); });
 }
 
@@ -220,6 +222,8 @@ build::checked object_plan::check_owner() {
   command.set_stack(stack);
   command.set_if_revision(*revision_);
   *command.mutable_stack_adopt()->mutable_object() = change.object();
+  if (!existing->owner.empty())
+    command.mutable_stack_adopt()->mutable_object()->set_tenant(existing->owner);
   command.mutable_stack_adopt()->set_from(owner);
   context.plan.stages[{plan_phase::adopt}].push_back(
       {.about = id,

@@ -95,7 +95,7 @@ build::checked plan_disk(object_plan& disk) {
 /// The checksum identifies an image, wherever it came from, and its pool applies only when it is
 /// added. Leaves only the other differences in the change.
 void ignore_origin_of_image(object_plan& image) {
-  const auto& stored = *image.context.cluster.image(image.id.name);
+  const auto& stored = *image.existing->image;
   const auto wanted = value_in(image.wanted, "sha256") + value_in(image.wanted, "sha512");
   const bool is_same =
       wanted == hex_encode(stored.checksum()) || wanted == hex_encode(stored.files(0).hash());

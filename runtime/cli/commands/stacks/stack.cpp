@@ -10,6 +10,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/stacks/create_only.hpp"
+#include "runtime/cli/commands/stacks/object_plan.hpp"
 #include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/stacks/plan_runner.hpp"
 #include "runtime/cli/commands/stacks/stack_views.hpp"
@@ -112,6 +113,26 @@ void resolve_stack_name(stack_definition& stack, const cluster_objects& cluster)
   stack.stack = is_global && (is_in_use(plain) || !is_in_use(prefixed)) ? plain : prefixed;
 }
 
+/// Another tenant's image or policy is no concern of a stack that does not own it.
+void choose_objects_of(const stack_definition& stack, cluster_objects& cluster) {
+  std::map<object_id, std::string> owners;
+  for (const auto& one : stack.objects)
+    if (one.id.kind == pb::ObjectRef::IMAGE || one.id.kind == pb::ObjectRef::POLICY)
+      owners[one.id] = one.is->values.contains("tenant")
+                           ? value_in(one.is->values, "tenant")
+                           : section_of(one.id.kind).key("tenant")->by_default;
+  cluster.choose_namesakes([&](const object_id& id, const existing_object& object) {
+    const auto wanted = owners.find(id);
+    if (wanted == owners.end())
+      return stack.owns(object.meta) ? namesake_rank::meant : namesake_rank::possible;
+    if (object.owner == wanted->second) return namesake_rank::meant;
+    const bool is_in_the_way = object.owner == "*" || wanted->second == "*";
+    return is_in_the_way || (!stack.stack.empty() && stack.owns(object.meta))
+               ? namesake_rank::possible
+               : namesake_rank::unrelated;
+  });
+}
+
 tl::expected<plan_options, error> plan_options_of(const invocation& i,
                                                   const stack_definition& stack) {
   plan_options out{.prune = i.has("--prune"),
@@ -170,6 +191,7 @@ class stack_procedure final : public procedure {
         roles[0].tenant() != default_tenant)
       if (const auto ok = parse_input(roles[0].tenant()); !ok) return finish_with(ok.error());
     resolve_stack_name(stack_, cluster_);
+    choose_objects_of(stack_, cluster_);
     return after_check(creations_ ? creations_->start(now) : std::nullopt, now);
   }
 
@@ -544,6 +566,14 @@ class export_procedure final : public procedure {
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
     if (auto next = cluster_.on_reply(r, which)) return std::move(*next);
     const std::string tenant_name{tenant_or_default(filter_.tenant)};
+    const auto others = cluster_.choose_namesakes([&](const auto&, const existing_object& object) {
+      const bool is_meant = filter_.stack.empty() ? object.owner == tenant_name
+                                                  : object.meta.stack() == filter_.stack;
+      if (is_meant) return namesake_rank::meant;
+      return filter_.object && !filter_.tenant.empty() && object.owner != "*"
+                 ? namesake_rank::unrelated
+                 : namesake_rank::possible;
+    });
     if (const auto& id = filter_.object; id && cluster_.find(*id) == nullptr)
       return finish_with(
           make_error(errc::not_found,
@@ -560,6 +590,10 @@ class export_procedure final : public procedure {
       auto file = export_stack(cluster_, filter_, inv_.value("--format") == "json");
       auto end = finish_with(result_of_text(std::move(file.text)));
       for (const auto& text : file.omissions) end.note += (end.note.empty() ? "" : "; ") + text;
+      if (filter_.tenant.empty() && filter_.stack.empty() && !filter_.object)
+        for (const auto& id : others)
+          end.note += (end.note.empty() ? "" : "; ") + id.label() +
+                      " is omitted, because another tenant has that name too: use --tenant";
       if (filter_.tenant.empty() || filter_.tenant == default_tenant || !file.is_empty) return end;
       return finish_with(make_error(errc::not_found, "tenant " + build::quoted(filter_.tenant) +
                                                          " has no objects that you can see"));

@@ -171,11 +171,18 @@ class vm_creation final : public procedure {
     spec_ = *spec;
     pb::Query query;
     query.set_image_show(spec_.image());
+    query.set_tenant(std::string{tenant_or_default(spec_.tenant())});
     return send_one(request_for(query));
   }
 
   /// Enlarges the disk size inherited through --like if the image needs more, then creates the VM.
   task::step on_image(const command_result& got, task_clock now) {
+    // The image may be another tenant's.
+    if (got.failure.code == errc::not_found && !std::exchange(has_asked_all_tenants_, true)) {
+      pb::Query query;
+      query.set_image_show(spec_.image());
+      return send_one(request_for(query));
+    }
     template_image_deleted_ = got.failure.code == errc::not_found && !inv_.has("--image");
     auto spec = spec_;
     if (got.ok() && !inv_.has("--disk"))
@@ -241,6 +248,7 @@ class vm_creation final : public procedure {
   const operation_id op_;
   stage stage_ = stage::create;
   pb::VmSpec spec_;
+  bool has_asked_all_tenants_ = false;
   bool template_image_deleted_ = false;  // the image of the --like VM has been deleted
   command_result rejection_;
 };

@@ -224,8 +224,9 @@ void authorize_image_add(std::string_view tenant, permission_check& j) {
 }
 
 /// The command itself reports an image that the caller cannot see, as one that does not exist.
-void authorize_image(const tables& t, const std::string& name, permission_check& j) {
-  const auto* image = find_visible_image(t, name, j.has());
+void authorize_image(const tables& t, const std::string& name, std::string_view tenant,
+                     permission_check& j) {
+  const auto* image = image_named(std::get<image_table>(t.all), name, tenant, j.has());
   if (image != nullptr && !may_read(j.has(), *image, t.level()))
     j.require(pb::ROLE_OPERATOR, tenant_of(*image), "reading the " + image_label(*image));
 }
@@ -233,15 +234,16 @@ void authorize_image(const tables& t, const std::string& name, permission_check&
 /// A CD that is in a drive may stay there, and a restore leaves out those that it may not read.
 void authorize_images(const tables& t, const pb::Command& c, permission_check& j) {
   const auto& create = c.has_vm_check() ? c.vm_check().create() : c.vm_create();
-  authorize_image(
-      t, c.has_snapshot_restore() ? c.snapshot_restore().image() : create.spec().image(), j);
+  const auto& spec = create.spec();
+  authorize_image(t, c.snapshot_restore().image(), c.snapshot_restore().tenant(), j);
+  authorize_image(t, spec.image(), spec.tenant(), j);
   if (!create.has_restored())
-    for (const auto& name : create.spec().cdroms()) authorize_image(t, name, j);
+    for (const auto& name : spec.cdroms()) authorize_image(t, name, spec.tenant(), j);
   const auto& change = c.vm_set();
   const auto vm = t.vms_and_nodes.vm(tenant_or_default(change.tenant()), change.name());
   for (const auto& name : change.spec().cdroms())
     if (vm && std::ranges::count(vm->media(), name, &pb::Medium::image) == 0)
-      authorize_image(t, name, j);
+      authorize_image(t, name, change.tenant(), j);
 }
 
 }  // namespace
@@ -286,7 +288,8 @@ void vm_create(const tables& t, const pb::Command& c, permission_check& j) {
   authorize_settings(spec, j);
   // A clone boots the same host files as its source. An admin granted those to the source's tenant
   // only.
-  const auto* image = std::get<image_table>(t.all).find(spec.image());
+  const auto* image = image_named(std::get<image_table>(t.all), spec.image(), tenant,
+                                  t.level() >= tenant_names_level ? j.has() : permissions{});
   if (image != nullptr && sees(j.has(), *image) && tenant_of(*image) != tenant &&
       !(image->source().kernel().empty() && image->source().initrd().empty()))
     j.require(pb::ROLE_ADMIN, everywhere, "cloning another tenant's VM that uses --kernel");
@@ -362,9 +365,8 @@ void image_add(const tables& t, const pb::Command& c, permission_check& j) {
 
 void image_delete(const tables& t, const pb::Command& c, permission_check& j) {
   j.require_in_any_tenant(pb::ROLE_OPERATOR, "`image delete`");
-  const auto* image = std::get<image_table>(t.all).find(c.image_delete());
-  if (image != nullptr && sees(j.has(), *image))
-    j.require(pb::ROLE_OPERATOR, tenant_of(*image), "`image delete`");
+  if (const auto image = find_image(t, c.image_delete(), c.tenant(), j.has()))
+    j.require(pb::ROLE_OPERATOR, tenant_of(**image), "`image delete`");
 }
 
 void service_change(const tables& t, const pb::Command& c, permission_check& j) {
@@ -387,8 +389,8 @@ void rule_create(const tables& t, const pb::Command& c, permission_check& j) {
 
 void rule_delete(const tables& t, const pb::Command& c, permission_check& j) {
   j.require_in_any_tenant(pb::ROLE_OPERATOR, "`rule delete`");
-  if (const auto rules = rules_to_delete(t, c, j.has()); rules.size() == 1)
-    j.require(pb::ROLE_OPERATOR, rules[0]->to_tenant(), "`rule delete`");
+  if (const auto rule = rule_to_delete(t, c, j.has()))
+    j.require(pb::ROLE_OPERATOR, (*rule)->to_tenant(), "`rule delete`");
 }
 
 // ---------------------------------------------------------------- queries

@@ -13,6 +13,8 @@
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/describe/events.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/tables/permissions_view.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -151,22 +153,21 @@ command_summary image_summary(const pb::Image& image, std::uint64_t node) {
 // Callers can see their own events, so the event must not reveal the tenant of an object that is
 // hidden from the caller.
 command_summary image_summary_by_name(const machine::tables& t, const std::string& name) {
-  const auto* image = std::get<image_table>(t.all).find(name);
-  if (image != nullptr && sees(t.caller_permissions, *image)) return image_summary(*image, 0);
+  if (const auto image = find_image(t, name, t.scratch.tenant(), t.caller_permissions))
+    return image_summary(**image, 0);
   return {.about = {"image", {}, name}};
 }
 
 command_summary rule_deletion_summary(const machine::tables& t, const pb::Command& c) {
-  const auto rules = rules_to_delete(t, c, t.caller_permissions);
-  return {.about = {"rule", rules.size() == 1 ? rules[0]->to_tenant() : std::string_view{},
-                    c.rule_delete()}};
+  const auto rule = rule_to_delete(t, c, t.caller_permissions);
+  return {.about = {"rule", rule ? (*rule)->to_tenant() : std::string_view{}, c.rule_delete()}};
 }
 
 command_summary policy_summary_by_name(const machine::tables& t, const std::string& name,
                                        std::uint64_t variant = 0) {
-  const auto* policy = std::get<policy_table>(t.all).find(name);
-  const bool is_visible = policy != nullptr && t.caller_permissions.sees(policy->tenant());
-  return {.about = {"policy", is_visible ? tenant_or_none(policy->tenant()) : "", name},
+  const auto* policy =
+      find_policy(t, name, t.scratch.tenant(), t.caller_permissions).value_or(nullptr);
+  return {.about = {"policy", policy != nullptr ? tenant_or_none(policy->tenant()) : "", name},
           .n = {0, variant}};
 }
 

@@ -158,7 +158,7 @@ problem_list problem_search::run() {
 }
 
 std::string problem_search::subject::text() const {
-  return tenant == default_tenant ? name : tenant + "/" + name;
+  return tenant.empty() || tenant == default_tenant ? name : tenant + "/" + name;
 }
 
 pb::Alert& problem_search::add(const alert_kind& kind, const std::string& key, const subject& about,
@@ -347,7 +347,7 @@ void problem_search::check_images() {
       for (const auto& file : image.files()) damaged_files_[file.hash()] = image.name();
     for (const auto& file : image.files())
       if (!file.damaged_on().empty())
-        add(alert_kinds::image_damaged, "image/" + image.name(), about,
+        add(alert_kinds::image_damaged, "image/" + key_of_image(image), about,
             {(image.has_source() ? "snapshot " : "image ") + image.name() + " is damaged on node " +
                  names_(file.damaged_on(0)),
              "unless another node has an intact copy, delete it and make it again"});

@@ -73,7 +73,7 @@ void problem_search::check_lost_images() {
     if (image.has_source())
       ++snapshots.try_emplace(image.source().tenant(), image.name(), 0).first->second.second;
     else
-      add(alert_kinds::image_lost, "image/" + image.name() + "/lost",
+      add(alert_kinds::image_lost, "image/" + key_of_image(image) + "/lost",
           {image.tenant(), image.name()},
           {"image " + image.name() + " is on no node",
            "add the same file again with `image add " + image.name() +

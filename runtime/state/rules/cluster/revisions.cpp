@@ -11,6 +11,8 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -52,22 +54,23 @@ std::optional<object_ref> vm_or_disk_changed_by(const pb::Command& c) {
 /// Returns nothing if the command is not about one object that has a revision.
 std::optional<object_ref> object_changed_by(const machine::tables& t, const pb::Command& c) {
   if (c.has_stack_adopt()) return c.stack_adopt().object();
-  if (c.has_image_delete()) return ref_to(object_ref::IMAGE, c.image_delete());
+  if (c.has_image_delete()) return ref_to(object_ref::IMAGE, c.image_delete(), c.tenant());
   if (c.has_network_create()) return ref_to(object_ref::NETWORK, c.network_create().name());
   if (c.has_network_set()) return ref_to(object_ref::NETWORK, c.network_set().network().name());
   if (c.has_network_delete()) return ref_to(object_ref::NETWORK, c.network_delete());
   if (c.has_rule_create())
     return ref_to(object_ref::RULE, c.rule_create().name(), c.rule_create().to_tenant());
   if (c.has_rule_delete()) {
-    const auto rules = rules_to_delete(t, c, t.caller_permissions);
-    return ref_to(object_ref::RULE, c.rule_delete(), rules.empty() ? "~" : rules[0]->to_tenant());
+    const auto rule = rule_to_delete(t, c, t.caller_permissions);
+    return ref_to(object_ref::RULE, c.rule_delete(), rule ? (*rule)->to_tenant() : "~");
   }
   if (c.has_service_create()) return ref_in_tenant(object_ref::SERVICE, c.service_create());
   if (c.has_service_set()) return ref_in_tenant(object_ref::SERVICE, c.service_set());
   if (c.has_service_delete()) return ref_in_tenant(object_ref::SERVICE, c.service_delete());
-  if (c.has_policy_create()) return ref_to(object_ref::POLICY, c.policy_create().policy().name());
-  if (c.has_policy_set()) return ref_to(object_ref::POLICY, c.policy_set().policy().name());
-  if (c.has_policy_delete()) return ref_to(object_ref::POLICY, c.policy_delete());
+  if (c.has_policy_create()) return ref_in_tenant(object_ref::POLICY, c.policy_create().policy());
+  if (c.has_policy_set())
+    return ref_to(object_ref::POLICY, c.policy_set().policy().name(), c.tenant());
+  if (c.has_policy_delete()) return ref_to(object_ref::POLICY, c.policy_delete(), c.tenant());
   if (c.has_quota_set()) return ref_to(object_ref::QUOTA, c.quota_set().quota().tenant());
   if (c.has_quota_delete()) return ref_to(object_ref::QUOTA, c.quota_delete());
   if (const auto& set = c.access_set(); !set.tenant().empty() && !set.forget())
@@ -89,11 +92,17 @@ void with_object(const machine::tables& t, const object_ref& ref, F&& f) {
   const auto& name = ref.name();
   const auto key = disk_key(ref.tenant(), name);
   const auto kind = ref.kind();
-  if (kind == object_ref::IMAGE) return in_table(std::get<image_table>(t.all), name);
+  // Earlier rules also found the objects that the caller cannot see.
+  const auto caller = t.level() >= tenant_names_level ? t.caller_permissions : permissions{};
+  if (const auto image = find_image(t, name, ref.tenant(), caller);
+      image && kind == object_ref::IMAGE)
+    return in_table(std::get<image_table>(t.all), key_of_image(**image));
   if (const auto* rule = kind == object_ref::RULE ? find_rule(t, ref.tenant(), name) : nullptr)
     return in_table(std::get<rule_table>(t.all), key_of_rule(*rule));
   if (kind == object_ref::SERVICE) return in_table(std::get<service_table>(t.all), key);
-  if (kind == object_ref::POLICY) return in_table(std::get<policy_table>(t.all), name);
+  if (const auto policy = find_policy(t, name, ref.tenant(), caller);
+      policy && kind == object_ref::POLICY)
+    return in_table(std::get<policy_table>(t.all), key_of_policy(**policy));
   if (kind == object_ref::QUOTA) return in_table(std::get<quota_table>(t.all), name);
   if (auto network = kind == object_ref::NETWORK ? network_of(t, name) : std::nullopt)
     return f(*network, [&](machine::tables& to) { std::get<network_table>(to.all).put(*network); });
@@ -147,18 +156,18 @@ bool may_use_stack(const machine::tables& t, const pb::Command& c) {
 void authorize_adoption(const machine::tables& t, const pb::Command& c, permission_check& j) {
   constexpr std::string_view what = "--adopt";
   const auto& ref = c.stack_adopt().object();
-  const auto* image = std::get<image_table>(t.all).find(ref.name());
+  const auto* image = find_image(t, ref.name(), ref.tenant(), j.has()).value_or(nullptr);
   const auto* rule = find_rule(t, ref.tenant(), ref.name());
-  const auto* policy = std::get<policy_table>(t.all).find(ref.name());
+  const auto* policy = find_policy(t, ref.name(), ref.tenant(), j.has()).value_or(nullptr);
   const auto kind = ref.kind();
   if (kind == object_ref::VM || kind == object_ref::DISK || kind == object_ref::SERVICE)
     return j.require(pb::ROLE_OPERATOR, ref.tenant(), what);
   if (kind == object_ref::GRANT) return j.require(pb::ROLE_ADMIN, ref.tenant(), what);
-  if (kind == object_ref::IMAGE && image != nullptr && sees(j.has(), *image))
+  if (kind == object_ref::IMAGE && image != nullptr)
     return j.require(pb::ROLE_OPERATOR, tenant_of(*image), what);
   if (kind == object_ref::RULE && rule != nullptr && j.has().sees(rule->to_tenant()))
     return j.require(pb::ROLE_OPERATOR, rule->to_tenant(), what);
-  if (kind == object_ref::POLICY && policy != nullptr && j.has().sees(policy->tenant()))
+  if (kind == object_ref::POLICY && policy != nullptr)
     return j.require(policy->url().empty() ? pb::ROLE_OPERATOR : pb::ROLE_ADMIN, policy->tenant(),
                      what);
   j.require(pb::ROLE_ADMIN, everywhere, what);

@@ -11,6 +11,7 @@
 #include "runtime/model/spec_fields.hpp"
 #include "runtime/state/rules/access/sso.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -191,8 +192,10 @@ std::unique_ptr<Message> settings_changed_by(const machine::tables& t, const pb:
       return settings_in(std::get<service_table>(t.all).find(
           std::string{tenant_or_default(c.service_set().tenant())} + "/" + c.service_set().name()));
     case cmd::kPolicySet:
-      return settings_in(std::get<policy_table>(t.all).find(c.policy_set().policy().name()),
-                         pb::Policy::kCreatedMsFieldNumber - 1);
+      return settings_in(
+          find_policy(t, c.policy_set().policy().name(), c.tenant(), t.caller_permissions)
+              .value_or(nullptr),
+          pb::Policy::kCreatedMsFieldNumber - 1);
     default:
       return nullptr;
   }

@@ -68,7 +68,7 @@ std::string backup_view::exposition() const {
     std::string lines;
     covers.items.for_each([&](const coverage_table::rows::item& i) {
       const pb::Cover& row = *i.message;
-      const auto* policy = policies.items.find(std::string_view{row.policy()});
+      const auto* policy = policies.items.find(std::string_view{policy_key_of(row)});
       const auto value = family.value(row);
       if (!value || row.vm_id() == 0 || policy->message->action() != family.action) return;
       // All label values consist of DNS labels, so nothing has to be escaped.

@@ -34,6 +34,7 @@
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/tpm_and_windows.hpp"
 #include "runtime/state/rules/vm/warm.hpp"
+#include "runtime/state/tables/namesakes.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
 namespace blixard::state {
@@ -87,7 +88,7 @@ std::set<vm_id> vms_using_image(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
   for (const auto& file : image.files())
     add_all(out, all.by<image_index>().written_from_base(file.hash()));
-  add_all(out, all.by<image_index>().in_drive(image.name()));
+  add_all(out, all.by<image_index>().in_drive(image));
   return out;
 }
 
@@ -161,7 +162,7 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   pb::Image image = request.image();
   image.clear_used_by();
   if (!is_valid_image(image, answer)) return;
-  const auto* old = table().find(image.name());
+  const auto* old = image_in_the_way(*this, image);
   const auto same = [](const pb::ImageFile& a, const pb::ImageFile& b) {
     return a.hash() == b.hash() && a.disk() == b.disk();
   };
@@ -277,7 +278,7 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
   auto& files = *out.mutable_files();
   table().items().for_each([&](const image_table::item& i) {
     const pb::Image& other = *i.message;
-    if (other.passing() || other.name() == image.name()) return;
+    if (other.passing() || &other == &image) return;
     const auto is_shared = [&](const pb::ImageFile& file) {
       return std::ranges::any_of(other.files(), [&](const pb::ImageFile& f) {
         return f.hash() == file.hash() && !f.nodes().empty();
@@ -289,8 +290,14 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
 }
 
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
-  const auto* old = find_visible_image(tables, name, tables.caller_permissions);
-  if (old == nullptr) return refuse_unknown_image(level(), name, answer);
+  const auto& owner = tables.scratch.tenant();
+  const auto found = find_image(tables, name, owner, tables.caller_permissions);
+  if (!found) return refuse(answer, found.error().code, found.error().message, found.error().hint);
+  const auto* old = *found;
+  if (level() >= tenant_names_level && !owner.empty() && tenant_of(*old) != owner)
+    return refuse(answer, errc::not_found,
+                  image_label(*old) + " is shared, and does not belong to tenant " + quote(owner),
+                  "omit --tenant to delete it");
   if (!check_not_in_drive(*this, *old, answer)) return;
   if (is_damaged(*old))  // nothing else would let these VMs use their disks again
     for (const auto id : waiting_for(vms_and_nodes, *old))
@@ -331,7 +338,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
                       ? "attach it to a stopped VM and start that VM, or delete the disk"
                       : "delete the disk first");
   emit_deletion_event(*this);
-  table().erase(name);
+  table().erase(key_of_image(*old));
   answer.mutable_done();
 }
 
@@ -351,26 +358,14 @@ std::string image_commands::detached_disk_waiting_for(const pb::Image& image) co
   return found;
 }
 
-void show_image(const machine::tables& t, const std::string& name, const permissions& caller,
-                pb::Answer& out) {
-  const auto* image = find_visible_image(t, name, caller);
-  if (image == nullptr) return refuse_unknown_image(limits::level, name, out);
-  *out.mutable_images()->add_items() = shown(t, *image, caller);
+void show_image(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
+  const auto caller = t.permissions_of(query.who());
+  const auto image = find_image(t, query.image_show(), query.tenant(), caller);
+  if (!image) return refuse(out, image.error().code, image.error().message, image.error().hint);
+  *out.mutable_images()->add_items() = shown(t, **image, caller);
 }
 
 }  // namespace
-
-const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
-                                    const permissions& caller) {
-  const auto* image = images(t).find(name);
-  return image != nullptr && sees(caller, *image) ? image : nullptr;
-}
-
-const pb::Image* find_readable_image(const command_context& w, std::string_view name) {
-  const auto& caller = w.tables.caller_permissions;
-  const auto* image = find_visible_image(w.tables, name, caller);
-  return image != nullptr && may_read(caller, *image, w.level()) ? image : nullptr;
-}
 
 void warn_of_suspect_base(const machine::tables& t, const permissions& caller, pb::Answer& answer) {
   if (answer.vm().disks().empty()) return;
@@ -379,7 +374,8 @@ void warn_of_suspect_base(const machine::tables& t, const permissions& caller, p
   const auto is_base = [&](const pb::Image& image) {
     return image.files(0).hash() == disk.base() && sees(caller, image);
   };
-  const auto* base = images(t).find(answer.vm().spec().image());
+  const auto& spec = answer.vm().spec();
+  const auto* base = image_named(images(t), spec.image(), spec.tenant());
   if (base == nullptr || !is_base(*base)) {  // a rollback does not change the spec
     base = nullptr;
     images(t).items().for_each([&](const image_table::item& i) {
@@ -393,13 +389,6 @@ void warn_of_suspect_base(const machine::tables& t, const permissions& caller, p
 
 std::string image_label(const pb::Image& image) {
   return (image.has_source() ? "snapshot " : "image ") + quote(image.name());
-}
-
-void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer) {
-  if (level >= codes_level && name.find('@') != std::string_view::npos)
-    refuse(answer, errc::not_found, "there is no snapshot " + quote(name), "see `snapshot list`");
-  else
-    refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
 }
 
 std::vector<std::string> snapshots_awaited_by_drain(const inventory& in,
@@ -493,13 +482,13 @@ bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* 
   if (spec.image().empty()) return true;
   const auto* image = pending_image != nullptr
                           ? pending_image
-                          : find_visible_image(w.tables, spec.image(), w.tables.caller_permissions);
+                          : find_readable_image(w, spec.image(), spec.tenant());
   const auto reject = [&](errc code, std::string why, std::string hint) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
   };
   if (image == nullptr) {
-    refuse_unknown_image(w.level(), spec.image(), answer);
+    refuse_image_for_vm(w, spec.image(), answer);
     return false;
   }
   if (!check_not_taken(w, *image, answer) ||
@@ -595,7 +584,10 @@ void set_base_image(pb::Disk& disk, const pb::ImageFile& file) {
 }
 
 void replace_missing_bases(const command_context& w, pb::Vm& vm) {
-  const auto* own = images(w.tables).find(vm.spec().image());
+  const auto* own = image_named(images(w.tables), vm.spec().image(), vm.spec().tenant());
+  // Nobody is asked here, and a restored VM's spec can name any image.
+  if (own != nullptr && w.level() >= data_flows_level && !is_for_tenant(*own, vm.spec().tenant()))
+    own = nullptr;
   // An image that is newer than the VM only has the name of the VM's image.
   if (own != nullptr && w.level() >= snapshot_identity_level &&
       own->created_index() > vm.created_index())
@@ -625,7 +617,7 @@ node_id node_preferring_image(const command_context& w, const pb::Vm& vm,
   if (const auto warm = node_for_warm_start(w, vm, decision, options)) return warm;
   const node_id best{decision.node()};
   const auto strategy = vm.spec().placement().strategy();
-  const auto* image = images(w.tables).find(vm.spec().image());
+  const auto* image = image_named(images(w.tables), vm.spec().image(), vm.spec().tenant());
   // A restored backup becomes the disk where it was fetched, and would have to be copied elsewhere.
   if (image != nullptr && kind_of_file(image->files(0).hash()) == file_kind::restored &&
       options.locations.empty())
@@ -668,22 +660,20 @@ const rule_set& image_rules() {
                    {c::kSnapshotRestoreFieldNumber, 1, proposer::client, size_check::not_needed,
                     replica_effect::rollback, data_flow::from_images, needs::tenant_operator,
                     run<&c::snapshot_restore, restore_snapshot>}},
-      .queries = {{.field = q::kImageShowFieldNumber,
-                   .needs = needs::any_role,
-                   .answer = reply_filtered<&q::image_show, show_image>},
-                  {.field = q::kImageListFieldNumber,
-                   .needs = needs::any_role,
-                   .list = [](const machine::tables& t, const q& query,
-                              const list_options& options) -> std::unique_ptr<listing> {
-                     return std::make_unique<named_listing<image_table, pb::ImageItems>>(
-                         pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
-                         query.image_list().after(),
-                         [vms = t.vms_and_nodes.vms(),
-                          caller = options.caller_permissions](const auto& i) {
-                           if (!sees(caller, *i.message)) return std::string{};
-                           return with_source_status(vms, *i.message).SerializeAsString();
-                         });
-                   }}}};
+      .queries = {
+          {.field = q::kImageShowFieldNumber, .needs = needs::any_role, .answer = show_image},
+          {.field = q::kImageListFieldNumber,
+           .needs = needs::any_role,
+           .list = [](const machine::tables& t, const q& query,
+                      const list_options& options) -> std::unique_ptr<listing> {
+             return std::make_unique<named_listing<image_table, pb::ImageItems>>(
+                 pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
+                 after_all_namesakes(query.image_list().after()),
+                 [vms = t.vms_and_nodes.vms(), caller = options.caller_permissions](const auto& i) {
+                   if (!sees(caller, *i.message)) return std::string{};
+                   return with_source_status(vms, *i.message).SerializeAsString();
+                 });
+           }}}};
   return all;
 }
 

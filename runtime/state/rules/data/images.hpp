@@ -15,15 +15,11 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/data/image_names.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
 
-/// Returns null if the image does not exist or the caller may not see it.
-[[nodiscard]] const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
-                                                  const permissions& caller);
-/// Returns null if the image does not exist or the command's caller may not read it.
-[[nodiscard]] const pb::Image* find_readable_image(const command_context& w, std::string_view name);
 /// Adds a warning if the disks of the answer's VM have yet to be created from a suspect snapshot
 /// (messages/domain/provenance.hpp). Takes O(images) for a VM that awaits a rollback.
 void warn_of_suspect_base(const machine::tables& t, const permissions& caller, pb::Answer& answer);
@@ -36,7 +32,6 @@ void warn_of_suspect_base(const machine::tables& t, const permissions& caller, p
 /// Returns false and sets the error in `answer` if no member has the image's files.
 [[nodiscard]] bool check_not_lost(const command_context& w, const pb::Image& image,
                                   pb::Answer& answer);
-void refuse_unknown_image(std::uint32_t level, std::string_view name, pb::Answer& answer);
 
 /// Returns the snapshots on a draining node that other nodes have yet to fetch. Takes O(images).
 [[nodiscard]] std::vector<std::string> snapshots_awaited_by_drain(const inventory& in,

@@ -19,6 +19,7 @@
 #include "runtime/state/rules/standby/standby.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/namesakes.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
 namespace blixard::state {
@@ -53,16 +54,12 @@ constexpr std::array settable{P::kLabelsFieldNumber,        P::kVmsFieldNumber,
 policy_table& policy_rows(const command_context& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const command_context& w) { return std::get<target_table>(w.tables.all); }
 
-/// Returns null if the policy does not exist or the caller may not see it.
-const P* find_visible_policy(const machine::tables& t, std::string_view name,
-                             const permissions& caller) {
-  const auto* policy = std::get<policy_table>(t.all).find(name);
-  return policy != nullptr && caller.sees(policy->tenant()) ? policy : nullptr;
-}
-
-void refuse_no_policy(pb::Answer& answer, std::string_view name) {
-  const auto why = no_such_policy(name);
-  refuse(answer, why.code, why.message, why.hint);
+/// Returns null and sets the error in `answer` unless the command means exactly one policy.
+const P* policy_of_command(const command_context& w, std::string_view name, pb::Answer& answer) {
+  const auto found =
+      find_policy(w.tables, name, w.tables.scratch.tenant(), w.tables.caller_permissions);
+  if (!found) refuse(answer, found.error().code, found.error().message, found.error().hint);
+  return found.value_or(nullptr);
 }
 
 bool policy_change_sets(const pb::PolicySet& change, int field) {
@@ -89,10 +86,10 @@ void authorize_policy_create(const machine::tables& t, const pb::Command& c, per
   if (c.policy_create().policy().action() == P::BACKUP) require_target_role(j);
 }
 
-void authorize_named_policy(const machine::tables& t, const std::string& name,
+void authorize_named_policy(const machine::tables& t, const pb::Command& c, const std::string& name,
                             std::string_view what, permission_check& j) {
   j.require_in_any_tenant(pb::ROLE_OPERATOR, what);
-  if (const auto* policy = find_visible_policy(t, name, j.has())) {
+  if (const auto* policy = find_policy(t, name, c.tenant(), j.has()).value_or(nullptr)) {
     require_standby_role(*policy, j);
     require_policy_role(*policy, what, j);
   }
@@ -100,7 +97,7 @@ void authorize_named_policy(const machine::tables& t, const std::string& name,
 
 void authorize_policy_set(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& change = c.policy_set();
-  authorize_named_policy(t, change.policy().name(), "`policy set`", j);
+  authorize_named_policy(t, c, change.policy().name(), "`policy set`", j);
   if (policy_change_sets(change, P::kUrlFieldNumber) || !change.secrets().empty() ||
       (t.level() >= policy_checks_level && change.emptied()))
     require_target_role(j);
@@ -109,7 +106,7 @@ void authorize_policy_set(const machine::tables& t, const pb::Command& c, permis
 }
 
 void authorize_policy_delete(const machine::tables& t, const pb::Command& c, permission_check& j) {
-  authorize_named_policy(t, c.policy_delete(), "`policy delete`", j);
+  authorize_named_policy(t, c, c.policy_delete(), "`policy delete`", j);
 }
 
 void authorize_policy_run(const machine::tables& t, const pb::Command& c, permission_check& j) {
@@ -117,7 +114,7 @@ void authorize_policy_run(const machine::tables& t, const pb::Command& c, permis
   if (!run.vm().empty())
     return j.require(pb::ROLE_OPERATOR, tenant_or_default(run.tenant()), "`backup run`");
   j.require_in_any_tenant(pb::ROLE_OPERATOR, "`policy run`");
-  if (const auto* policy = find_visible_policy(t, run.name(), j.has())) {
+  if (const auto* policy = find_policy(t, run.name(), c.tenant(), j.has()).value_or(nullptr)) {
     require_standby_role(*policy, j);
     j.require(pb::ROLE_OPERATOR, policy->tenant(), "`policy run`");
   }
@@ -282,9 +279,27 @@ bool check_policy_limits(const command_context& w, std::string_view tenant, pb::
          reject("the cluster", all.size(), by_admins);
 }
 
+/// Backups on a target carry their policy's name, and so do a standby's copies. Only admins of all
+/// tenants create those policies, so their names can stay cluster-wide.
+std::string key_for_new_policy(const command_context& w, const P& wanted) {
+  const bool is_cluster_wide = w.level() < tenant_names_level || wanted.tenant() == everywhere ||
+                               wanted.action() == P::BACKUP || is_following(wanted);
+  return is_cluster_wide ? "" : key_in_tenant(tenant_or_default(wanted.tenant()), wanted.name());
+}
+
+/// No VM may have two policies of one name.
+bool is_policy_name_taken(const command_context& w, const P& wanted, const std::string& key) {
+  const auto is_in_the_way = [&](const P& other) {
+    return other.key() == key || other.tenant() == tenant_or_default(wanted.tenant()) ||
+           other.tenant() == everywhere || wanted.tenant() == everywhere;
+  };
+  return !namesakes_in(policy_rows(w), wanted.name(), is_in_the_way).empty();
+}
+
 void create_policy(const command_context& w, const pb::PolicySet& request, pb::Answer& answer) {
   const auto& wanted = request.policy();
-  if (policy_rows(w).find(wanted.name()) != nullptr)
+  const auto key = key_for_new_policy(w, wanted);
+  if (is_policy_name_taken(w, wanted, key))
     return refuse(answer, errc::already_exists,
                   "policy " + quote(wanted.name()) + " already exists",
                   "choose another name, or see `help policy set`");
@@ -292,6 +307,7 @@ void create_policy(const command_context& w, const pb::PolicySet& request, pb::A
   P policy;
   copy_policy_fields(w, policy, wanted, settable);
   policy.set_name(wanted.name());
+  policy.set_key(key);
   policy.set_tenant(std::string{tenant_or_default(wanted.tenant())});
   policy.set_action(wanted.action());
   if (is_following(policy)) policy.set_followed_cluster(wanted.followed_cluster());
@@ -313,9 +329,9 @@ void forget_untried_tests(const command_context& w, const std::string& policy) {
 }
 
 void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answer& answer) {
-  const auto* old =
-      find_visible_policy(w.tables, change.policy().name(), w.tables.caller_permissions);
-  if (old == nullptr) return refuse_no_policy(answer, change.policy().name());
+  const auto* old = policy_of_command(w, change.policy().name(), answer);
+  if (old == nullptr) return;
+  const auto key = key_of_policy(*old);
   P policy = *old;
   copy_policy_fields(w, policy, change.policy(), change.fields());
   if (policy.url() != old->url()) policy.set_url_index(w.applied.value());
@@ -330,35 +346,36 @@ void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answe
   }
   const bool ends_tests = old->tests() && !policy.tests() && w.level() >= skipped_switches_level;
   store_policy(w, std::move(policy), change, answer);
-  if (ends_tests && answer.error() == 0) forget_untried_tests(w, change.policy().name());
+  if (ends_tests && answer.error() == 0) forget_untried_tests(w, key);
 }
 
 /// The policy's backups and snapshots are kept, and so are the secrets needed to read them.
 void delete_policy(const command_context& w, const std::string& name, pb::Answer& answer) {
-  const auto* policy = find_visible_policy(w.tables, name, w.tables.caller_permissions);
-  if (policy == nullptr) return refuse_no_policy(answer, name);
-  if (!copies_below(w.tables, name).empty())
+  const auto* policy = policy_of_command(w, name, answer);
+  if (policy == nullptr) return;
+  const auto policy_key = key_of_policy(*policy);
+  if (!copies_below(w.tables, policy_key).empty())
     return refuse(answer, errc::invalid_state, "policy " + quote(name) + " still has copies",
                   "pause it, and delete them with `policy clear " + name + "`");
-  target_rows(w).erase(own_secrets_key(*policy));
+  if (policy->key().empty()) target_rows(w).erase(own_secrets_key(*policy));
   auto& covers = std::get<coverage_table>(w.tables.all);
   std::vector<std::string> keys;
-  const auto first = cover_key(name, 0);
+  const auto first = cover_key(policy_key, 0);
   covers.items().for_each_from(std::string_view{first}, [&](const coverage_table::rows::item& i) {
-    if (i.message->policy() != name) return false;
+    if (policy_key_of(*i.message) != policy_key) return false;
     keys.push_back(i.message->key());
     return true;
   });
   for (const auto& key : keys) covers.erase(key);
   auto& runs = std::get<run_table>(w.tables.all);
   runs.frozen().items.for_each([&](const run_table::item& i) {
-    if (i.message->policy() != name) return;
+    if (policy_key_of(*i.message) != policy_key) return;
     pb::Run run = *i.message;
     run.set_cancelled(true);
     runs.put(std::move(run));
   });
   emit_deletion_event(w);
-  policy_rows(w).erase(name);
+  policy_rows(w).erase(policy_key);
   answer.mutable_done();
 }
 
@@ -421,8 +438,8 @@ void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answ
 
 void run_policy(const command_context& w, const pb::PolicyRun& request, pb::Answer& answer) {
   if (!request.vm().empty()) return run_for_vm(w, request, answer);
-  const auto* old = find_visible_policy(w.tables, request.name(), w.tables.caller_permissions);
-  if (old == nullptr) return refuse_no_policy(answer, request.name());
+  const auto* old = policy_of_command(w, request.name(), answer);
+  if (old == nullptr) return;
   if (lacks_secrets(target_rows(w), *old)) return refuse_without_secrets(answer, *old);
   if (w.level() >= standby_level && request.options().test() && !is_following(*old))
     return refuse(answer, errc::invalid_argument, "--test is only for --do follow",
@@ -465,8 +482,18 @@ const pb::BackupTarget* target_of_policy(const target_table& all, const pb::Poli
   return own != nullptr ? own : all.find(policy.url());
 }
 
-error no_such_policy(std::string_view name) {
-  return make_error(errc::not_found, "there is no policy " + quote(name), "see `policy list`");
+tl::expected<const pb::Policy*, error> find_policy(const machine::tables& t, std::string_view name,
+                                                   std::string_view tenant,
+                                                   const permissions& caller) {
+  const bool has_tenant = !tenant.empty() && t.level() >= tenant_names_level;
+  const auto found = namesakes_in(std::get<policy_table>(t.all), name, [&](const P& policy) {
+    return caller.sees(policy.tenant()) && (!has_tenant || policy.tenant() == tenant);
+  });
+  if (found.empty())
+    return tl::unexpected(
+        make_error(errc::not_found, "there is no policy " + quote(name), "see `policy list`"));
+  return one_of_namesakes(found, "policy " + quote(name),
+                          [](const P& policy) { return std::string_view{policy.tenant()}; });
 }
 
 const rule_set& policy_rules() {

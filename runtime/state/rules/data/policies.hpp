@@ -127,7 +127,12 @@ struct next_run {
 
 /// Returns the policy's tenant as events record it: empty for a policy of all tenants.
 [[nodiscard]] std::string_view tenant_of(const pb::Policy& policy) noexcept;
-[[nodiscard]] error no_such_policy(std::string_view name);
+/// Returns the one policy with that name that the caller sees; `tenant` may be empty. Errors:
+/// not_found, and invalid_argument if several other tenants than the default one have it.
+[[nodiscard]] tl::expected<const pb::Policy*, error> find_policy(const machine::tables& t,
+                                                                 std::string_view name,
+                                                                 std::string_view tenant,
+                                                                 const permissions& caller);
 [[nodiscard]] bool policy_selects(const pb::Policy& policy, const pb::Vm& vm);
 /// Returns true if the VM's disks are blank: no node has a replica yet, and none has an image.
 [[nodiscard]] bool has_no_disk_data(const pb::Vm& vm, std::uint32_t level) noexcept;

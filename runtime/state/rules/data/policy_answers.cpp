@@ -51,7 +51,7 @@ class policy_presenter {
         load_(t),
         names_(names_of(t.vms_and_nodes.inventory())) {
     std::get<run_table>(t.all).items().for_each([this](const run_table::item& i) {
-      runs_.emplace(cover_key(i.message->policy(), i.message->vm_id()), i.message.get());
+      runs_.emplace(cover_key(policy_key_of(*i.message), i.message->vm_id()), i.message.get());
     });
   }
 
@@ -92,9 +92,9 @@ class policy_presenter {
 
   [[nodiscard]] pb::Policy shown(const pb::Policy& policy) const {
     pb::Policy out = with_warnings(t_, policy);
-    *out.mutable_counts() = covers_.of(policy.name()).counts;
+    *out.mutable_counts() = covers_.of(key_of_policy(policy)).counts;
     out.set_lacks_secrets(lacks_secrets(std::get<target_table>(t_.all), policy));
-    if (const auto* row = covers_.find(cover_key(policy.name(), 0)))
+    if (const auto* row = covers_.find(cover_key(key_of_policy(policy), 0)))
       *out.mutable_state() = shown(policy, *row);
     return out;
   }
@@ -163,7 +163,7 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
     if (!caller.sees(policy.tenant())) return;
     if (!query.tenant().empty() && policy.tenant() != query.tenant()) return;
     auto& one = *list.add_items() = presenter.shown(policy);
-    for (const auto& key : covers.of(policy.name()).problem_rows) {
+    for (const auto& key : covers.of(key_of_policy(policy)).problem_rows) {
       if (one.covers_size() == listed_problems_max) break;
       *one.add_covers() = presenter.shown(policy, *covers.find(key));
     }
@@ -179,20 +179,18 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
 
 void show_policy(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                  pb::Answer& out) {
-  const auto* policy = std::get<policy_table>(t.all).find(query.name());
-  if (policy == nullptr || !caller.sees(policy->tenant())) {
-    const auto why = no_such_policy(query.name());
-    return refuse(out, why.code, why.message, why.hint);
-  }
+  const auto found = find_policy(t, query.name(), query.tenant(), caller);
+  if (!found) return refuse(out, found.error().code, found.error().message, found.error().hint);
+  const auto* policy = *found;
   const policy_presenter presenter{t, caller};
   auto& list = *out.mutable_policies();
   auto& one = *list.add_items() = presenter.shown(*policy);
   list.set_time_ms(query.time_ms());
   const auto page_size = query.limit() == 0 ? page_max : std::min(query.limit(), page_max);
-  const auto from = std::max(cover_key(policy->name(), 0), query.after()) + '\0';
+  const auto from = std::max(cover_key(key_of_policy(*policy), 0), query.after()) + '\0';
   std::get<coverage_table>(t.all).items().for_each_from(
       std::string_view{from}, [&](const coverage_table::rows::item& i) {
-        if (i.message->policy() != policy->name()) return false;
+        if (policy_key_of(*i.message) != key_of_policy(*policy)) return false;
         list.set_truncated(static_cast<std::uint32_t>(one.covers_size()) == page_size);
         if (list.truncated())
           list.set_next(one.covers().rbegin()->key());
@@ -208,7 +206,8 @@ void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& 
   const policy_presenter presenter{t, caller};
   policies.for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;
-    if (const auto* row = std::get<coverage_table>(t.all).find(cover_key(policy.name(), vm.id()))) {
+    if (const auto* row =
+            std::get<coverage_table>(t.all).find(cover_key(key_of_policy(policy), vm.id()))) {
       *vm.add_policies() = presenter.shown(policy, *row);
     } else if (is_power_policy(policy) && policy_selects(policy, vm)) {
       auto& only_name = *vm.add_policies();
@@ -223,12 +222,12 @@ backup_counts count_backups(const machine::tables& t) {
   const auto& covers = std::get<coverage_table>(t.all);
   std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;
-    const auto& n = covers.of(policy.name()).counts;
+    const auto& n = covers.of(key_of_policy(policy)).counts;
     if (policy.action() != pb::Policy::BACKUP) {
       out.policies_with_problems += n.late() != 0 ? 1 : 0;
       return;
     }
-    const auto* state = covers.find(cover_key(policy.name(), 0));
+    const auto* state = covers.find(cover_key(key_of_policy(policy), 0));
     if ((state != nullptr && status_of(*state) == pb::Cover::LATE) ||
         std::get<target_table>(t.all).find(policy.url()) == nullptr)
       ++out.policies_with_problems;

@@ -45,16 +45,16 @@ bool is_old_enough_for_backups(const pb::Vm& vm, std::int64_t now_ms) {
 void problem_search::check_policies() {
   in_.covers.items.for_each([&](const auto& i) {
     const pb::Cover& row = *i.message;
-    const auto* policy = row.has_followed() ? nullptr : in_.policies.find(row.policy());
+    const auto* policy = row.has_followed() ? nullptr : in_.policies.find(policy_key_of(row));
     if (policy == nullptr) return;
     check_rival(row);
-    if (row.vm_id() != 0) covered_[row.policy()].insert(row.vm());
+    if (row.vm_id() != 0) covered_[policy_key_of(row)].insert(row.vm());
     if (policy->paused()) return;
     is_power_policy(*policy) ? check_skipped_switch(row) : check_backup(*policy, row);
   });
   in_.policies.items().for_each([&](const auto& i) {
     if (!is_power_policy(*i.message)) return;
-    auto& selected = covered_[i.message->name()];
+    auto& selected = covered_[key_of_policy(*i.message)];
     in_.vms.for_each([&](const vm_ptr& vm) {
       if (policy_selects(*i.message, *vm)) selected.insert(vm->spec().name());
     });
@@ -73,8 +73,9 @@ void problem_search::check_backup(const pb::Policy& policy, const pb::Cover& row
       std::string{policy.action() == pb::Policy::SNAPSHOT ? "the snapshot of " : "the backup of "} +
       (row.vm_id() == 0 ? "the cluster state" : noun_of_vm(row.vm_id()) + " " + about.text()) +
       " by policy " + row.policy();
-  const auto fix = "remove the cause, then run `policy run " + row.policy() + "`";
-  const std::vector<std::string> again{"policy", "run", row.policy()};
+  const auto name = subject{std::string{tenant_of(policy)}, policy.name()}.text();
+  const auto fix = "remove the cause, then run `policy run " + name + "`";
+  const std::vector<std::string> again{"policy", "run", name};
   std::vector<std::string> test_again{"backup", "test", about.text()};
   auto test_text = "`backup test " + about.text();
   if (!policy.expect().empty()) {  // a manual test does not take that from the policy
@@ -124,14 +125,13 @@ void problem_search::check_waiting_run(const pb::Cover& row, const std::string& 
 
 void problem_search::check_skipped_switch(const pb::Cover& row) {
   const subject about{row.tenant(), row.vm()};
-  const std::string verb =
-      in_.policies.find(row.policy())->action() == pb::Policy::START ? "start" : "stop";
-  const auto* command = verb == "start" ? "`vm start " : "`vm stop ";
+  const bool starts = in_.policies.find(policy_key_of(row))->action() == pb::Policy::START;
+  const auto* command = starts ? "`vm start " : "`vm stop ";
   add(alert_kinds::policy_skipped, "skipped/" + row.key(), about,
       {"VM " + about.text() + " was " +
            describe::sentence_for(row.failure(), limits::level, names_),
        std::string{"run "} + command + about.text() + "`, which gives the details if it fails too",
-       {"vm", verb, about.text()}});
+       {"vm", starts ? "start" : "stop", about.text()}});
 }
 
 /// A tenant has one problem, which names its first few VMs. A paused policy counts for a day after
@@ -154,7 +154,7 @@ void problem_search::check_unprotected() {
     const auto backs_up = [&](const pb::Policy* policy) {
       if (!policy->paused()) return selects(policy);
       const auto* row =
-          in_.covers.items.find(std::string_view{cover_key(policy->name(), vm->id())});
+          in_.covers.items.find(std::string_view{cover_key(key_of_policy(*policy), vm->id())});
       return row != nullptr && now_ms_ - row->message->good_ms() < unprotected_after_ms;
     };
     if (!is_old_enough_for_backups(*vm, now_ms_) || !selects(&of_all) ||
@@ -177,27 +177,28 @@ void problem_search::check_unprotected() {
 
 void problem_search::check_policy(const pb::Policy& policy) {
   const subject about{policy.tenant() == everywhere ? "" : policy.tenant(), policy.name()};
-  const auto key = "policy/" + policy.name();
+  const auto key = "policy/" + key_of_policy(policy);
+  const auto name = about.text();
   if (policy.paused())
     add(alert_kinds::policy_paused, key + "/paused", about,
-        "policy " + policy.name() + " is paused" +
+        "policy " + name + " is paused" +
             (policy.action() == pb::Policy::BACKUP ? ", and takes no backups" : ""),
-        {advice_of({run_step({"policy", "set", policy.name(), "--resume"})})});
+        {advice_of({run_step({"policy", "set", name, "--resume"})})});
   if (policy.paused()) return;
   if (in_.known.has_leader && policy.next_ms() != 0 &&
       now_ms_ - policy.next_ms() > schedule_overdue_ms)
     add(alert_kinds::policy_skipped, key + "/overdue", about,
-        {"the leader has not begun the run of policy " + policy.name() + " that was due at " +
+        {"the leader has not begun the run of policy " + name + " that was due at " +
              format_utc(policy.next_ms()),
          "check the leader's clock and its log"});
   if (lacks_secrets(in_.targets, policy))
     add(alert_kinds::policy_broken, key + "/secrets", about,
-        {"policy " + policy.name() + " lacks the secrets of its target",
-         "run `policy set " + policy.name() + " --secrets FILE`"});
-  if (const auto what = unmatched_by(policy, covered_[policy.name()]); !what.empty())
+        {"policy " + name + " lacks the secrets of its target",
+         "run `policy set " + name + " --secrets FILE`"});
+  if (const auto what = unmatched_by(policy, covered_[key_of_policy(policy)]); !what.empty())
     add(alert_kinds::policy_broken, key + "/selection", about,
-        {"policy " + policy.name() + " matches " + what,
-         "correct its names, labels or tenant; see `policy show " + policy.name() + "`"});
+        {"policy " + name + " matches " + what,
+         "correct its names, labels or tenant; see `policy show " + name + "`"});
   in_.policies.items().for_each([&](const auto& i) {
     const auto& other = *i.message;
     if (policy.name() >= other.name() || !are_opposed(policy, other)) return;
@@ -207,13 +208,13 @@ void problem_search::check_policy(const pb::Policy& policy) {
     });
     if (share_a_vm)
       add(alert_kinds::policy_broken, key + "/clash", about,
-          {"policies " + policy.name() + " and " + other.name() +
+          {"policies " + name + " and " + other.name() +
                " start and stop the same VMs at the same time",
-           "change a time with `policy set " + policy.name() + " --at TIME`"});
+           "change a time with `policy set " + name + " --at TIME`"});
   });
   if (policy.zone_unknown())
     add(alert_kinds::policy_broken, key + "/zone", about,
-        {"policy " + policy.name() + " runs by UTC, because the leader does not know the zone " +
+        {"policy " + name + " runs by UTC, because the leader does not know the zone " +
              policy.zone(),
          "install tzdata on all hosts"});
 }

@@ -142,8 +142,8 @@ void put_test_result(const command_context& w, pb::Cover row, const pb::BackupTe
 class run_ending : command_context {
  public:
   run_ending(const command_context& w, pb::Run run) : command_context(w), run_(std::move(run)) {
-    const auto* policy = std::get<policy_table>(tables.all).find(run_.policy());
-    const auto* known = coverage_rows_of(w).find(cover_key(run_.policy(), run_.vm_id()));
+    const auto* policy = std::get<policy_table>(tables.all).find(policy_key_of(run_));
+    const auto* known = coverage_rows_of(w).find(cover_key(policy_key_of(run_), run_.vm_id()));
     // Meanwhile the VM may have lost its label, or the policy may have been deleted or given
     // another target.
     updates_row_ = known != nullptr && policy != nullptr && policy->url_index() < run_.id();
@@ -384,7 +384,7 @@ std::uint64_t node_for_vm(const inventory& in, const image_table& images, const 
         (injected(policy_bug::backup_of_old_replica) && is_up(replica.node())))
       return replica.node();
   if (!disk.copies().empty() || in.level < unstarted_backups_level) return 0;
-  const auto* image = images.find(vm.spec().image());
+  const auto* image = image_named(images, vm.spec().image(), vm.spec().tenant());
   if (image != nullptr && image->files(0).hash() == disk.base())
     for (const auto node : image->files(0).nodes())
       if (is_up(node)) return node;
@@ -427,7 +427,7 @@ next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_l
     out.waits = why;
     return out;
   };
-  out.policy = std::get<policy_table>(t.all).find(row.policy());
+  out.policy = std::get<policy_table>(t.all).find(policy_key_of(row));
   if (out.policy == nullptr) return out;
   const auto& url = out.policy->url();
   const bool is_asked = row.asked() != 0;
@@ -474,6 +474,7 @@ void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer
   run.set_node(next.node);
   run.set_incarnation(w.vms_and_nodes.node(node_id{next.node})->incarnation());
   run.set_policy(policy.name());
+  run.set_policy_key(policy.key());
   run.set_vm_id(row->vm_id());
   run.set_tenant(row->tenant());
   run.set_vm(row->vm());
@@ -541,7 +542,8 @@ bool withdraw_runs(const command_context& w, std::uint64_t index) {
   for (auto& row : requested) {
     run_rows(w).frozen().items.for_each([&](const run_table::item& i) {
       pb::Run run = *i.message;
-      if (cover_key(run.policy(), run.vm_id()) != row.key() || run.id() < index || run.is_owed())
+      if (cover_key(policy_key_of(run), run.vm_id()) != row.key() || run.id() < index ||
+          run.is_owed())
         return;
       run.set_cancelled(true);
       run_rows(w).put(std::move(run));
@@ -591,7 +593,8 @@ void record_test_result(const command_context& w, const pb::Task& task,
     return;
   std::vector<std::pair<std::string_view, pb::Cover>> rows;  // with their target URLs
   std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
-    const auto* known = coverage_rows_of(w).find(cover_key(i.message->name(), tested->id()));
+    const auto* known =
+        coverage_rows_of(w).find(cover_key(key_of_policy(*i.message), tested->id()));
     if (known != nullptr && i.message->action() == pb::Policy::BACKUP)
       rows.emplace_back(i.message->url(), *known);
   });

@@ -112,7 +112,7 @@ class sweeper : command_context {
     if (sweep_.after() == 0 && !is_power_policy(policy_)) update_row(nullptr, policy_.with_state());
     std::vector<vm_ptr> batch;
     if (performs_actions_ || !is_power_policy(policy_) ||
-        covers_.of(policy_.name()).counts.failing() != 0)
+        covers_.of(key_of_policy(policy_)).counts.failing() != 0)
       batch = next_vms();
     if (batch.size() < vms_of_a_sweep_max && policy_.action() == pb::Policy::BACKUP &&
         level() >= backup_coverage_level)
@@ -150,25 +150,27 @@ class sweeper : command_context {
       return batch;
     }
     const auto enough = ids->size() + vms_of_a_sweep_max;
-    covers_.items().for_each_from(std::string_view{cover_key(policy_.name(), first.value())},
-                                  [&](const coverage_table::rows::item& i) {
-                                    if (i.message->policy() != policy_.name()) return false;
-                                    ids->emplace_back(i.message->vm_id());
-                                    return ids->size() < enough;
-                                  });
+    covers_.items().for_each_from(
+        std::string_view{cover_key(key_of_policy(policy_), first.value())},
+        [&](const coverage_table::rows::item& i) {
+          if (policy_key_of(*i.message) != key_of_policy(policy_)) return false;
+          ids->emplace_back(i.message->vm_id());
+          return ids->size() < enough;
+        });
     std::ranges::sort(*ids);
     for (auto id = std::ranges::lower_bound(*ids, first);
          id != ids->end() && batch.size() < vms_of_a_sweep_max;
          id = std::upper_bound(id, ids->end(), *id))
       if (auto vm = vms_and_nodes.vm(*id);
           vm && (policy_selects(policy_, *vm) ||
-                 covers_.find(cover_key(policy_.name(), id->value())) != nullptr))
+                 covers_.find(cover_key(key_of_policy(policy_), id->value())) != nullptr))
         batch.push_back(std::move(vm));
     return batch;
   }
 
   void update_row(const pb::Vm* vm, bool is_selected) {
-    if (!is_selected) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
+    if (!is_selected)
+      return covers_.erase(cover_key(key_of_policy(policy_), vm != nullptr ? vm->id() : 0));
     auto row = coverage_row_for(*this, policy_, vm);
     forget_former_target(policy_, row);
     const bool chooses_test = performs_actions_ && (!sweep_.is_repeat() || sweep_.asked() != 0);
@@ -218,7 +220,7 @@ class sweeper : command_context {
 
   /// Runs `vm start` or `vm stop`.
   void start_or_stop_vm(const pb::Vm& vm) {
-    covers_.erase(cover_key(policy_.name(), vm.id()));
+    covers_.erase(cover_key(key_of_policy(policy_), vm.id()));
     const bool starts = policy_.action() == pb::Policy::START;
     // During a planned power-off, the policy only decides whether the VM starts at power-on.
     if (is_powering_off_ && vm.desired() == pb::DESIRED_STOPPED) {
@@ -261,7 +263,7 @@ class sweeper : command_context {
       emit_policy_event(
           *this, policy_,
           make_reason(reason::POLICY_ACTED, {action_number(), sweep_.acted(), sweep_.refused()}));
-    const auto* chosen = covers_.find(cover_key(policy_.name(), sweep_.to_test()));
+    const auto* chosen = covers_.find(cover_key(key_of_policy(policy_), sweep_.to_test()));
     if (sweep_.to_test() != 0 && chosen != nullptr) {
       pb::Cover row = *chosen;
       row.set_test_owed(true);
@@ -300,10 +302,10 @@ void update_rows_of_disks(const command_context& w, const std::vector<std::strin
   std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& p) {
     const pb::Policy& policy = *p.message;
     if (!policy.unattached_disks() && !policy.has_sweep()) return;
-    const auto first = cover_key(policy.name(), disk_vm_id_bit);
+    const auto first = cover_key(key_of_policy(policy), disk_vm_id_bit);
     covers.frozen().items.for_each_from(std::string_view{first}, [&](const auto& i) {
       const pb::Cover& row = *i.message;
-      if (row.policy() != policy.name()) return false;
+      if (policy_key_of(row) != key_of_policy(policy)) return false;
       if (keys.contains(disk_key(row.tenant(), row.vm())) && !subject_of(w.vms_and_nodes, row))
         covers.erase(row.key());
       return true;
@@ -344,7 +346,7 @@ bool has_no_disk_data(const pb::Vm& vm, std::uint32_t level) noexcept {
 }
 
 pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy, const pb::Vm* vm) {
-  auto key = cover_key(policy.name(), vm != nullptr ? vm->id() : 0);
+  auto key = cover_key(key_of_policy(policy), vm != nullptr ? vm->id() : 0);
   if (const auto* known = std::get<coverage_table>(w.tables.all).find(key)) return *known;
   pb::Cover row;
   row.set_key(std::move(key));
@@ -421,8 +423,9 @@ void update_coverage_rows(const command_context& w, const std::vector<std::strin
     std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
       const pb::Policy& policy = *i.message;
       const bool switches = is_power_policy(policy);
-      if (switches ? covers.of(policy.name()).counts.failing() == 0 : keeps_selection) return;
-      const auto key = cover_key(policy.name(), id);
+      if (switches ? covers.of(key_of_policy(policy)).counts.failing() == 0 : keeps_selection)
+        return;
+      const auto key = cover_key(key_of_policy(policy), id);
       if (!one.after || !policy_selects(policy, *one.after) ||
           (switches && !needs_switch(policy, *one.after)))
         covers.erase(key);

@@ -26,7 +26,7 @@ bool policy_view::is_cancelled(const pb::Run& run) const {
 
 const pb::BackupTarget* policy_view::target(const pb::Run& run) const {
   const auto& all = std::get<target_table>(t_.all);
-  const auto* policy = std::get<policy_table>(t_.all).find(run.policy());
+  const auto* policy = std::get<policy_table>(t_.all).find(policy_key_of(run));
   return policy != nullptr && is_following(*policy) ? target_of_policy(all, *policy)
                                                     : all.find(run.url());
 }
@@ -98,7 +98,8 @@ pb::BackupTest policy_view::last_test(std::uint64_t vm, std::string_view url) co
   pb::BackupTest out;
   std::get<policy_table>(t_.all).items().for_each([&](const policy_table::item& i) {
     if (i.message->url() != url) return;
-    const auto* row = std::get<coverage_table>(t_.all).find(cover_key(i.message->name(), vm));
+    const auto* row =
+        std::get<coverage_table>(t_.all).find(cover_key(key_of_policy(*i.message), vm));
     if (row != nullptr && row->test().time_ms() > out.time_ms()) out = row->test();
   });
   return out;

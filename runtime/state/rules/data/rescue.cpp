@@ -320,7 +320,7 @@ void find_restore_points(const inventory& in, const restore_points& all, const p
     out.set_snapshot_ms(image.created_ms());
   });
   all.policies.items().for_each([&](const policy_table::item& i) {
-    const auto key = cover_key(i.message->name(), vm.id());
+    const auto key = cover_key(key_of_policy(*i.message), vm.id());
     const auto* row = all.covers.items.find(std::string_view{key});
     if (row != nullptr && i.message->action() == pb::Policy::BACKUP &&
         row->message->good_ms() > std::max(since_ms, out.backup_ms()))

@@ -118,11 +118,11 @@ void file_adoption::take_described_disks() {
   const auto& image = request_.image();
   for (int i = 0; i < vm_.disks_size(); ++i)
     files_[i] = i < image.files_size() ? &image.files(i) : nullptr;
-  // A lost disk would be made from this image again, so it must not be one that the caller cannot
-  // read.
+  // Below that level, a lost disk would be made from this image whoever owns it.
   const auto& name = wanted_.image();
   const bool is_hidden =
-      std::get<image_table>(tables.all).find(name) != find_readable_image(*this, name);
+      level() < data_flows_level && image_named(std::get<image_table>(tables.all), name, {}) !=
+                                        find_readable_image(*this, name, {});
   if (!is_hidden && (name.empty() || is_dns_label(name) || snapshot_name::parse(name)))
     vm_.mutable_spec()->set_image(name);
   // As in the original, whose first start has chosen the backend.

@@ -145,7 +145,7 @@ bool make_test(const command_context& w, const pb::Task& task, const pb::Image& 
 bool store_image_and_apply(const command_context& w, const pb::Task& task, const pb::Image& image,
                            const pb::Command& use, pb::Answer& answer) {
   auto& images = std::get<image_table>(w.tables.all);
-  if (images.find(image.name()) != nullptr) {
+  if (image_in_the_way(w, image) != nullptr) {
     refuse(answer, errc::conflict, "image " + quote(image.name()) + " already exists",
            "run the command again");
     return false;

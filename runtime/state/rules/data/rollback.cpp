@@ -228,11 +228,11 @@ void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answ
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
   if (!vm) return no_such_vm(tables, answer, tenant, request.vm());
-  const auto* image = find_visible_image(tables, request.image(), tables.caller_permissions);
+  const auto* image = find_readable_image(*this, request.image(), tenant);
   if (image == nullptr && level() >= named_with_vm_level)
     image = std::get<image_table>(tables.all)
                 .find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
-  if (image == nullptr) return refuse_unknown_image(level(), request.image(), answer);
+  if (image == nullptr) return refuse_image_for_vm(*this, request.image(), answer);
   if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
       !check_can_restore(*this, *vm, *image, answer))
     return;

@@ -18,6 +18,7 @@
 #include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/dry_run.hpp"
+#include "runtime/state/tables/namesakes.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -31,16 +32,6 @@ constexpr std::string_view any = "any";
 constexpr std::array protocols{any, tcp, udp, icmp};
 
 const rule_table& rules_in(const machine::tables& t) { return std::get<rule_table>(t.all); }
-
-/// Returns the rules of all tenants that have the name.
-std::vector<const pb::Rule*> rules_named(const machine::tables& t, std::string_view name) {
-  std::vector<const pb::Rule*> out;
-  rules_in(t).items().for_each_from(rule_key({}, name), [&](const rule_table::item& i) {
-    if (i.message->name() == name) out.push_back(i.message.get());
-    return i.message->name() == name;
-  });
-  return out;
-}
 
 bool is_valid_peer_range(const command_context& w, const std::string& text) {
   return parse_subnet(text) ||
@@ -167,10 +158,9 @@ bool has_matching_vm(const fleet& all, const std::string& tenant, const Test& ma
 
 std::unique_ptr<listing> list_rules(const machine::tables& t, const pb::Query& query,
                                     const list_options& options) {
-  auto after = query.rule_list().after();
-  if (is_dns_label(after)) after = rule_key("~", after);  // a name stands for all that have it
   return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
-      pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(), std::move(after),
+      pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
+      after_all_namesakes(query.rule_list().after()),
       [caller = options.caller_permissions, rules = rules_in(t),
        networks = std::get<network_table>(t.all)](const auto& i) {
         if (!caller.sees(i.message->to_tenant())) return std::string{};
@@ -205,22 +195,18 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
   rule.set_created_ms(w.time_ms);
   if (replaces) {
     *rule.mutable_meta() = old->meta();
-    table.erase(key_of_rule(*old));  // below rule_names_level, its tenant may differ
+    table.erase(key_of_rule(*old));  // below tenant_names_level, its tenant may differ
   }
   record_change(w, rule);
   *answer.mutable_rules()->add_items() = rule;
   table.put(std::move(rule));
 }
 
-void remove_rule(const command_context& w, const std::string& name, pb::Answer& answer) {
-  const auto rules = rules_to_delete(w.tables, w.tables.scratch, w.tables.caller_permissions);
-  if (rules.empty())
-    return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
-  if (rules.size() > 1)
-    return refuse(answer, errc::invalid_argument, "several tenants have a " + rule_label(name),
-                  "add --tenant");
+void remove_rule(const command_context& w, const std::string& /*name*/, pb::Answer& answer) {
+  const auto rule = rule_to_delete(w.tables, w.tables.scratch, w.tables.caller_permissions);
+  if (!rule) return refuse(answer, rule.error().code, rule.error().message, rule.error().hint);
   emit_deletion_event(w);
-  std::get<rule_table>(w.tables.all).erase(key_of_rule(*rules[0]));
+  std::get<rule_table>(w.tables.all).erase(key_of_rule(**rule));
   answer.mutable_done();
 }
 
@@ -355,20 +341,23 @@ bool matches_port(const pb::Rule& rule, std::string_view protocol, std::uint32_t
 
 const pb::Rule* find_rule(const machine::tables& t, std::string_view tenant,
                           std::string_view name) {
-  if (t.level() >= rule_names_level)
-    return rules_in(t).find(rule_key(tenant_or_default(tenant), name));
-  const auto all = rules_named(t, name);
+  if (t.level() >= tenant_names_level)
+    return rules_in(t).find(key_in_tenant(tenant_or_default(tenant), name));
+  const auto all = namesakes_in(rules_in(t), name, [](const pb::Rule&) { return true; });
   return all.empty() ? nullptr : all[0];
 }
 
-std::vector<const pb::Rule*> rules_to_delete(const machine::tables& t, const pb::Command& c,
-                                             const permissions& caller) {
-  const bool has_tenant = t.level() >= rule_names_level && !c.tenant().empty();
-  auto out = rules_named(t, c.rule_delete());
-  std::erase_if(out, [&](const pb::Rule* rule) {
-    return !caller.sees(rule->to_tenant()) || (has_tenant && rule->to_tenant() != c.tenant());
+tl::expected<const pb::Rule*, error> rule_to_delete(const machine::tables& t, const pb::Command& c,
+                                                    const permissions& caller) {
+  const bool has_tenant = t.level() >= tenant_names_level && !c.tenant().empty();
+  const auto found = namesakes_in(rules_in(t), c.rule_delete(), [&](const pb::Rule& rule) {
+    return caller.sees(rule.to_tenant()) && (!has_tenant || rule.to_tenant() == c.tenant());
   });
-  return out;
+  const auto label = rule_label(c.rule_delete());
+  if (found.empty())
+    return tl::unexpected(make_error(errc::not_found, "there is no " + label, "see `rule list`"));
+  return one_of_namesakes(found, label,
+                          [](const pb::Rule& rule) { return std::string_view{rule.to_tenant()}; });
 }
 
 std::vector<const pb::Rule*> rules_of_network(const machine::tables& t, std::string_view network) {

@@ -53,13 +53,13 @@ inline constexpr std::string_view icmp = "icmp";
 
 /// Returns "rule 'db-in'".
 [[nodiscard]] std::string rule_label(std::string_view name);
-/// Returns the rule that a command names, or null. Below rule_names_level, the tenant is ignored.
+/// Returns the rule that a command names, or null. Below tenant_names_level, the tenant is ignored.
 [[nodiscard]] const pb::Rule* find_rule(const machine::tables& t, std::string_view tenant,
                                         std::string_view name);
-/// Returns the rules that `rule delete` may mean, among those that the caller sees.
-[[nodiscard]] std::vector<const pb::Rule*> rules_to_delete(const machine::tables& t,
-                                                           const pb::Command& c,
-                                                           const permissions& caller);
+/// Returns the rule that `rule delete` means, with the errors of find_policy().
+[[nodiscard]] tl::expected<const pb::Rule*, error> rule_to_delete(const machine::tables& t,
+                                                                  const pb::Command& c,
+                                                                  const permissions& caller);
 /// Returns the rules that apply only on that network.
 [[nodiscard]] std::vector<const pb::Rule*> rules_of_network(const machine::tables& t,
                                                             std::string_view network);

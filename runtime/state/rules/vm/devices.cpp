@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/image_holders.hpp"
@@ -22,6 +23,7 @@
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/vm_set.hpp"
+#include "runtime/state/tables/namesakes.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
 namespace blixard::state {
@@ -106,7 +108,7 @@ bool decide_cd_boot(const command_context& w, pb::VmSpec& spec, pb::Answer& answ
   if (spec.boots_own_disk()) return true;
   const pb::Image* incompatible = nullptr;
   for (const auto& name : spec.cdroms()) {
-    const auto* image = find_readable_image(w, name);
+    const auto* image = find_readable_image(w, name, spec.tenant());
     if (image == nullptr || !(image->cd().bios() || image->cd().uefi())) continue;
     if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image->cd().uefi())
       spec.set_firmware(pb::FIRMWARE_UEFI);
@@ -130,7 +132,7 @@ bool decide_cd_boot(const command_context& w, pb::VmSpec& spec, pb::Answer& answ
 void update_cd_boot(const command_context& w, pb::VmSpec& spec) {
   if (spec.boots_own_disk() || !may_boot_cd(spec)) return;
   for (const auto& name : spec.cdroms())
-    if (const auto* image = find_readable_image(w, name);
+    if (const auto* image = find_readable_image(w, name, spec.tenant());
         image != nullptr && (is_uefi(spec) ? image->cd().uefi() : image->cd().bios())) {
       spec.set_boots_from_cd(true);
       spec.set_boots_own_disk(true);
@@ -139,7 +141,7 @@ void update_cd_boot(const command_context& w, pb::VmSpec& spec) {
 
 void drop_unavailable_devices(const command_context& w, pb::VmSpec& spec) {
   for (auto& name : *spec.mutable_cdroms())
-    if (const auto* image = find_readable_image(w, name);
+    if (const auto* image = find_readable_image(w, name, spec.tenant());
         image == nullptr || !image->has_cd() || (w.level() >= adoption_level && is_lost(*image)))
       name.clear();
   if (!spec.devices().empty() &&
@@ -160,9 +162,12 @@ bool load_drives(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
       *vm.add_media() = *kept;
       continue;
     }
-    const auto* image = find_readable_image(w, name);
+    const auto* image = find_readable_image(w, name, vm.spec().tenant());
     if (image == nullptr) {
-      refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
+      if (w.level() < tenant_names_level)
+        refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
+      else
+        refuse_image_for_vm(w, name, answer);
       return false;
     }
     if (!image->has_cd()) {
@@ -235,8 +240,8 @@ bool eject_deleted_cds(const command_context& w, pb::Vm& vm) {
   const int had = media.size();
   for (int i = had; i-- > 0;) {
     const std::string name = media[i].image();
-    const auto* image = std::get<image_table>(w.tables.all).find(name);
-    if (image != nullptr && image->files(0).hash() == media[i].hash()) continue;
+    const auto is_same = [&](const pb::Image& cd) { return cd.files(0).hash() == media[i].hash(); };
+    if (!namesakes_in(std::get<image_table>(w.tables.all), name, is_same).empty()) continue;
     std::ranges::replace(*vm.mutable_spec()->mutable_cdroms(), name, std::string{});
     if (vm.next().has_devices())
       std::ranges::replace(*vm.mutable_next()->mutable_devices()->mutable_cdroms(), name,
@@ -247,7 +252,16 @@ bool eject_deleted_cds(const command_context& w, pb::Vm& vm) {
 }
 
 bool check_not_in_drive(const command_context& w, const pb::Image& image, pb::Answer& answer) {
-  const auto& users = w.vms_and_nodes.by<image_index>().in_drive(image.name());
+  // If another tenant has the same file under that name, its VMs keep their CD.
+  const auto is_twin = [&image](const pb::Image& other) {
+    return &other != &image && other.files(0).hash() == image.files(0).hash();
+  };
+  const bool has_twin =
+      !namesakes_in(std::get<image_table>(w.tables.all), image.name(), is_twin).empty();
+  std::vector<vm_id> users;
+  for (const auto id : w.vms_and_nodes.by<image_index>().in_drive(image))
+    if (!has_twin || w.vms_and_nodes.vm(id)->spec().tenant() == tenant_of(image))
+      users.push_back(id);
   if (users.empty()) return true;
   const auto user = w.vms_and_nodes.vm(*users.begin());
   const auto in_use = "image " + quote(image.name()) + " is in use: ";

@@ -102,7 +102,7 @@ void rename_in_policies(const command_context& w, const pb::Vm& old, const std::
   auto& covers = std::get<coverage_table>(w.tables.all);
   policies.frozen().items.for_each([&](const policy_table::item& i) {
     pb::Policy policy = *i.message;
-    if (const auto* known = covers.find(cover_key(policy.name(), old.id()))) {
+    if (const auto* known = covers.find(cover_key(key_of_policy(policy), old.id()))) {
       auto row = *known;
       row.set_vm(name);
       covers.put(std::move(row));

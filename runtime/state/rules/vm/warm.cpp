@@ -20,6 +20,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/network/networks.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
@@ -30,8 +31,9 @@ namespace {
 /// is more than for disk images, because fetching the memory takes as long as many warm starts.
 constexpr double memory_locality_margin = 0.25;
 
-const pb::Image* find_memory_snapshot(const command_context& w, const std::string& name) {
-  const auto* image = std::get<image_table>(w.tables.all).find(name);
+const pb::Image* find_memory_snapshot(const command_context& w, const pb::Vm& vm) {
+  const auto* image =
+      image_named(std::get<image_table>(w.tables.all), vm.warm().image(), vm.spec().tenant());
   return image != nullptr && has_saved_memory(*image) ? image : nullptr;
 }
 
@@ -190,7 +192,7 @@ bool has_fresh_disks(const pb::Vm& vm, node_id node) {
 
 reason warm_start_obstacle(const command_context& w, const pb::Vm& vm, node_id node) {
   const auto& start = vm.warm();
-  const auto* image = find_memory_snapshot(w, start.image());
+  const auto* image = find_memory_snapshot(w, vm);
   if (image == nullptr || image->memory_files(ram_file).hash() != start.ram())
     return make_reason(reason::WARM_IS_GONE);
   if (auto why = warm_spec_mismatch(with_start_spec(vm), start.memory(), start.itself());
@@ -335,7 +337,7 @@ void check_warm_start(const command_context& w, pb::Vm& vm, node_id node) {
 node_id node_for_warm_start(const command_context& w, const pb::Vm& vm,
                             const pb::Decision& decision, const plan_options& options) {
   const auto strategy = vm.spec().placement().strategy();
-  const auto* image = should_start_warm(vm) ? find_memory_snapshot(w, vm.warm().image()) : nullptr;
+  const auto* image = should_start_warm(vm) ? find_memory_snapshot(w, vm) : nullptr;
   if (image == nullptr || !options.locations.empty() || decision.candidates().empty() ||
       strategy == pb::STRATEGY_ROUND_ROBIN || strategy == pb::STRATEGY_MANUAL)
     return {};

@@ -85,7 +85,10 @@ TEST(spellings, a_name_from_a_list_selects_its_tenant) {
   EXPECT_THAT(request_or_error_of("vm copy shop/db:/a web:/tmp/"), HasSubstr("web"))
       << "the first word is a local path";
   EXPECT_EQ(test::command("vm exec shop/db ls etc/ssh").args.back(), "etc/ssh");
-  EXPECT_THAT(request_or_error_of("policy set p --vm shop/db"), HasSubstr("tenant: --vm db"));
+  EXPECT_THAT(request_or_error_of("policy set p --vm shop/db"),
+              HasSubstr("belongs to tenant shop"));
+  expect_same_request("policy set shop/p --vm shop/db", "policy set p --vm db --tenant shop");
+  expect_same_request("image delete shop/gold", "image delete gold --tenant shop");
   for (const char* line : {"backup restore a/file shop/db", "backup restore a/file --as shop/db",
                            "backup restore --vm shop/old --as shop/db"}) {
     const auto restore = test::command(line);

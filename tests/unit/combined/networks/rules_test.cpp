@@ -119,7 +119,7 @@ TEST_F(firewall, each_tenant_has_its_own_names_for_rules) {
   EXPECT_EQ(first.items(0).to_tenant(), "crm");
   EXPECT_EQ(ok("rule list --after " + first.next()).rules().items(0).to_tenant(), "shop");
   EXPECT_EQ(ok("rule list --after db-in").rules().items(0).name(), "db-in-2");
-  EXPECT_EQ(refusal("rule delete db-in"), "several tenants have a rule 'db-in'");
+  EXPECT_EQ(refusal("rule delete db-in"), "rule 'db-in' exists in several tenants");
   EXPECT_EQ(refusal("rule delete db-in --tenant default"), "there is no rule 'db-in'");
   ok("rule delete db-in", "alice");
   EXPECT_EQ(ok("rule list").rules().items(0).ports(0).first(), 1U);

@@ -169,6 +169,30 @@ TEST_F(skipped_work, policies_for_namesakes_in_two_tenants_do_not_oppose_each_ot
   EXPECT_THAT(problems("policy.paused"), ElementsAre("policy up is paused"));
 }
 
+TEST_F(skipped_work, policies_of_one_name_in_two_tenants_run_and_fail_by_themselves) {
+  vm("web", 1, "tenant: 'a'");
+  vm("db", 2, "tenant: 'b'");
+  for (const auto& [node, id] : {std::pair{"1", "1"}, std::pair{"2", "2"}})
+    must(std::string{"copies_change { what: OPEN generation: 1 node: "} + node + " vm: " + id +
+         " }");
+  for (const std::string tenant : {"a", "b"})
+    must(
+        "policy_create { policy { name: 'nightly' action: SNAPSHOT minute: 120 zone: 'UTC' "
+        "keep { days: 7 } tenant: '" +
+        tenant + "' } }");
+  at(26 * hour);
+  EXPECT_EQ(run_on(1).snapshot(), "a/web@nightly-20270102");
+  EXPECT_EQ(run_on(2).snapshot(), "b/db@nightly-20270102");
+  fail(1);
+  const auto both = listed();
+  ASSERT_THAT(both.items(), SizeIs(2));
+  EXPECT_EQ(both.items(0).counts().failing(), 1U);
+  EXPECT_EQ(both.items(1).counts().failing(), 0U);
+  must("tenant: 'a' policy_delete: 'nightly'");
+  EXPECT_FALSE(run_on(2).cancelled());
+  EXPECT_EQ(query("policy_show { name: 'nightly' }").policies().items(0).covers(0).vm(), "db");
+}
+
 TEST_F(skipped_work, a_paused_policy_protects_a_vm_for_a_day_after_its_last_backup) {
   replicated_vm("db");
   nightly();

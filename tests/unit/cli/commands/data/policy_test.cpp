@@ -123,18 +123,19 @@ TEST(backup_restore, rejects_flags_that_contradict_each_other) {
 }
 
 TEST(policy, list_reports_problems_and_escapes_control_characters) {
-  EXPECT_EQ(policy_output("policy list", R"(policies {
+  EXPECT_EQ(
+      policy_output("policy list", R"(policies {
     items { name: "evening" tenant: "shop" action: STOP minute: 1080 weekdays: 95 zone: "UTC"
             paused: true }
     items { name: "nightly" tenant: "default" minute: 120 zone: "Europe/Berlin"
             next_ms: 1799110800000 counts { good: 40 late: 2 }
             covers { vm_id: 1 tenant: "default" vm: "db" standing: LATE late_ms: 1799024400000
                      good_ms: 1798851612000 trouble: "the target is full\033[2J" } } })"),
-            "POLICY   ACTION  WHEN                   NEXT                  VMS\n"
-            "evening  stop    mon-fri,sun 18:00 UTC  paused                all VMs of tenant shop\n"
-            "nightly  backup  02:00 Europe/Berlin    Tue 2027-01-05 02:00  40 good, 2 late\n\n"
-            "nightly, db: LATE since 2027-01-04 01:00:00Z; last good 2027-01-02 01:00:12Z; the "
-            "target is full\\x1b[2J\n`policy show nightly` lists the remaining VMs\n");
+      "POLICY        ACTION  WHEN                   NEXT                  VMS\n"
+      "shop/evening  stop    mon-fri,sun 18:00 UTC  paused                all VMs of tenant shop\n"
+      "nightly       backup  02:00 Europe/Berlin    Tue 2027-01-05 02:00  40 good, 2 late\n\n"
+      "nightly, db: LATE since 2027-01-04 01:00:00Z; last good 2027-01-02 01:00:12Z; the "
+      "target is full\\x1b[2J\n`policy show nightly` lists the remaining VMs\n");
 }
 
 TEST(policy, list_warns_about_names_and_labels_that_match_no_vm) {

@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "tests/unit/state/helpers.hpp"
@@ -69,9 +70,7 @@ struct holdings {
   void add(const std::string& object, const pb::Vm& vm) {
     rest += object + std::to_string(vm.desired()) + " ";
     const auto& warm = vm.warm();
-    // A lost disk is created from the spec's image again.
-    for (const auto* id : {&vm.uuid(), &warm.ram(), &warm.devices(), &vm.spec().image()})
-      add(object, *id);
+    for (const auto* id : {&vm.uuid(), &warm.ram(), &warm.devices()}) add(object, *id);
     for (const auto& medium : vm.media()) add(object, medium.hash());
     for (const auto& disk : vm.disks()) add(object, disk);
     if (vm.SerializeAsString().find(secret_text) != std::string::npos)
@@ -79,10 +78,21 @@ struct holdings {
   }
 };
 
+/// Returns the file from which the VM's disk would be created again if it were lost.
+std::string base_after_a_loss(const machine::tables& t, pb::Vm vm) {
+  if (vm.spec().image().empty() || vm.disks().empty()) return {};
+  vm.mutable_disks(0)->clear_format();
+  vm.mutable_disks(0)->set_base("deleted");
+  replace_missing_bases(command_context{*scratch_tables(t)}, vm);
+  return vm.disks(0).base();
+}
+
 holdings holdings_of(const machine::tables& t, std::string_view tenant) {
   holdings out;
   t.vms_and_nodes.vms().for_each([&](const vm_item& i) {
-    if (i.vm->spec().tenant() == tenant) out.add("vm " + i.vm->spec().name(), *i.vm);
+    if (i.vm->spec().tenant() != tenant) return;
+    out.add("vm " + i.vm->spec().name(), *i.vm);
+    out.add("vm " + i.vm->spec().name(), base_after_a_loss(t, *i.vm));
   });
   t.vms_and_nodes.detached_disks().items().for_each([&](const auto& i) {
     if (i.message->key().starts_with(tenant)) out.add("disk", i.message->disk());
@@ -92,6 +102,7 @@ holdings holdings_of(const machine::tables& t, std::string_view tenant) {
   });
   std::get<image_table>(t.all).items().for_each([&](const auto& i) {
     if (tenant_of(*i.message) != tenant && tenant_of(*i.message) != everywhere) return;
+    out.rest += "image:" + i.message->name() + " ";
     for (const auto* files : {&i.message->files(), &i.message->memory_files()})
       for (const auto& file : *files) out.add("image", file.hash());
   });
@@ -99,10 +110,10 @@ holdings holdings_of(const machine::tables& t, std::string_view tenant) {
 }
 
 /// Two tenants with the same kinds of objects, and the user `ann`, who is an admin of the lab.
-class two_tenants {
+class shop_and_lab {
  public:
   /// `role` is the rest of the pb::AccessSet that gives her a further role, or empty.
-  two_tenants(std::uint32_t level, const std::string& role) {
+  shop_and_lab(std::uint32_t level, const std::string& role) {
     for (const std::uint64_t id : {1, 2}) {
       auto node = testing::fixture::node_of(id, 64, 64 * testing::GiB);
       node.set_level(limits::level);
@@ -114,18 +125,19 @@ class two_tenants {
     must("access_set { name: 'ann' tenant: 'lab' role: ROLE_ADMIN }");
     if (!role.empty()) must("access_set { name: 'ann' " + role + " }");
     must("image_add { node: 1 image { name: 'debian' " + image_file_text("shared") + "} }");
-    furnish("lab", "public");
     furnish("shop", std::string{secret_text});
+    furnish("lab", "public");
     must("node_files { node: 2 incarnation: 1 kept { id: '" + padded_id("shop-left", 16) +
          "' vm: 'old' tenant: 'shop' disk: true } }");
     task_ =
         must("task_begin { task { kind: RESTORE tenant: 'lab' node: 1 incarnation: 1 } }").index();
 
-    secrets_ = {"shop/db@nightly", "shop-gold", "shop-cd", padded_id("shop-left", 16)};
+    secrets_ = {padded_id("shop-left", 16)};
     for (const auto& [object, reference] : holdings_of(tables(), "shop").references)
       if (reference != padded_id("shared")) secrets_.insert(reference);
-    values_.names = {"shop",    "shop/db", "shop/data", "shop/db@nightly", "shop-gold", "shop-cd",
-                     "nightly", "debian",  "lab-cd",    "lab/db@nightly",  "db",        "other"};
+    values_.names = {"shop",    "shop/db", "shop/data", "shop/db@nightly", "shop-gold",
+                     "shop-cd", "nightly", "debian",    "lab-cd",          "lab/db@nightly",
+                     "db",      "other",   "gold"};
     for (const auto& id : secrets_)
       if (id.size() == 16 || id.size() == 32) values_.ids.push_back(id);
     values_.numbers = {f_.sm.vm("shop", "db")->id(), deleted_id_};
@@ -151,6 +163,7 @@ class two_tenants {
         "snapshot_restore { force: true }",
         "disk_create { bytes: 1048576 }",
         "disk_attach { vm: 'db' }",
+        "image_delete: 'gold' tenant: 'lab'",
         "disk_undo { new_name: 'undone' set: 1 }"};
     pb::Command out;
     for (const auto& text : presets)
@@ -181,11 +194,15 @@ class two_tenants {
     };
     const auto db = create("db", "STOPPED");
     create("live", "RUNNING");
-    deleted_id_ = create("gone", "STOPPED");
+    const auto gone = create("gone", "STOPPED");
+    if (tenant == "shop") deleted_id_ = gone;
     must("vm_action { name: 'gone'" + of + "action: VM_DELETE }");
     must("disk_create { name: 'data'" + of + "bytes: 1048576 }");
     must("image_add { node: 1 image { name: '" + tenant + "-gold'" + of +
          image_file_text(tenant + "-gold") + "} }");
+    if (f_.sm.inventory()->level >= tenant_names_level || tenant == "shop")
+      must("image_add { node: 1 image { name: 'gold'" + of + image_file_text(tenant + "-namesake") +
+           "} }");
     must("image_add { node: 1 image { name: '" + tenant + "-cd'" + of + "cd {} " +
          image_file_text(tenant + "-cd") + "} }");
     must("image_add { node: 1 image { name: '" + tenant + "/db@nightly' " +
@@ -204,7 +221,7 @@ class two_tenants {
 
 class leak_search {
  public:
-  explicit leak_search(const two_tenants& world) : world_(world) {}
+  explicit leak_search(const shop_and_lab& world) : world_(world) {}
 
   void run(int commands_max) {
     const visit start{scratch_tables(world_.tables()), holdings_of(world_.tables(), "lab"), {}};
@@ -300,7 +317,7 @@ class leak_search {
     return out;
   }
 
-  const two_tenants& world_;
+  const shop_and_lab& world_;
   std::vector<pb::Command> distinct_;
   std::vector<visit> reached_;
   std::set<std::string> seen_;
@@ -316,7 +333,7 @@ std::vector<std::string> roles_that_may_not_read() {
 
 TEST(data_flows, no_commands_give_a_tenants_data_to_a_role_that_may_not_read_it) {
   for (const auto& role : roles_that_may_not_read()) {
-    const two_tenants world{limits::level, role};
+    const shop_and_lab world{limits::level, role};
     leak_search search{world};
     search.run(is_quick_tier() ? 2 : 3);
     EXPECT_THAT(search.leaks, IsEmpty()) << role;
@@ -330,7 +347,7 @@ TEST(data_flows, no_commands_give_a_tenants_data_to_a_role_that_may_not_read_it)
 
 /// Logs from before that level must replay as they were applied, so its rules still have the fault.
 TEST(data_flows, the_search_finds_the_leaks_of_the_earlier_rules) {
-  const two_tenants world{data_flows_level - 1, viewer_of_shop};
+  const shop_and_lab world{data_flows_level - 1, viewer_of_shop};
   leak_search search{world};
   search.run(1);
   const auto route = [](const char* command, const char* source) {
@@ -343,7 +360,7 @@ TEST(data_flows, the_search_finds_the_leaks_of_the_earlier_rules) {
 }
 
 /// Returns the queries that the state answers, and whose answers have the shop's user data.
-std::set<std::string> queries_with_the_secret(const two_tenants& world) {
+std::set<std::string> queries_with_the_secret(const shop_and_lab& world) {
   std::set<std::string> out;
   const auto& operations = *pb::Query::descriptor()->FindOneofByName("q");
   for (int i = 0; i < operations.field_count(); ++i) {
@@ -370,7 +387,7 @@ std::set<std::string> queries_with_the_secret(const two_tenants& world) {
 }
 
 TEST(data_flows, only_operators_find_user_data_in_answers_or_may_read_files) {
-  const auto readable_files = [](const two_tenants& world) {
+  const auto readable_files = [](const shop_and_lab& world) {
     return std::ranges::count_if(world.values().ids, [&](const std::string& hash) {
       pb::Query query;
       query.mutable_who()->set_name("ann");
@@ -379,11 +396,11 @@ TEST(data_flows, only_operators_find_user_data_in_answers_or_may_read_files) {
     });
   };
   for (const auto& role : {auditor_of_all, viewer_of_shop}) {
-    const two_tenants world{limits::level, role};
+    const shop_and_lab world{limits::level, role};
     EXPECT_THAT(queries_with_the_secret(world), IsEmpty());
     EXPECT_EQ(readable_files(world), 0);
   }
-  const two_tenants world{limits::level, "tenant: 'shop' role: ROLE_OPERATOR"};
+  const shop_and_lab world{limits::level, "tenant: 'shop' role: ROLE_OPERATOR"};
   EXPECT_THAT(queries_with_the_secret(world), Contains("vm_show"));
   EXPECT_GT(readable_files(world), 0);
 }

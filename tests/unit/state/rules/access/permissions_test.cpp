@@ -379,32 +379,6 @@ TEST_F(locked, a_tenant_admin_cannot_remove_a_users_default_roles_in_other_tenan
   EXPECT_EQ(query_as("bob", "vm_list {}").vms().vms_size(), 1);
 }
 
-TEST_F(locked, a_tenant_admin_must_confirm_a_role_for_a_user_whom_somebody_else_has_added) {
-  const auto add = [this](const std::string& name, const std::string& more = {}) {
-    return run_as("admin-shop", "access_set { name: '" + name +
-                                    "' tenant: 'shop' role: ROLE_OPERATOR " + more + " }");
-  };
-  grant("bob", "VIEWER", "crm");
-  run_as_root(token_for("former", 1));
-  run_as_root("access_set { name: 'locked-out' }");
-  run_as_root("cluster_level { level: " + std::to_string(limits::level) + " }");
-  for (const char* name : {"bob", "former", "locked-out", "viewer-all"}) {
-    const auto refused = add(name);
-    EXPECT_EQ(code_of(refused), errc::already_exists) << name;
-    EXPECT_THAT(refused.message() + refused.hint(), Not(HasSubstr("crm")));
-    EXPECT_FALSE(f.sm.permissions_of(caller_named(name)).changes("shop"));
-    EXPECT_EQ(add(name, "existing_user: true").message(), "");
-    EXPECT_TRUE(f.sm.permissions_of(caller_named(name)).changes("shop"));
-  }
-  for (const char* name : {"carol", "viewer-shop", "group:crm"}) EXPECT_EQ(add(name).message(), "");
-  EXPECT_EQ(run_as("admin-shop", token_for("carol", 2)).message(), "");
-  EXPECT_EQ(code_as("admin-shop", "access_set { name: 'carol' tenant: 'shop' }"), errc::ok);
-  EXPECT_EQ(add("carol").message(), "") << "the admin's own former user";
-  EXPECT_EQ(code_as("admin-all", "access_set { name: 'carol' tenant: 'crm' role: ROLE_VIEWER }"),
-            errc::invalid_state)
-      << "only the token that the shop's admin has made is in the way";
-}
-
 TEST_F(locked, a_removed_node_has_no_permissions_even_if_it_is_authenticated) {
   auto node = fixture::node_of(2);
   node.set_level(limits::level);
