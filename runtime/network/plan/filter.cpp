@@ -16,6 +16,9 @@
 // ports_in, ports_out, leaving, low_ports
 //            NAT. Host ports are forwarded to VMs, and outbound traffic uses the host's address,
 //            with a source port below 1024 only by such a rule.
+// other_hosts
+//            A VM's own host also forwards the published ports of the others, where a program of
+//            the host might have the port.
 //
 // There is one table for IPv4 and, if the host has IPv6, an equivalent one for IPv6. The text lacks
 // the elements of the sets that grow with the cluster (vm_sets). Only the difference from the
@@ -103,8 +106,6 @@ class table {
     out += format_set("host_addresses", family_.address, policy_.host_addresses) +
            format_collection("set", "nfs", family_.address + " . inet_service", policy_.nfs_ports,
                              endpoint_text) +
-           format_collection("set", "served", "inet_proto . inet_service", policy_.served,
-                             host_port_text) +
            "  counter blocked { packets 0 bytes 0 }\n";
     out += format_collection(
         "map", "published", "inet_proto . inet_service : " + family_.address + " . inet_service",
@@ -343,7 +344,6 @@ class table {
                        R"(    IP daddr @inside IP daddr != @nodes return
 )" + known("iifname", "return") +
                        R"(    meta l4proto { tcp, udp } IP daddr . th dport @nfs goto host_access
-    IP daddr @host_addresses meta l4proto . th dport @served return
     ct original IP daddr @host_addresses goto host_access
 )")) +
            format_chain("host_access",
@@ -394,8 +394,8 @@ class table {
   [[nodiscard]] std::string nat(const std::string& node_ports_match) const {
     const std::string skip_node_ports =
         node_ports_match.empty() ? "" : "    " + node_ports_match + " return\n";
-    const auto published =
-        family_.expand("fib daddr type local dnat IP to meta l4proto . th dport map @published\n");
+    const auto to_vm = family_.expand("dnat IP to meta l4proto . th dport map @published\n");
+    const auto published = "fib daddr type local " + to_vm;
     // In a private namespace, traffic from the LAN and from the host's localhost arrives on the
     // same interface. Published ports apply to both, so they are matched first.
     const std::string from_host = here_.in_private_namespace && !family_.is_6()
@@ -413,10 +413,19 @@ class table {
     // Linux does not route packets for ::1 to another interface.
     const std::string not_loopback6 = family_.is_6() ? "    ip6 daddr != ::1 " : "    ";
     const auto services = for_services(not_loopback6 + "fib daddr type local jump service_ports\n");
-    return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" +
+    std::string other_hosts, to_other_hosts;
+    if (policy_.protects_hosts) {
+      other_hosts = format_chain(
+          "other_hosts",
+          host_access_rules() + for_services("    jump service_ports\n") + "    " + to_vm);
+      to_other_hosts =
+          family_.expand("    iifname \"bxt*\" IP daddr @host_addresses jump other_hosts\n");
+    }
+    return other_hosts +
+           "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" +
            for_services("    iifname \"bxt*\" IP daddr @floating goto floating_ports\n") +
            floating + skip_node_ports + skip_gateway_ports + services + "    " + published +
-           from_host +
+           from_host + to_other_hosts +
            "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" +
            floating + skip_node_ports + services +
            (family_.is_6() ? "" : "    ip daddr 127.0.0.1 dnat ip to tcp dport map @forwarded\n") +

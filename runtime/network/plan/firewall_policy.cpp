@@ -87,9 +87,6 @@ class policy_builder {
       if (address.is_6 == out_.is_6) out_.host_addresses.insert(to_text(address));
     for (const auto& [address, port] : state::nfs_ports_of(*all_.nodes, here_.self))
       if (address.is_6 == out_.is_6) out_.nfs_ports.emplace(to_text(address), port);
-    for (const auto& [port, target] : out_.published) out_.served.insert(port);
-    for (const auto& [at, target] : out_.services)
-      if (at.first.empty() && !target.backends.empty()) out_.served.insert(at.second);
   }
 
   /// Returns an empty string if the NIC has no address in this family, or its network is
@@ -237,6 +234,13 @@ bool flow_checker::is_host_address(const std::string& address) const {
          (address.size() == sizeof(ipv4) && address[0] == '\x7f');
 }
 
+/// Returns true if this host has forwarded its guest's connection to a port of another host.
+bool flow_checker::is_for_other_host(const flow& f) const {
+  return f.is_dnat() && !is_host_address(f.to) &&
+         policy_.host_addresses.contains(policy_address_text(f.to)) &&
+         policy_.slots.contains(policy_address_text(f.from));
+}
+
 /// Returns the VM endpoints to which the flow's destination port is mapped.
 std::vector<address_port> flow_checker::mappings_of(const flow& f) const {
   const bool udp = f.protocol == IPPROTO_UDP;
@@ -245,8 +249,9 @@ std::vector<address_port> flow_checker::mappings_of(const flow& f) const {
   const bool is_for_node = (policy_.gateways.contains(to) && is_in(inside_, f.from) &&
                             (f.to_port == 53 || f.to_port == 67)) ||
                            (!udp && policy_.own_ports.contains(f.to_port));
-  const bool is_served = is_floating ? is_host_address(f.to) || is_in(inside_, f.from)
-                                     : is_host_address(f.to) && !is_for_node;
+  const bool is_served = is_floating
+                             ? is_host_address(f.to) || is_in(inside_, f.from)
+                             : (is_host_address(f.to) && !is_for_node) || is_for_other_host(f);
   if (!is_served || !(udp || f.protocol == IPPROTO_TCP)) return {};
   const host_port port{f.to_port, udp};
   std::vector<address_port> out;
@@ -271,9 +276,9 @@ bool flow_checker::is_valid(const flow& f) const {
   const auto mappings = mappings_of(f);
   // An established TCP connection stays with the VM on which it started.
   const bool may_stay = f.is_dnat() && f.protocol == IPPROTO_TCP;
-  const bool is_ours =
-      f.is_dnat() && (ends_inside || policy_.lan_backends.contains(to)) &&
-      (is_host_address(f.to) || policy_.floating.contains(policy_address_text(f.to)));
+  const bool is_ours = f.is_dnat() && (ends_inside || policy_.lan_backends.contains(to)) &&
+                       (is_host_address(f.to) || is_for_other_host(f) ||
+                        policy_.floating.contains(policy_address_text(f.to)));
   if ((is_ours || !mappings.empty()) && !may_stay &&
       std::ranges::count(mappings, address_port{to, f.reply_from_port}) == 0)
     return false;
@@ -299,7 +304,7 @@ bool flow_checker::lacks_host_access(const flow& f) const {
           ? mappings_of(f).empty()
           : (policy_.nfs_ports.contains({to, f.to_port}) && !is_in(inside_, f.to)) ||
                 (policy_.host_addresses.contains(to) && !policy_.floating.contains(to) &&
-                 !policy_.served.contains({f.to_port, f.protocol == IPPROTO_UDP}));
+                 mappings_of(f).empty());
   return is_protected && std::ranges::none_of(policy_.rules, [&](const policy_rule& w) {
            return w.rule->host_access() && policy_.sets.members.at(w.own).contains(from) &&
                   w.peer_range->has(ip_from_bytes(f.to)) &&

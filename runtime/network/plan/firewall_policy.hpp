@@ -75,7 +75,6 @@ struct firewall_policy {
   bool protects_hosts = false;
   std::set<std::string> host_addresses;
   std::set<address_port> nfs_ports;
-  std::set<host_port> served;  // the ports that all hosts forward to VMs
 };
 
 /// Returns the LANs that have a firewall and are available on this host.
@@ -99,6 +98,7 @@ class flow_checker {
 
  private:
   [[nodiscard]] bool is_host_address(const std::string& address) const;
+  [[nodiscard]] bool is_for_other_host(const flow& f) const;
   [[nodiscard]] std::vector<address_port> mappings_of(const flow& f) const;
   [[nodiscard]] bool has_rule(const flow& f, bool outbound, bool is_deny) const;
   [[nodiscard]] bool may_leave(const flow& f) const;

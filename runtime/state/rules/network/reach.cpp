@@ -216,6 +216,11 @@ class reach_explainer {
     const auto vm = t_.vms_and_nodes.vm(
         is_host ? t_.vms_and_nodes.by<address_book>().publisher_of(wanted) : vm_id{});
     if (!has_protocol(wanted) || (service == nullptr && !vm)) return false;
+    const bool is_other_host = is_host && source.is_routed() && host != node_id{source.vm->node()};
+    const bool protects_hosts = t_.level() >= host_protection_level;
+    const bool has_host_access =
+        is_other_host &&
+        matching_rule(true, false, {source, {.address = address}, q_.port()}, true) != nullptr;
     const auto& ports = service != nullptr ? service->ports() : vm->spec().publish();
     const auto port = std::ranges::find_if(
         ports, [&](const auto& p) { return has_protocol(p) && p.host() == q_.port(); });
@@ -226,7 +231,8 @@ class reach_explainer {
       return true;
     }
     // Only a VM's own host forwards its packets with their source address.
-    const bool is_direct = source.is_routed() && (!is_host || host == node_id{source.vm->node()});
+    const bool is_direct =
+        source.is_routed() && (!is_other_host || (protects_hosts && !has_host_access));
     if (!is_direct && !passes(true, {source, {.address = address}, q_.port()})) return true;
     auto client = is_direct ? source : seen_on_lan(source);
     if (!client.is_assigned) client = {.address = client.address};  // routing hides its MAC address

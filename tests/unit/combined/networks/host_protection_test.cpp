@@ -145,6 +145,20 @@ TEST_F(protected_hosts, a_port_that_other_software_forwards_is_the_hosts) {
   expect(true, {"10.99.0.1"}, 81);
 }
 
+TEST_F(protected_hosts, a_published_port_does_not_open_the_program_of_another_host) {
+  auto without_vms = node(2);  // such as a witness: it forwards nothing
+  without_vms.mutable_host_addresses()->add_own("10.99.0.200");
+  register_node(without_vms);
+  expect(false, {"10.99.0.200"}, 80);
+  ok("vm set db --tenant shop --publish 80:81 --publish 8081:80");
+  expect(true, {"10.99.0.200"}, 8081);
+  const probe to_program{&guests.at("web"), web.address(), "10.99.0.200", "tcp", 80};
+  EXPECT_FALSE(servers.succeeds(to_program)) << "nothing listens on port 81 of db";
+  ok("rule create own --tenant shop --outbound --host-access --to-address 10.99.0.200 --port 80");
+  send_state();
+  eventually("the rule opens the program", [&] { return servers.succeeds(to_program); });
+}
+
 TEST_F(protected_hosts, a_guest_does_not_reach_the_nfs_ports_that_its_host_uses) {
   for (const auto* protocol : {"tcp", "udp"}) {
     for (const int port : {111, 2049}) expect(false, nas, port, protocol);
