@@ -24,7 +24,8 @@ struct plan_context {
   std::set<object_id> vms_with_disks = {};  // they are created stopped, and get their disks first
   std::set<object_id> deleted_vms = {};     // including those that are replaced
   std::map<object_id, int> start_depths = {};
-  std::set<std::string> lost_selectors = {};  // the labels and networks that VMs are going to lose
+  bool changes_selected_vms = false;  // a VM is deleted, or gets other labels or networks
+  std::set<std::string> networks_left_later = {};  // by a guest, when it restarts after this run
   // Only with plan_options::makes_room (room.cpp):
   name_list deleted_first = {};
   std::map<std::string, object_id> claims = {};   // declared addresses and host ports
@@ -113,9 +114,11 @@ class object_plan {
 void compare_vm(object_plan& vm);
 
 // For deny rules that change together with their VMs (kept_rules.cpp):
-/// Adds to plan_context::lost_selectors. Returns true if the VM loses a label or a network.
-bool note_lost_selectors(const object_plan& vm, bool is_deleted);
-/// Plans a temporary copy of a rule that is going to change, if it needs one.
+/// Adds to plan_context::networks_left_later, for a VM that keeps running.
+void note_networks_left_later(const object_plan& plan, const pb::Vm& vm);
+/// Returns true for a deny rule on one of those networks.
+[[nodiscard]] bool waits_for_restart(const plan_context& context, const settings& rule);
+/// Plans temporary copies of a rule that is going to change, if it needs them.
 [[nodiscard]] build::checked keep_old_rule(object_plan& rule);
 /// Returns true for such a copy of a declared rule.
 [[nodiscard]] bool is_kept_rule(const plan_context& context, const object_id& id);

@@ -319,6 +319,10 @@ build::checked prune(plan_context& context, bool vms) {
     const bool deletes = context.options.prune || is_leftover;
     if (!deletes) kept.add(id.label());
     if (!deletes || (id.kind == planned_kind::VM) != vms) continue;
+    if (id.kind == planned_kind::RULE && waits_for_restart(context, object.values())) {
+      context.plan.summary.add_notes(id.label() + " stays until the VMs have restarted");
+      continue;
+    }
     object_plan plan{context, id, nullptr};
     if (auto ok = plan_deletion(plan); !ok) return ok;
     plan.finish();

@@ -89,7 +89,7 @@ struct plan_step {
   bool creates = false;
   bool starts_vm = false;
   bool stops_guest = false;
-  bool needs_deny_rules = false;  // it takes a label or a network from a VM
+  bool needs_deny_rules = false;  // it changes the labels or networks of a VM
   bool deletes = false;
   bool only_if_pending = false;  // skip it unless the VM had changes that wait for a start
 };

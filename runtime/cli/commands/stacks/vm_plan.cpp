@@ -232,8 +232,9 @@ class vm_planner {
     if (stage.round < 0 && values.contains("after")) order.insert(values.extract("after"));
     auto ok = values.empty() && command == "vm set" ? build::checked{}
                                                     : plan_.run(stage, command, values);
-    if (ok && command == "vm set" && !values.empty())
-      plan_.last_step().needs_deny_rules = note_lost_selectors(plan_, false);
+    if (ok && command == "vm set" && !values.empty() &&
+        (plan_.changes("label") || plan_.changes("network")))
+      plan_.last_step().needs_deny_rules = context_.changes_selected_vms = true;
     if (ok && !order.empty())
       ok = plan_.run({plan_phase::vms, start_depth(context_, plan_.id)}, "vm set", order);
     return ok;
@@ -405,6 +406,8 @@ class vm_planner {
     if (will_run && (has_changes || starts || !is_running_healthy(vm))) await_running();
     if (will_run && !restarts) group().others.push_back(plan_.id);
     if (keeps_running && !restarts) plan_.note_live_move();
+    if (!stops && !restarts && (keeps_running || has == "suspended"))
+      note_networks_left_later(plan_, vm);
     if (keeps_running && !restarts && (latest == effect::next_start || has_pending_changes(vm)))
       context_.pending.add(shown_name(vm.spec()));
     return ok;
@@ -475,7 +478,7 @@ build::checked plan_vm_deletion(object_plan& vm) {
       !old.spec().qemu().disk_image().empty() || !old.spec().first_boot().network_config().empty();
   const auto phase = is_in_the_way ? plan_phase::delete_first : plan_phase::delete_vms;
   vm.context.deleted_vms.insert(vm.id);
-  note_lost_selectors(vm, true);
+  vm.context.changes_selected_vms = true;
   vm.await({phase, 1}, vm.id, vm_goal::deleted);
   // An interrupted run may have begun the deletion.
   return vm.existing == nullptr ? build::checked{} : vm.run({phase}, "vm delete");

@@ -281,6 +281,62 @@ TEST_F(stack_order, a_vm_stays_covered_if_a_step_of_that_change_fails) {
   }
 }
 
+/// Returns true if a deny rule blocks connections from the VM web to the VM db.
+bool is_db_walled_off(const applied_stacks& c) {
+  const auto rules = c.f.ask(from_text<pb::Query>("rule_list {}")).rules();
+  const auto db = c.f.vm("db");
+  return std::ranges::any_of(rules.items(), [&](const pb::Rule& rule) {
+    return rule.deny() && satisfies(c.f.vm("web").spec().labels(), rule.from()) &&
+           satisfies(db.spec().labels(), rule.to()) &&
+           (rule.network().empty() || rule.network() == db.nics(0).network());
+  });
+}
+
+TEST_F(stack_order, a_connection_stays_denied_however_the_labels_of_its_ends_change) {
+  const auto file = [](const std::string& web, const std::string& db, const std::string& rule) {
+    return "{stack: s, vms: {web: {label: [" + web + "]}, db: {label: [" + db +
+           "]}}, rules: {wall: {deny: true, " + rule + "}}}";
+  };
+  for (const auto& [rule, changed] :
+       {std::pair{"to: y=a", file("x=a", "y=a, z=new", "to: z=new")},
+        {"from: x=a", file("x=a", "y=a, z=new", "from: x=a, to: z=new")},
+        {"from: x=a, to: y=a", file("x=b", "y=b", "from: x=b, to: y=b")},
+        {"to: y=a", file("x=b", "y=b", "from: x=b, to: y=b")}})
+    for (int commands = 0;; ++commands) {
+      SCOPED_TRACE(changed + " after " + std::to_string(commands));
+      applied_stacks fresh;
+      fresh.stack("apply", file("x=a", "y=a", rule));
+      fresh.commands_left = commands;
+      const auto out = fresh.stack("apply", changed);
+      EXPECT_TRUE(is_db_walled_off(fresh));
+      fresh.commands_left = -1;
+      EXPECT_THAT(out + fresh.stack("apply", changed), Not(HasSubstr("error")));
+      EXPECT_EQ(fresh.f.ask(from_text<pb::Query>("rule_list {}")).rules().items_size(), 1);
+      if (out != "interrupted") break;
+    }
+}
+
+TEST_F(stack_order, a_deny_rule_stays_on_a_network_until_the_guest_has_left_it) {
+  const auto file = [](const std::string& network, const std::string& rule) {
+    return "{stack: s, networks: {a: {subnet: 10.80.0.0/24}, b: {subnet: 10.81.0.0/24}}, "
+           "vms: {web: {}, db: {network: " +
+           network + "}}, rules: {" + rule + ": {deny: true, network: " + network + "}}}";
+  };
+  for (const char* name : {"wall", "renamed"}) {
+    applied_stacks fresh;
+    EXPECT_THAT(fresh.stack("apply", file("a", "wall")), Not(HasSubstr("error")));
+    for (int run = 0; run < 2; ++run) {
+      EXPECT_THAT(fresh.stack("apply --prune", file("b", name)) + fresh.notes,
+                  HasSubstr("until the VMs have restarted"));
+      EXPECT_EQ(fresh.f.vm("db").nics(0).network(), "a");
+      EXPECT_TRUE(is_db_walled_off(fresh));
+    }
+    EXPECT_THAT(fresh.stack("apply --prune --restart", file("b", name)), Not(HasSubstr("error")));
+    EXPECT_TRUE(is_db_walled_off(fresh));
+    EXPECT_EQ(fresh.f.ask(from_text<pb::Query>("rule_list {}")).rules().items_size(), 1);
+  }
+}
+
 TEST_F(stack_order, two_tenants_have_rules_of_one_name) {
   expect_change("rules: {in: {port: 1}, shop/in: {port: 2}, crm/in: {port: 3}}",
                 "rules: {in: {port: 4, tenant: shop}, crm/in: {port: 3}}");
