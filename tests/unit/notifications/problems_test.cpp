@@ -286,6 +286,9 @@ TEST_F(problems, a_repairing_node_and_an_expiring_token_are_listed) {
   EXPECT_THAT(find_problems(in).all, IsEmpty());
   in.known.now_ms = 24 * day_ms;
   EXPECT_EQ(find_problems(in).all["token/a1"].kind(), "token.expiring");
+  token.set_is_standalone(true);
+  in.tokens.put(token);
+  EXPECT_THAT(find_problems(in).all["token/a1"].ShortDebugString(), HasSubstr("--standalone"));
 }
 
 TEST_F(problems, late_and_untested_backups_and_bad_snapshots_are_listed) {

@@ -183,8 +183,11 @@ void end_credentials_of_deleted(const command_context& w, const std::string& nam
   const auto found = credentials_of(w, name).value();
   if (found.revoked().empty()) return;
   std::string ids;
-  for (int i = 0; i < std::min(found.revoked_size(), listed_max); ++i)
-    ids += (i == 0 ? "" : ", ") + found.revoked(i).id();
+  for (int i = 0; i < std::min(found.revoked_size(), listed_max); ++i) {
+    const auto& token = found.revoked(i);
+    ids += (i == 0 ? "" : ", ") + token.id();
+    if (!token.name().empty() && token.name() != name) ids += " of " + token.name();
+  }
   if (found.revoked_size() > listed_max) ids += " and more";
   if (has_default_role(w.tables))
     return answer.add_warnings(

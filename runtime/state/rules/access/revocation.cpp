@@ -77,8 +77,10 @@ pb::Token with_remaining_parent(pb::Token token, const token_table& all, const t
   // A reused id could form a cycle.
   for (std::size_t i = 0; i < removed.size() && removed.contains(token.parent()); ++i) {
     const auto& parent = *all.find(token.parent());
-    token.set_parent(parent.is_standalone() ? "" : parent.parent());
-    if (!parent.is_standalone()) add_creators(parent, creators);
+    // A standalone token is only listed, so it can remember more than those that would end.
+    const bool inherits = !parent.is_standalone() || token.is_standalone();
+    token.set_parent(inherits ? parent.parent() : "");
+    if (inherits && creators.size() <= token_ancestors_max) add_creators(parent, creators);
   }
   token.mutable_creators()->Assign(creators.begin(), creators.end());
   return token;

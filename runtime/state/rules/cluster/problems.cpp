@@ -403,6 +403,8 @@ void problem_search::check_access() {
   in_.tokens.items().for_each([&](const token_table::item& i) {
     const pb::Token& token = *i.message;
     const auto left_ms = token.ends_ms() - now_ms_;
+    std::vector<std::string> renewal{"token", "create", token.name()};
+    if (token.is_standalone()) renewal.emplace_back("--standalone");
     // A token that was made for a few days is meant to expire.
     if (!token.name().empty() && !token.is_session() && left_ms > 0 && left_ms < 7 * one_day_ms &&
         token.ends_ms() - token.created_ms() > 7 * one_day_ms)
@@ -411,7 +413,7 @@ void problem_search::check_access() {
                format_utc(token.ends_ms()),
            "create a new one, and let this one expire: revoking it would also end the tokens that "
            "it has created",
-           {"token", "create", token.name()}});
+           std::move(renewal)});
   });
   if (in_.known.has_tls && in_.is_anyone_admin)
     add(alert_kinds::access_open, "access", {},

@@ -156,6 +156,14 @@ TEST_F(lineage, a_standalone_token_and_its_descendants_stay_and_are_listed) {
   EXPECT_THAT(left(), IsEmpty());
 }
 
+TEST_F(lineage, a_standalone_token_that_has_replaced_another_is_still_listed) {
+  const auto first = create_standalone(create(root, "eve"), "ci");
+  const auto second = create_standalone(first, "ci");
+  revoke(first);
+  EXPECT_THAT(ids(offboard("eve").offboarding().for_others()), ElementsAre(second));
+  EXPECT_THAT(left(), ElementsAre(second));
+}
+
 TEST_F(lineage, the_child_of_an_expired_standalone_token_ends_only_with_its_own_creator) {
   const auto child = create(create("eve", "ci", "lasts_seconds: 9 is_standalone: true"), "job");
   prune("ci");
