@@ -110,10 +110,14 @@ export async function signIn(token) {
   await connect();
 }
 
+/** Without its key the session is worthless, so this browser is signed out even if the node does not answer. */
 export async function signOut() {
-  await change('logout', {});
-  setSessionKey(null);
-  signedOut();
+  try {
+    await change('logout', {});
+  } finally {
+    setSessionKey(null);
+    signedOut();
+  }
 }
 
 function tick() {
