@@ -82,8 +82,8 @@ std::optional<name_addresses> directory::look_up(const slot& caller, std::string
   name_addresses same_network, all;
   for (const auto& nic : (*found)->nics()) {
     const auto address = parse_ipv4(nic.address());
-    if (!address || unavailable_networks_.contains(nic.network()) ||
-        !may_learn(caller, **found, nic))
+    if (!address || is_disconnected(**found, nic) ||
+        unavailable_networks_.contains(nic.network()) || !may_learn(caller, **found, nic))
       continue;
     auto& to = nic.network() == caller.network ? same_network : all;
     to.addresses.push_back(*address);

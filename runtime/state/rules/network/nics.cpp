@@ -287,6 +287,11 @@ bool match_address(const command_context& w, const std::string& text, bool is_6,
   return true;
 }
 
+bool has_or_gets_nic(const pb::Vm& vm, const std::string& network) {
+  return std::ranges::contains(vm.nics(), network, &pb::Nic::network) ||
+         std::ranges::contains(vm.next().nics(), network, &pb::Nic::network);
+}
+
 }  // namespace
 
 bool assign_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
@@ -354,8 +359,7 @@ bool check_disconnected(const command_context& w, const pb::Vm& vm, pb::Answer& 
   if (w.level() < disconnected_nics_level) return true;
   const auto& all = vm.spec().disconnected();
   for (const auto& network : all) {
-    const bool has_nic = std::ranges::count(vm.nics(), network, &pb::Nic::network) != 0 ||
-                         std::ranges::count(vm.next().nics(), network, &pb::Nic::network) != 0;
+    const bool has_nic = has_or_gets_nic(vm, network);
     if (has_nic && std::ranges::count(all, network) == 1) continue;
     refuse(answer, errc::invalid_argument,
            "--disconnect: " + (has_nic ? network_label(network) + " is given twice"
@@ -363,6 +367,13 @@ bool check_disconnected(const command_context& w, const pb::Vm& vm, pb::Answer& 
     return false;
   }
   return true;
+}
+
+void forget_former_disconnections(pb::Vm& vm) {
+  if (vm.spec().disconnected().empty()) return;
+  auto& all = *vm.mutable_spec()->mutable_disconnected();
+  const auto is_former = [&](const std::string& network) { return !has_or_gets_nic(vm, network); };
+  all.erase(std::remove_if(all.begin(), all.end(), is_former), all.end());
 }
 
 void show_down_links(const inventory& in, pb::Vm& vm) {

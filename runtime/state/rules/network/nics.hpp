@@ -22,6 +22,9 @@ void adopt_addresses(const command_context& w, pb::Vm& vm);
 [[nodiscard]] bool check_disconnected(const command_context& w, const pb::Vm& vm,
                                       pb::Answer& answer);
 
+/// Removes the networks that the VM has left from those on which it is disconnected.
+void forget_former_disconnections(pb::Vm& vm);
+
 /// Fills in pb::Vm.down_links from the report of the VM's node.
 void show_down_links(const inventory& in, pb::Vm& vm);
 

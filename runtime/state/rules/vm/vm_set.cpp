@@ -451,8 +451,10 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
     if (!assign_addresses(*this, next, answer) || !check_nic_slots(old, next, answer)) return false;
   }
   if (!is_at_rest(old)) defer_until_start(*this, old, next);
-  return std::ranges::equal(before.disconnected(), to.disconnected()) ||
-         check_disconnected(*this, next, answer);
+  if (!std::ranges::equal(before.disconnected(), to.disconnected()))
+    return check_disconnected(*this, next, answer);
+  forget_former_disconnections(next);
+  return true;
 }
 
 /// With `--cpu`, chooses the CPU model again for the next start. Returns false and sets the error
@@ -548,6 +550,7 @@ spec start_settings_of(const spec& s) {
 
 void apply_runs_as_report(pb::Vm& vm, const pb::VmReport::One& report, bool is_down) {
   if (is_down || report.started_index() >= vm.next().set_index()) apply_pending_settings(vm);
+  forget_former_disconnections(vm);
   if (vm.outgrown()) return;  // it keeps its old settings, even after a crash
   if (report.set_index() >= vm.set_index()) vm.set_taken_index(vm.set_index());
   if (is_down || (report.set_index() >= vm.set_index() && !report.has_runs_as()))

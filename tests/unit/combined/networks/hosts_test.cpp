@@ -395,5 +395,12 @@ TEST_F(lan_hosts, a_disconnected_nic_passes_nothing_until_it_is_connected) {
   }
 }
 
+TEST(disconnected_nic, that_moves_to_another_network_leaves_no_setting_behind) {
+  typed_cluster c;
+  c.ok("network create other --subnet 10.80.0.0/24");
+  c.ok("vm create d --stopped --disconnect default");
+  EXPECT_THAT(c.ok("vm set d --network other").vm().spec().disconnected(), ::testing::IsEmpty());
+}
+
 }  // namespace
 }  // namespace blixard::lan_tests
