@@ -11,7 +11,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 from harness import BIN, SharedCluster, environment, full, main, run  # noqa: E402
 
-GENERATOR = ("oazapfts@6.3.0", "@oazapfts/runtime@1.0.4", "typescript@5.8.3")
+GENERATOR = ("oazapfts@7.5.0", "@oazapfts/runtime@1.2.0", "typescript@7.1.2")
 PROGRAM = """
 import * as blixard from "./blixard.mjs";
 

@@ -7,7 +7,7 @@ from debian_root import CACHE
 
 
 def modules_with(package):
-    """Returns a node_modules directory that has `package`, such as "axe-core@4.10.2"."""
+    """Returns a node_modules directory that has `package`, such as "axe-core@4.14.2"."""
     modules = CACHE / package / "node_modules"
     if not shutil.which("npm"):
         raise unittest.SkipTest("npm is not installed")

@@ -89,7 +89,7 @@ class PageCase(unittest.TestCase):
         """Checks the layout and the accessibility of what is shown."""
         b = self.b
         if not b.run("return 'axe' in window"):
-            b.run((modules_with("axe-core@4.10.2") / "axe-core/axe.min.js").read_text())
+            b.run((modules_with("axe-core@4.14.2") / "axe-core/axe.min.js").read_text())
         if "SHOTS" in os.environ:
             b.screenshot(pathlib.Path(os.environ["SHOTS"]) / f"{name.translate(str.maketrans('/?&', '___'))}.png")
         self.assertTrue(b.fits_width(), name)

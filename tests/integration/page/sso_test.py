@@ -17,7 +17,7 @@ from harness import BIN, TIMEOUT, Case, Cluster, environment, eventually, free_p
 from npm import modules_with  # noqa: E402
 from released import LEVEL_MIN, RELEASED, needs_release  # noqa: E402
 
-PROVIDER = "oidc-provider@8.8.1"
+PROVIDER = "oidc-provider@9.17.0"
 
 
 class SingleSignOn(Case):
