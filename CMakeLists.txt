@@ -3,14 +3,27 @@
 # Each library of runtime/ is a separate static library, so the layers in scripts/rules are also link-time layers.
 # scripts/build selects the compiler and the profile; scripts/cmake/Targets.cmake has the functions that declare
 # targets.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(blixard VERSION 0.11.0 LANGUAGES CXX)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and scanning would preprocess each file once more
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 list(PREPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
+
+if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
+  # By itself, clang would take the standard library of Debian's older GCC.
+  execute_process(COMMAND g++ -print-libgcc-file-name OUTPUT_VARIABLE libgcc OUTPUT_STRIP_TRAILING_WHITESPACE
+    COMMAND_ERROR_IS_FATAL ANY)
+  file(REAL_PATH ${libgcc} libgcc)
+  cmake_path(GET libgcc PARENT_PATH gcc_directory)
+  add_compile_options(--gcc-install-dir=${gcc_directory})
+  add_link_options(--gcc-install-dir=${gcc_directory})
+elseif(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+  message(FATAL_ERROR "Blixard needs GCC 16 or later: see scripts/toolchain")
+endif()
 
 option(BUILD_TESTING "build the quick tests, which need no root" ON)
 option(BLIXARD_ALL_TESTS "also declare the long and end-to-end tests and the benchmarks, for scripts/test" OFF)
@@ -63,7 +76,6 @@ else()
 endif()
 find_program(MOLD mold)
 if(MOLD)
-  # g++ 12 and clang 14 both support -fuse-ld=mold.
   add_link_options(-fuse-ld=mold)
 endif()
 
@@ -75,10 +87,8 @@ add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtu
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # ccache needs this to hash a precompiled header identically in every build directory.
   add_compile_options(-fpch-preprocess)
-  if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
-    # It reports every function that returns a reference and is passed a temporary, such as a lookup by name.
-    add_compile_options(-Wno-dangling-reference)
-  endif()
+  # It reports every function that returns a reference and is passed a temporary, such as a lookup by name.
+  add_compile_options(-Wno-dangling-reference)
 else()
   add_compile_options(-Xclang -fno-pch-timestamp)
 endif()

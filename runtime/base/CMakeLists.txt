@@ -1,5 +1,4 @@
-# Time zone support, which g++ 12 lacks. It is a separate target so that only the programs that need it load the date
-# library.
+# Time zone support. It is a separate target so that only the programs that need it load the date library.
 find_package(date REQUIRED)
 blixard_library(calendar SOURCES calendar.cpp)
 target_link_libraries(blixard_calendar PRIVATE date::date-tz)

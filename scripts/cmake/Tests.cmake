@@ -2,7 +2,7 @@
 #
 # A test's first label is its directory below tests/. The label `full` excludes a test from the quick tier.
 # Without BLIXARD_ALL_TESTS only the quick tier is declared, so that plain ctest runs it.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
+find_package(Python3 3.15 REQUIRED COMPONENTS Interpreter)
 set(BLIXARD_TEST_REPORTS ${CMAKE_BINARY_DIR}/test-reports)
 
 # blixard_add_test(NAME COMMAND word... [FULL] [CASES] [TIMEOUT seconds] [ENVIRONMENT name=value...] [FOLDER label])

@@ -3,7 +3,7 @@ set(sources freeze.cpp interfaces.cpp main.cpp script.cpp system.cpp)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   add_custom_command(OUTPUT clone_tool
-    COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -Os -Wall -Wextra -Wshadow ${BLIXARD_WERROR_OPTION}
+    COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -Os -Wall -Wextra -Wshadow ${BLIXARD_WERROR_OPTION}
       -Wno-missing-field-initializers
       -I${CMAKE_SOURCE_DIR} -U_FORTIFY_SOURCE -ffreestanding -fno-exceptions -fno-rtti -fno-stack-protector -fno-pie
       -fno-strict-aliasing -fno-asynchronous-unwind-tables -nostdlib -static -s

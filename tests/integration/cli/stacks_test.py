@@ -12,14 +12,14 @@ import subprocess
 import sys
 import threading
 
+import jsonschema
+import yaml
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 from harness import BIN, TIMEOUT, Case, environment, eventually, main, run  # noqa: E402
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl ops\n"
-# Debian's Python has the YAML parser and the validator that an editor would use.
-VALIDATE = ("import json, sys, jsonschema, yaml; "
-            "jsonschema.validate(yaml.safe_load(open(sys.argv[2])), json.load(open(sys.argv[1])))")
 WORKERS = """
 stack: work
 tenant: shop
@@ -59,9 +59,9 @@ class Stacks(Case):
         return f"http://127.0.0.1:{server.server_port}/image.raw"
 
     def is_valid(self, file):
-        (self.directory / "schema.json").write_text(run("texts", "schema")[1])
-        return subprocess.run(["/usr/bin/python3", "-c", VALIDATE, self.directory / "schema.json", file],
-                              capture_output=True, check=False).returncode == 0
+        schema = json.loads(run("texts", "schema")[1])
+        document = yaml.safe_load(pathlib.Path(file).read_text())
+        return jsonschema.validators.validator_for(schema)(schema).is_valid(document)
 
     def test_the_example_of_the_manual_is_applied_from_a_directory_and_exported(self):
         self.start(1, "--backend", "qemu", "--network", "nat", "--disk", "1T")

@@ -1,6 +1,5 @@
-#!/usr/bin/python3
-"""An SMTP server on loopback that requires STARTTLS and a password, and stores mail in DIRECTORY/mail. It uses Debian's
-python3-aiosmtpd, and so Debian's Python.
+#!/usr/bin/env python3
+"""An SMTP server on loopback that requires STARTTLS and a password, and stores mail in DIRECTORY/mail.
 
     mail_server.py DIRECTORY PORT USER PASSWORD    DIRECTORY has server.pem and server.key
 """

@@ -189,11 +189,18 @@ class Deps(OnAnotherHost):
         self.assertEqual((result.returncode, calls), (100, "new disable\n"), result.stderr)
         self.assertEqual(os.listdir(self.directory / "units"), ["old.service"])
 
-    def test_the_default_tests_need_no_browser_linter_second_compiler_or_server(self):
+    def test_the_default_tests_need_no_browser_linter_or_server(self):
         packages = run(ROOT / "scripts/deps", "--list", "test").stdout.split()
-        self.assertIn("clang", packages)
+        self.assertIn("clang-22", packages)
         self.assertEqual([name for name in packages
-                          if re.search(r"chromium|tidy|flake|g\+\+|-22|server|nginx|novnc|^prometheus$", name)], [])
+                          if re.search(r"chromium|tidy|shellcheck|server|nginx|novnc|^prometheus$", name)], [])
+
+    def test_names_the_build_tools_that_are_too_old_before_it_installs_anything(self):
+        programs = {"g++": "echo 12.2.0", "cmake": "echo cmake version 4.10.1", "python3": None,
+                    "dpkg-query": "exit 1", "apt-get": 'echo "$@" >>calls'}
+        result, calls = self.run_on("ID=debian\nVERSION_ID=12\n", programs, ROOT / "scripts/deps", "build")
+        self.assertEqual((result.returncode, calls), (1, ""))
+        self.assertRegex(result.stderr, r"(?s)needs GCC 16, Python 3.15, or later.*toolchain\s+--install")
 
     def test_installs_packages_on_debian_12_and_13(self):
         for number in (12, 13):
@@ -211,7 +218,7 @@ class Build(Case):
         """Creates and builds a small checkout whose CMakeLists.txt ends with `lines`."""
         root = self.directory / name
         (root / "scripts").mkdir(parents=True)
-        for script in ("build", "container", "deps"):
+        for script in ("build", "container", "deps", "toolchain"):
             shutil.copy(ROOT / "scripts" / script, root / "scripts")
         (root / "CMakeLists.txt").write_text(
             "\n".join(["cmake_minimum_required(VERSION 3.25)", "project(small NONE)", *lines, ""])

@@ -1,8 +1,8 @@
 """What an operation of the walk works with: the cluster, the model, and the VM name that the step is about."""
 import dataclasses
-import random
 import shlex
 import time
+from random import Random
 
 import checks
 from expected import REASONS, UNKNOWN, Slot, World, read_table
@@ -21,7 +21,7 @@ class Step:
     rig: Rig
     world: World
     slot: Slot
-    random: random.Random
+    random: Random
 
     @property
     def vm(self):
