@@ -109,7 +109,7 @@ function(blixard_precompile name)
     <variant> <vector> <nlohmann/json.hpp> <tl/expected.hpp> <messages/schema/cluster.pb.h> ${arg_HEADERS})
 endfunction()
 
-# blixard_use_precompiled(TARGET [NAME]): compiles TARGET with a precompiled header. With such a header, g++ 12 ignores
+# blixard_use_precompiled(TARGET [NAME]): compiles TARGET with a precompiled header. With such a header, g++ ignores
 # the pragmas that suppress three false warnings in <string> (GCC bug 64117), so these warnings are turned off.
 function(blixard_use_precompiled target)
   set(name ${ARGN} blixard_pch)
