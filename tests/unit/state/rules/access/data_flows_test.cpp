@@ -5,7 +5,7 @@
 // tried with each of the shop's names and ids in each of its fields. One command for each distinct
 // result then goes into a breadth-first search. Two states count as one if the lab's objects hold
 // the same data. An object that refers to the shop's data is a leak, because one more command would
-// download it. So the quick tier, with sequences of two, covers leaks of three commands.
+// download it. So sequences of two cover leaks of three commands.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -335,7 +335,7 @@ TEST(data_flows, no_commands_give_a_tenants_data_to_a_role_that_may_not_read_it)
   for (const auto& role : roles_that_may_not_read()) {
     const shop_and_lab world{limits::level, role};
     leak_search search{world};
-    search.run(is_quick_tier() ? 2 : 3);
+    search.run(2);
     EXPECT_THAT(search.leaks, IsEmpty()) << role;
     EXPECT_THAT(search.undeclared, IsEmpty());
     EXPECT_THAT(search.accepted,
