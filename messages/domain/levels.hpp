@@ -238,6 +238,8 @@ inline constexpr std::uint32_t callers_level = 6;
 inline constexpr std::uint32_t skipped_switches_level = 6;
 /// Guests on routed networks need a rule to reach the hosts and their NFS servers.
 inline constexpr std::uint32_t host_protection_level = 6;
+/// The files in the working directory of a process bind it to their node.
+inline constexpr std::uint32_t process_files_level = 6;
 /// A VM's NICs can be disconnected.
 inline constexpr std::uint32_t disconnected_nics_level = 6;
 /// A VM that is restored alone is not exposed without the deny rules that it had.
