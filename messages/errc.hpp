@@ -54,6 +54,7 @@ struct error {
   std::string message;
   std::string hint;
   std::uint32_t retry_after_ms = 0;  // only with errc::overloaded
+  int system_code = 0;               // the errno of a failed system call; never sent to a client
 };
 
 [[nodiscard]] inline error make_error(errc code, std::string message, std::string hint = {}) {

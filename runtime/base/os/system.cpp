@@ -43,7 +43,13 @@ errc errc_of_system(int code) noexcept {
 }
 
 error system_error(const std::string& what, int code) {
-  return make_error(errc_of_system(code), what + ": " + system_text(code));
+  return {.code = errc_of_system(code),
+          .message = what + ": " + system_text(code),
+          .system_code = code};
+}
+
+bool is_data_error(int code) noexcept {
+  return code == EIO || code == EUCLEAN || code == EBADMSG || code == ENODATA || code == EILSEQ;
 }
 
 tl::expected<std::string, error> read_file(const std::string& path, std::size_t max_bytes) {

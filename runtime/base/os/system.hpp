@@ -21,6 +21,9 @@ namespace blixard {
 [[nodiscard]] errc errc_of_system(int code) noexcept;
 /// Returns an error with the mapped code and the message "`what`: description".
 [[nodiscard]] error system_error(const std::string& what, int code = errno);
+/// Returns true for the errno values with which a drive or file system reports lost data. Any other
+/// failure, such as a lack of descriptors, memory or permission, says nothing about a file.
+[[nodiscard]] bool is_data_error(int code) noexcept;
 
 /// Large enough for any VM record (runtime/guard/shared/record.hpp). Linux allows a command 2 MiB
 /// of arguments and environment, and each byte takes up to six in JSON.
