@@ -69,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 53> values;
+  std::array<std::string_view, 54> values;
   std::size_t count;
 };
 
@@ -155,8 +155,9 @@ inline constexpr std::array<label_info, label_count> labels{{
       "standby.does_not_fit",
       "standby.split_brain",
       "policy.skipped",
-      "disk.unverified"},
-     53},
+      "disk.unverified",
+      "trash.purged_early"},
+     54},
     {"peer", {}, 0},
 }};
 

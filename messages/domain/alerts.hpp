@@ -83,19 +83,20 @@ inline constexpr alert_kind standby_misfit{"standby.does_not_fit", pb::SEVERITY_
 inline constexpr alert_kind split_brain{"standby.split_brain", pb::SEVERITY_CRITICAL};
 inline constexpr alert_kind policy_skipped{"policy.skipped", pb::SEVERITY_WARNING};
 inline constexpr alert_kind disk_unverified{"disk.unverified", pb::SEVERITY_WARNING};
+inline constexpr alert_kind trash_purged{"trash.purged_early", pb::SEVERITY_WARNING};
 /// In the order of the label of the metric blixard_problems.
 inline constexpr std::array all{
-    no_majority,        maintenance_failed, node_down,      node_disk_full,   certificate_expiring,
-    pool_filling,       pool_unavailable,   vm_failed,      vm_pending,       vm_unhealthy,
-    redundancy_lost,    disk_damaged,       backup_failed,  backup_late,      backup_test_failed,
-    no_reserve,         power_off_planned,  memory_held,    node_recovering,  network_conflict,
-    network_limited,    bridge_missing,     bridge_stp,     no_kvm,           unconfined,
-    vm_degraded,        vm_interrupted,     image_damaged,  snapshot_suspect, policy_broken,
-    service_down,       network_full,       rule_idle,      notify_failing,   quota_reached,
-    token_expiring,     access_open,        drive_slow,     disk_lost,        copy_kept,
-    link_bad,           path_bad,           two_voters,     ca_expiring,      image_lost,
-    restore_unfinished, backup_missing,     policy_paused,  standby_late,     standby_misfit,
-    split_brain,        policy_skipped,     disk_unverified};
+    no_majority,        maintenance_failed, node_down,       node_disk_full,   certificate_expiring,
+    pool_filling,       pool_unavailable,   vm_failed,       vm_pending,       vm_unhealthy,
+    redundancy_lost,    disk_damaged,       backup_failed,   backup_late,      backup_test_failed,
+    no_reserve,         power_off_planned,  memory_held,     node_recovering,  network_conflict,
+    network_limited,    bridge_missing,     bridge_stp,      no_kvm,           unconfined,
+    vm_degraded,        vm_interrupted,     image_damaged,   snapshot_suspect, policy_broken,
+    service_down,       network_full,       rule_idle,       notify_failing,   quota_reached,
+    token_expiring,     access_open,        drive_slow,      disk_lost,        copy_kept,
+    link_bad,           path_bad,           two_voters,      ca_expiring,      image_lost,
+    restore_unfinished, backup_missing,     policy_paused,   standby_late,     standby_misfit,
+    split_brain,        policy_skipped,     disk_unverified, trash_purged};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

@@ -250,5 +250,7 @@ inline constexpr std::uint32_t data_flows_level = 6;
 inline constexpr std::uint32_t existing_users_level = 6;
 /// Each tenant has its own names for images, firewall rules, and policies other than backups.
 inline constexpr std::uint32_t tenant_names_level = 6;
+/// New disks leave the trash its space, and what it cannot keep is deleted only on request.
+inline constexpr std::uint32_t trash_promise_level = 6;
 
 }  // namespace blixard
