@@ -240,6 +240,11 @@ inline constexpr std::uint32_t skipped_switches_level = 6;
 inline constexpr std::uint32_t host_protection_level = 6;
 /// The files in the working directory of a process bind it to their node.
 inline constexpr std::uint32_t process_files_level = 6;
+/// Every verification repairs what a checksum proves, a new disk is verified soon, and a migration
+/// avoids a damaged replica.
+inline constexpr std::uint32_t early_repair_level = 6;
+/// A rollback needs a snapshot of the state that it replaces, and the cluster deletes that in time.
+inline constexpr std::uint32_t kept_states_level = 6;
 /// A VM's NICs can be disconnected.
 inline constexpr std::uint32_t disconnected_nics_level = 6;
 /// A VM that is restored alone is not exposed without the deny rules that it had.
