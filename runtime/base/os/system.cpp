@@ -52,6 +52,13 @@ bool is_data_error(int code) noexcept {
   return code == EIO || code == EUCLEAN || code == EBADMSG || code == ENODATA || code == EILSEQ;
 }
 
+bool mentions_shortage(std::string_view message) {
+  // Go begins these descriptions with a lower-case letter.
+  return std::ranges::any_of(std::array{EMFILE, ENFILE, ENOMEM, EAGAIN}, [message](int code) {
+    return message.contains(system_text(code).substr(1));
+  });
+}
+
 tl::expected<std::string, error> read_file(const std::string& path, std::size_t max_bytes) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!fd) return tl::unexpected(system_error("cannot open " + path));

@@ -24,6 +24,9 @@ namespace blixard {
 /// Returns true for the errno values with which a drive or file system reports lost data. Any other
 /// failure, such as a lack of descriptors, memory or permission, says nothing about a file.
 [[nodiscard]] bool is_data_error(int code) noexcept;
+/// Returns true if a message, such as another program's, quotes the system's description of a lack
+/// of descriptors, memory or threads. The same operation may succeed later.
+[[nodiscard]] bool mentions_shortage(std::string_view message);
 
 /// Large enough for any VM record (runtime/guard/shared/record.hpp). Linux allows a command 2 MiB
 /// of arguments and environment, and each byte takes up to six in JSON.
