@@ -43,6 +43,7 @@ inline constexpr const char* guard_log = "guard.log";      // the guard's own me
 inline constexpr const char* work = "work";                // working directory of a process VM
 inline constexpr const char* tpm = "tpm";                  // swtpm's directory
 inline constexpr const char* screenshots = "screenshots";  // the only directory QEMU writes to
+inline constexpr const char* fenced = "fenced";            // the node has frozen the VM itself
 inline constexpr const char* memory = "memory";            // a suspended guest (memory_file.hpp)
 }  // namespace name_of
 
