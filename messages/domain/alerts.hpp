@@ -84,6 +84,7 @@ inline constexpr alert_kind split_brain{"standby.split_brain", pb::SEVERITY_CRIT
 inline constexpr alert_kind policy_skipped{"policy.skipped", pb::SEVERITY_WARNING};
 inline constexpr alert_kind disk_unverified{"disk.unverified", pb::SEVERITY_WARNING};
 inline constexpr alert_kind trash_purged{"trash.purged_early", pb::SEVERITY_WARNING};
+inline constexpr alert_kind backup_local{"backup.local", pb::SEVERITY_WARNING};
 /// In the order of the label of the metric blixard_problems.
 inline constexpr std::array all{
     no_majority,        maintenance_failed, node_down,       node_disk_full,   certificate_expiring,
@@ -96,7 +97,7 @@ inline constexpr std::array all{
     token_expiring,     access_open,        drive_slow,      disk_lost,        copy_kept,
     link_bad,           path_bad,           two_voters,      ca_expiring,      image_lost,
     restore_unfinished, backup_missing,     policy_paused,   standby_late,     standby_misfit,
-    split_brain,        policy_skipped,     disk_unverified, trash_purged};
+    split_brain,        policy_skipped,     disk_unverified, trash_purged,     backup_local};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

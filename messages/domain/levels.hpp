@@ -255,6 +255,10 @@ inline constexpr std::uint32_t data_flows_level = 6;
 inline constexpr std::uint32_t existing_users_level = 6;
 /// Each tenant has its own names for images, firewall rules, and policies other than backups.
 inline constexpr std::uint32_t tenant_names_level = 6;
+/// A policy for all VMs covers detached disks, one with an interval keeps its recent runs, and a
+/// target beside the disks is recorded. A disk can be left out, and tasks name the backups they
+/// read.
+inline constexpr std::uint32_t safe_backups_level = 6;
 /// New disks leave the trash its space, and what it cannot keep is deleted only on request.
 inline constexpr std::uint32_t trash_promise_level = 6;
 
