@@ -69,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 54> values;
+  std::array<std::string_view, 55> values;
   std::size_t count;
 };
 
@@ -101,7 +101,7 @@ inline constexpr std::array<label_info, label_count> labels{{
       "refused"},
      8},
     {"use", {"half_frames", "requests", "held"}, 3},
-    {"state", {"never", "good", "failing", "late"}, 4},
+    {"state", {"never", "good", "failing", "late", "local"}, 5},
     {"kind",
      {"cluster.no_majority",
       "cluster.maintenance_failed",
@@ -156,8 +156,9 @@ inline constexpr std::array<label_info, label_count> labels{{
       "standby.split_brain",
       "policy.skipped",
       "disk.unverified",
-      "trash.purged_early"},
-     54},
+      "trash.purged_early",
+      "backup.local"},
+     55},
     {"peer", {}, 0},
 }};
 
