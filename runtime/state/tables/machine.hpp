@@ -36,6 +36,7 @@ class Answer;
 class ClusterSettings;
 class Command;
 class DeletedVm;
+class Image;
 class NamedDisk;
 class Node;
 class Query;
@@ -205,6 +206,11 @@ class machine {
   /// Like disks_after(), for the VMs in the trash (trash.hpp).
   [[nodiscard]] std::vector<std::shared_ptr<const pb::DeletedVm>> trash_after(
       const std::string& after, std::size_t max) const;
+  /// Like disks_after(), for the images and snapshots.
+  [[nodiscard]] std::vector<std::shared_ptr<const pb::Image>> images_after(const std::string& after,
+                                                                           std::size_t max) const;
+  /// As in rules/data/images.hpp.
+  [[nodiscard]] bool is_only_source_of_a_disk(const pb::Image& image) const;
   /// Returns the VMs in the trash that have a replica on the node.
   [[nodiscard]] std::vector<std::shared_ptr<const pb::DeletedVm>> trash_on(node_id node) const;
   /// Returns the node as it registered, or null. `allocated` is not set (see inventory()).
