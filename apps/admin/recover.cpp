@@ -24,6 +24,7 @@
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"
+#include "runtime/base/os/secret_prompt.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -238,10 +239,8 @@ constexpr const char* risk_warning =
 int confirm_recovery(const recover_flags& flags, cluster_id lost) {
   std::fputs(risk_warning, stderr);
   std::string typed = flags.cluster;
-  if (typed.empty() && ::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) {
-    std::fputs("Type the cluster's id to continue: ", stderr);
-    for (int c = std::getchar(); c != EOF && c != '\n'; c = std::getchar())
-      typed += static_cast<char>(c);
+  if (typed.empty() && ::isatty(STDIN_FILENO) == 1) {
+    typed = prompt_for_line("Type the cluster's id to continue: ");
   } else if (typed.empty()) {
     return report_error(ctl_exit::usage, "--cluster-id is missing: nothing was changed",
                         "it confirms which cluster you mean; see blixard recover --help");

@@ -114,15 +114,6 @@ int print_result(const cli::command_result& r, const cli::invocation* inv, bool 
   return cli::exit_code_of(r);
 }
 
-/// Asks for confirmation on the terminal. The default answer is no.
-bool confirm(const std::string& question) {
-  std::fputs(for_terminal(question + " [y/N] ").c_str(), stderr);
-  std::string answer;
-  for (int c = std::getchar(); c != EOF && c != '\n'; c = std::getchar())
-    answer += static_cast<char>(c);
-  return shell::is_yes(answer);
-}
-
 /// Runs one command. `output` is the format to use if the command has no -o.
 int run_one(client::client& client, cli::invocation inv, const std::string& output) {
   using cli::action;
@@ -167,7 +158,7 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
     std::fputs(for_terminal("note: " + shown.names().in(text) + "\n").c_str(), stderr);
   };
   if (::isatty(STDERR_FILENO) == 1) hooks.progress = shell::show_progress;
-  if (::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) hooks.confirm = confirm;
+  shell::confirm_on_terminal(hooks);
   auto end = shell::run_task(client, std::move(task), hooks);
   if (!json) shell::complete_for_people(client, end, shown);
   interrupted.reraise();

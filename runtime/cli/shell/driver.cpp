@@ -1,6 +1,7 @@
 #include "runtime/cli/shell/driver.hpp"
 
 #include <poll.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -13,6 +14,7 @@
 
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/secret_prompt.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/cluster/selftest.hpp"
@@ -224,6 +226,13 @@ task_clock system_clock() { return {.mono_ms = monotonic_ms(), .wall_ms = unix_t
 
 void show_progress(const std::string& text) {
   std::fputs(("\r\x1b[K" + for_terminal(text)).c_str(), stderr);
+}
+
+void confirm_on_terminal(driver_hooks& hooks) {
+  if (::isatty(STDIN_FILENO) != 1) return;
+  hooks.confirm = [stop_fd = hooks.stop_fd](const std::string& question) {
+    return is_yes(prompt_for_line(for_terminal(question + " [y/N] "), stop_fd));
+  };
 }
 
 bool is_yes(std::string_view answer) {

@@ -38,6 +38,10 @@ struct driver_hooks {
 /// An implementation of driver_hooks::progress for when standard error is a terminal.
 void show_progress(const std::string& text);
 
+/// Sets driver_hooks::confirm if standard input is a terminal, wherever the output goes. The
+/// default answer is no. Call it after setting `stop_fd`.
+void confirm_on_terminal(driver_hooks& hooks);
+
 /// Returns true if the user typed y or yes.
 [[nodiscard]] bool is_yes(std::string_view answer);
 

@@ -355,6 +355,8 @@ class shell {
       hooks.confirm = [this](const std::string& question) { return confirm(question); };
       hooks.interrupt_fd = terminal_->input_fd();
       hooks.interrupted = [this] { return terminal_->interrupted(); };
+    } else if (options_.in == stdin) {
+      confirm_on_terminal(hooks);
     }
     auto end = run_task(port_, std::move(t), hooks);
     if (!json) complete_for_people(port_, end, shown);

@@ -268,6 +268,25 @@ class Terminal(unittest.TestCase):
         expect_prompt(shell)
         self.leave(shell)
 
+    def test_a_command_asks_on_the_terminal_wherever_its_output_goes(self):
+        ctl = ("ctl", "--connect", self.node.address)
+        delete = "vm delete left right"
+        for name in ("left", "right"):
+            run(*ctl, "vm", "create", name, "--stopped", "--memory", "16M", "--command", "true")
+        command = " ".join((BIN, *ctl, delete))
+        for line, typed, answer in ((f"{command} 2>&1 | cat >/dev/null", None, "n"),
+                                    (f"{command} </dev/tty >/dev/null 2>&1", None, ""),
+                                    (f"{BIN} repl --connect {self.node.address} 2>&1 | cat", delete, "n"),
+                                    (f"{command} -o json >/dev/null 2>&1", None, "y")):
+            terminal = pexpect.spawn("bash", ["-c", line], timeout=TIMEOUT, encoding="utf-8")
+            self.shells.append(terminal)
+            if typed:
+                terminal.sendline(typed)
+            terminal.expect(r"Delete left, right, with their disks\? \[y/N\] ")
+            terminal.sendline(answer)
+            terminal.expect(pexpect.EOF)
+            self.assertEqual("left" in run(*ctl, "vm", "list")[1], answer != "y", line)
+
     def test_backspace_deletes_whole_non_ascii_characters(self):
         shell = self.shell()
         shell.send("kv put uml äöx\x7f\x7fü\r")  # two backspaces delete x and ö
