@@ -281,12 +281,17 @@ class Service(InContainer):
         aside.rename(cached)
         self.wait_for_output("scheduled on node ", *create)
 
-    def test_7_a_removal_keeps_the_data_and_a_purge_reports_what_it_deletes(self):
+    def test_7_a_removal_keeps_the_data_and_a_purge_keeps_the_disks(self):
         self.assertIn("/var/lib/blixard", self.run_inside("dpkg", "--remove", "blixard"))
-        self.assertTrue((self.root / "var/lib/blixard/disks").exists() or (self.root / "var/lib/blixard/vms").exists())
-        self.assertRegex(self.run_inside("dpkg", "--purge", "blixard"), r"removing /var/lib/blixard \(\S+\)")
-        self.assertFalse((self.root / "var/lib/blixard").exists())
+        data = self.root / "var/lib/blixard"
+        self.assertTrue((data / "disks").exists() or (data / "vms").exists())
+        (data / "disks/kept").mkdir(parents=True)
+        (data / "disks/kept/data").write_text("precious")
+        self.assertRegex(self.run_inside("dpkg", "--purge", "blixard"), r"disks in /var/lib/blixard/disks .* are kept")
+        self.assertEqual((data / "disks/kept/data").read_text(), "precious")
+        self.assertLessEqual({path.name for path in data.iterdir()}, {"disks", "images", "vms"})
         self.assertFalse((self.root / "etc/blixard").exists())
+        shutil.rmtree(data)
 
     @full
     def test_8_a_host_that_powers_off_shuts_its_vms_down_cleanly(self):
