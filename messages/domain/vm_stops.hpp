@@ -1,8 +1,10 @@
-// Tells whether a guest could shut down, from what its node reports.
+// Tells whether a guest is asked to shut down, and from what its node reports, whether it could.
 #pragma once
 
+#include <algorithm>
 #include <string_view>
 
+#include "messages/domain/vm_job.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard {
@@ -22,6 +24,14 @@ inline constexpr std::string_view killed_while_stalled =
 /// Returns true if the VM's node has paused it, for example because a disk is full.
 [[nodiscard]] inline bool is_paused_by_node(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_PAUSED && vm.desired() == pb::DESIRED_RUNNING && vm.has_why();
+}
+
+/// Returns true if the VM is being deleted, and its guest first gets the time to write its caches
+/// to a disk that outlives it.
+[[nodiscard]] inline bool shuts_down_before_deletion(const pb::Vm& vm) {
+  return vm.desired() == pb::DESIRED_DELETED && !vm.force_stop() && !is_job(vm.spec()) &&
+         std::ranges::any_of(vm.disks(),
+                             [&](const pb::Disk& d) { return vm.keep_disks() || d.leaving(); });
 }
 
 }  // namespace blixard

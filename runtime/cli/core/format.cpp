@@ -8,6 +8,7 @@
 #include "messages/domain/pools.hpp"
 #include "messages/domain/rebuild_turns.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
@@ -189,6 +190,12 @@ std::uint32_t max_per_node_of(const pb::Placement& p) {
 std::uint32_t stop_timeout_of(const pb::VmSpec& spec) {
   constexpr std::uint32_t absent = std::chrono::seconds(limits::vm_stop_timeout).count();
   return spec.stop_timeout_seconds() != 0 ? spec.stop_timeout_seconds() : absent;
+}
+
+std::uint32_t shutdown_allowance_ms(const pb::Vm& vm) {
+  const bool shuts_down =
+      (vm.phase() == pb::PHASE_STOPPING && !vm.force_stop()) || shuts_down_before_deletion(vm);
+  return shuts_down ? stop_timeout_of(vm.spec()) * 1000 : 0;
 }
 
 pb::Phase phase_of_name(const std::string& name) {

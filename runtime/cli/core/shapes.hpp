@@ -110,6 +110,9 @@ struct disk_items {
 
 /// Returns the seconds between the shutdown request and a forced power-off.
 [[nodiscard]] std::uint32_t stop_timeout_of(const pb::VmSpec& spec);
+/// Returns the stop timeout if the guest has been asked to shut down, and otherwise 0. A wait
+/// without --timeout lasts that much longer.
+[[nodiscard]] std::uint32_t shutdown_allowance_ms(const pb::Vm& vm);
 
 /// Returns the phase with that name. @pre the name is valid.
 [[nodiscard]] pb::Phase phase_of_name(const std::string& name);

@@ -311,6 +311,10 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
     return finish(result_of(make_error(
         errc::invalid_state, typed_command_.args[0] + " is " + phase + ": " + reason_of(r),
         vm_show_hint(shown_command_))));
+  if (const auto longer_ms =
+          default_wait_ms + (r.answer ? shutdown_allowance_ms(r.answer->vm()) : 0);
+      longer_ms > timeout_ms_ && !typed_command_.has("--timeout"))
+    deadline_ms_ += longer_ms - std::exchange(timeout_ms_, longer_ms);
   // The final poll may time out. The error then reports what the previous poll saw.
   if (!phase.empty()) {
     last_phase_ = phase;

@@ -7,6 +7,7 @@
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 
@@ -21,7 +22,10 @@ class vm_follower final : public procedure {
     vms_ = applied_.each ? *applied_.each : std::vector{applied_};
     if (!applied_.each)  // `vm undelete --as` renames the VM
       vms_.front().about = inv_.value("--as").value_or(std::string(inv_.arg(0)));
-    limit_ms_ = inv_.has("--timeout") ? plan.timeout_ms : default_limit_ms;
+    std::uint32_t shutdown_ms = 0;
+    for (const auto& one : vms_)
+      if (one.answer) shutdown_ms = std::max(shutdown_ms, shutdown_allowance_ms(one.answer->vm()));
+    limit_ms_ = inv_.has("--timeout") ? plan.timeout_ms : default_limit_ms + shutdown_ms;
   }
 
   task::step start(task_clock now) override {

@@ -12,6 +12,7 @@
 #include "messages/domain/vm_devices.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
@@ -488,6 +489,7 @@ desired_state desired_of(const pb::Vm& vm) {
   d.generation = vm.generation();
   d.restarts = vm.restarts();
   d.force = vm.force_stop();
+  d.shuts_down_first = shuts_down_before_deletion(vm);
   d.suspends = should_be_suspended(vm);
   d.waits_for = vm.waits_for();
   const auto& policy = vm.spec().restart();

@@ -311,6 +311,14 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
   return true;
 }
 
+bool lifecycle::must_end_at_once() const {
+  const bool is_halted = condition_ == condition::paused || condition_ == condition::stalled ||
+                         (condition_ == condition::stopping && stall_);
+  const bool may_shut_down =
+      desired_->state == want::deleted && desired_->shuts_down_first && !is_halted;
+  return desired_->force || (wants_removal() && !may_shut_down);
+}
+
 bool lifecycle::step_up(std::uint64_t now_ms) {
   const bool restart = desired_->restarts > honoured_restarts_;
   const bool is_starting = condition_ == condition::starting;
@@ -321,7 +329,7 @@ bool lifecycle::step_up(std::uint64_t now_ms) {
     return false;
   }
   if ((!wants_up() && !is_kept) || restart) {
-    const bool in_hurry = desired_->force || wants_removal();
+    const bool in_hurry = must_end_at_once();
     // An adopted VM may have been running for a long time: wait for its state, then stop it
     // gracefully.
     if (adopting_ && !in_hurry && now_ms < *deadline_) return false;
@@ -390,7 +398,7 @@ std::uint64_t lifecycle::kill_at_ms() const {
 }
 
 bool lifecycle::step_stopping(std::uint64_t now_ms) {
-  const bool hurry = !killed_ && (desired_->force || wants_removal());
+  const bool hurry = !killed_ && must_end_at_once();
   if (!hurry && now_ms < *deadline_) return false;
   if (!hurry && !killed_ && now_ms < kill_at_ms()) {
     act(action::repeat_power_down);

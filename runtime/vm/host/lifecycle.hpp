@@ -58,6 +58,7 @@ struct desired_state {
   std::string waits_for = {};
   bool suspends = false;  // with want::stopped: the guard saves the memory and then stops the VM
   std::uint64_t extra_start_ms = 0;  // added to lifecycle_limits::start_deadline_ms
+  bool shuts_down_first = false;     // with want::deleted: unless it is paused or stalled
 };
 
 enum class condition : std::uint8_t {
@@ -209,6 +210,7 @@ class lifecycle {
   [[nodiscard]] bool wants_removal() const {
     return desired_->state == want::deleted || desired_->state == want::elsewhere;
   }
+  [[nodiscard]] bool must_end_at_once() const;
 
   [[nodiscard]] std::uint64_t start_timeout_ms() const noexcept {
     return limits_.start_deadline_ms + (desired_ ? desired_->extra_start_ms : 0);

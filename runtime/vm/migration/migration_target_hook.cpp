@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/vm/hooks/devices_hook.hpp"
 #include "runtime/vm/host/last_run.hpp"
@@ -114,7 +115,7 @@ void migration_target_hook::on_assignment_changed(bool is_assigned_here) {
   if (!is_assigned_here) {
     if (!offer_responder_ && !is_aborting_) deadline_ms_.reset();
     if (vm.generation() != vm_.plan.incoming_attempt) abort_migration("that attempt is over");
-  } else if (vm.desired() == pb::DESIRED_DELETED ||
+  } else if ((vm.desired() == pb::DESIRED_DELETED && !shuts_down_before_deletion(vm)) ||
              (vm.desired() == pb::DESIRED_STOPPED && vm.force_stop())) {
     abort_migration("the VM is being stopped or deleted");
   } else if (!was_assigned_here && !is_aborting_) {

@@ -11,6 +11,7 @@ import threading
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integration/cluster")]
+import caching_guest  # noqa: E402
 from harness import BIN, Case, Cluster, environment, eventually, free_port, full, main  # noqa: E402
 from join_test import Host  # noqa: E402
 
@@ -211,6 +212,21 @@ class Stack(AnsibleCase):
             shown = json.loads(self.tool("ansible-doc", "--json", "-t", kind, f"blixard.cluster.{name}"))
             self.assertLessEqual({"endpoints", "token", "ca", own},
                                  set(shown[f"blixard.cluster.{name}"]["doc"]["options"]))
+
+
+@full
+class Deletion(AnsibleCase):
+    host_type = QemuHost
+    play = Stack.play
+
+    def test_a_pruned_guest_shuts_down_and_its_disk_has_the_data(self):
+        self.host.ok("image", "add", "guest", caching_guest.image_file(self.directory))
+        kept = {"stack": "web", "tenant": "shop", "disks": {"data": {"size": "4M"}}}
+        self.play({"document": {**kept, "vms": {"db": {"image": "guest", "memory": "32M"}},
+                                "disks": {"data": {"size": "4M", "vm": "db"}}}})
+        caching_guest.wait_until_ready(self.hosts, "shop/db")
+        self.play({"document": kept, "prune": True})
+        self.assertEqual((self.vms(), caching_guest.marked_replicas(self.hosts, "shop/data")), ({}, [True]))
 
 
 @full

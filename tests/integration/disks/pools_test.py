@@ -133,7 +133,7 @@ class Pools(Case):
         self.assertEqual(len(self.nodes.ok("snapshot", "list")["snapshots"]), 1)
         self.nodes.ok("vm", "stop", "db", "--force", "--wait")
         data = self.files_of(self.vm()["disks"][0])[0].read_bytes()
-        self.nodes.ok("vm", "delete", "db", "--keep-disk", "--wait")
+        self.nodes.ok("vm", "delete", "db", "--force", "--keep-disk", "--wait")
         moved = self.nodes.ok("disk", "move", "db", "--pool", "ssd", "--wait")
         self.assertTrue(self.files_of(moved)[0].is_relative_to(self.ssd), moved)
 

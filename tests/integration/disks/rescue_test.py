@@ -212,7 +212,7 @@ class Rescue(Case):
             "vm", "migrate", "db", "--to", str(own.number), "--wait")[0] == 0, 2 * TIMEOUT)
         self.assertEqual(text_in(self.file_of("db", own.number)), "")
         eventually("both disks are listed", lambda: len(self.problems("disk.copy_kept")) == 2)
-        self.ok("vm", "delete", "db", "--now", "--yes", "--wait")
+        self.ok("vm", "delete", "db", "--force", "--now", "--yes", "--wait")
         self.assertEqual(sorted(map(self.recover, self.problems("disk.copy_kept"))), ["", "newest"])
         eventually("the problems are over", lambda: not self.problems("disk.copy_kept"))
 

@@ -107,7 +107,7 @@ class Room(Restores):
         self.assertEqual([*self.pool.glob("*/images/*-*"), *self.nodes[0].data.glob("images/*-*")], [])
 
     def check_return(self, *command):
-        self.ok("vm", "delete", "web", "--now", "--wait")
+        self.ok("vm", "delete", "web", "--force", "--now", "--wait")
         self.wait_until_pool_has(0)
         self.ok(*command)
         self.assertEqual(self.ok("image", "list")["images"], [])
@@ -254,7 +254,7 @@ class EarlierRelease(Restores):
                       ("vm", "import", self.raw, f"foreign{node.number}", "--memory", "32M"), (*RESTORE, "--replace"),
                       ("backup", "restore", "--all")):
             if "--all" in words:
-                self.ok("vm", "delete", "web", "--now", "--wait")
+                self.ok("vm", "delete", "web", "--force", "--now", "--wait")
             done = subprocess.run([client, "ctl", "--connect", node.address, "-o", "json", *words], env=environment(),
                                   capture_output=True, stdin=subprocess.DEVNULL, timeout=BACKGROUND_TIMEOUT)
             self.assertEqual(done.returncode, 0, done)

@@ -55,7 +55,7 @@ def create_stopped(s):
 
 
 def delete_vm(s, *flags):
-    s.act("vm delete", *flags)
+    s.act("vm delete", *flags, *s.random.choice(((), ("--force",))))
     return forget_vm(s, s.slot)
 
 

@@ -13,7 +13,7 @@ export const APPLIES = {
   pause: vm => vm.phase === 'running',
   suspend: vm => ['running', 'paused'].includes(vm.phase) && vm.backend === 'qemu',
   stop: vm => !['stopped', 'deleting'].includes(vm.phase),
-  delete: vm => vm.phase !== 'deleting',
+  delete: () => true,  // --force and --now also apply to a deletion in progress
 };
 
 const subject = vms => vms.length === 1 ? fullName(vms[0]) : plural(vms.length, 'VM');
@@ -43,9 +43,10 @@ export function runVmAction(verb, vms) {
   });
 }
 
-function onDeleted(vms, line, { now }) {
-  const undo = vms.length === 1 && !now ? { title: 'Undo', run: () => undelete(vms[0]) } : undefined;
-  notifyDone(`${subject(vms)}: deleted`, line, undo);
+/** A guest whose disk is kept may still be shutting down. */
+function onDeleted(vms, line, { now, keep_disk }) {
+  const undo = vms.length === 1 && !now && !keep_disk ? { title: 'Undo', run: () => undelete(vms[0]) } : undefined;
+  notifyDone(`${subject(vms)}: deletion requested`, line, undo);
   if (link(currentRoute().path) === vmLink(vms[0])) navigate(listLink());
 }
 

@@ -14,6 +14,7 @@ namespace blixard::cli {
 namespace {
 
 constexpr std::uint32_t step_timeout_ms = 30'000;
+constexpr std::uint32_t default_patience_ms = 15 * 60'000;
 
 /// Returns true if the command was certainly not applied, and may be later.
 bool may_send_again(errc code) {
@@ -57,7 +58,7 @@ tl::expected<std::string, error> missing_for(const plan_step& step, const pb::Vm
 }  // namespace
 
 plan_runner::plan_runner(const stack_plan& plan, pb::Plan& summary, failed_steps& failed,
-                         std::uint32_t patience_ms)
+                         std::optional<std::uint32_t> patience_ms)
     : plan_(plan),
       summary_(summary),
       failed_(failed),
@@ -194,10 +195,12 @@ void plan_runner::on_result(const plan_step& step, const command_result& r, task
     return;
   }
   waits_for_ = printable(step.about.label() + " " + *missing);
-  if (now.mono_ms - progress_ms_ < patience_ms_) return to_repeat_.push_back(&step);
+  const auto patience_ms = patience_ms_.value_or(
+      default_patience_ms + (r.answer ? shutdown_allowance_ms(r.answer->vm()) : 0));
+  if (now.mono_ms - progress_ms_ < patience_ms) return to_repeat_.push_back(&step);
   has_given_up_ = has_given_up_ || !r.ok();
   fail(step, make_error(errc::timeout,
-                        "gave up after " + format_duration_ms(patience_ms_) + " of waiting for " +
+                        "gave up after " + format_duration_ms(patience_ms) + " of waiting for " +
                             waits_for_,
                         "--timeout waits longer"));
 }

@@ -22,10 +22,11 @@ class plan_runner final : public procedure {
 
   static constexpr int failures_max = 100;
 
-  /// The steps that wait fail when none has finished for `patience_ms`. The runner records the
-  /// outcomes in `summary`. The arguments must outlive it.
+  /// The steps that wait fail when none has finished for `patience_ms`. Without that, they have 15
+  /// minutes and the time that a guest may take to shut down. The runner records the outcomes in
+  /// `summary`. The arguments must outlive it.
   plan_runner(const stack_plan& plan, pb::Plan& summary, failed_steps& failed,
-              std::uint32_t patience_ms);
+              std::optional<std::uint32_t> patience_ms);
 
   /// Records a failure. Before start(), this leaves out all steps of the object.
   void fail(const plan_step& step, error why);
@@ -50,7 +51,7 @@ class plan_runner final : public procedure {
   std::map<object_id, pb::Plan::Change*> changes_;
   plan_phase phase_ = plan_phase::adopt;
   bool has_given_up_ = false;  // the cluster does not answer, or too much has failed
-  const std::uint32_t patience_ms_;
+  const std::optional<std::uint32_t> patience_ms_;
   std::map<plan_stage, std::vector<plan_step>>::const_iterator next_stage_;
   std::deque<const plan_step*> ready_;
   std::vector<const plan_step*> to_repeat_;            // after the next pause

@@ -52,6 +52,22 @@ TEST(task, the_timeout_flag_overrides_the_default) {
   EXPECT_EQ(bad.result->failure.code, errc::invalid_argument);
 }
 
+TEST(task, waiting_for_a_guest_that_shuts_down_allows_for_its_stop_timeout) {
+  auto deleting = vm_in(pb::PHASE_DELETING);
+  deleting.mutable_vm()->set_desired(pb::DESIRED_DELETED);
+  deleting.mutable_vm()->mutable_spec()->set_stop_timeout_seconds(600);
+  deleting.mutable_vm()->add_disks()->set_leaving(true);
+  for (const auto& [line, limit_ms] : {std::pair{"wait vm db --for deleted", 660'000U},
+                                       {"vm delete db --yes --wait", 660'000U},
+                                       {"wait vm db --for deleted --timeout 5", 5'000U}}) {
+    auto t = make(line);
+    (void)t.start(at(0));
+    (void)answer(t, deleting, at(0));
+    EXPECT_EQ(answer(t, deleting, at(limit_ms - 1000)).what, kind::wait) << line;
+    EXPECT_EQ(answer(t, deleting, at(limit_ms)).what, kind::finish) << line;
+  }
+}
+
 TEST(task, invalid_values_fail_before_anything_is_sent) {
   const auto s = make("vm create we_b").start(at(0));
   EXPECT_EQ(s.what, kind::finish);

@@ -440,6 +440,43 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
   }
 }
 
+TEST_F(vm_lifecycle, a_deleted_vm_that_leaves_a_disk_has_its_stop_timeout_to_shut_down) {
+  bring_up();
+  desired_.shuts_down_first = true;
+  lifecycle_.set_desired(next_desired(want::deleted), 200);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
+  lifecycle_.tick(20'199);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::repeat_power_down});
+  lifecycle_.tick(20'200);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  lifecycle_.exited({ended_by::command, "", "", false}, 20'300);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::remove});
+}
+
+TEST_F(vm_lifecycle, a_deletion_that_leaves_a_disk_does_not_cut_a_shutdown_short_unless_forced) {
+  bring_up();
+  lifecycle_.set_desired(next_desired(want::stopped), 200);
+  drop_actions();
+  desired_.shuts_down_first = true;
+  lifecycle_.set_desired(next_desired(want::deleted), 300);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{});
+  desired_.force = true;
+  lifecycle_.set_desired(next_desired(want::deleted), 400);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+}
+
+TEST_F(vm_lifecycle, a_deleted_vm_that_is_paused_or_stalled_is_killed_although_it_leaves_a_disk) {
+  for (const bool is_stalled : {false, true}) {
+    lifecycle_ = lifecycle{lifecycle_limits{}};
+    bring_up();
+    is_stalled ? lifecycle_.stalled("the disk is full", 150) : lifecycle_.paused(150);
+    drop_actions();
+    desired_.shuts_down_first = true;
+    lifecycle_.set_desired(next_desired(want::deleted), 200);
+    EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill}) << is_stalled;
+  }
+}
+
 TEST_F(vm_lifecycle, a_vm_placed_on_another_node_is_killed_immediately_and_keeps_its_files) {
   bring_up();
   lifecycle_.set_desired(next_desired(want::elsewhere), 200);
