@@ -7,8 +7,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,10 +28,11 @@ type objectID struct{ tenant, name string }
 
 func idOf(o object) objectID { return objectID{tenantOf(o), text(o, "name")} }
 
-// diskHandover has two maps from a disk's objectID to that of its VM.
+// diskHandover has two maps from a disk's objectID to that of its VM, and the ids of deleted VMs.
 type diskHandover struct {
-	detached sync.Map // the VM was deleted; a new VM with its name gets the disk
-	held     sync.Map // the guest has not released the disk; it is deleted after the VM
+	expendable sync.Map // the VM had delete_data, so a new VM of its tenant may take its space
+	detached   sync.Map // the VM was deleted; a new VM with its name gets the disk
+	held       sync.Map // the guest has not released the disk; it is deleted after the VM
 }
 
 // takeDisks removes the disks that are noted for the object, if it is a VM, and returns them.
@@ -78,9 +81,9 @@ func (r *objectResource) checkDeletion(ctx context.Context, o object) error {
 		}
 		return refusal(deleteDataHint, loss, r.label(o), "the cluster does not know its URL")
 	case r.Noun == "vm":
-		if err := r.tryDeletion(ctx, o, false); err != nil {
+		if err := r.tryDeletion(ctx, o, "now"); err != nil {
 			return err
-		} else if err = r.tryDeletion(ctx, o, true); codeOf(err) != "invalid_state" { // the only new reason to refuse
+		} else if err = r.tryDeletion(ctx, o, "trash_only"); codeOf(err) != "invalid_state" { // the only new reason to refuse
 			return err
 		}
 		return refusal(deleteDataHint, loss, r.label(o), "the trash is off or short of room")
@@ -88,9 +91,9 @@ func (r *objectResource) checkDeletion(ctx context.Context, o object) error {
 	return nil
 }
 
-func (r *objectResource) tryDeletion(ctx context.Context, vm object, isToTrashOnly bool) error {
+func (r *objectResource) tryDeletion(ctx context.Context, vm object, flag string) error {
 	return r.api.post(ctx, r.DeletePath,
-		object{"name": vm["name"], "tenant": tenantOf(vm), "dry_run": true, "trash_only": isToTrashOnly}, nil)
+		object{"name": vm["name"], "tenant": tenantOf(vm), "dry_run": true, flag: true}, nil)
 }
 
 func (r *objectResource) Delete(ctx context.Context, in resource.DeleteRequest, out *resource.DeleteResponse) {
@@ -119,7 +122,14 @@ func (r *objectResource) deleteVM(ctx context.Context, vm object) error {
 	}
 	parameters := r.parameters(vm)
 	parameters["trash_only"], parameters["wait"] = vm["delete_data"] != true, "deleted"
-	if err := ignoring(r.api.post(ctx, r.DeletePath, parameters, nil), "not_found"); err != nil {
+	err = r.api.post(ctx, r.DeletePath, parameters, nil)
+	if vm["delete_data"] == true && codeOf(err) == "invalid_state" { // the trash cannot keep it
+		parameters["now"] = true
+		err = r.api.post(ctx, r.DeletePath, parameters, nil)
+	} else if vm["delete_data"] == true && err == nil {
+		r.disks.expendable.Store(idOf(vm), shown.ID)
+	}
+	if ignoring(err, "not_found") != nil {
 		return err
 	}
 	for _, disk := range shown.Disks {
@@ -135,6 +145,36 @@ func (r *objectResource) deleteVM(ctx context.Context, vm object) error {
 		}
 	}
 	return nil
+}
+
+// isTrashInTheWay has to read the hint, because the code is the same for any lack of room.
+func isTrashInTheWay(err error) bool {
+	refused, ok := errors.AsType[*apiError](err)
+	return ok && refused.Code == "unplaceable" && strings.Contains(refused.Hint, "trash delete")
+}
+
+// withRoom repeats a request that fails only for the space of the trash. Each time, it purges one
+// expendable VM, and first the one that has the name of the new VM.
+func (r *objectResource) withRoom(ctx context.Context, o object, request func() error) error {
+	candidates := []objectID{idOf(o)}
+	for vm := range r.disks.expendable.Range {
+		if id := vm.(objectID); id.tenant == tenantOf(o) {
+			candidates = append(candidates, id)
+		}
+	}
+	err := request()
+	for _, vm := range candidates {
+		if !isTrashInTheWay(err) {
+			break
+		}
+		if id, ok := r.disks.expendable.LoadAndDelete(vm); ok {
+			which := object{"tenant": vm.tenant, "name": vm.name, "id": id}
+			if ignoring(r.api.post(ctx, "trash/delete", which, nil), "not_found") == nil {
+				err = request()
+			}
+		}
+	}
+	return err
 }
 
 // deleteDisk never stops a guest that keeps the disk, because that VM may be meant to stay.

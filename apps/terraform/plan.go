@@ -144,7 +144,7 @@ func (p *planner) planReplacement(ctx context.Context, names []string) error {
 			return err
 		}
 	}
-	if p.Noun != "vm" || codeOf(p.tryDeletion(ctx, p.prior, false)) == "permission_denied" {
+	if p.Noun != "vm" || codeOf(p.tryDeletion(ctx, p.prior, "now")) == "permission_denied" {
 		return nil // a viewer may be planning for an operator
 	}
 	return p.checkSuccessor(ctx, next)

@@ -182,7 +182,8 @@ func (r *objectResource) create(ctx context.Context, o object, warnings *diag.Di
 		first["state"] = "stopped"
 	}
 	parameters := object{"document": r.document(first), "create_only": true}
-	if err := r.api.postOnce(ctx, "apply", rand.Text(), parameters, nil); err != nil || len(disks) == 0 {
+	err := r.withRoom(ctx, o, func() error { return r.api.postOnce(ctx, "apply", rand.Text(), parameters, nil) })
+	if err != nil || len(disks) == 0 {
 		return err
 	}
 	for _, disk := range disks {
@@ -193,7 +194,7 @@ func (r *objectResource) create(ctx context.Context, o object, warnings *diag.Di
 	if first["state"] = o["state"]; o["state"] == "any" {
 		first["state"] = "running" // as it is after any other creation
 	}
-	return r.apply(ctx, first)
+	return r.withRoom(ctx, o, func() error { return r.apply(ctx, first) })
 }
 
 func (r *objectResource) Update(ctx context.Context, in resource.UpdateRequest, out *resource.UpdateResponse) {

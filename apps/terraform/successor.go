@@ -1,5 +1,5 @@
-// Checks that a VM is not deleted for a successor that cannot be created, or that would evict it
-// from the trash. Terraform deletes first, so only the plan can prevent that.
+// Checks that a VM is not deleted for a successor that cannot be created, or that needs its space
+// in the trash. Terraform deletes first, so only the plan can prevent that.
 package main
 
 import (

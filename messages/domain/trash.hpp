@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <string_view>
 
 #include "messages/schema/cluster.pb.h"
 
@@ -15,18 +16,17 @@ namespace blixard {
   return how.held() ? 0 : deleted.deleted_ms() + std::int64_t{how.seconds()} * 1000;
 }
 
-/// Returns the space that the files use in the node's data directory.
-[[nodiscard]] inline std::uint64_t unpooled_bytes_of(const pb::TrashedFiles& files) noexcept {
-  return files.bytes() - std::min(files.bytes(), files.pooled_bytes());
-}
-
-/// Returns the files that the node evicts first when the pool "default" is overcommitted, or null
-/// if evicting would free nothing there.
-[[nodiscard]] inline const pb::TrashedFiles* first_to_evict(const pb::Node& node) noexcept {
-  const auto it = std::ranges::find_if(node.trash(), [](const auto& files) {
-    return !files.held() && unpooled_bytes_of(files) != 0;
-  });
-  return it == node.trash().end() ? nullptr : &*it;
+/// Returns the space that the node's trash takes in a pool. Files that the node has yet to measure
+/// count with their expected size.
+[[nodiscard]] inline std::uint64_t trash_bytes_in(const pb::Node& node, std::string_view pool) {
+  std::uint64_t out = 0;
+  for (const auto& files : node.trash()) {
+    const auto pooled = std::min(files.bytes(), files.pooled_bytes());
+    if (pool.empty()) out += files.bytes() - pooled;
+    if (files.pool() != pool || files.seen() == pb::TrashedFiles::MISSING) continue;
+    out += files.bytes() == 0 ? files.expected_bytes() : pool.empty() ? 0 : pooled;
+  }
+  return out;
 }
 
 /// Returns the disk space that the node's trash uses, as last reported by the node.

@@ -182,6 +182,11 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
       return "deleted from the trash";
     case reason::TRASH_EXPIRED:
       return "deleted from the trash: its retention period has expired";
+    case reason::TRASH_HAS_THE_SPACE:
+      return "needs " + format_size(first) +
+             (name_of(why, 0).empty() ? " disk" : " in pool " + quote(name_of(why, 0))) + ", " +
+             format_size(number_of(why, 1)) + " free beside " + format_size(number_of(why, 2)) +
+             " of deleted VMs in the trash";
     case reason::TRASH_MADE_ROOM:
       return "deleted from the trash: " +
              (first == 0 ? "the trash was full" : v.node(first) + " needed the disk space");

@@ -54,23 +54,6 @@ void housekeeping_controller::update_timers(const state::machine& m, std::uint64
   last_deleted_ = is_last ? std::string{} : batch.back()->key();
 }
 
-void housekeeping_controller::empty_trash(const state::machine& m, std::vector<pb::Command>& out) {
-  for (auto& key : std::exchange(expired_, {}))
-    out.emplace_back().mutable_trash_expire()->set_key(std::move(key));
-  if (m.trash_after({}, 1).empty()) return;
-  m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    const auto* oldest = first_to_evict(*n.info);
-    auto taken = n.allocated.disk_bytes;
-    for (const auto& files : n.info->trash()) taken += unpooled_bytes_of(files);
-    if (oldest == nullptr || !state::is_healthy(*n.info) || n.capacity.disk_bytes == 0 ||
-        taken <= n.capacity.disk_bytes)
-      return;
-    auto& expire = *out.emplace_back().mutable_trash_expire();
-    expire.set_key(oldest->key());
-    expire.set_room(n.id.value());
-  });
-}
-
 void housekeeping_controller::power_on(const state::machine& m, std::uint64_t now_ns,
                                        std::vector<pb::Command>& out) {
   const auto hosts = state::power_on_state_of(*m.inventory());
@@ -131,7 +114,8 @@ std::vector<slice> housekeeping_controller::due(const state::machine& m, std::in
   next_ns_ = now_ns + scan_interval_ns;
   std::vector<pb::Command> commands;
   power_on(m, now_ns, commands);
-  empty_trash(m, commands);
+  for (auto& key : std::exchange(expired_, {}))
+    commands.emplace_back().mutable_trash_expire()->set_key(std::move(key));
   verify_replicas(m, unix_ms, commands);
   return stamped(std::move(commands), unix_ms);
 }

@@ -1,9 +1,8 @@
 // The leader's controller for periodic housekeeping: it purges VMs from the trash, schedules the
 // verification of disk replicas, and starts the VMs after a planned power-off.
 //
-// A VM is purged when its retention time is over. VMs are also purged, oldest first, when a node
-// has allocated the space of their files to other VMs. A scheduled verification starts only if no
-// other one is running on any node that it reads from, to limit its impact on guests.
+// A VM is purged when its retention time is over. A scheduled verification starts only if no other
+// one is running on any node that it reads from, to limit its impact on guests.
 //
 // A wrong wall clock must not empty the trash. Every member therefore times the retention on its
 // monotonic clock, in the same way as a TTL (expiry_controller.hpp).
@@ -53,7 +52,6 @@ class housekeeping_controller {
     // For a deletion that may be old: when to shorten the timer according to the wall clock.
     std::optional<std::uint64_t> read_clock_ns;
   };
-  void empty_trash(const state::machine& m, std::vector<pb::Command>& out);
   void power_on(const state::machine& m, std::uint64_t now_ns, std::vector<pb::Command>& out);
   void verify_replicas(const state::machine& m, std::int64_t unix_ms,
                        std::vector<pb::Command>& out);

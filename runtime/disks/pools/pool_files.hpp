@@ -122,6 +122,11 @@ struct file_system {
   std::uint64_t device = 0;
   std::uint64_t free_bytes = 0;
   std::uint64_t total_bytes = 0;  // without the blocks that are reserved for root
+
+  /// Only then does the node purge the trash early: below both 1 GiB and 10% of free space.
+  [[nodiscard]] bool is_about_to_fill() const noexcept {
+    return free_bytes < (std::uint64_t{1} << 30U) && free_bytes < total_bytes / 10;
+  }
 };
 [[nodiscard]] tl::expected<file_system, error> file_system_of(const std::string& directory);
 /// Errors: unsupported if the directory is on a network file system.

@@ -69,6 +69,7 @@ bool is_close_to(std::uint64_t a, std::uint64_t b, std::uint64_t percent) {
 bool is_as_recorded(const pb::Pool& now, const pb::Pool& recorded, std::uint64_t registered_bytes) {
   if (now.problem() != recorded.problem() || now.is_filling() != recorded.is_filling() ||
       now.has_failed() != recorded.has_failed() ||
+      now.is_about_to_fill() != recorded.is_about_to_fill() ||
       !is_close_to(now.used_bytes(), recorded.used_bytes(), 1) ||
       !std::ranges::equal(now.found(), recorded.found(), {}, &pb::FoundDisk::SerializeAsString,
                           &pb::FoundDisk::SerializeAsString))
@@ -341,6 +342,7 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
     out.set_size_bytes(*settings_.default_capacity);
   const auto limit = out.is_filling() ? recovered_free_percent : filling_free_percent;
   out.set_is_filling(system->free_bytes < system->total_bytes / 100 * limit);
+  out.set_is_about_to_fill(system->is_about_to_fill());
   out.set_shares_file_system(!out.name().empty() &&
                              std::ranges::count(devices, system->device) != 0);
   devices.push_back(system->device);

@@ -10,6 +10,7 @@
 #include "messages/domain/labels.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
+#include "messages/domain/trash.hpp"
 #include "messages/limits.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -145,6 +146,11 @@ bool check_pools(const request& r, const node_usage& n, const resources& used, c
   return false;
 }
 
+bool check_trash(const request& r, const node_usage& n, collector& c) {
+  const auto o = r.counts_trash ? trash_objection(r.in, n, r.needs) : std::nullopt;
+  return o && c.add(*o);
+}
+
 bool check_capacity(const request& r, const node_usage& n, collector& c) {
   const resources used = used_without(r, n);
   const resources& cap = n.capacity;
@@ -154,7 +160,7 @@ bool check_capacity(const request& r, const node_usage& n, collector& c) {
          check_amount(
              {disk, new_disk_bytes(r, n, r.needs.disk_bytes), used.disk_bytes, cap.disk_bytes},
              c) ||
-         check_pools(r, n, used, c);
+         check_pools(r, n, used, c) || check_trash(r, n, c);
 }
 
 bool check_group(const request& r, const node_usage& n, collector& c) {
@@ -264,6 +270,8 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
     case pool:
     case pool_space:
       return pool_reason(r, *n.info, o);
+    case trash:
+      return trash_reason(o);
     case group:
       return make_reason(reason::GROUP_FULL, {o.need, o.free},
                          {r.spec.placement().anti_affinity_group()});
@@ -290,6 +298,8 @@ constexpr std::uint64_t step = 10'000'000;
 std::uint64_t effort(const objection& o) {
   using enum objection_kind;
   switch (o.kind) {
+    case trash:
+      return step / 2;
     case state:
       if (o.state == pb::NODE_CORDONED) return 1 * step;
       if (o.state == pb::NODE_DISK_FULL) return 3 * step;
@@ -394,6 +404,7 @@ request make_request(const inventory& in, const pb::VmSpec& spec, const plan_opt
       .leaves = options.leaves,
       .seed = options.seed,
       .members = std::nullopt,
+      .counts_trash = options.counts_trash,
   };
   if (grouped && !p.spread().empty() && in.level >= start_order_level) count_zones(out);
   return out;
@@ -444,6 +455,28 @@ bool is_excluded_node(const request& r, const node_usage& n) noexcept {
   if (n.id == r.leaves) return true;
   if (n.info->state() != pb::NODE_LEFT || n.id == r.pinned) return false;
   return r.locations.empty() || !is_allowed_by_disk(r, n.id);
+}
+
+std::optional<objection> trash_objection(const inventory& in, const node_usage& n,
+                                         const resources& needs) {
+  if (in.level < trash_promise_level || n.info->trash().empty()) return std::nullopt;
+  const auto in_pool = [&](std::string_view pool) -> std::optional<objection> {
+    objection o = of_kind(objection_kind::trash);
+    const auto size = n.capacity.in_pool(pool);
+    const auto unallocated = size - std::min(size, n.allocated.in_pool(pool));
+    o.pool = pool;
+    o.need = needs.in_pool(pool);
+    o.total = trash_bytes_in(*n.info, pool);
+    o.free = unallocated - std::min(unallocated, o.total);
+    return o.free < o.need && o.need <= unallocated ? std::optional{o} : std::nullopt;
+  };
+  for (const auto& [pool, bytes] : needs.pools)
+    if (const auto o = in_pool(pool)) return o;
+  return in_pool({});
+}
+
+reason trash_reason(const objection& o) {
+  return make_reason(reason::TRASH_HAS_THE_SPACE, {o.need, o.free, o.total}, {o.pool});
 }
 
 bool find_objections(const request& r, const node_usage& n, std::vector<objection>* out) {

@@ -59,6 +59,7 @@ struct request {
   std::string_view spread = {};
   /// The number of the group's other VMs in each zone, on nodes that are up.
   std::map<std::string_view, std::uint32_t> zones = {};
+  bool counts_trash = false;
 };
 
 [[nodiscard]] request make_request(const inventory& in, const pb::VmSpec& spec,
@@ -97,6 +98,7 @@ enum class objection_kind : std::uint8_t {
   disk,
   pool,  // the node lacks the pool, or the pool is unavailable
   pool_space,
+  trash,  // the disks would fit without the trash
   group,
   port,    // another VM on the node uses the port
   device,  // the node lacks the host device, or another VM uses it
@@ -111,9 +113,16 @@ struct objection {
   std::uint64_t free = 0;   // resource: the free amount; group: the limit
   std::uint64_t total = 0;  // resource: the node's capacity
   pb::NodeState state = pb::NODE_READY;
-  bool removed = false;  // state: the node is no longer a member
-  bool witness = false;  // state: the node is a witness and will never register
+  bool removed = false;        // state: the node is no longer a member
+  bool witness = false;        // state: the node is a witness and will never register
+  std::string_view pool = {};  // trash: its name; `total` is what the trash takes there
 };
+
+/// Returns an objection if only the trash keeps new disks that take `needs` off the node. The
+/// objection refers to `needs`.
+[[nodiscard]] std::optional<objection> trash_objection(const inventory& in, const node_usage& n,
+                                                       const resources& needs);
+[[nodiscard]] describe::reason trash_reason(const objection& o);
 
 /// Returns true if the VM fits on the node. If `out` is not null, collects every objection;
 /// otherwise stops at the first.

@@ -53,6 +53,9 @@ struct plan_options {
   /// choice nor the suggested fix.
   std::size_t listed_max = std::numeric_limits<std::size_t>::max();
   std::size_t rejected_max = std::numeric_limits<std::size_t>::max();
+  /// A user is creating the disks, so the space that the trash takes is not free. Only `apply` sets
+  /// this, and the cached rankings do not support it.
+  bool counts_trash = false;
 };
 
 /// Chooses a node for the VM. If the VM fits nowhere, `node` is 0, `rejected` has the reasons and

@@ -382,7 +382,7 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm, const node_test&
   // Each VM starts at a different node.
   const node_id begin{1 + vm.created_index() % std::max<std::uint64_t>(1, in.nodes.size())};
   node_id best;
-  std::tuple<fitness, std::int64_t, bool, bool, std::int64_t> best_score;
+  std::tuple<fitness, std::int64_t, bool, bool, bool, std::int64_t> best_score;
   std::size_t candidates = 0;
   for_each_in_turn(in, pinned ? pinned : begin, [&](const node_usage& n) {
     if (replica_on(vm, n.id) != nullptr || hindrance_to_add(in, vm, n.id) != hindrance::none ||
@@ -398,7 +398,7 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm, const node_test&
         std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
         // Avoid nodes with old files of the VM, which may be the last copy of some data.
         std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
-        size == 0 ? 0 : share(free, size)};
+        !trash_objection(in, n, wanted.needs), size == 0 ? 0 : share(free, size)};
     if (!best || score > best_score) {
       best = n.id;
       best_score = score;
@@ -521,11 +521,12 @@ bool suits_replica(const inventory& in, const pb::Vm& vm, node_id node) {
   return has_room_for_replica(in, vm, node) && could_fail_over_to(in, vm, node);
 }
 
-node_id node_for_first_replica(const inventory& in, const pb::Vm& vm, node_id preferred) {
+node_id node_for_first_replica(const inventory& in, const pb::Vm& vm, node_id preferred,
+                               bool counts_trash) {
   if (!is_only_a_disk(vm)) {
-    if (fits(in, vm.spec(), preferred)) return preferred;
-    if (const node_id best{plan(in, vm.spec(), {.listed_max = 1, .rejected_max = 0}).node()})
-      return best;
+    const plan_options options{.listed_max = 1, .rejected_max = 0, .counts_trash = counts_trash};
+    if (fits(in, vm.spec(), preferred, options)) return preferred;
+    if (const node_id best{plan(in, vm.spec(), options).node()}) return best;
   }
   return has_room_for_replica(in, vm, preferred) ? preferred : node_for_replica(in, vm);
 }

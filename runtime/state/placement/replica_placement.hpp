@@ -69,7 +69,7 @@ struct patience {
 /// Chooses the node for the files of a VM that has no replicas: one where it could start, or else
 /// one with room for its disks. Takes `preferred` among equals. Returns 0 if there is none.
 [[nodiscard]] node_id node_for_first_replica(const inventory& in, const pb::Vm& vm,
-                                             node_id preferred);
+                                             node_id preferred, bool counts_trash = false);
 [[nodiscard]] bool has_room_for_replica(const inventory& in, const pb::Vm& vm, node_id node);
 [[nodiscard]] bool could_fail_over_to(const inventory& in, const pb::Vm& vm, node_id node);
 /// Returns true if the node has room for a new replica, and the VM could fail over to it.

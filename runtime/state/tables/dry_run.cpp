@@ -3,14 +3,11 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
-#include "messages/domain/firmware.hpp"
-#include "messages/domain/pools.hpp"
 #include "messages/domain/principal.hpp"
-#include "messages/domain/trash.hpp"
 #include "messages/proto.hpp"
 #include "runtime/model/setting_warnings.hpp"
 
@@ -33,40 +30,70 @@ void report_guest_ended(machine::tables& copy, const pb::Vm& vm, std::int64_t ti
   (void)try_command(copy, principal::of_node(node_id{vm.node()}).signs(std::move(command)));
 }
 
-/// Returns true if the disk is deleted with its VM, and may have been written to.
-bool is_deleted_with_data(const pb::Disk& disk) {
-  return disk.name().empty() && disk.image().empty() && !disk.copies().empty();
+/// Lets a deletion that the trash cannot keep bypass it. Returns true if it does.
+bool bypass_trash_if_needed(const machine::tables& copy, pb::Command& command) {
+  if (command.vm_action().action() != pb::VM_DELETE) return false;
+  auto& how = *command.mutable_vm_action();
+  const auto vm = copy.vms_and_nodes.vm(tenant_or_default(how.tenant()), how.name());
+  if (!vm || how.keep_disks() || why_trash_cannot_keep(copy, *vm).empty()) return false;
+  how.set_now(true);
+  return true;
 }
 
-/// Finds the deleted VMs whose disks are not in the trash, or which a node would soon evict from
-/// it. The space that they use is not known yet, so their full size is assumed.
-void mark_lost_disks(const machine::tables& copy, const std::map<int, pb::Vm>& deleted,
-                     pb::TrialResults& results) {
-  if (deleted.empty()) return;
-  std::set<std::uint64_t> in_trash;
-  std::map<std::uint64_t, std::uint64_t> added_bytes;  // to the pool "default", by node
-  std::get<trash_table>(copy.all).items().for_each(
-      [&](const trash_table::item& i) { in_trash.insert(i.message->vm().id()); });
-  for (const auto& [at, vm] : deleted)
-    for (const auto& disk : vm.disks())
-      for (const auto& replica : disk.copies())
-        if (is_deleted_with_data(disk) && disk.pool().empty())
-          added_bytes[replica.node()] += disk.bytes();
-  const auto lacks_room = [&](const pb::Disk& disk, const pb::Disk::Copy& replica) {
-    const auto* node = copy.vms_and_nodes.inventory().find(node_id{replica.node()});
-    if (node == nullptr) return false;
-    const auto* pool = pool_on(*node->info, disk.pool());
-    const auto wanted =
-        node->allocated.disk_bytes + trash_bytes_of(*node->info) + added_bytes[replica.node()];
-    return (pool != nullptr && pool->is_filling()) ||
-           (disk.pool().empty() && wanted > node->capacity.disk_bytes);
+/// An earlier command of the dry run that has put a VM into the trash.
+struct tried_deletion {
+  int position;       // of its result
+  pb::Command purge;  // takes the VM out again
+};
+
+tried_deletion deletion_of(const pb::Vm& vm, pb::Command command, int position) {
+  auto& which = *command.mutable_trash_delete();
+  which.set_tenant(vm.spec().tenant());
+  which.set_name(vm.spec().name());
+  which.set_vm(vm.id());
+  command.clear_stack();
+  command.clear_if_revision();
+  return {position, std::move(command)};
+}
+
+/// Returns the deletions that must bypass the trash so that the command finds room: if possible
+/// only one, and preferably that of the VM that it replaces. Returns none if that does not help.
+std::vector<tried_deletion> deletions_in_the_way(const machine::tables& copy,
+                                                 const pb::Command& command,
+                                                 std::vector<tried_deletion> all) {
+  constexpr std::size_t candidates_max = 64;
+  const auto is_enough = [&](std::span<const tried_deletion> some) {
+    const auto tried = scratch_tables(copy);
+    for (const auto& one : some) (void)try_command(*tried, one.purge);
+    return try_command(*tried, command).error() == 0;
   };
-  for (const auto& [at, vm] : deleted)
-    for (const auto& disk : vm.disks())
-      for (const auto& replica : disk.copies())
-        if (is_deleted_with_data(disk) &&
-            (!in_trash.contains(vm.id()) || lacks_room(disk, replica)))
-          results.mutable_items(at)->set_loses_data(true);
+  std::ranges::stable_partition(all, [&](const tried_deletion& one) {
+    return one.purge.trash_delete().name() == command.vm_create().spec().name();
+  });
+  all.resize(std::min(all.size(), candidates_max));
+  for (const auto& one : all)
+    if (is_enough({&one, 1})) return {one};
+  if (all.size() < 2 || !is_enough(all)) return {};
+  for (auto i = all.size(); i-- > 0;) {
+    auto fewer = all;
+    fewer.erase(fewer.begin() + static_cast<std::ptrdiff_t>(i));
+    if (is_enough(fewer)) all = std::move(fewer);
+  }
+  return all;
+}
+
+/// Applies the command, if necessary without the VMs in the trash that are in its way.
+pb::Answer try_with_room(machine::tables& copy, const pb::Command& command,
+                         std::vector<tried_deletion>& deletions, pb::TrialResults& results) {
+  auto answer = try_command(copy, command);
+  if (static_cast<errc>(answer.error()) != errc::unplaceable || deletions.empty()) return answer;
+  const auto in_the_way = deletions_in_the_way(copy, command, deletions);
+  for (const auto& one : in_the_way) {
+    (void)try_command(copy, one.purge);
+    results.mutable_items(one.position)->set_loses_data(true);
+    std::erase_if(deletions, [&](const auto& other) { return other.position == one.position; });
+  }
+  return in_the_way.empty() ? answer : try_command(copy, command);
 }
 
 pb::Answer warnings_in(const pb::Answer& answer) {
@@ -123,13 +150,14 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
   pb::Answer out;
   auto& results = *out.mutable_trials();
   std::map<int, pb::Answer> rules;
-  std::map<int, pb::Vm> deleted;              // by the position of their result
+  std::vector<tried_deletion> deletions;
   const auto vms = copy.vms_and_nodes.vms();  // some may be stopping, or being deleted, already
   const auto& phases = copy.vms_and_nodes.inventory().sums.vms;
   if (!commands.empty() && phases[pb::PHASE_STOPPING] + phases[pb::PHASE_DELETING] != 0)
     vms.for_each([&](const vm_item& i) { report_guest_ended(copy, *i.vm, commands[0].time_ms()); });
-  for (const auto& command : commands) {
-    auto answer = try_command(copy, command);
+  for (auto command : commands) {
+    const bool loses_data = bypass_trash_if_needed(copy, command);
+    auto answer = try_with_room(copy, command, deletions, results);
     refuse_start_during_power_off(copy, command, answer);
     if (command.has_backup_return()) {
       results.add_items()->set_answer(answer.SerializeAsString());
@@ -142,8 +170,10 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
       out.set_has_other_revision(answer.has_other_revision());
       return out;
     }
-    if (answer.vm().desired() == pb::DESIRED_DELETED) deleted[results.items_size()] = answer.vm();
+    if (answer.vm().has_trashing() && !answer.vm().disks().empty())
+      deletions.push_back(deletion_of(answer.vm(), command, results.items_size()));
     auto& result = *results.add_items();
+    result.set_loses_data(loses_data);
     result.set_node(answer.vm().node());
     auto shown = warnings_in(answer);
     if (shown.has_rules())
@@ -157,7 +187,6 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
       show_rule_warning(copy, copy.caller_permissions, rule);
     results.mutable_items(at)->set_answer(shown.SerializeAsString());
   }
-  mark_lost_disks(copy, deleted, results);
   return out;
 }
 

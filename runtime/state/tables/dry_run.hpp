@@ -6,18 +6,24 @@
 
 #include <memory>
 #include <span>
+#include <string>
 
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
 
 [[nodiscard]] pb::Answer try_command(machine::tables& copy, const pb::Command& command);
-/// Stops at the first command that fails. The answer has its error, and pb::TrialResults.
+/// Stops at the first command that fails. The answer has its error, and pb::TrialResults. A
+/// deletion bypasses the trash, and is marked, if the trash cannot keep the VM or a later command
+/// needs its space.
 [[nodiscard]] pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> commands);
 
 /// Fills in pb::Rule.warning for the response to `rule create`.
 /// Defined in rules/network/firewall_rules.cpp.
 void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);
+/// Returns why deleting the VM would destroy its data at once or soon, or an empty string.
+/// Defined in rules/data/trash.cpp.
+[[nodiscard]] std::string why_trash_cannot_keep(const machine::tables& t, const pb::Vm& vm);
 /// Keeps `apply` from undoing a planned power-off. Defined in rules/vm/power_off.cpp.
 void refuse_start_during_power_off(const machine::tables& t, const pb::Command& c,
                                    pb::Answer& answer);

@@ -1,14 +1,12 @@
 // The part of vm_store that supports `vm undelete`. The files of VMs in the trash stay in place,
 // and are checked periodically.
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
 #include <utility>
 
-#include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
@@ -21,18 +19,11 @@
 namespace blixard::vm {
 namespace {
 
-/// Returns true if the free space is below both 1 GiB and 10% of the file system.
-bool is_nearly_full(const std::string& directory) {
-  struct statvfs info {};
-  if (::statvfs(directory.c_str(), &info) != 0) return false;
-  const std::uint64_t free_bytes = std::uint64_t{info.f_bavail} * info.f_frsize;
-  return free_bytes < 1024 * limits::MiB && info.f_bavail < info.f_blocks / 10;
-}
-
 /// Returns true if deleting files in the pool would relieve a shortage of space.
 bool needs_space(const std::string& data_dir, const std::string& pool) {
   const auto root = disks::pool_root(data_dir, pool);
-  return names_in(root + "/trash").empty() && is_nearly_full(root);
+  const auto system = disks::file_system_of(root);
+  return system && system->is_about_to_fill() && names_in(root + "/trash").empty();
 }
 
 /// Returns the space allocated by the files below a directory.

@@ -29,6 +29,7 @@ ELSEWHERE = {
     "unit/notifications/problems_test.cpp": {"node.recovering", "token.expiring", "backup.late", "backup.test_failed",
                                              "image.damaged", "snapshot.suspect", "policy.broken",
                                              "node.memory_held", "cluster.ca_expiring"},
+    "integration/vm/deletion_test.py": {"trash.purged_early"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
     "integration/cluster/half_broken_test.py": {"node.drive_slow"},
     "integration/cluster/links_test.py": {"node.link_bad", "cluster.path_bad", "cluster.two_voters"},

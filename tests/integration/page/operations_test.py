@@ -5,6 +5,7 @@ import re
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import caching_guest  # noqa: E402
 import counting_disk  # noqa: E402
 import recording_disk  # noqa: E402
 from disk import fill, mount  # noqa: E402
@@ -151,6 +152,29 @@ class Operations(PageCase):
         b.click("Delete permanently")
         self.submit("Delete")
         eventually("the trash is empty", lambda: not self.blixard("trash list")["vms"])
+
+    def test_a_deletion_shuts_the_guest_down_and_needs_now_on_a_full_pool(self):
+        b, small = self.b, mount(self, "256m")
+        for line in (f"pool add tight {small}", f"image add caching {caching_guest.image_file(self.directory)}",
+                     "vm create cache --image caching --memory 32M --pool tight --replicas 1 --stopped",
+                     "disk create kept --size 4M --replicas 1", "disk attach kept cache", "vm start cache"):
+            self.blixard(line)
+        for line in ("pool remove tight", "image delete caching", "disk delete kept"):
+            self.addCleanup(self.demo.shell, f"blixard {line}")
+        eventually("the guest is ready", lambda: "ready" in str(self.blixard("vm logs cache")))
+        ballast = fill(small)
+        self.addCleanup(ballast.unlink)
+        eventually("the pool is full", lambda: "pool.filling" in str(self.blixard("problem list")))
+        self.open("vm/default/cache")
+        b.click("More")
+        b.click("Delete")
+        b.click("Delete", "dialog .primary")
+        b.sees("too full for the trash to keep it.*--now", "dialog")
+        b.click("Now")
+        self.submit("Delete")
+        self.blixard("wait vm cache --for deleted")
+        [file] = self.demo.directory.glob(f"**/disks/{self.blixard('disk show kept')['id']}/data")
+        self.assertIn(caching_guest.MARKER, file.read_bytes())
 
     def test_a_lan_is_listed(self):
         self.blixard("network create lan --bridge br0 --subnet 192.0.2.0/24 --gateway 192.0.2.1 "

@@ -8,6 +8,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import caching_guest  # noqa: E402
 import small_cd  # noqa: E402
 from harness import BIN, TIMEOUT, Case, eventually, full, main, run, without_init  # noqa: E402
 from terraform import OPENTOFU, TERRAFORM, Workspace  # noqa: E402
@@ -46,9 +47,9 @@ class ProviderCase(Case):
         return Workspace(self.directory / "work", **{"endpoints": [node.url for node in self.nodes],
                                                      "token": login.token, "ca": login.ca_file.read_text(), **more})
 
-    def add_image(self, name, filler=b"\0"):
+    def add_image(self, name, filler=b"\0", mib=1):
         file = self.directory / f"{name}.raw"
-        file.write_bytes(small_cd.boot_image(self.directory, COUNTING_GUEST).ljust(1 << 20, filler))
+        file.write_bytes(small_cd.boot_image(self.directory, COUNTING_GUEST).ljust(mib << 20, filler))
         self.ok("image", "add", name, str(file))
 
     def vm(self, name):
@@ -56,6 +57,10 @@ class ProviderCase(Case):
 
     def names(self, noun, section):
         return sorted(one["name"] for one in self.ok(noun, "list")[section])
+
+    def wait_for_use_of(self, mib):
+        """The trash expects of a VM at most what all disks in its pool use."""
+        eventually("the node reports the data", lambda: self.ok("pool", "list")["pools"][0]["used_bytes"] >= mib << 20)
 
     def delete_vm(self, name):
         self.ok("vm", "delete", name, "--yes", "--wait")
@@ -107,6 +112,40 @@ class Data(ProviderCase):
     def wait_for_boot(self, name, count):
         eventually(f"{name} prints boot {count}",
                    lambda: f"boot {count}" in run("ctl", "--connect", self.nodes[0].address, "vm", "logs", name)[1])
+
+    def test_a_guest_shuts_down_before_it_is_replaced_on_request(self):
+        self.start(1, "--backend", "qemu")
+        self.ok("image", "add", "one", caching_guest.image_file(self.directory))
+        work = self.workspace()
+        for name in ("replaced", "tainted"):
+            work.resources[f"blixard_vm.{name}"] = {"image": "one", "memory": "32M", "state": "stopped"}
+            work.resources[f"blixard_disk.{name}-data"] = {"size": "8M", "vm": f"${{blixard_vm.{name}.name}}"}
+        work.apply()
+        for name in ("replaced", "tainted"):
+            work.resources[f"blixard_vm.{name}"]["state"] = None
+        work.apply()
+        for name in ("replaced", "tainted"):
+            caching_guest.wait_until_ready(self.nodes, name)
+        work.run("taint", "blixard_vm.tainted")
+        self.assertIn("2 destroyed", work.apply("-replace=blixard_vm.replaced"))
+        for name in ("replaced", "tainted"):
+            self.assertEqual(caching_guest.marked_replicas(self.nodes, f"{name}-data"), [True], name)
+
+    def test_a_successor_takes_the_space_of_the_trash_only_with_delete_data(self):
+        self.start(1, "--backend", "qemu", "--disk", "100M")
+        self.add_image("one", b"x", mib=40)
+        work = self.workspace()
+        vm = work.resources["blixard_vm.v"] = {**GUEST, "disk": "64M"}
+        work.apply()
+        self.wait_for_use_of(40)
+        self.assertRegex(work.run("apply", "-auto-approve", "-replace=blixard_vm.v", code=1), r"trash\s+delete")
+        self.assertEqual([self.names("vm", "vms"), self.names("trash", "vms")], [[], ["v"]])
+        self.ok("trash", "delete", "v")
+        vm["delete_data"] = True
+        work.apply()
+        self.wait_for_use_of(40)
+        work.apply("-replace=blixard_vm.v")
+        self.assertEqual([self.vm("v")["phase"], self.names("trash", "vms")], ["running", []])
 
     def test_a_replaced_vm_boots_with_the_data_of_its_disk(self):
         self.start(1, "--backend", "qemu")
@@ -207,11 +246,12 @@ class Data(ProviderCase):
 
     def test_a_plan_notices_a_rename_and_a_replacement_that_would_fail_or_lose_data(self):
         self.start(1, "--backend", "qemu", "--disk", "100M")
-        self.add_image("one")
+        self.add_image("one", b"x", mib=40)
         self.ok("vm", "create", "taken", "--stopped")
         work = self.workspace()
         vm = work.resources["blixard_vm.v"] = {**GUEST, "disk": "64M", "delete_data": True}
         work.apply()
+        self.wait_for_use_of(40)
         self.ok("vm", "rename", "v", "other")
         self.assertIn("vm v was renamed to other", work.run("plan", code=1))
         self.ok("vm", "rename", "other", "v")
@@ -247,11 +287,12 @@ class Data(ProviderCase):
 
     def test_replacements_are_checked_together(self):
         self.start(1, "--backend", "qemu", "--disk", "100M")
-        self.add_image("one")
+        self.add_image("one", b"x", mib=29)
         self.ok("quota", "set", "default", "--memory", "100M")
         work = self.workspace()
         vm = work.resources["blixard_vm.v"] = {**GUEST, "count": 2, "name": "v${count.index}", "disk": "30M"}
         work.apply()
+        self.wait_for_use_of(57)
         for edit, refusal in (({"user_data": "#!/bin/sh\n"}, "destroy its data"), ({"memory": "64M"}, "may have")):
             vm.update(edit)
             self.assertEqual(work.plan("-target=blixard_vm.v[0]"), {"blixard_vm.v[0]": "replace"})

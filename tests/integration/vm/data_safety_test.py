@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """Tests that replicas can be verified while the guest writes, and that a deleted VM can be restored with its data."""
-import os
 import pathlib
 import shutil
 import sys
@@ -10,7 +9,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import recording_disk  # noqa: E402
 import writing_guest  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
-from power import Power  # noqa: E402
 
 SECONDS = 180  # the guest is emulated, and the machine may be busy
 CONFLICT = 6
@@ -69,25 +67,6 @@ class DataSafety(Case):
         self.delete(cluster)
         eventually("the trash entry has expired", lambda: not list(node.data.glob("vms/*")))
         self.assertEqual(cluster.ctl("vm", "undelete", "db")[1]["error"]["code"], "not_found")
-
-    def test_the_oldest_vm_in_the_trash_is_purged_when_the_file_system_is_nearly_full(self):
-        if not Power(self, 1).is_real:
-            self.skipTest("the node has no file system of its own")
-        cluster = self.cluster(1, "--disk", "900M")
-        data = cluster[0].data
-        ids = []
-        for _ in range(2):
-            command = "sh -c 'fallocate -l 60M data; touch done; exec sleep 600'"
-            ids.append(cluster.ok("vm", "create", "db", "--disk", "100M", "--command", command)["id"])
-            eventually("the VM has written its file", lambda: list(data.glob(f"vms/{ids[-1]}/**/done")))
-            self.delete(cluster)
-        free = os.statvfs(data)
-        with open(data / "ballast", "wb") as ballast:  # leave less than a tenth (100 MiB) free
-            os.posix_fallocate(ballast.fileno(), 0, free.f_bavail * free.f_frsize - (70 << 20))
-        eventually("the oldest VM is purged", lambda: not (data / "vms" / str(ids[0])).exists())
-        eventually("the purge is recorded as an event",
-                   lambda: cluster.ok("event", "list", "--kind", "trash.expired")["events"])
-        self.assertEqual(cluster.ok("vm", "undelete", "db")["id"], ids[1])
 
     def count(self, cluster, word):
         code, answer = cluster.ctl("vm", "logs", "db", "-n", "100000")

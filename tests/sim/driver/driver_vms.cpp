@@ -202,6 +202,7 @@ void driver::manage_vms() {
       world_.data().deletes(vm->id(), vm->generation());
       act(*vm, pb::VM_DELETE, c);
       c.mutable_vm_action()->set_now(chance.one_in(4));
+      c.mutable_vm_action()->set_trash_only(!c.vm_action().now() && vm->generation() % 2 == 0);
     } else if (vm->phase() == pb::PHASE_PENDING && chance.one_in(8) && !is_disk_available(*vm)) {
       world_.data().accepts_loss(vm->id());
       act(*vm, pb::VM_START, c);

@@ -293,6 +293,8 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::JOB_LIFTED),
        "will no longer be deleted automatically: --ttl and --on-exit were cleared"},
       {make(reason::TRASH_EXPIRED), "deleted from the trash: its retention period has expired"},
+      {make(reason::TRASH_HAS_THE_SPACE, {3U << 20U, 1U << 20U, 2U << 20U}, {"ssd"}),
+       "needs 3M in pool 'ssd', 1M free beside 2M of deleted VMs in the trash"},
       {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the disk space"}};
 }
 

@@ -81,7 +81,6 @@ constexpr std::array stack_export_flags{
               .by_default = "yaml"}};
 
 constexpr std::uint32_t stack_read_timeout_ms = 60'000;
-constexpr std::uint32_t stack_patience_ms = 15 * 60'000;  // without --timeout
 
 tl::expected<stack_input, error> stack_named_by(const invocation& i) {
   const auto document = i.value(document_flag);
@@ -158,6 +157,13 @@ tl::expected<plan_options, error> plan_options_of(const invocation& i,
   return out;
 }
 
+/// Adds --now to the request of a `vm delete`. Protobuf merges messages that follow each other.
+void bypass_trash(request& deletion) {
+  pb::Command more;
+  more.mutable_vm_action()->set_now(true);
+  deletion.body = slice::copy_of(std::string{deletion.body.text()} + more.SerializeAsString());
+}
+
 /// Runs `diff` and `apply`.
 class stack_procedure final : public procedure {
  public:
@@ -165,7 +171,7 @@ class stack_procedure final : public procedure {
       : inv_(plan.inv),
         asks_(plan.who == caller::person && !plan.inv.has("--yes")),
         read_timeout_ms_(plan.timeout_ms),
-        patience_ms_(plan.inv.has("--timeout") ? plan.timeout_ms : stack_patience_ms) {
+        patience_ms_(plan.inv.has("--timeout") ? std::optional{plan.timeout_ms} : std::nullopt) {
     if (inv_.has("--create-only")) creations_.emplace(stack_, cluster_, plan.op.client);
   }
 
@@ -307,7 +313,7 @@ class stack_procedure final : public procedure {
     return build::refuse(
         what + ", and it would have to go before " + created.text() + outcome_text(),
         "to give up its data, run `" +
-            command_about("vm delete", step.about.tenant, step.about.name) + "` first",
+            command_about("vm delete", step.about.tenant, step.about.name) + " --now` first",
         errc::invalid_state);
   }
 
@@ -382,10 +388,11 @@ class stack_procedure final : public procedure {
   task::step on_dry_run(const command_result& got, task_clock now) {
     if (!got.ok()) return failed_ ? give_up_rest(dry_run_error(got)) : on_failed_dry_run(got);
     for (std::size_t i = 0; const auto& result : got.answer->trials().items()) {
-      const auto& step = *tried_.at(i++);
+      auto& step = *tried_.at(i++);
       auto& change = *plan_->summary.mutable_changes(step.change);
       if (const auto ok = result.loses_data() ? check_loss_of_data(step) : build::checked{}; !ok)
         return finish_with(ok.error());
+      if (result.loses_data()) bypass_trash(*step.send);
       if (pb::Answer shown; shown.ParseFromString(result.answer())) {
         for (const auto& text : shown.warnings())
           add_plan_warning(plan_->summary, step.about, text);
@@ -471,7 +478,7 @@ class stack_procedure final : public procedure {
   const invocation inv_;
   const bool asks_;
   const std::uint32_t read_timeout_ms_;
-  const std::uint32_t patience_ms_;
+  const std::optional<std::uint32_t> patience_ms_;
   stack_input input_;
   stack_definition stack_;
   plan_options options_;

@@ -7,6 +7,7 @@
 #include <charconv>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/limits.hpp"
@@ -17,7 +18,6 @@
 #include "runtime/cli/commands/cluster/top.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
 #include "runtime/cli/commands/imports/vm_import.hpp"
-#include "runtime/cli/commands/vm/vm_delete.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
 #include "runtime/cli/commands/vm/vm_migrate.hpp"
 #include "runtime/cli/commands/vm/vm_network.hpp"
@@ -49,12 +49,15 @@ constexpr flag_spec force{.name = "--force",
                           .help = "power off immediately, without shutting down the guest"};
 constexpr std::array stop_flags{force, by_label, tenant};
 constexpr std::array vm_delete_flags{
-    flag_spec{.name = "--force",
-              .help = "not needed: a running VM is always powered off immediately"},
+    flag_spec{.name = "--force", .help = "power off immediately, although a disk is kept"},
     flag_spec{.name = "--keep-disk",
               .help = "keep the VM's disks as detached disks; the VM does not go to the trash"},
     flag_spec{.name = "--now", .help = "delete permanently instead of moving the VM to the trash"},
-    flag_spec{.name = "--trash-only", .help = "fail if the trash cannot keep the VM's data"},
+    flag_spec{
+        .name = "--trash-only",
+        .help =
+            "fail if the trash cannot keep the VM's data, also for a job or if the trash is off",
+        .level = trash_promise_level},
     by_label,
     yes,
     tenant};
@@ -149,6 +152,9 @@ result act(const invocation& i, const request_context& c) {
   action.set_accepts_host(i.has(accept_host_flag.name));
   action.set_keep_disks(i.has("--keep-disk"));
   action.set_now(i.has("--now"));
+  action.set_trash_only(i.has("--trash-only"));
+  if (action.trash_only() && (action.now() || action.keep_disks()))
+    return refuse("--trash-only cannot be combined with --now or --keep-disk");
   if (i.has("--dry-run")) {
     if (i.has("--wait")) return refuse("--dry-run starts nothing to wait for");
     command.set_time_ms(c.now_ms);
@@ -157,6 +163,11 @@ result act(const invocation& i, const request_context& c) {
     return read_request(query, i, c);
   }
   return propose(frame_kind::command, command, c);
+}
+
+std::unique_ptr<procedure> make_vm_deletion(const procedure_plan& plan) {
+  const bool has_steps = is_vm_batch(plan.inv) || needs_confirmation(plan.inv, plan.who);
+  return has_steps ? make_several(plan) : nullptr;
 }
 
 result vm_rename(const invocation& i, const request_context& c) {
@@ -414,7 +425,7 @@ std::vector<command_spec> vm_changes() {
        contract::log_entry("Vm").with(vm_wait({}, long_work::waits_on_terminals)), action::request,
        vm_migrate, make_migration},
       {"vm", "delete", vms_arg, vm_delete_flags,
-       "power off and delete VMs; attached disks are kept", "vm delete web",
+       "delete VMs; attached disks are kept, and their guest is shut down first", "vm delete web",
        contract::log_entry("Vm").with(vm_wait("deleted")), action::several, act<pb::VM_DELETE>,
        make_vm_deletion},
       {"vm", "undelete", deleted_vm_arg, undelete_flags,

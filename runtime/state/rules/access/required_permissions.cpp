@@ -70,7 +70,8 @@ void redact_secrets(pb::Vm& vm) {
 }
 
 void redact_files(const permissions& caller, pb::Node& node) {
-  node.clear_trash();  // shown by `trash list` instead
+  node.clear_trash();   // shown by `trash list` instead
+  node.clear_purges();  // shown as problems
   auto& kept = *node.mutable_kept();
   for (auto& pool : *node.mutable_pools()) {
     node.mutable_found()->MergeFrom(pool.found());

@@ -161,12 +161,31 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
       add(alert_kinds::pool_unavailable, key + "/pool/" + of_pool.name, of_pool,
           where + " is unavailable: " + pool.problem(), pool_advice(node, pool));
   }
+  check_purges(node);
   if (!is_healthy(node)) return;
   for (const auto& conflict : problems_of(node))
     add(alert_kinds::network_conflict,
         key + "/network/" + hex_digits(hash_of(object_kind::named, 0, conflict).low).substr(0, 8),
         about,
         {name + " has a network conflict: " + conflict, "see \"Network conflicts\" in the manual"});
+}
+
+void problem_search::check_purges(const pb::Node& node) {
+  for (const auto& purge : node.purges()) {
+    if (now_ms_ >= purge.until_ms()) continue;
+    const subject about{purge.tenant(), purge.name(), node.id()};
+    const auto others =
+        purge.earlier() == 0 ? " was" : " and " + std::to_string(purge.earlier()) + " more were";
+    add(alert_kinds::trash_purged, node_key(node) + "/purged/" + purge.tenant(), about,
+        {"the deleted VM " + about.text() + others + " purged from the trash early, because " +
+             (purge.is_for_limit() ? "the trash had too many VMs"
+                                   : "a drive of node " + names_(node.id()) + " was about to fill"),
+         std::string{purge.is_for_limit() ? "delete short-lived VMs with --now"
+                                          : "free space there"} +
+             "; only a backup can bring back what was purged, and `event list --kind trash` lists "
+             "it"})
+        .set_since_ms(purge.time_ms());
+  }
 }
 
 void problem_search::check_authority() {

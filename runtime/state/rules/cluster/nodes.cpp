@@ -97,7 +97,6 @@ bool is_former_disk(const pb::Node& node, std::uint64_t disk) {
 
 /// Keeps what the node has reported since it started: its files in the trash, and a planned stop.
 void carry_over_reports(const pb::Node& old, pb::Node& now) {
-  *now.mutable_trash() = old.trash();
   now.set_evacuating(old.evacuating());
   now.set_shuts_down(old.shuts_down());
   if (old.state() == pb::NODE_CORDONED && !old.cordoned()) now.set_state(pb::NODE_CORDONED);
@@ -245,10 +244,8 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
     now.set_has_had_kvm(old && (old->has_had_kvm() || has_kvm(*old)));
     find_missing_networks(tables, now);
   }
-  if (is_update)
-    carry_over_reports(*old, now);
-  else if (level() >= trash_level)
-    list_trash(tables, now);
+  if (is_update) carry_over_reports(*old, now);
+  carry_over_trash(tables, old.get(), is_update, now);
   const bool same_disk = old && old->disk() == now.disk();
   vms_and_nodes.put_node(std::move(now));
   if (same_disk && level() >= return_vms_level) return_vms_to_node(id);

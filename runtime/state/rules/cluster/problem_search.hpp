@@ -91,6 +91,7 @@ class problem_search {
   [[nodiscard]] bool has_link_fault(const pb::Node& node) const;
   void check_node(const pb::Node& node, const node_observation& seen);
   void check_drive(const pb::Node& node, const drive_status& drive);
+  void check_purges(const pb::Node& node);
   void check_host(const pb::Node& node, const best_host& best);
   void check_bridges(const pb::Node& node);
 

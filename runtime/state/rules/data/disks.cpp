@@ -241,7 +241,8 @@ void disk_commands::attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm
   const auto& pool = disk.disk().pool();
   const auto bytes = disk.disk().copies().empty() ? disk.disk().bytes() : 0;
   disk_replicas needed_on = vm.disks().empty() ? disk_replicas{} : vm.disks(0).copies();
-  if (needed_on.empty() && !pool.empty()) needed_on.Add()->set_node(vm.node());
+  if (needed_on.empty() && (!pool.empty() || level() >= trash_promise_level))
+    needed_on.Add()->set_node(vm.node());
   if ((bytes != 0 || !pool.empty()) && !check_disk_space(*this, needed_on, pool, bytes, answer))
     return;
   pb::Vm next = vm;

@@ -15,6 +15,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/usability.hpp"
+#include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/live_move.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
@@ -23,6 +24,7 @@
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/survey.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/standby/standby.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -479,6 +481,9 @@ bool check_disk_space(const command_context& w, const disk_replicas& replicas,
               ? label + " needs a replica of the disk, but has no " + pool_label(pool)
               : pool_label(pool) + " is unavailable on " + label,
           "see `pool list`");
+    const auto needs = resources::of_disk(pool, bytes);
+    if (const auto o = trash_objection(w.vms_and_nodes.inventory(), *n, needs))
+      return refuse_for_trash(n->id, trash_reason(*o), w.level(), answer);
     if (size == 0 || size >= allocated + bytes || (bytes == 0 && !pool.empty())) continue;
     return refuse_pool(answer, errc::unplaceable,
                        label + " has " + size_text(size - std::min(size, allocated), w.level()) +

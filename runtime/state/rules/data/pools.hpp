@@ -24,7 +24,8 @@ namespace blixard::state {
 /// Returns false if no node has the pool. `pool` is a stored name.
 [[nodiscard]] bool check_pool_exists(const command_context& w, const std::string& pool,
                                      pb::Answer& answer);
-/// Returns false unless each node with a replica has the pool, and `bytes` of free capacity in it.
+/// Returns false unless each node with a replica has the pool, and `bytes` of free capacity in it
+/// beside the trash.
 [[nodiscard]] bool check_disk_space(const command_context& w, const disk_replicas& replicas,
                                     const std::string& pool, std::uint64_t bytes,
                                     pb::Answer& answer);

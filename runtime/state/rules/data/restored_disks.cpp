@@ -494,10 +494,10 @@ pb::BackupReturn completed_request(const command_context& w, pb::BackupReturn re
 
 }  // namespace
 
-void show_node_for_files(const inventory& in, node_id client, pb::Vm& planned) {
+void show_node_for_files(const inventory& in, node_id client, bool counts_trash, pb::Vm& planned) {
   // Any node has the pool "default", so that upload need not be forwarded.
   const auto near = planned.spec().pool_bytes().empty() ? client : node_id{};
-  if (const auto node = node_for_first_replica(in, planned, near))
+  if (const auto node = node_for_first_replica(in, planned, near, counts_trash))
     add_replica(*planned.mutable_disks(0), node.value(), pb::Disk::COPY_IN_SYNC);
 }
 

@@ -14,7 +14,7 @@
 namespace blixard::state {
 
 /// Gives a VM that is only planned a replica where the client should upload its files.
-void show_node_for_files(const inventory& in, node_id client, pb::Vm& planned);
+void show_node_for_files(const inventory& in, node_id client, bool counts_trash, pb::Vm& planned);
 
 /// Applies a request that has pb::BackupReturn.adopts.
 void adopt_restored_files(const command_context& w, const pb::BackupReturn& request,

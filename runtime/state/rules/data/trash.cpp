@@ -8,24 +8,29 @@
 
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pci_layout.hpp"
+#include "messages/domain/pools.hpp"
 #include "messages/domain/trash.hpp"
+#include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
 namespace blixard::state {
 namespace {
 
 constexpr std::string_view disk_key_prefix = "1-";  // key prefix of VMs that have disks
+constexpr std::int64_t purge_problem_min_ms = 86'400'000;
 
 trash_table& trash_of(const command_context& w) { return std::get<trash_table>(w.tables.all); }
 const trash_table& trash_of(const machine::tables& t) { return std::get<trash_table>(t.all); }
@@ -81,8 +86,27 @@ pb::DeletedVm record_of(const command_context& w, const pb::Vm& deleted) {
   return out;
 }
 
-/// Builds the entry for pb::Node.trash, which is the same on every node with a replica.
-pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
+/// Returns the pool that has the disk's files on the node.
+const std::string& pool_of_files(const pb::Disk& disk, const pb::Node& node) {
+  const auto* replica = replica_on(disk.copies(), node_id{node.id()});
+  return replica != nullptr && replica->has_move() ? replica->move().from() : disk.pool();
+}
+
+/// Only the VM's own disk can be large. Unless the VM is a process, whose files are not in
+/// a pool's usage, it has no more data than all disks in that pool together.
+void estimate_size(const pb::Vm& vm, const pb::Node& node, pb::TrashedFiles& files) {
+  for (const auto& disk : vm.disks()) {
+    if (!disk.name().empty() || !disk.image().empty()) continue;
+    files.set_pool(pool_of_files(disk, node));
+    const auto* pool = vm.backend() == pb::BACKEND_PROCESS ? nullptr : pool_on(node, files.pool());
+    if (!disk.format().empty())
+      files.set_expected_bytes(std::min(disk.bytes(), pool ? pool->used_bytes() : disk.bytes()));
+  }
+}
+
+/// Builds the entry for pb::Node.trash.
+pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted, const pb::Node& node,
+                               std::uint32_t level) {
   const auto& vm = deleted.vm();
   const auto ids = file_ids(vm);  // the work directory's id first, then the disks' ids
   pb::TrashedFiles out;
@@ -97,6 +121,7 @@ pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
     out.add_disks(id);
     if (!disk.format().empty()) out.add_needed(vm.backend() == pb::BACKEND_PROCESS ? ids[0] : id);
   }
+  if (level >= trash_promise_level) estimate_size(vm, node, out);
   return out;
 }
 
@@ -118,18 +143,75 @@ void discard(const command_context& w, const std::string& key, reason why,
   request_removals(w.vms_and_nodes, removals);
 }
 
-/// Discards the entry `key`, because the cluster's or a node's trash is full.
-void evict_from_trash(const command_context& w, const std::string& key) {
-  const auto* oldest = trash_of(w).find(key);
-  if (oldest != nullptr)
-    discard(w, key, make_reason(reason::TRASH_MADE_ROOM), !oldest->vm().trashing().held());
+/// Records the loss for the problem trash.purged_early, which lasts as long as the VM would have
+/// stayed, and at least a day.
+void record_early_purge(const command_context& w, const pb::DeletedVm& deleted, node_id on,
+                        bool is_for_limit) {
+  const auto old = w.vms_and_nodes.node(on);
+  if (w.level() < trash_promise_level || !old) return;
+  pb::EarlyPurge purge;
+  purge.set_tenant(deleted.vm().spec().tenant());
+  purge.set_name(deleted.vm().spec().name());
+  purge.set_time_ms(w.time_ms);
+  purge.set_until_ms(std::max(kept_until_ms(deleted), w.time_ms + purge_problem_min_ms));
+  purge.set_is_for_limit(is_for_limit);
+  pb::Node node = *old;
+  node.clear_purges();
+  for (const auto& before : old->purges()) {
+    if (before.until_ms() <= w.time_ms) continue;
+    if (before.tenant() == purge.tenant())
+      purge.set_earlier(before.earlier() + 1);
+    else
+      *node.add_purges() = before;
+  }
+  if (node.purges_size() >= early_purges_max) node.mutable_purges()->DeleteSubrange(0, 1);
+  *node.add_purges() = std::move(purge);
+  w.vms_and_nodes.put_node(std::move(node));
 }
 
-void add_to_node_trash(const command_context& w, node_id id, pb::TrashedFiles files) {
+using trash_entries = std::vector<const pb::DeletedVm*>;
+
+/// Chooses the entry that makes room for `vm` (trash_max). `all` is in the order of eviction.
+/// Returns null for a VM without a disk if all entries have one.
+const pb::DeletedVm* entry_to_evict(const command_context& w, const pb::Vm& vm, trash_entries all) {
+  if (!has_any_disk(vm))
+    std::erase_if(all, [](const auto* deleted) { return !deleted->vm().disks().empty(); });
+  if (all.empty()) return nullptr;
+  if (w.level() < trash_promise_level) return all.front();
+  const auto tenant_of_entry = [](const pb::DeletedVm* deleted) -> std::string_view {
+    return deleted->vm().spec().tenant();
+  };
+  std::map<std::string_view, std::size_t> counts;
+  for (const auto* deleted : all) ++counts[tenant_of_entry(deleted)];
+  if (counts.contains(vm.spec().tenant()))
+    return *std::ranges::find(all, std::string_view{vm.spec().tenant()}, tenant_of_entry);
+  return std::ranges::max(all, {}, [&](const pb::DeletedVm* deleted) {
+    return std::pair{deleted->vm().disks().empty(), counts[tenant_of_entry(deleted)]};
+  });
+}
+
+/// Discards one of the entries, because the cluster's or a node's trash is full. Returns false if
+/// `vm` may displace none of them.
+bool evict_from_trash(const command_context& w, const pb::Vm& vm, trash_entries all) {
+  const auto* chosen = entry_to_evict(w, vm, std::move(all));
+  if (chosen == nullptr) return false;
+  const bool is_held = chosen->vm().trashing().held();
+  if (const auto nodes = nodes_with_replicas(chosen->vm()); !nodes.empty() && !is_held)
+    record_early_purge(w, *chosen, nodes.front(), true);
+  discard(w, chosen->key(), make_reason(reason::TRASH_MADE_ROOM), !is_held);
+  return true;
+}
+
+void add_to_node_trash(const command_context& w, node_id id, const pb::DeletedVm& deleted) {
   auto& all = w.vms_and_nodes;
-  if (const auto full = all.node(id); full->trash_size() >= node_trash_max)
-    evict_from_trash(w, full->trash(0).key());
+  if (const auto full = all.node(id); full->trash_size() >= node_trash_max) {
+    trash_entries there;
+    for (const auto& files : full->trash())
+      if (const auto* one = trash_of(w).find(files.key())) there.push_back(one);
+    evict_from_trash(w, deleted.vm(), std::move(there));
+  }
   pb::Node node = *all.node(id);
+  auto files = trashed_files(deleted, node, w.level());
   // A node that is up had the VM's files a moment ago, so assume that they exist.
   if (all.is_present(id)) files.set_seen(pb::TrashedFiles::THERE);
   *node.add_trash() = std::move(files);
@@ -145,6 +227,10 @@ void remove_from_node_trash(const command_context& w, node_id id, const std::str
                               [&](const auto& files) { return files.key() == key; }),
                listed.end());
   w.vms_and_nodes.put_node(std::move(node));
+}
+
+reason fix_for_trash(node_id node, const reason& why) {
+  return because(make_reason(reason::FIX, {node.value(), 0}), why);
 }
 
 // ---------------------------------------------------------------- commands, queries
@@ -166,6 +252,7 @@ void expire(const command_context& w, const pb::TrashExpire& request, pb::Answer
   if (until_ms == 0 || (request.room() == 0 && is_early))
     return refuse(answer, errc::invalid_state,
                   "the VM's retention time in the trash has not expired");
+  if (request.room() != 0) record_early_purge(w, *deleted, node_id{request.room()}, false);
   discard(w, request.key(),
           request.room() == 0 ? make_reason(reason::TRASH_EXPIRED)
                               : make_reason(reason::TRASH_MADE_ROOM, {request.room()}));
@@ -190,10 +277,79 @@ std::unique_ptr<listing> list_deleted(const machine::tables& t, const pb::Query&
 
 }  // namespace
 
+std::string why_trash_cannot_keep(const machine::tables& t, const pb::Vm& vm) {
+  for (const auto& disk : vm.disks()) {
+    if (!disk.name().empty() || !disk.image().empty() || disk.copies().empty()) continue;
+    if (keep_deleted_seconds(t) == 0) return "the trash is off";
+    if (vm.has_test()) return "the trash takes no test VMs";
+    for (const auto& replica : disk.copies()) {
+      const auto node = t.vms_and_nodes.node(node_id{replica.node()});
+      const auto* pool =
+          node && !node->removed() ? pool_on(*node, pool_of_files(disk, *node)) : nullptr;
+      if (pool != nullptr && pool->is_about_to_fill())
+        return "pool " + quote(shown_pool(pool->name())) + " on node " +
+               std::to_string(replica.node()) + " is too full for the trash to keep it";
+    }
+  }
+  return {};
+}
+
+bool check_deletion(const command_context& w, const pb::VmAction& how, const pb::Vm& vm,
+                    pb::Answer& answer) {
+  const bool has_consent =
+      keep_deleted_seconds(w.tables) == 0 || is_job(vm.spec()) || vm.has_test();
+  if (w.level() < trash_promise_level || how.now() || how.keep_disks() ||
+      vm.desired() == pb::DESIRED_DELETED || (has_consent && !how.trash_only()))
+    return true;
+  const auto why = why_trash_cannot_keep(w.tables, vm);
+  if (why.empty()) return true;
+  refuse(answer, errc::invalid_state,
+         "deleting " + vm_label(vm) + " would destroy its data, because " + why,
+         has_consent ? "without --trash-only, it is deleted anyway"
+                     : "free space there first, or delete it permanently with `vm delete " +
+                           vm.spec().name() + " --now`");
+  return false;
+}
+
+bool replicas_spare_trash(const command_context& w, const pb::Vm& vm, node_id first,
+                          pb::Decision& verdict) {
+  if (w.level() < trash_promise_level || trash_of(w).items().empty() || vm.disks().empty())
+    return true;
+  const auto& in = w.vms_and_nodes.inventory();
+  const auto needs = needs_of(vm.spec(), w.level());
+  pb::Vm placed = vm;
+  placed.set_node(first.value());
+  record_disk_location(placed);
+  add_replicas(in, placed, w.time_ms);
+  for (const auto node : nodes_with_replicas(placed)) {
+    const auto o = trash_objection(in, *in.find(node), needs);
+    if (!o) continue;
+    verdict.Clear();
+    auto& rejected = *verdict.add_rejected();
+    rejected.set_node(node.value());
+    *rejected.add_why() = trash_reason(*o);
+    *verdict.add_fixes() = fix_for_trash(node, rejected.why(0));
+    return false;
+  }
+  return true;
+}
+
+bool refuse_for_trash(node_id node, const reason& why, std::uint32_t level, pb::Answer& answer) {
+  describe::reasons fixes;
+  *fixes.Add() = fix_for_trash(node, why);
+  refuse(answer, errc::unplaceable,
+         "the disk does not fit on node " + to_string(node) + ": it " +
+             describe::sentence_for(why, level),
+         describe::fixes_sentence(fixes, level));
+  return false;
+}
+
 void decide_trashing(const command_context& w, const pb::VmAction& how, pb::Vm& vm) {
   const auto seconds = keep_deleted_seconds(w.tables);
   // With --keep-disk no data is lost, and the VM could not be undeleted with its disks.
   if (w.level() < trash_level || how.now() || how.keep_disks() || seconds == 0) return;
+  // A job that cannot stay must not displace the VMs that are there.
+  if (w.level() >= trash_promise_level && !why_trash_cannot_keep(w.tables, vm).empty()) return;
   send_to_trash(vm);
   vm.mutable_trashing()->set_seconds(seconds);
   if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
@@ -230,24 +386,17 @@ void put_into_trash(const command_context& w, const pb::Vm& vm, node_id clean,
                     removal_lists& removals) {
   auto& trash = trash_of(w);
   if (trash.items().size() >= trash_max) {
-    std::string first;
-    trash.items().for_each_from(std::string_view{}, [&](const trash_table::item& i) {
-      first = i.message->key();
-      return false;
-    });
-    // A VM without a disk never displaces one that has a disk.
-    if (!has_any_disk(vm) && !trash.find(first)->vm().disks().empty())
-      return add_removals(vm, clean, removals);
-    evict_from_trash(w, first);
+    trash_entries all;
+    trash.items().for_each([&](const trash_table::item& i) { all.push_back(i.message.get()); });
+    if (!evict_from_trash(w, vm, std::move(all))) return add_removals(vm, clean, removals);
   }
   auto deleted = record_of(w, vm);
-  const auto files = trashed_files(deleted);
   const auto directory = file_ids(vm).front();
   for (const auto node : nodes_with_files(vm, clean))
     if (!vm.trashing().folder() || replica_on(deleted.vm(), node) == nullptr)
       removals[node].push_back(directory);
   if (injected(bug::trash_keeps_nothing)) add_removals(vm, {}, removals);
-  for (const auto node : nodes_with_replicas(deleted.vm())) add_to_node_trash(w, node, files);
+  for (const auto node : nodes_with_replicas(deleted.vm())) add_to_node_trash(w, node, deleted);
   trash.put(std::move(deleted));
 }
 
@@ -280,7 +429,7 @@ void store_trashed_replicas(const command_context& w, const std::string& key, co
     auto at = std::ranges::find(listed, key, &pb::TrashedFiles::key) - listed.begin();
     if (at == listed.size()) {  // keep the oldest first
       at = std::ranges::count_if(listed, [&](const auto& files) { return files.key() < key; });
-      *listed.Add() = trashed_files(deleted);
+      *listed.Add() = trashed_files(deleted, node, w.level());
       std::rotate(listed.pointer_begin() + at, listed.pointer_end() - 1, listed.pointer_end());
     }
     if (is_in_sync_on(vm, id) && !is_in_sync_on(before, id))
@@ -353,8 +502,17 @@ void list_trash(const machine::tables& t, pb::Node& node) {
   node.clear_trash();
   trash_of(t).items().for_each([&](const trash_table::item& i) {
     if (replica_on(i.message->vm(), node_id{node.id()}) != nullptr)
-      *node.add_trash() = trashed_files(*i.message);
+      *node.add_trash() = trashed_files(*i.message, node, t.level());
   });
+}
+
+void carry_over_trash(const machine::tables& t, const pb::Node* old, bool is_update,
+                      pb::Node& node) {
+  if (old != nullptr && t.level() >= trash_promise_level) *node.mutable_purges() = old->purges();
+  if (is_update)
+    *node.mutable_trash() = old->trash();
+  else if (t.level() >= trash_level)
+    list_trash(t, node);
 }
 
 void apply_trash_report(const pb::NodeFiles& report, pb::Node& node) {

@@ -1,17 +1,19 @@
 // The trash: deleted VMs that can still be undeleted.
 //
 //   vm delete ─► deleting ─► in the trash ─► vm undelete ─► stopped, with its disks
-//       │                        └─► retention expired, space needed, `trash delete` ─► removals
-//       └─► with --now ───────────────────────────────────────────────────────────────► removals
+//       │                        └─► retention expired, drive filling, `trash delete` ─► removals
+//       └─► with --now ────────────────────────────────────────────────────────────────► removals
 //
 // The trash is only a table; the files stay where they are. A node deletes them only when their ids
 // are in its removals (files.hpp), and they are added there by the same entry that removes the VM
 // from the trash. A VM in the trash therefore still has its files, even on a node that was down or
 // lagging.
 //
-// A VM in the trash holds no name, address, quota, node capacity or secret. Each node with a
-// replica of its disks lists it (pb::Node.trash), and reports whether the files exist and how large
-// they are.
+// A VM in the trash holds no name, address, quota or secret. Each node with a replica of its disks
+// lists it (pb::Node.trash), and reports whether the files exist and how large they are. A disk
+// that a user creates or grows must leave them that space. Rebuilds, failovers, drains and restores
+// may take it, because they protect data that is in use. Nothing is purged for an allocation: a
+// node purges only when its drive is about to fill, and that becomes a problem (pb::Node.purges).
 #pragma once
 
 #include <cstddef>
@@ -29,9 +31,23 @@
 namespace blixard::state {
 
 inline constexpr std::uint32_t default_keep_deleted_seconds = 24 * 3600;
-/// Beyond this limit, or a node's (node_trash_max), the oldest VM is discarded. For this limit, VMs
-/// without a disk are discarded first.
+/// Beyond this limit, or a node's (node_trash_max), a VM of the deleting tenant is discarded, or
+/// else one of the tenant that has the most there. Those without a disk go first, and then the
+/// oldest.
 inline constexpr std::size_t trash_max = 10'000;
+inline constexpr int early_purges_max = 16;  // tenants in pb::Node.purges
+
+/// Returns false and sets the error in `answer` if the deletion would destroy data that the trash
+/// cannot keep, without the user's consent.
+[[nodiscard]] bool check_deletion(const command_context& w, const pb::VmAction& how,
+                                  const pb::Vm& vm, pb::Answer& answer);
+/// Returns false and explains that in `verdict` if a replica that the VM's new disks get, when they
+/// are created on `first`, would take the space of the trash.
+[[nodiscard]] bool replicas_spare_trash(const command_context& w, const pb::Vm& vm, node_id first,
+                                        pb::Decision& verdict);
+/// Sets the error for a disk that the trash keeps off the node, and returns false.
+bool refuse_for_trash(node_id node, const describe::reason& why, std::uint32_t level,
+                      pb::Answer& answer);
 
 /// Decides whether the VM will go to the trash (pb::Vm.trashing). Called when its deletion starts.
 void decide_trashing(const command_context& w, const pb::VmAction& how, pb::Vm& vm);
@@ -63,7 +79,10 @@ void store_trashed_replicas(const command_context& w, const std::string& key, co
 
 /// Fills in pb::Node.trash for a node that has just started, so that it checks for those files.
 void list_trash(const machine::tables& t, pb::Node& node);
-/// Records which of those files the node has found (pb::NodeFiles.trash).
+/// Fills in what a registration keeps about the trash. `old` is the node's record, or null.
+void carry_over_trash(const machine::tables& t, const pb::Node* old, bool is_update,
+                      pb::Node& node);
+/// Records which files in the trash the node has found (pb::NodeFiles.trash).
 void apply_trash_report(const pb::NodeFiles& report, pb::Node& node);
 /// Returns whether the node has found the VM's files: UNSEEN if it is down or has not checked yet.
 [[nodiscard]] pb::TrashedFiles::Seen files_status_on(const inventory& in,

@@ -285,11 +285,13 @@ bool undeletion::check_capacity_on(node_id node, const resources& needs) {
   const char* what = nullptr;
   if (lacks(needs.vcpus, n.allocated.vcpus, n.capacity.vcpus)) what = "vcpus";
   if (lacks(needs.memory_bytes, n.allocated.memory_bytes, n.capacity.memory_bytes)) what = "memory";
-  if (n.capacity.disk_bytes != 0 &&
+  // New disks have left room only for the data in the trash, and not for the full size.
+  const bool checks_disks = level() < trash_promise_level;
+  if (checks_disks && n.capacity.disk_bytes != 0 &&
       lacks(needs.disk_bytes, n.allocated.disk_bytes, n.capacity.disk_bytes))
     what = "disk space";
   for (const auto& [pool, bytes] : needs.pools)
-    if (n.capacity.in_pool(pool) != 0 &&
+    if (checks_disks && n.capacity.in_pool(pool) != 0 &&
         lacks(bytes, n.allocated.in_pool(pool), n.capacity.in_pool(pool)))
       what = "disk space";
   return what == nullptr || n.info->state() == pb::NODE_LEFT ||

@@ -438,16 +438,22 @@ void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& 
   pb::Vm vm;
   const auto* pending_image = request.has_image() ? &request.image() : nullptr;
   if (!make_vm(w, request.create(), pending_image, vm, answer)) return;
+  const bool is_new = !request.create().has_restored();
   if (vm.desired() == pb::DESIRED_RUNNING) {
-    auto verdict = plan(w.vms_and_nodes.inventory(), vm.spec(),
-                        {.listed_max = 1, .rejected_max = limits::reasons_max_nodes});
+    auto verdict =
+        plan(w.vms_and_nodes.inventory(), vm.spec(),
+             {.listed_max = 1, .rejected_max = limits::reasons_max_nodes, .counts_trash = is_new});
     if (verdict.node() == 0)
       return unplaceable(vm.spec().name(), decision_at_level(std::move(verdict), w.level()),
                          w.level(), answer);
     if (w.level() >= protection_level) vm.set_node(verdict.node());  // for the upload
   }
   if (w.level() >= adoption_level && request.node() != 0 && can_be_replicated(vm))
-    show_node_for_files(w.vms_and_nodes.inventory(), node_id{request.node()}, vm);
+    show_node_for_files(w.vms_and_nodes.inventory(), node_id{request.node()}, is_new, vm);
+  if (pb::Decision verdict;
+      is_new && can_be_replicated(vm) && !vm.disks(0).copies().empty() &&
+      !replicas_spare_trash(w, vm, node_id{vm.disks(0).copies(0).node()}, verdict))
+    return unplaceable(vm.spec().name(), std::move(verdict), w.level(), answer);
   *answer.mutable_vm() = std::move(vm);
 }
 

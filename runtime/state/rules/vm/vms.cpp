@@ -66,6 +66,13 @@ bool is_unused_image_disk(const command_context& w, const pb::Vm& vm, const pb::
           d.id() == derive_disk_id(log_index{vm.created_index()}, vm.created_ms(), d.name()));
 }
 
+/// Returns true if the VM's next start creates its disks, and does not bring back earlier ones.
+bool has_unplaced_disks(const pb::Vm& vm) {
+  return vm.desired() == pb::DESIRED_STOPPED && vm.node() == 0 && vm.restored_ms() == 0 &&
+         !vm.has_test() && !awaits_rollback(vm) &&
+         std::ranges::all_of(vm.disks(), [](const pb::Disk& d) { return d.copies().empty(); });
+}
+
 void show_vm(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
 
 /// Returns true if the spec asks for a virtual machine but the node has no QEMU backend, so that a
@@ -101,7 +108,8 @@ class vm_commands : command_context {
  private:
   void store(pb::Vm vm, pb::Answer& answer);
   [[nodiscard]] pb::Vm with_next_generation(const pb::Vm& vm, reason::Code what) const;
-  [[nodiscard]] bool find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict);
+  [[nodiscard]] bool find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict,
+                               bool is_new = false);
   [[nodiscard]] bool find_node_for_old_spec(pb::Vm& vm, const plan_options& options);
   [[nodiscard]] pb::Vm without_lost_disks(const pb::Vm& vm, node_id failed_on) const;
   [[nodiscard]] bool trust_replicas(pb::Vm& vm) const;
@@ -136,13 +144,15 @@ pb::Vm vm_commands::with_next_generation(const pb::Vm& vm, reason::Code what) co
 /// Otherwise picks the best of the proposed candidates again, because decisions made in parallel,
 /// such as after a node failure, all name the same node. If no candidate fits, runs the planner
 /// again. Returns false if the VM fits nowhere; `verdict` then has the reasons and the VM is
-/// unchanged.
-bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict) {
+/// unchanged. `is_new` means that a user is creating its disks, which must spare the trash.
+bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict,
+                            bool is_new) {
   if (is_surveyed(vm)) return false;
   const auto& in = vms_and_nodes.inventory();
   const auto& spec = vm.spec();
   plan_options options;
   options.avoid = gave_up(vm);
+  options.counts_trash = is_new;
   // The VM's current share is still counted on the node that it had before this command.
   if (const auto before = vms_and_nodes.vm(vm_id{vm.id()}))
     options.resident = reserved_node_of(*before);
@@ -167,6 +177,7 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
     return false;
   }
   const auto chosen = node_preferring_image(*this, vm, decision, options);
+  if (is_new && !replicas_spare_trash(*this, vm, chosen, verdict)) return false;
   if (spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN)
     vms_and_nodes.record_round_robin(chosen);
   emit_event(vm, now(), placed(spec, decision, chosen));
@@ -189,7 +200,7 @@ void vm_commands::create(const pb::VmCreate& create, pb::Answer& answer) {
   if (!make_vm(*this, create, nullptr, vm, answer)) return;
   if (pb::Decision verdict; vm.desired() == pb::DESIRED_STOPPED)
     enter_phase(vm, now(), pb::PHASE_STOPPED);  // it gets a node when it is started
-  else if (!find_node(vm, create.decision(), verdict))
+  else if (!find_node(vm, create.decision(), verdict, !create.has_restored()))
     return unplaceable(vm.spec().name(), decision_at_level(std::move(verdict), level()), level(),
                        answer);
   vm.set_id(tables.next_vm_id++);
@@ -204,6 +215,7 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   if (action.action() == pb::VM_START && action.accept_loss() &&
       !check_allowed(operation::accept_loss, *vm, level(), answer))
     return;
+  if (action.action() == pb::VM_DELETE && !check_deletion(*this, action, *vm, answer)) return;
   if (vm = accept_host_access(*this, vm, action, answer); !vm) return;
   // A user's stop holds beyond a planned power-off.
   if (vm->has_after_power_on() && action.action() == pb::VM_STOP) {
@@ -360,7 +372,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   if (gives_up && next.node() == 0 && !trusts) next = without_lost_disks(next, failed_on);
   if (pb::Decision verdict; next.node() != 0)
     assign(*this, next, node_id{next.node()});
-  else if (!find_node(next, {}, verdict))
+  else if (!find_node(next, {}, verdict, !accept_loss && has_unplaced_disks(*vm)))
     return unplaceable(vm->spec().name(), decision_at_level(std::move(verdict), level()), level(),
                        answer);
   reset_give_ups(next);
@@ -556,6 +568,7 @@ void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& ou
   options.avoid = gave_up(*vm);
   options.locations = locations;
   options.resident = reserved_node_of(*vm);
+  options.counts_trash = has_unplaced_disks(*vm);
   decision = plan(in, vm->spec(), options);
   if (decision.node() == 0) fix_as_pinned(in, *vm, options.resident, decision);
   if (vm->node() != 0) decision.set_node(vm->node());

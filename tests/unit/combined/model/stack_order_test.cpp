@@ -86,8 +86,9 @@ TEST_F(stack_order, a_vm_that_the_trash_cannot_keep_is_not_deleted_before_its_re
   apply(quota_for_one + "vms: {old: {disk: 1G}}");
   c.type("cluster set --keep-deleted 0");
   const std::string line = "apply --prune --delete-data";
-  EXPECT_THAT(c.stack(line, "{stack: s, " + quota_for_one + "vms: {new: {}}}"),
-              AllOf(HasSubstr("before vm new; nothing was changed"), HasSubstr("`vm delete old`")));
+  EXPECT_THAT(
+      c.stack(line, "{stack: s, " + quota_for_one + "vms: {new: {}}}"),
+      AllOf(HasSubstr("before vm new; nothing was changed"), HasSubstr("`vm delete old --now`")));
   EXPECT_TRUE(has_vm("old"));
   EXPECT_THAT(c.stack(line, "{stack: s, quotas: {default: {vms: 3}}, vms: {new: {}}}"),
               HasSubstr("1 deleted"));

@@ -167,8 +167,29 @@ TEST_F(stacks, prune_deletes_only_the_stacks_objects_and_no_data_without_consent
 
 TEST_F(stacks, a_vm_is_not_deleted_into_a_trash_without_room) {
   for (const std::uint64_t node : {1, 2, 3})
-    c.report(node, from_text<pb::NodePools>("pools { size_bytes: 999999999999 is_filling: true }"));
+    c.report(node,
+             from_text<pb::NodePools>("pools { size_bytes: 999999999999 is_about_to_fill: true }"));
   expect_refused("apply --prune", edited(shop_stack, "{1..2}", "1"), {"vm web-2", "short of room"});
+  expect_applied("apply --prune --delete-data", edited(shop_stack, "{1..2}", "1"));
+  EXPECT_TRUE(c.f.sm.trash_after({}, 9).empty());
+}
+
+TEST_F(stacks, only_the_vm_whose_successor_needs_its_space_bypasses_the_trash) {
+  const auto size =
+      std::to_string(c.f.sm.inventory()->find(node_id{1})->capacity.disk_bytes / 3 * 2);
+  const auto text = [&](const std::string& user) {
+    const auto rest = ", image: base, replicas: 1, node: 1, user: " + user + "}";
+    return "{stack: two, vms: {big: {disk: " + size + rest + ", small: {disk: 1G" + rest + "}}";
+  };
+  expect_applied("apply", text("ann"));
+  c.report(1, from_text<pb::NodePools>("pools { size_bytes: 999999999999999 used_bytes: " + size +
+                                       " }"));
+  const std::string line = "apply --replace big --replace small";
+  expect_refused(line, text("bob"), {"vm big", "short of room", "--delete-data"});
+  expect_applied(line + " --delete-data", text("bob"));
+  const auto kept = c.f.sm.trash_after({}, 9);
+  ASSERT_EQ(kept.size(), 1U);
+  EXPECT_EQ(kept[0]->vm().spec().name(), "small");
 }
 
 TEST_F(stacks, objects_of_others_are_taken_over_only_on_request) {

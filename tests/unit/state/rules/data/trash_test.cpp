@@ -5,8 +5,10 @@
 
 #include <gmock/gmock.h>
 
+#include "messages/domain/trash.hpp"
 #include "messages/proto.hpp"
 #include "runtime/consensus/controllers/housekeeping_controller.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/access/quotas.hpp"
 #include "tests/unit/state/named_disks.hpp"
 
@@ -395,22 +397,217 @@ TEST_F(trash, counts_against_the_disk_quota_once_it_holds_more_than_that_quota) 
   EXPECT_EQ(create_vm("db", GiB, 'e').message(), "");
 }
 
-TEST_F(trash, the_oldest_item_is_deleted_when_its_space_is_allocated_to_another_vm) {
+struct trash_promise : trash {
+  void SetUp() override {
+    if (testing::tested_level() < trash_promise_level)
+      GTEST_SKIP() << "requires a higher feature level";
+    trash::SetUp();
+  }
+  /// Leaves 60 of the 100 GiB of node 1 to a deleted VM.
+  void fill_trash() {
+    for (const std::uint64_t other : {2, 3}) f.cordon(other);
+    use_db(1, 'a', 80 * GiB);
+    delete_db();
+    report_trash(1, pb::TrashedFiles::THERE, 60 * GiB);
+  }
+  /// Creates the VM "new", which is placed at once.
+  pb::Answer create_running(std::uint64_t gib, int copies) {
+    return run_text("vm_create { spec { name: 'new' backend: BACKEND_QEMU disk_bytes: " +
+                    std::to_string(gib * GiB) + " copies: " + std::to_string(copies) +
+                    " } uuid: '" + std::string(uuid_bytes, 'c') + "' disk_id: '" +
+                    std::string(uuid_bytes, 'd') + "' }");
+  }
+  void uncordon(std::uint64_t node) { f.cordon(node, false); }
+  void report_pool(std::uint64_t node, const std::string& text) {
+    ASSERT_EQ(run_text("node_pools { node: " + std::to_string(node) +
+                       " incarnation: " + std::to_string(f.sm.node(node_id{node})->incarnation()) +
+                       " pools { " + text + " } }")
+                  .message(),
+              "");
+  }
+  /// Creates a VM with a small disk on node 1, and deletes it.
+  void churn(const std::string& tenant, int number) {
+    auto ids = std::to_string(number);
+    ids.resize(uuid_bytes - 1, '-');
+    const auto who = "tenant: '" + tenant + "' name: 'v" + std::to_string(number) + "' ";
+    const auto made = run_text("vm_create { spec { " + who +
+                               "backend: BACKEND_QEMU disk_bytes: 1048576 "
+                               "copies: 1 placement { node: 1 } } uuid: '" +
+                               ids + "u' disk_id: '" + ids + "d' }");
+    ASSERT_EQ(made.message(), "");
+    pb::VmReport::One gone;
+    gone.set_vm(made.vm().id());
+    gone.set_generation(run_text("vm_action { " + who + "action: VM_DELETE }").vm().generation());
+    gone.set_phase(pb::PHASE_DELETING);
+    gone.set_backend(pb::BACKEND_QEMU);
+    gone.set_gone(true);
+    f.report(1, gone);
+  }
+  [[nodiscard]] bool is_in_trash(const std::string& name) const {
+    return std::ranges::any_of(f.sm.trash_after({}, trash_max),
+                               [&](const auto& one) { return one->vm().spec().name() == name; });
+  }
+};
+
+TEST_F(trash_promise, a_disk_that_is_created_grown_or_attached_must_leave_the_trash_its_space) {
+  fill_trash();
+  const auto refused = create_running(41, 1);
+  EXPECT_EQ(code_of(refused), errc::unplaceable);
+  EXPECT_THAT(refused.hint(),
+              HasSubstr("has freed 1G, or give up deleted VMs with `trash delete NAME`"));
+  ASSERT_EQ(create_running(39, 1).message(), "");
+  run_in_sync("new");
+  EXPECT_THAT(grow("new", 41 * GiB).message(), HasSubstr("1G free beside 60G of deleted VMs"));
+  run_text("disk_create { name: 'data' bytes: 2147483648 }");
+  EXPECT_THAT(attach("data", "new").message(), HasSubstr("in the trash"));
+  EXPECT_EQ(grow("new", 40 * GiB).message(), "");
+  run_leader();
+  ASSERT_EQ(run_text("trash_delete { name: 'db' }").message(), "");
+  EXPECT_EQ(grow("new", 41 * GiB).message(), "");
+}
+
+TEST_F(trash_promise, the_first_start_of_a_vm_that_was_created_stopped_counts_the_trash) {
+  fill_trash();
+  ASSERT_EQ(
+      run_text("vm_create { spec { name: 'new' desired: DESIRED_STOPPED backend: BACKEND_QEMU "
+               "disk_bytes: 50000000000 } }")
+          .message(),
+      "");
+  EXPECT_THAT(act("new", pb::VM_START).hint(), HasSubstr("`trash delete NAME`"));
+}
+
+TEST_F(trash_promise, a_new_disk_goes_to_other_nodes_and_none_of_its_replicas_displaces_the_trash) {
+  fill_trash();
+  uncordon(2);
+  EXPECT_THAT(create_running(50, 2).hint(), HasSubstr("the trash on node 1"));
+  uncordon(3);
+  ASSERT_EQ(create_running(50, 2).message(), "");
+  run_in_sync("new");
+  EXPECT_THAT(in_sync_nodes(disk("new")), ::testing::UnorderedElementsAre(2, 3));
+}
+
+TEST_F(trash_promise, a_rebuild_and_a_restore_may_take_the_space_and_that_purges_nothing) {
+  fill_trash();
+  for (const std::uint64_t other : {2, 3}) uncordon(other);
+  ASSERT_EQ(create_running(45, 2).message(), "");
+  EXPECT_EQ(node_for_replica(*f.sm.inventory(), f.vm("new")), node_id{1});
+  EXPECT_EQ(run_text("vm_create { restored {} spec { name: 'back' backend: BACKEND_QEMU copies: 1 "
+                     "disk_bytes: 90000000000 placement { node: 1 } } }")
+                .message(),
+            "");
+  run_leader();
+  run_leader();
+  EXPECT_TRUE(is_in_trash("db"));
+}
+
+TEST_F(trash_promise, a_vm_is_undeleted_although_a_new_disk_has_taken_its_unused_space) {
+  f.cordon(3);
+  const auto was = use_db(2, 'a', 80 * GiB);
+  delete_db();
+  for (const std::uint64_t node : {1, 2}) report_trash(node, pb::TrashedFiles::THERE, GiB);
+  ASSERT_EQ(create_running(90, 2).message(), "");
+  ASSERT_EQ(undelete().message(), "");
+  EXPECT_EQ(in_sync_nodes(disk("db")), in_sync_nodes(was.disks(0)));
+  EXPECT_EQ(act("db", pb::VM_START).message(), "");
+}
+
+TEST_F(trash_promise, an_import_counts_the_trash_and_the_restore_of_a_file_does_not) {
+  fill_trash();
+  const auto check = [&](const std::string& more) {
+    return run_text("vm_check { node: 1 create { " + more +
+                    " spec { name: 'new' desired: DESIRED_STOPPED "
+                    "backend: BACKEND_QEMU disk_bytes: 50000000000 copies: 1 } } }");
+  };
+  EXPECT_THAT(check("").hint(), HasSubstr("`trash delete NAME`"));
+  EXPECT_EQ(check("restored {}").message(), "");
+  uncordon(2);
+  const auto elsewhere = check("");
+  ASSERT_EQ(elsewhere.message(), "");
+  EXPECT_THAT(in_sync_nodes(elsewhere.vm().disks(0)), ElementsAre(2));
+}
+
+TEST_F(trash_promise, a_vm_that_is_not_measured_yet_counts_with_the_most_that_it_can_use) {
   for (const std::uint64_t other : {2, 3}) f.cordon(other);
-  const auto oldest = use_db(1, 'a', 40 * GiB);
+  use_db(1, 'a', 80 * GiB);
+  report_pool(1, "size_bytes: 999999999999 used_bytes: " + std::to_string(30 * GiB));
   delete_db();
-  const auto newer = use_db(1, 'c', 40 * GiB);
+  EXPECT_EQ(code_of(create_running(71, 1)), errc::unplaceable);
+  report_trash(1, pb::TrashedFiles::THERE, GiB);
+  EXPECT_EQ(create_running(99, 1).message(), "");
+}
+
+TEST(trash_bytes_in, counts_the_files_in_the_pool_that_has_them) {
+  const auto node = from_text<pb::Node>(R"(
+    trash { pool: 'ssd' bytes: 11 pooled_bytes: 10 expected_bytes: 999 }
+    trash { pool: 'ssd' expected_bytes: 100 }
+    trash { pool: 'ssd' expected_bytes: 999 seen: MISSING }
+    trash { bytes: 20 })");
+  EXPECT_EQ(trash_bytes_in(node, "ssd"), 110U);
+  EXPECT_EQ(trash_bytes_in(node, ""), 21U);
+  EXPECT_EQ(trash_bytes_in(node, "hdd"), 0U);
+}
+
+TEST_F(trash_promise, what_it_cannot_keep_is_deleted_only_with_now) {
+  const auto other = use_db().disks(0).copies(1).node();
+  report_pool(other, "size_bytes: 999999999999 is_filling: true is_about_to_fill: true");
+  const auto refused = act("db", pb::VM_DELETE);
+  EXPECT_THAT(refused.message(), HasSubstr("on node " + std::to_string(other) + " is too full"));
+  EXPECT_THAT(refused.hint(), HasSubstr("`vm delete db --now`"));
+  EXPECT_EQ(f.vm("db").desired(), pb::DESIRED_RUNNING);
+  delete_db("now: true");
+  EXPECT_FALSE(f.sm.vm("default", "db"));
+}
+
+TEST_F(trash_promise, a_large_pool_that_is_only_filling_still_keeps_a_vm) {
+  report_pool(use_db().node(), "size_bytes: 999999999999 is_filling: true");
+  delete_db("trash_only: true");
+  EXPECT_TRUE(is_in_trash("db"));
+}
+
+TEST_F(trash_promise, a_job_and_a_trash_that_is_off_count_as_now_unless_the_caller_insists) {
+  const auto insist = "vm_action { name: 'db' action: VM_DELETE trash_only: true }";
+  const auto node = use_db().node();
+  run_text("vm_set { name: 'db' spec { ttl_seconds: 600 } fields: " +
+           std::to_string(pb::VmSpec::kTtlSecondsFieldNumber) + " }");
+  report_pool(node, "size_bytes: 999999999999 is_about_to_fill: true");
+  EXPECT_THAT(run_text(insist).message(), HasSubstr("too full"));
   delete_db();
-  report_trash(1, pb::TrashedFiles::THERE, 30 * GiB);
-  use_db(1, 'e', 40 * GiB);
-  run_leader();
-  EXPECT_EQ(listed().items_size(), 2) << "40 + 2 * 30 GiB fit on the node";
-  grow("db", 41 * GiB);
-  run_leader();
-  run_leader();
-  EXPECT_THAT(to_remove(oldest.disks(0).id()), ElementsAre(1));
-  ASSERT_EQ(listed().items_size(), 1);
-  EXPECT_EQ(listed().items(0).vm().id(), newer.id());
+  run_text("cluster_set { keep_deleted_seconds: 0 }");
+  use_db(2, 'c');
+  EXPECT_THAT(run_text(insist).message(), HasSubstr("the trash is off"));
+  delete_db();
+  EXPECT_THAT(listed().items(), IsEmpty());
+}
+
+TEST_F(trash_promise, at_the_limit_the_deleting_tenant_pays_and_then_the_one_that_has_most) {
+  churn("quiet", 0);
+  for (int i = 1; i <= node_trash_max; ++i) churn("busy", i);
+  EXPECT_TRUE(is_in_trash("v0"));
+  EXPECT_FALSE(is_in_trash("v1"));
+  churn("newcomer", 2000);
+  EXPECT_TRUE(is_in_trash("v0"));
+  EXPECT_FALSE(is_in_trash("v2"));
+  churn("quiet", 2001);
+  EXPECT_FALSE(is_in_trash("v0"));
+  EXPECT_TRUE(is_in_trash("v3"));
+}
+
+TEST_F(trash_promise, a_node_remembers_the_early_purges_of_a_limited_number_of_tenants) {
+  const auto purge = [&](const std::string& tenant, int number) {
+    churn(tenant, number);
+    run_text("trash_expire { room: 1 key: '" + listed().items(0).key() + "' }");
+  };
+  for (int i = 0; i <= early_purges_max; ++i) purge("t" + std::to_string(i), i);
+  purge("t1", 100);
+  restart_node(1);
+  const auto node = f.sm.node(node_id{1});
+  ASSERT_EQ(node->purges_size(), early_purges_max);
+  EXPECT_EQ(node->purges(0).tenant(), "t2");
+  EXPECT_EQ(node->purges().rbegin()->name(), "v100");
+  EXPECT_EQ(node->purges().rbegin()->earlier(), 1U);
+  f.clock_ms += 2 * day_ms;
+  purge("t1", 101);
+  EXPECT_EQ(f.sm.node(node_id{1})->purges_size(), 1);
 }
 
 TEST_F(trash, files_are_deleted_by_vm_name_and_not_by_disk_id) {
