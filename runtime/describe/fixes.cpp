@@ -114,7 +114,8 @@ std::string fix_of(const obstacle& o) {
     case reason::TRASH_HAS_THE_SPACE:
       return "wait until the trash on " + o.node + " has freed " +
              size_text(number_of(o.why, 0) - number_of(o.why, 1), o.v.level) +
-             ", or give up deleted VMs with `trash delete NAME`; `trash list` shows them";
+             ", or give up deleted VMs with `trash delete NAME`; those of all tenants count: see "
+             "`trash list`";
     case reason::LACKS_POOL:
       return "add the pool to " + o.node + ": `pool add " + name_of(o.why, 0) + " DIR --node " +
              o.v.name_or_id(o.id) + "`";

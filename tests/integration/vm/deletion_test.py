@@ -118,7 +118,7 @@ class Trash(DeletionCase):
             api.post("vm/create", name="big", command="true", disk="190M", dry_run=True).body))
         code, refused = node.ctl(*create, "190M")
         self.assertEqual(code, UNPLACEABLE)
-        self.assertIn("`trash delete NAME`", refused["error"]["hint"])
+        self.assertIn("`trash delete NAME", refused["error"]["hint"])
         node.ok(*create, "100M")
         code, refused = node.ctl("disk", "set", "big", "--tenant", "other", "--size", "190M")
         self.assertEqual(code, UNPLACEABLE)
