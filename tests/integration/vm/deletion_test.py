@@ -10,6 +10,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import caching_guest  # noqa: E402
 from api import Api  # noqa: E402
+from disk import mount  # noqa: E402
 from harness import Case, eventually, full, main  # noqa: E402
 from power import Power  # noqa: E402
 
@@ -99,6 +100,24 @@ class KeptDisks(DeletionCase):
         host.start()
         self.ok("wait", "vm", "waits", "--for", "deleted")
         self.assertEqual(self.marked("waits-data"), [True, True])
+
+    @full
+    def test_neither_an_import_nor_a_disk_in_another_pool_displaces_a_deleted_vm(self):
+        self.start(1)
+        self.ok("pool", "add", "small", str(mount(self, "256m")))
+        file = self.directory / "big.raw"
+        file.write_bytes(pathlib.Path(caching_guest.image_file(self.directory)).read_bytes().ljust(90 << 20, b"x"))
+        in_pool = ("--pool", "small", "--memory", "32M")
+        self.ok("vm", "import", str(file), "old", *in_pool)
+        eventually("the node reports the data",
+                   lambda: any(pool["used_bytes"] >= 89 << 20 for pool in self.ok("pool", "list")["pools"]))
+        self.ok("vm", "delete", "old", "--wait")
+        os.truncate(file, 190 << 20)
+        for words in (("import", str(file), "new"), ("create", "new", "--image", "guest", "--disk", "190M")):
+            code, refused = self.nodes.ctl("vm", *words, *in_pool)
+            self.assertEqual(code, UNPLACEABLE, refused)
+            self.assertIn("`trash delete NAME`", refused["error"]["hint"])
+        self.ok("vm", "undelete", "old")
 
 
 class Trash(DeletionCase):

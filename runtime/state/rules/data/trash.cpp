@@ -93,7 +93,8 @@ const std::string& pool_of_files(const pb::Disk& disk, const pb::Node& node) {
 }
 
 /// Only the VM's own disk can be large. Unless the VM is a process, whose files are not in
-/// a pool's usage, it has no more data than all disks in that pool together.
+/// a pool's usage, it has no more data than all disks in that pool together. That usage is a few
+/// seconds old; an estimate that is too low admits a disk, but purges nothing.
 void estimate_size(const pb::Vm& vm, const pb::Node& node, pb::TrashedFiles& files) {
   for (const auto& disk : vm.disks()) {
     if (!disk.name().empty() || !disk.image().empty()) continue;
