@@ -63,6 +63,24 @@ class Stacks(Case):
         document = yaml.safe_load(pathlib.Path(file).read_text())
         return jsonschema.validators.validator_for(schema)(schema).is_valid(document)
 
+    def test_a_disk_stays_in_the_pool_that_it_was_moved_to_unless_the_file_names_another(self):
+        self.start(1, "--backend", "qemu")
+        (self.directory / "big").mkdir()
+        self.blixard("pool", "add", "big", str(self.directory / "big"))
+        text = "stack: s\nvms:\n  db: {memory: 32M, disk: 8M, state: stopped}\ndisks:\n" \
+               "  data: {size: 8M, vm: db}\n  spare: {size: 8M}\n"
+        names = ("db", "data", "spare")
+
+        def pools_after(file):
+            self.blixard("apply", self.write("s.yaml", file), "--yes")
+            return [self.nodes.ok("disk", "show", name)["pool"] for name in names]
+
+        pools_after(text)
+        for name in names:
+            self.blixard("disk", "move", name, "--pool", "big")
+        self.assertEqual(pools_after(text), ["big"] * 3)
+        self.assertEqual(pools_after(text.replace("spare: {", "spare: {pool: default, ")), ["big", "big", "default"])
+
     def test_the_example_of_the_manual_is_applied_from_a_directory_and_exported(self):
         self.start(1, "--backend", "qemu", "--network", "nat", "--disk", "1T")
         [example] = re.findall("```yaml\n(.*?)```", (ROOT / "apps/manual/how-to/stacks.md").read_text(), re.S)

@@ -173,6 +173,23 @@ class Data(ProviderCase):
         self.assertIn("has not released disk by-id", work.apply())
         self.assertEqual(self.vm("id")["pid"], pid)
 
+    def test_no_apply_moves_a_disk_back_to_a_pool_that_is_not_configured(self):
+        self.start(1, "--backend", "qemu")
+        self.add_image("one")
+        (self.directory / "big").mkdir()
+        self.ok("pool", "add", "big", str(self.directory / "big"))
+        work = self.workspace()
+        work.resources["blixard_vm.db"] = {**GUEST, "state": "stopped"}
+        work.resources["blixard_disk.data"] = {"size": "8M", "vm": "${blixard_vm.db.name}"}
+        work.apply()
+        for name in ("db", "data"):
+            self.ok("disk", "move", name, "--pool", "big")
+        self.assertEqual(work.plan(), {})
+        work.resources["blixard_vm.db"]["memory"] = "64M"
+        work.resources["blixard_disk.data"]["size"] = "16M"
+        work.apply()
+        self.assertEqual([one["pool"] for one in self.vm("db")["disks"]], ["big", "big"])
+
     def test_only_an_edit_replaces_a_vm(self):
         self.start(1, "--backend", "qemu")
         for name in ("one", "two"):

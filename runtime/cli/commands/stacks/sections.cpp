@@ -60,7 +60,7 @@ constexpr auto section_rows = std::to_array<section_row>({
      "disk create",
      true,
      "pool=default|iops=0|bandwidth=0|protection=off",
-     "replicas|protection",
+     "pool|replicas|protection",
      {},
      "replicas"},
     {object_ref::SERVICE, "services", "service create", true, {}, "ip", {}, "network|ip"},
