@@ -58,6 +58,14 @@ std::string damage_sentence(const text_context& v, const reason& why) {
              " without saving them, because it has no room for more";
     case reason::VERIFY_BEFORE_DROP:
       return "its replicas are verified before one of them is deleted";
+    case reason::HAS_DAMAGED_REPLICA:
+      return "its replica on " + v.node(first) + " is damaged: `disk verify NAME --repair` first";
+    case reason::STATE_KEPT:
+      return "its previous state is kept as the snapshot " + name_of(why, 0) +
+             (first == 0 ? "" : " until " + format_utc(static_cast<std::int64_t>(first)));
+    case reason::KEPT_STATE_DELETED:
+      return "the snapshot " + name_of(why, 0) + " is deleted, because " +
+             (first == 0 ? "its retention period has expired" : "a later state has been kept");
     case reason::UNDONE:
       return "complete, with the overwritten blocks put back";
     default:

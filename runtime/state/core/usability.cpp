@@ -43,6 +43,22 @@ bool has_readable_replica(const inventory& in, const pb::Vm& vm, node_id except)
   });
 }
 
+bool has_worse_replica(const inventory& in, const pb::Vm& vm, node_id node) {
+  const auto is_damaged = [node](const pb::Disk& disk) {
+    const auto* replica = replica_on(disk.copies(), node);
+    return replica != nullptr && replica->damaged();
+  };
+  return in.level >= early_repair_level && std::ranges::any_of(vm.disks(), is_damaged) &&
+         std::ranges::any_of(vm.disks(0).copies(), [&](const auto& c) {
+           return usability_of(in, vm, node_id{c.node()}) == pb::Disk::USABLE;
+         });
+}
+
+bool would_migrate_to_damage(const inventory& in, const pb::Vm& vm, node_id to) {
+  return has_worse_replica(in, vm, to) &&
+         usability_of(in, vm, node_id{vm.node()}) == pb::Disk::USABLE;
+}
+
 void inherit_damage(const inventory& in, pb::Disk& disk, node_id source, node_id target) {
   const auto* from = replica_on(disk.copies(), source);
   const auto could_repair = [&](const pb::Disk::Copy& c) {

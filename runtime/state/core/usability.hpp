@@ -25,6 +25,12 @@ using usability = pb::Disk::Usability;
 /// Returns true if a VM could start from a replica on another node than `except`.
 [[nodiscard]] bool has_readable_replica(const inventory& in, const pb::Vm& vm, node_id except = {});
 
+/// Returns true if the VM's replica on the node is known to be damaged, and another one is usable.
+/// Always false below early_repair_level.
+[[nodiscard]] bool has_worse_replica(const inventory& in, const pb::Vm& vm, node_id node);
+/// Returns true if a migration to the node would give the VM a damaged replica for a sound one.
+[[nodiscard]] bool would_migrate_to_damage(const inventory& in, const pb::Vm& vm, node_id to);
+
 /// Call this when the replica on `target` has become in sync. If it has been copied from a damaged
 /// one, because no other was usable, it is damaged too.
 void inherit_damage(const inventory& in, pb::Disk& disk, node_id source, node_id target);

@@ -21,6 +21,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/usability.hpp"
@@ -362,6 +363,31 @@ void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb
               listed.pointer_begin() + place + 1);
 }
 
+std::vector<std::uint64_t> nodes_with_worse_replicas(const inventory& in, const pb::Vm& vm) {
+  std::vector<std::uint64_t> out;
+  if (vm.disks().empty()) return out;
+  for (const auto& c : vm.disks(0).copies())
+    if (has_worse_replica(in, vm, node_id{c.node()})) out.push_back(c.node());
+  return out;
+}
+
+/// Those nodes rank last, so if one of them was chosen, there is no other.
+void reject_damaged_targets(const inventory& in, const pb::Vm& vm, pb::Decision& out) {
+  auto& listed = *out.mutable_candidates();
+  for (auto c = listed.begin(); c != listed.end();) {
+    if (!would_migrate_to_damage(in, vm, node_id{c->node()})) {
+      ++c;
+      continue;
+    }
+    auto& rejected = *out.add_rejected();
+    rejected.set_node(c->node());
+    *rejected.add_why() = make_reason(reason::HAS_DAMAGED_REPLICA, {c->node()});
+    out.set_fitting(out.fitting() - 1);
+    c = listed.erase(c);
+  }
+  if (would_migrate_to_damage(in, vm, node_id{out.node()})) out.clear_node();
+}
+
 }  // namespace
 
 node_id node_for_replica(const inventory& in, const pb::Vm& vm, const node_test& is_excluded) {
@@ -433,7 +459,10 @@ std::vector<std::uint64_t> preferred_locations(const inventory& in, const pb::Vm
   });
   if (undamaged.empty() || undamaged.size() == all.size()) return all;
   options.locations = undamaged;
-  return plan(in, vm.spec(), options).node() != 0 ? undamaged : all;
+  const bool fits_undamaged = plan(in, vm.spec(), options).node() != 0 ||
+                              (in.level >= early_repair_level && vm.outgrown() &&
+                               plan(in, with_effective_spec(vm).spec(), options).node() != 0);
+  return fits_undamaged ? undamaged : all;
 }
 
 bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
@@ -606,8 +635,11 @@ pb::Decision choose_migration_target(const inventory& in, const pb::Vm& vm, plan
   std::erase_if(locations, [&](std::uint64_t home) {  // skip cordoned nodes
     const auto* n = in.find(node_id{home});
     return home == vm.node() || n == nullptr || n->info->cordoned() ||
-           (in.level >= drains_level && n->info->state() == pb::NODE_CORDONED);
+           (in.level >= drains_level && n->info->state() == pb::NODE_CORDONED) ||
+           has_worse_replica(in, vm, node_id{home});
   });
+  const auto damaged = nodes_with_worse_replicas(in, vm);
+  if (!damaged.empty()) options.avoid = damaged;
   const auto* from = in.find(node_id{vm.node()});
   const bool may_be_live = from != nullptr && can_ever_migrate_live(vm, *from->info, in.level);
   const auto is_cold = [&](const pb::Decision& d) {
@@ -618,6 +650,7 @@ pb::Decision choose_migration_target(const inventory& in, const pb::Vm& vm, plan
     auto best = plan(in, vm.spec(), options);
     avoid_kept_copies(in, vm, options, best);
     if (best.node() != 0 && is_cold(best)) prefer_live(in, vm, options, best);
+    reject_damaged_targets(in, vm, best);
     return best;
   };
   if (from != nullptr && is_draining_only_vms(*from->info) && !vm.disks().empty()) {

@@ -228,6 +228,12 @@ std::vector<std::pair<reason, std::string>> survey_texts() {
       {make(reason::DISK_RESCUED, {pb::Rescue::EMPTY}, {"data"}),
        "disk 'data' is lost, and starts empty"},
       {make(reason::REPLICA_FILE_LOST, {2, 1}), "its file on node 2 has lost its end"},
+      {make(reason::HAS_DAMAGED_REPLICA, {2}),
+       "its replica on node 2 is damaged: `disk verify NAME --repair` first"},
+      {make(reason::STATE_KEPT, {0}, {"db@old"}),
+       "its previous state is kept as the snapshot db@old"},
+      {make(reason::KEPT_STATE_DELETED, {1}, {"db@old"}),
+       "the snapshot db@old is deleted, because a later state has been kept"},
       {make(reason::FROM_ITS_DISKS), "recovered from the files that the nodes have found"},
   };
 }

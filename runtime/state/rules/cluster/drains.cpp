@@ -15,6 +15,7 @@
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
@@ -248,7 +249,13 @@ drain_target any_drain_target_of(const inventory& in, const pb::Vm& vm) {
   }
   out.plan = choose_migration_target(in, vm, target_only);
   const node_id to{out.plan.node()};
-  if (!to && is_draining_only_vms(*in.find(node_id{vm.node()})->info) && !vm.disks().empty())
+  const auto& replicas = (vm.disks().empty() ? pb::Disk::default_instance() : vm.disks(0)).copies();
+  const auto damaged = std::ranges::find_if(replicas, [&](const pb::Disk::Copy& c) {
+    return would_migrate_to_damage(in, vm, node_id{c.node()});
+  });
+  if (!to && damaged != replicas.end())
+    out.stays = make_reason(reason::HAS_DAMAGED_REPLICA, {damaged->node()});
+  else if (!to && is_draining_only_vms(*in.find(node_id{vm.node()})->info) && !vm.disks().empty())
     out.stays = make_reason(reason::NO_REPLICA_NODE, {vm.disks(0).copies_size() < 2 ? 1U : 0U});
   else if (!to)
     out.stays = make_reason(reason::FITS_NOWHERE);
@@ -307,6 +314,8 @@ reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home) {
   if (!node_binding_text(vm, in.level).empty() || !is_healthy(*in.find(node_id{vm.node()})->info))
     return cannot(1);
   if (lacks_its_disk_on(in, vm, home)) return cannot(2);
+  if (would_migrate_to_damage(in, vm, home))
+    return make_reason(reason::HAS_DAMAGED_REPLICA, {home.value()});
   // A guest that is still starting may be able to migrate live in a moment.
   const bool has_started = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
   if (in.find(home)->info->live_only() && has_started && !vm.has_arrival() &&

@@ -189,6 +189,11 @@ class migration_planner {
       return {};
     }
     const auto in = without_reservation_for(all_.inventory(), vm_);
+    if (to && would_migrate_to_damage(in, vm_, to)) {
+      (void)reject("has a damaged replica on " + node_text(to.value()),
+                   "`disk verify " + name() + " --repair` first");
+      return {};
+    }
     if (to && fits_on_target(in, vm_, to)) return to;
     if (!to) {
       const auto best = choose_migration_target(in, vm_, {.listed_max = 1, .rejected_max = 0});
@@ -462,7 +467,9 @@ void migrate_from_failed_drive(const command_context& w, pb::Vm& vm) {
       request.set_only_live(true);
       request.set_else_cold(true);
       pb::Answer refusal;
-      if (!has_disks(c.node()) || c.damaged() != may_be_damaged ||
+      const bool is_damaged =
+          c.damaged() || has_worse_replica(w.vms_and_nodes.inventory(), before, node_id{c.node()});
+      if (!has_disks(c.node()) || is_damaged != may_be_damaged ||
           !start_vm_migration(w, request, vm, refusal))
         continue;
       return hurry();
@@ -496,6 +503,9 @@ void apply_handover(const command_context& w, const pb::Vm& vm, const pb::Copies
   // Since the migration started, `vm set` may have enlarged the VM, or the target may be draining.
   if (!fits_on_target(without_reservation_for(w.vms_and_nodes.inventory(), vm), vm, to))
     return fail_migration_attempt(w, vm, make_reason(reason::TARGET_CANNOT, {to.value()}), true);
+  if (would_migrate_to_damage(w.vms_and_nodes.inventory(), vm, to))
+    return fail_migration_attempt(w, vm, make_reason(reason::HAS_DAMAGED_REPLICA, {to.value()}),
+                                  true);
   pb::Vm next = vm;
   leave_files(next, false);
   hand_over(next, change);

@@ -14,6 +14,7 @@
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/text_events.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/placement.hpp"
@@ -350,12 +351,15 @@ pb::Vm vm_report_applier::after_cold_migration(const pb::Vm& vm,
   options.locations = locations;
   const bool wanted = is_desired_running_or_paused(vm);
   const auto& in = vms_and_nodes.inventory();
-  if (wanted && !fits(in, vm.spec(), to, options) &&
-      !(vm.outgrown() && fits(in, with_effective_spec(vm).spec(), to, options))) {
+  const bool is_damaged = would_migrate_to_damage(in, vm, to);
+  const bool can_run = fits(in, vm.spec(), to, options) ||
+                       (vm.outgrown() && fits(in, with_effective_spec(vm).spec(), to, options));
+  if (wanted && (is_damaged || !can_run)) {
     out.set_node(0);
     out.set_pid(0);
     enter_phase(out, now(), pb::PHASE_PENDING);
-    const auto why = make_reason(reason::TARGET_CANNOT, {to.value()});
+    const auto why =
+        make_reason(is_damaged ? reason::HAS_DAMAGED_REPLICA : reason::TARGET_CANNOT, {to.value()});
     set_why(out, now(), why);
     emit_event(out, now(), why);
     return out;
