@@ -337,9 +337,8 @@ class Guests(ProblemCase):
         with open(file, "r+b") as data:
             data.seek(1 << 19)
             data.write(b"a bad sector")
-        self.assertEqual(self.nodes.ctl("disk", "verify", "db")[0], 6)
-        self.follow((yield))
-        eventually("the repair is listed", lambda: "was repaired" in str(self.listed()))
+        self.nodes.ok("disk", "verify", "db")
+        self.assertIn("was repaired", (yield)["text"])
         self.nodes.ok("vm", "delete", "db", "--now", "--yes")
 
     @causes("backup.failed")

@@ -12,13 +12,12 @@ from receiver import Receiver
 
 class Corruption(DamagedVm):
     def check_repair(self, file, offset, name="web"):
-        """Damages the file. A plain verification must name it and change nothing, and a repair must fix it."""
+        """Damages the file. A plain verification must repair it, and save what it overwrites."""
         damage(file, offset)
         damaged = blocks_of(file)
         code, shown = self.verify(name=name)
-        self.assertEqual((code, self.damaged_nodes(shown)), (CONFLICT, [self.node_of(file)]), shown)
-        self.assert_content(file, damaged, "after a plain verification")
-        self.assertEqual(self.damaged_nodes(self.verify("--repair", name=name)[1]), [])
+        self.assertEqual((code, self.damaged_nodes(shown)), (0, []), shown)
+        self.assertEqual([copy["repaired"] for copy in shown["verified"]["copies"]], [True])
         self.assert_intact()
         self.assertEqual(blocks_of(file.with_name("overwritten.1"))[offset // BLOCK], damaged[offset // BLOCK])
         self.assertEqual(self.verify(name=name)[0], 0)
@@ -79,10 +78,9 @@ class Corruption(DamagedVm):
     def test_copies_of_a_damaged_replica_never_outvote_the_good_one_that_was_away(self):
         self.begin(nodes=3)
         self.assertEqual(self.verify()[0], 0)
-        damage(self.own, 5 * RANGE)
-        self.verify()
         good = self.nodes.node(self.node_of(self.other))
         good.end()
+        damage(self.own, 5 * RANGE)
         self.nodes.leader()
         self.write((40, 1))
         self.nodes.ok("vm", "set", "web", "--replicas", "3")
@@ -100,13 +98,22 @@ class Corruption(DamagedVm):
         self.begin(nodes=3)
         self.stop()
         self.assertEqual(self.verify()[0], 0)
-        damage(self.own, 5 * RANGE)
-        self.verify()
-        self.assertEqual(self.damaged_nodes(self.nodes.ok("disk", "list")["disks"][0]), [self.node_of(self.own)])
+        damage(self.own, 6 * RANGE)
+        self.replicas = 3
         self.nodes.ok("vm", "set", "web", "--replicas", "3")
         self.wait_for_three_replicas()
         self.assert_content(self.replica_files()[2], self.model, "the new replica")
-        self.assertNotEqual(self.nodes.ok("vm", "start", "web")["node"], self.node_of(self.own))
+        self.assertEqual(self.verify()[0], 0)
+
+        # Only the majority speaks against a block that was written since, so it is not repaired.
+        self.boot()
+        self.write((5 * RANGE // BLOCK, 1))
+        node = self.nodes.ok("vm", "show", "web")["node"]
+        damage(next(file for file in self.replica_files() if self.node_of(file) == node), 5 * RANGE)
+        self.assertEqual(self.verify()[0], CONFLICT)
+        self.assertEqual(self.damaged_nodes(self.nodes.ok("disk", "list")["disks"][0]), [node])
+        self.stop()
+        self.assertNotEqual(self.nodes.ok("vm", "start", "web")["node"], node)
 
     @full
     def test_the_verification_of_a_stopped_vm_finds_and_replaces_a_lost_file(self):

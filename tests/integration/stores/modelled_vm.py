@@ -58,6 +58,7 @@ class ModelledVm(BackedUp):
         for _ in range(nodes):
             self.nodes.add()
         self.nodes.wait_ready().wait_voters()
+        self.nodes.ok("cluster", "set", "--verify-every", "0")  # the tests decide when there are checksums
         if self.pool:
             self.nodes.ok("pool", "add", "fast", str(self.mount))
         self.disk_mib, self.next_number, self.data_bytes = self.DISK_MIB, 10 ** 14, data_mib * MIB

@@ -74,17 +74,25 @@ class Evidence(Repairs):
         self.assert_all_have(self.model)
 
     @full
-    def test_a_verdict_survives_growth_and_a_migration_to_the_damaged_replica(self):
-        self.begin()
-        self.assertEqual(self.verify()[0], 0)
-        damage(self.other, 5 * RANGE)
+    def test_a_verdict_survives_growth_and_keeps_the_vm_from_the_damaged_replica(self):
+        self.replicas = 3
+        self.start_on("ext4", 3, 4, 1024, ("--replicas", "3"))
+        node = self.nodes.ok("vm", "show", "web")["node"]
+        damaged, sound = (file for file in self.replica_files() if self.node_of(file) != node)
+        damage(damaged, 5 * RANGE)
         self.assertEqual(self.verify()[0], CONFLICT)
         self.nodes.ok("vm", "set", "web", "--disk", "128M")
-        eventually("the disk has grown", lambda: self.other.stat().st_size == 128 << 20)
+        eventually("the disk has grown", lambda: damaged.stat().st_size == 128 << 20)
         self.wait_for_guest()
+        self.assertIn("has a damaged replica",
+                      self.refusal(self.nodes, "vm", "migrate", "web", "--to", str(self.node_of(damaged))))
         self.migrate()
+        self.assertEqual(self.nodes.ok("vm", "show", "web")["node"], self.node_of(sound))
+        self.fail_over()
+        self.assertEqual(self.nodes.ok("vm", "show", "web")["node"], node)
         self.assertEqual(self.verify("--repair")[0], 0)
-        self.assert_intact()
+        self.wait_for_replicas()
+        self.assert_all_have(self.model)
 
 
 class Copies(Repairs):
@@ -153,7 +161,7 @@ class Copies(Repairs):
         damage(self.own, 6 * RANGE)
         self.nodes.ok("snapshot", "restore", "web@s")
         self.boot()
-        self.assert_intact()
+        self.assert_all_have(self.model)  # the disk is new if a verification has found the first damage
 
     @full
     def test_a_single_replica_is_verified_after_its_rollback(self):

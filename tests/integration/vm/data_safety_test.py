@@ -84,6 +84,7 @@ class DataSafety(Case):
         cluster = self.cluster(2, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         image = self.directory / "disk.raw"
         image.write_bytes(recording_disk.image())
+        cluster.ok("cluster", "set", "--verify-every", "0")  # so that there are no checksums at first
         cluster.ok("image", "add", "records", str(image))
         cluster.ok("vm", "create", "db", "--image", "records", "--disk", "64M", "--memory", "32M")
 
@@ -91,7 +92,6 @@ class DataSafety(Case):
             return [c["state"] for c in cluster.ok("disk", "show", "db")["copies"]] == ["sync"] * 2
 
         eventually("the guest writes to both replicas", lambda: self.count(cluster, "done") > 0 and in_sync(), SECONDS)
-        self.assertEqual(self.verify(cluster), (0, 0, False))
 
         vm = cluster.ok("vm", "show", "db")
         files = {n.number: n.data / "disks" / vm["disks"][0]["id"] / "data" for n in cluster}
@@ -106,13 +106,14 @@ class DataSafety(Case):
             return cluster.node(vm["node"]).ok("metrics", "blixard_vm_copies_differing")["lines"][-1]
 
         self.assertEqual(self.verify(cluster), (CONFLICT, 1, False))
-        self.assertTrue(is_corrupt() and in_sync(), "verifying must change nothing")
+        self.assertTrue(is_corrupt() and in_sync(), "without evidence, verifying must change nothing")
         self.assertIn("in 1 block of 64K", cluster.ok("vm", "show", "db")["events"][-1]["text"])
         hint = cluster.ctl("disk", "verify", "db", timeout=SECONDS)[1]["error"]["hint"]
-        self.assertEqual(hint, "run `disk verify db --repair`", "the checksums decide")
+        self.assertIn("run `disk verify db --repair`", hint)
         eventually(metric, lambda: metric() == "blixard_vm_copies_differing 1")
         self.assertEqual(self.verify(cluster, "--repair"), (0, 1, True))
         eventually("the replica is repaired", lambda: not is_corrupt() and in_sync(), SECONDS)
+        self.assertEqual(self.verify(cluster), (0, 0, False))
 
         done = self.count(cluster, "done")
         self.delete(cluster)

@@ -35,8 +35,10 @@ inline constexpr std::array undelete_flags{
             "restore the VM even if its disk is unreachable or an attached disk is unavailable"},
     tenant};
 inline constexpr std::array verify_flags{
-    flag_spec{.name = "--repair",
-              .help = "rewrite the blocks that differ, from the replica that the evidence favours"},
+    flag_spec{
+        .name = "--repair",
+        .help = "also rewrite the blocks that no checksum decides, from the replica that the other "
+                "evidence favours"},
     flag_spec{.name = "--from",
               .value = "NODE",
               .help = "with --repair: keep this node's data where no checksum decides",

@@ -495,7 +495,7 @@ const resource& disk_resource() {
            command_spec{"disk", "show", disk_arg, show_flags, "show a disk and its replicas",
                         "disk show data", contract::read("Disk"), action::request, disk_show},
            command_spec{"disk", "verify", disk_arg, verify_flags,
-                        "compare the replicas of a VM's disks, or of a detached disk",
+                        "compare the replicas of a disk, and repair damage that a checksum proves",
                         "disk verify db",
                         contract::log_entry("Disk").waits(
                             "compared", "respond when the replicas have been compared"),

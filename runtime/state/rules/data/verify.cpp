@@ -31,6 +31,8 @@ namespace {
 
 constexpr std::int64_t after_abort_ms = std::int64_t{24} * 3600 * 1000;
 constexpr std::int64_t overdue_after_ms = std::int64_t{7} * 24 * 3600 * 1000;
+/// By then, the burst of writes with which a guest boots is usually over.
+constexpr std::int64_t first_after_ms = 15'000;
 
 enum class purpose : std::uint8_t { report, repair, schedule };
 
@@ -50,10 +52,11 @@ pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose w
   out.Clear();
   out.set_id(w.applied.value());
   out.set_since_ms(w.time_ms);
-  out.set_scheduled(why == purpose::schedule);
+  const bool only_reports = why == purpose::report && w.level() < early_repair_level;
+  out.set_scheduled(why != purpose::repair && !only_reports);
   out.set_uses_checksums(w.level() >= stored_checksums_level);
   if (out.uses_checksums()) check_files_again(owner);
-  out.set_repairs_damage(out.uses_checksums() && why != purpose::report);
+  out.set_repairs_damage(out.uses_checksums() && !only_reports);
   out.set_may_be_alone(w.level() >= evidence_level && first_disk_of(owner).copies_size() == 1);
   if (const auto& who = w.tables.who;
       why != purpose::schedule && (!who.name().empty() || who.node() != 0))
@@ -304,6 +307,17 @@ void record_when_they_differed(const command_context& w, pb::Vm& vm) {
   }
 }
 
+/// A disk gets its checksums from its first verification, so that does not wait for the schedule.
+bool is_due_for_checksums(const pb::Disk& disk, const pb::Verified& last, std::int64_t now_ms,
+                          std::uint32_t level) {
+  const auto is_settled = [now_ms](const pb::Disk::Copy& c) {
+    return std::abs(now_ms - c.since_ms()) >= first_after_ms;
+  };
+  return level >= early_repair_level && !disk.format().empty() &&
+         std::ranges::count(last.disks(), disk.id()) == 0 &&
+         std::ranges::all_of(disk.copies(), is_settled);
+}
+
 /// `since_ms` is when the disks were created. They may have got their second replica only now, so
 /// their first verification is not overdue while that replica is filled, or while it runs.
 std::string_view why_overdue(const pb::Vm& vm, std::int64_t since_ms, std::uint32_t every_seconds,
@@ -355,7 +369,12 @@ bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_
   const auto last_ms = allows_steps && vm.has_verified()
                            ? vm.verified().time_ms()
                            : std::max(vm.created_ms(), vm.verified().time_ms());
-  return distance_ms(last_ms) >= std::int64_t{every_seconds} * 1000 &&
+  const auto is_new = [&](const pb::Disk& disk) {
+    return distance_ms(vm.created_ms()) >= first_after_ms &&
+           is_due_for_checksums(disk, vm.verified(), now_ms, level);
+  };
+  return (distance_ms(last_ms) >= std::int64_t{every_seconds} * 1000 ||
+          std::ranges::any_of(vm.disks(), is_new)) &&
          (vm.verify_aborted_ms() == 0 || distance_ms(vm.verify_aborted_ms()) >= after_abort_ms) &&
          std::ranges::all_of(vm.disks(0).copies(), [](const auto& c) { return is_in_sync(c); });
 }
@@ -365,7 +384,9 @@ bool is_due_to_verify(const pb::NamedDisk& disk, std::uint32_t every_seconds, st
   const auto last_ms = disk.has_verified() ? disk.verified().time_ms() : disk.since_ms();
   return level >= stored_checksums_level && every_seconds != 0 && !disk.has_verifying() &&
          has_comparable_files(disk) && disk.disk().copies_size() > 1 &&
-         std::abs(now_ms - last_ms) >= std::int64_t{every_seconds} * 1000 &&
+         (std::abs(now_ms - last_ms) >= std::int64_t{every_seconds} * 1000 ||
+          (std::abs(now_ms - disk.since_ms()) >= first_after_ms &&
+           is_due_for_checksums(disk.disk(), disk.verified(), now_ms, level))) &&
          std::ranges::all_of(disk.disk().copies(), [](const auto& c) { return is_in_sync(c); });
 }
 

@@ -180,6 +180,8 @@ TEST_F(verifying, explains_why_a_disk_cannot_be_verified) {
 TEST_F(verifying, starts_automatically_every_30_days_one_at_a_time_per_node) {
   create_vm("web", GiB, 'c', 3);
   run_in_sync("web");
+  for (const auto* name : {"db", "web"})
+    ASSERT_EQ(report(name, verify(name).disks().items(0).verifying().id(), 0), errc::ok);
   f.clock_ms += 30 * day_ms - 1;
   run_leader();
   EXPECT_FALSE(f.vm("db").has_verifying());
@@ -192,6 +194,44 @@ TEST_F(verifying, starts_automatically_every_30_days_one_at_a_time_per_node) {
   run_leader();
   EXPECT_FALSE(f.vm("db").has_verifying());
   EXPECT_TRUE(f.vm("web").has_verifying());
+}
+
+TEST_F(verifying, a_new_disk_is_verified_once_soon_after_its_replicas_are_in_sync) {
+  if (testing::tested_level() < early_repair_level) GTEST_SKIP() << "needs a higher feature level";
+  const auto is_verified_after = [this](std::int64_t ms) {
+    f.clock_ms += ms;
+    run_leader();
+    const auto vm = f.vm("db");
+    return vm.has_verifying() && report("db", vm.verifying().id(), 0) == errc::ok;
+  };
+  EXPECT_FALSE(is_verified_after(14'999));
+  EXPECT_TRUE(is_verified_after(1));
+  EXPECT_FALSE(is_verified_after(day_ms));
+
+  stop("db");
+  create_disk("data");
+  attach("data", "db");
+  EXPECT_FALSE(is_verified_after(day_ms)) << "it has no file yet";
+  run_in_sync("db");
+  EXPECT_TRUE(is_verified_after(15'000));
+  EXPECT_FALSE(is_verified_after(day_ms));
+}
+
+TEST_F(verifying, a_disk_that_was_detached_before_its_first_verification_gets_it_too) {
+  if (testing::tested_level() < early_repair_level) GTEST_SKIP() << "needs a higher feature level";
+  stop("db");
+  ASSERT_EQ(detach("db").message(), "");
+  f.clock_ms += 15'000;
+  run_leader();
+  EXPECT_TRUE(show("db").disks().items(0).has_verifying());
+}
+
+TEST_F(verifying, without_repair_it_repairs_only_what_is_proven_as_the_schedule_does) {
+  const auto plain = verify("db").disks().items(0).verifying();
+  const bool repairs = testing::tested_level() >= early_repair_level;
+  EXPECT_EQ(plain.repairs_damage(), repairs);
+  EXPECT_EQ(plain.scheduled(), repairs);
+  EXPECT_FALSE(verify("db", true).disks().items(0).verifying().scheduled());
 }
 
 TEST_F(verifying, a_result_with_a_future_date_does_not_stop_the_schedule) {
