@@ -143,8 +143,7 @@ checked image_store::make_disk(const vm::disk_base& disk,
     if (settings_.claim_disk)
       if (const auto lock = settings_.claim_disk(disk.disk); !lock)
         return tl::unexpected(lock.error());
-    return disks::roll_back({settings_.data_dir, disk.disk, store_.path_of(disk.hash), disk.mark},
-                            is_wanted)
+    return disks::roll_back({settings_.data_dir, disk.disk, store_.path_of(disk.hash)}, is_wanted)
         .and_then([&] { return check_unaltered(disk.hash); });
   };
   return (size_of(directory + "/data") != 0 ? roll_back() : create_disk(disk, is_wanted))

@@ -321,6 +321,13 @@ void change_file::checkpoint() {
   kept_.end_save(kept);
 }
 
+/// A map without marks would record nothing for the kept ones, so unique marks take their place.
+void change_file::forget_marks() {
+  if (marks().empty()) return;
+  for (std::size_t i = 0; i < replication::marks_max; ++i) set_mark(random_bits() | 1);
+  checkpoint();
+}
+
 void change_file::close() {
   if (kept().empty() || is_idle()) return;
   {

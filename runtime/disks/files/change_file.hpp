@@ -79,6 +79,8 @@ class change_file {
   /// Syncs the data file and saves the map. Blocks; one call at a time. A failure loses nothing,
   /// because the intents then stay set.
   void checkpoint();
+  /// Makes the next resynchronisation compare everything. The kept marks stay. Blocks.
+  void forget_marks();
   /// Call this after the last write. It saves the changes exactly if there are kept marks, so that
   /// the next backup does not read whole regions. Blocks.
   void close();

@@ -4,15 +4,12 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <vector>
 
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/disk_view.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/replica_file.hpp"
-#include "runtime/disks/files/stored_checksums.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::disks {
@@ -35,25 +32,6 @@ tl::expected<void, error> write_snapshot(const replica_file& file, disk_view& sn
   return file.sync();
 }
 
-/// A block that was not written since the snapshot may have rotted since.
-tl::expected<void, error> add_damaged_ranges(const replica_file& file, replication::range_set& to,
-                                             const std::function<bool()>& should_continue) {
-  replication::range_set data{range_count_of(file.bytes())};
-  if (mark_of_checksums(file.directory()) != 0) add_data_ranges(file.fd(), file.bytes(), data);
-  std::vector<std::byte> scratch(range_bytes);
-  while (!data.empty()) {
-    if (!should_continue()) return tl::unexpected(make_error(errc::cancelled, "it was cancelled"));
-    const auto run = data.take_first(replication::compare_ranges_max);
-    if (to.lacks(run) == 0) continue;
-    const auto sums = block_sums_of(
-        file.fd(), {run.first * range_bytes, std::min(run.end() * range_bytes, file.bytes())},
-        scratch);
-    for (const auto& one : anomalies_in(file.directory(), file.changes(), run.first, sums))
-      if (one.is_damage() || one.is_doubt()) to.insert(one.range);
-  }
-  return {};
-}
-
 }  // namespace
 
 tl::expected<void, error> roll_back(const rollback& what,
@@ -70,14 +48,11 @@ tl::expected<void, error> roll_back(const rollback& what,
   if (!file) return tl::unexpected(file.error());
   auto snapshot = disk_view::open({.bytes = bytes, .file = what.snapshot}, should_continue);
   if (!snapshot) return tl::unexpected(snapshot.error());
-  auto ranges = file->changes().changes_since_kept(what.mark);
-  if (!ranges) {
-    ranges = snapshot->data_ranges();
-    add_data_ranges(file->fd(), bytes, *ranges);
-  } else if (auto checked = add_damaged_ranges(*file, *ranges, should_continue); !checked) {
-    return checked;
-  }
-  if (auto written = write_snapshot(*file, *snapshot, std::move(*ranges)); !written) return written;
+  auto ranges = snapshot->data_ranges();
+  add_data_ranges(file->fd(), bytes, ranges);
+  file->evict();  // the page cache could hide what has rotted on the drive
+  file->changes().forget_marks();
+  if (auto written = write_snapshot(*file, *snapshot, std::move(ranges)); !written) return written;
   file->changes().close();
   file->evict();
   return {};

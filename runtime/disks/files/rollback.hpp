@@ -1,8 +1,11 @@
 // Rolls a replica back to a snapshot in place, by writing only what differs.
 //
-// The writes are recorded in the change map like any others, so the other replicas and the next
-// backup also transfer only those. An interrupted rollback is repeated. A completed one must not
-// be, because the guest may have written since, so the replica records which one it has had.
+// All data is compared, because a block may have rotted without a write. For the same reason, the
+// replica gives up the marks that it shares with the others, so that they are compared in full too.
+// It keeps those of backups, and the next one transfers only the writes.
+//
+// An interrupted rollback is repeated. A completed one must not be, because the guest may have
+// written since, so the replica records which one it has had.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +14,6 @@
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
-#include "runtime/disks/files/kept_marks.hpp"
 
 namespace blixard::disks {
 
@@ -19,7 +21,6 @@ struct rollback {
   std::string data_dir;
   std::string disk;      // the UUID as text
   std::string snapshot;  // a raw file that is not larger than the disk
-  mark_id mark = 0;      // where the disk equalled it; without that mark, all data is compared
 };
 
 /// Takes the replica's lock, and makes the replica durably equal to the snapshot. Errors: cancelled

@@ -94,7 +94,6 @@ struct disk_base {
   std::uint64_t bytes = 0;  // size of the disk
   /// If not 0, an existing file has the disk's former content: see pb::Disk::Rollback.
   std::uint64_t rollback = 0;
-  std::uint64_t mark = 0;
   bool has_former = false;  // pb::Disk.former is deleted once this disk exists
 };
 /// The format of a CD. A CD is used in place, so it is fetched but no disk is created from it.

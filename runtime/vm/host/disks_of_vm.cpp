@@ -36,7 +36,7 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
     const bool written = !disk.format().empty();
     if (!disk.base().empty() && !written)
       files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes(),
-                             disk.rollback().index(), disk.rollback().mark(), disk.has_former()});
+                             disk.rollback().index(), disk.has_former()});
     if (!disk.name().empty()) {
       files.attached.push_back(
           {files.disks.back(), disk.name(), disk.bytes(), written, disk.leaving()});

@@ -168,22 +168,20 @@ class layers : public testing::Test {
 };
 
 TEST_F(layers, every_backup_equals_the_disk_after_random_writes_trims_and_rollbacks) {
-  disks::mark_id snapshot = 0;
   for (int night = 0; night < 25; ++night) {
     for (auto n = random() % 4; n > 0; --n) {
       const auto offset = random() % 3 * piece_bytes + random() % (3 * range_bytes + 1) / 512 * 512;
       write(offset, random() % 3 == 0 ? 0 : 1 + random() % (2 * range_bytes));
     }
     if (night % 8 == 2) {
-      const auto taken = view({.mark = snapshot = disks::new_kept_mark({})});
+      const auto taken = view({.mark = disks::new_kept_mark({})});
       ASSERT_TRUE(disks::disk_view::open(taken.disks[0], [] {
                     return true;
                   })->copy_to(directory / "snapshot", [](auto, auto) {}));
     }
     if (night % 8 == 6) {
-      const auto mark = night == 6 ? 0 : snapshot;
-      ASSERT_TRUE(disks::roll_back({directory.path(), "d", directory / "snapshot", mark},
-                                   [] { return true; }));
+      ASSERT_TRUE(
+          disks::roll_back({directory.path(), "d", directory / "snapshot"}, [] { return true; }));
       ASSERT_TRUE(content_of(replica + "/data") == content_of(directory / "snapshot")) << night;
     }
     back_up(random() % 2 == 0 ? limits::GiB : limits::MiB);
