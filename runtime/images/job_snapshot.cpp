@@ -214,6 +214,7 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
     info->view = std::move(*view);
   }
   if (!info) return info;
+  j.generation = before->generation();
   info->view.blixard_version = services_.version;
   *info->view.has_damage = replicas_differ;
   if (services_.mender)
@@ -251,6 +252,8 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j, const pb::SnapshotTak
   source.set_vm_id(info->view.vm);
   source.set_frozen(info->view.is_frozen);
   source.set_stopped(info->view.is_stopped);
+  if (source.stopped()) source.set_generation(j.generation);
+  if (what.before_rollback()) source.mutable_kept();
   source.mutable_provenance()->set_blixard(info->view.blixard_version);
   source.mutable_provenance()->set_qemu(info->view.qemu_version);
 

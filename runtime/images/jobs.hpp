@@ -147,9 +147,10 @@ class jobs {
     mutable std::atomic<clock::time_point> last_poll{clock::now()};
     // Set by the first thread that detects the cancellation, and never cleared.
     mutable std::atomic<bool> is_cancelled{false};
-    mutable std::mutex mutex;  // protects `shown`, `browser`, `directory` and `space_error`
-    std::string directory;     // that the job writes to, if it is in a pool
-    std::string pool_of_vm;    // for the copy of a disk that has no directory yet
+    mutable std::mutex mutex;      // protects `shown`, `browser`, `directory` and `space_error`
+    std::string directory;         // that the job writes to, if it is in a pool
+    std::string pool_of_vm;        // for the copy of a disk that has no directory yet
+    std::uint64_t generation = 0;  // of the VM, before a snapshot has read its disks
     bool links_disks =
         false;  // a snapshot takes the disks' own files, which are about to be replaced
     pb::Job shown;

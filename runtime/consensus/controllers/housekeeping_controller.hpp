@@ -4,6 +4,8 @@
 // A VM is purged when its retention time is over. A scheduled verification starts only if no other
 // one is running on any node that it reads from, to limit its impact on guests.
 //
+// The states that rollbacks have kept expire like the trash (state/rules/data/rollback.hpp).
+//
 // A wrong wall clock must not empty the trash. Every member therefore times the retention on its
 // monotonic clock, in the same way as a TTL (expiry_controller.hpp).
 //
@@ -14,6 +16,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -26,6 +29,7 @@
 namespace blixard::pb {
 class Command;
 class Disk;
+class Image;
 class Verifying;
 }  // namespace blixard::pb
 namespace blixard::state {
@@ -47,11 +51,29 @@ class housekeeping_controller {
                                        std::uint64_t now_ns);
 
  private:
-  struct trash_timer {
-    std::uint64_t due_ns = 0;
-    // For a deletion that may be old: when to shorten the timer according to the wall clock.
-    std::optional<std::uint64_t> read_clock_ns;
+  /// A VM in the trash, or an image.
+  struct retained {
+    std::string key;
+    std::uint64_t index = 0;  // of the entry that started its retention
+    std::int64_t since_ms = 0;
+    std::int64_t until_ms = 0;  // 0: it never expires
   };
+  struct retention_timers {
+    struct timer {
+      std::uint64_t index = 0;
+      std::uint64_t due_ns = 0;
+      // For an entry that may be old: when to shorten the timer according to the wall clock.
+      std::optional<std::uint64_t> read_clock_ns;
+    };
+    /// `batch` has the objects that follow `last_key`.
+    void update(const std::vector<retained>& batch, std::uint64_t last_old_index,
+                expiry_controller::moment at);
+
+    std::string last_key;  // the next scan step continues after it
+    std::map<std::string, timer> timers;
+    std::vector<std::string> expired;  // the keys that the last scan step found to be due
+  };
+  void expire_kept_states(const state::machine& m, std::vector<pb::Command>& out);
   void power_on(const state::machine& m, std::uint64_t now_ns, std::vector<pb::Command>& out);
   void verify_replicas(const state::machine& m, std::int64_t unix_ms,
                        std::vector<pb::Command>& out);
@@ -61,9 +83,9 @@ class housekeeping_controller {
   std::uint64_t next_ns_ = 0;
   std::optional<std::uint64_t> power_on_ns_;  // when to stop waiting for the remaining hosts
   std::uint64_t next_timers_ns_ = 0;
-  std::string last_deleted_;                   // the next scan step continues after this key
-  std::map<std::string, trash_timer> timers_;  // by the key in the trash
-  std::vector<std::string> expired_;           // the keys that the last scan step found to be due
+  retention_timers trash_;
+  retention_timers kept_states_;
+  std::vector<std::shared_ptr<const pb::Image>> images_;  // those of the last scan step
   vm_id last_vm_;
   std::string last_disk_;                            // set while a pass is at the detached disks
   std::uint64_t pass_ = 0;                           // number of completed passes over all VMs

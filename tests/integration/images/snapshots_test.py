@@ -117,7 +117,7 @@ class Snapshots(Case):
         again = eventually("the guest counts after the restore", counted_since)
         self.assertIn(first, again)
         self.assertEqual(cluster.ok("vm", "show", "web")["disks"][0]["id"], old, "it was rolled back in place")
-        names = [s["name"] for s in cluster.ok("snapshot", "list")["snapshots"]]
+        names = [s["name"] for s in cluster.ok("snapshot", "list")["snapshots"] if not s["expires_ms"]]
         self.assertEqual(names, ["good"])
         cluster.ok("snapshot", "delete", "good")  # the clone's disk does not depend on the snapshot
         self.wait_for_count(cluster, "clone", self.printed(cluster, "clone")[-1])

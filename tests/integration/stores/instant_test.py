@@ -25,7 +25,7 @@ class OneInstant(BusyVm):
         self.stop_vm()
         for name in ("snapshot", "memory"):
             nodes.ok("vm", "create", name, "--image", f"web@{name}", "--memory", "32M", "--stopped", "--cold")
-        nodes.ok("snapshot", "restore", "web@snapshot")
+        nodes.ok("snapshot", "restore", "web@snapshot", "--discard")
         written["web"] = written["snapshot"]
         for name, before in written.items():
             with self.subTest(name):

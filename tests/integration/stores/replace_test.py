@@ -44,7 +44,8 @@ class Replacement(Restores):
                 self.ok("vm", "migrate", "web", "--to", number, "--cold")
             self.ok(*RESTORE, "--replace", "--stopped")
             self.assert_disk("web", self.content)
-            (kept,) = [one["name"] for one in self.ok("snapshot", "list")["snapshots"] if "@before" in one["name"]]
+            (kept,) = [one["name"] for one in self.ok("snapshot", "list")["snapshots"]
+                       if "@before-restore" in one["name"]]
             self.ok("vm", "create", f"old{number}", "--image", kept, "--memory", "32M", "--wait")
             self.assert_disk(f"old{number}", rolled_back)
             for name in ("web@s", kept):

@@ -1,6 +1,7 @@
 """The operations of the walk that take and use snapshots. See steps.py."""
 import dataclasses
 
+import checks
 from expected import UNKNOWN, Copy, Slot, Vm
 from rig import Mismatch
 from step import ALLOWED, Refused
@@ -48,17 +49,36 @@ def roll_back(s, copy):
     s.vm.state = "stopped" if shown["node"] or any(disk["copies"] for disk in shown["disks"]) else "new"
 
 
+def kept_states(s):
+    return [one for one in s.rig.read("snapshot", "list")["snapshots"] if one["expires_ms"] and not one["vm_deleted"]
+            and (one["tenant"], one["snapshot_of"]) == (s.slot.tenant, s.slot.name)]
+
+
+def check_kept_state(s, earlier, replaced):
+    """The state that a rollback has replaced must be the VM's only kept one. `earlier` are those from before."""
+    kept = kept_states(s)
+    if len(kept) != 1 or kept[0]["name"] in [one["name"] for one in earlier]:
+        raise Mismatch("a rollback has not kept the state that it replaced", kept)
+    paths = {file["disk"]: checks.image_path(s.rig, file["nodes"][0], file) for file in kept[0]["files"]}
+    checks.wait_until_equal(lambda: checks.of_copy(f"the kept state of {s.slot.key}", replaced, paths))
+
+
 @operation
 def snapshot_restore(s):
     snapshot = s.world.snapshots.get(s.slot)
     disks = s.vm.disks if s.vm and snapshot else {}
     saved = {name: snapshot.disks[name][0] for name in disks if name in snapshot.disks}
+    flags = ["--discard"] if s.world.last_marker % 4 == 0 else []
+    must_keep = disks and not flags and any(disk["format"] for disk in s.shown()["disks"])
+    earlier = kept_states(s) if must_keep else []
     # troubleshooting.md: "a snapshot is restored only while a node with its files is up"
-    s.attempt("snapshot", "restore", *s.slot.snapshot_words, "--cold", row="snapshot restore",
+    s.attempt("snapshot", "restore", *s.slot.snapshot_words, "--cold", *flags, row="snapshot restore",
               must=[not snapshot and "there is no", disks and snapshot.of is not s.vm and "earlier",
                     len(saved) < len(disks) and "does not contain disk",
                     any(disks[name] is not disk for name, disk in saved.items()) and "earlier"],
-              may=[s.rig.down() and "is up"])
+              may=[s.rig.down() and "is up", s.rig.down() and not flags and "cannot be kept"])
+    if must_keep:
+        check_kept_state(s, earlier, Copy.made_of(s.vm))
     roll_back(s, snapshot)
 
 

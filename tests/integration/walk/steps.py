@@ -688,6 +688,9 @@ def delete_everything(s):
             s.rig.run("disk", "delete", disk["id"])
     for slot in s.world.snapshots:
         s.rig.ok("snapshot", "delete", *slot.snapshot_words)
+    for kept in s.rig.read("snapshot", "list")["snapshots"]:
+        if kept["expires_ms"]:
+            s.rig.ok("snapshot", "delete", kept["name"])
     s.rig.ok("image", "delete", "guest")
     if s.world.has_rule:
         s.rig.ok("rule", "delete", "ssh")

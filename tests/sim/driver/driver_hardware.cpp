@@ -229,6 +229,7 @@ void driver::manage_pc(const std::string& name) {
   } else if (vm->has_warm() && vm->phase() == pb::PHASE_STOPPED && chance.one_in(2)) {
     c.mutable_snapshot_restore()->set_vm(name);
     c.mutable_snapshot_restore()->set_image(template_name);
+    c.mutable_snapshot_restore()->set_discard(true);
   } else if (chance.one_in(vm->phase() == pb::PHASE_STOPPED ? 2 : 5)) {
     change_pc(*vm, chance, *c.mutable_vm_set());
   } else {

@@ -119,7 +119,7 @@ std::vector<std::string> commands_with(state::replica_effect effect, const world
     case verify:
       return {"disk verify v", "disk verify v --repair"};
     case rollback:
-      return {"snapshot restore v s"};
+      return {"snapshot restore v s", "snapshot restore v s --discard"};
     case remove:
       if (w.sm.disk("default/data")) out.emplace_back("disk delete data");
       return out;

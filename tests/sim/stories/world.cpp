@@ -14,6 +14,7 @@
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/consensus/controllers/disk_controller.hpp"
 #include "runtime/consensus/controllers/replica_controller.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/rules/cluster/simulated_nodes.hpp"
 #include "tests/sim/failure.hpp"
 
@@ -161,7 +162,31 @@ bool world::command(const std::string& line) {
     c.mutable_vm_create()->set_uuid(std::string(uuid_bytes, 'v'));
     c.mutable_vm_create()->set_disk_id(std::string(uuid_bytes, 'd'));
   }
+  if (c.has_snapshot_restore() && !c.snapshot_restore().discard()) keep_state();
   return apply(std::move(c)).error() == 0;
+}
+
+/// Like the client before a rollback. The rule does not count the snapshot, so it has no content.
+void world::keep_state() {
+  const auto v = vm();
+  const auto& all = v->disks(0).copies();
+  const auto source = std::ranges::find_if(all, [&](const pb::Disk::Copy& c) {
+    return state::is_readable(state::usability_of(*sm.inventory(), *v, node_id{c.node()}));
+  });
+  if (source == all.end() || v->phase() != pb::PHASE_STOPPED) return;
+  pb::Command c;
+  c.mutable_image_add()->set_node(source->node());
+  auto& image = *c.mutable_image_add()->mutable_image();
+  image.set_name("before-rollback-" + to_string(sm.applied_index()));
+  image.mutable_source()->set_vm_id(v->id());
+  image.mutable_source()->set_stopped(true);
+  image.mutable_source()->set_generation(v->generation());
+  image.mutable_source()->mutable_kept();
+  auto& one = *image.add_files();
+  one.set_hash(std::string(32, 'k'));
+  one.set_disk_bytes(v->disks(0).bytes());
+  one.set_format("raw");
+  apply(std::move(c));
 }
 
 /// The controllers are new each time, so they know of no earlier proposals.
@@ -244,7 +269,7 @@ std::string world::summary() const {
   std::ostringstream out;
   out << "  VM " << pb::Phase_Name(v->phase()) << " on " << v->node() << " to " << v->move_to()
       << " replicas " << v->spec().copies() << " disks " << v->disks_size() << " " << v->desired()
-      << v->disks_open() << v->has_verifying() << v->verifying().repairs_damage()
+      << v->disks_open() << v->has_verifying() << v->verifying().scheduled()
       << v->verifying().repair_from() << v->gave_up_size() << is_snapshot_damaged << is_guest_paused
       << v->moving().live() << v->moving().for_pool() << (running ? running->summary() : "") << " "
       << v->verified().judged().need_choice() << v->verified().judged().need_stop()

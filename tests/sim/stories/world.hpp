@@ -128,6 +128,7 @@ class world {
  private:
   void lead(bool is_patient);
   void take_snapshot();
+  void keep_state();
   void report_pools(host& h);
   void report_files(host& h);
   void list_disks(host& h);

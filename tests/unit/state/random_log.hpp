@@ -103,6 +103,7 @@ class random_log {
     if (what == 0) return c.set_image_delete(image);
     if (what == 1) {
       c.mutable_snapshot_restore()->set_vm(vm->spec().name());
+      c.mutable_snapshot_restore()->set_discard(true);
       return c.mutable_snapshot_restore()->set_image(image);
     }
     if (what < 5) {

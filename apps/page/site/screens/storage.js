@@ -6,7 +6,7 @@ import { issueCard, statusHeading, tabs } from '../components/heading.js';
 import { replicas } from '../components/replicas.js';
 import { listCard, vmCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
-import { timeView } from '../components/time.js';
+import { timeText, timeView } from '../components/time.js';
 import { meter, stateBadge, withNote } from '../components/widgets.js';
 import { fullName, nodeName, nodes, pools, tasks } from '../data/cluster.js';
 import { screenIssues } from '../data/issues.js';
@@ -134,8 +134,10 @@ const snapshotName = snapshot => snapshot.name.includes('@') ? snapshot.name : f
 const snapshots = () => listCard({
   title: 'Snapshots',
   columns: {
-    Snapshot: ({ name, tenant, memory, vm_deleted, suspect }) => withNote(h('b', snapshotName({ name, tenant })), [
-      memory && 'with memory', vm_deleted && 'its VM is deleted', suspect && 'suspect: may be corrupt',
+    Snapshot: snapshot => withNote(h('b', snapshotName(snapshot)), [
+      snapshot.memory && 'with memory', snapshot.vm_deleted && 'its VM is deleted',
+      snapshot.suspect && 'suspect: may be corrupt',
+      snapshot.expires_ms && `kept until ${timeText(snapshot.expires_ms)}`,
     ].filter(Boolean).join(', ')),
     ...IMAGE_COLUMNS,
   },

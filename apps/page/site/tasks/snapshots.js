@@ -43,7 +43,6 @@ function rollbackSummary(vm, snapshot, keeps) {
 
 export function openRollback(chosen) {
   const wanted = { tenant: chosen.tenant, name: chosen.snapshot_of };
-  const saved = `before-rollback-${timeName()}`;
   const state = { snapshot: chosen.name, keeps: true };
   openTask(`Roll back ${fullName(wanted)}`, state, form => {
     const vm = cachedQuery('vm show', vmParams(wanted)).value;
@@ -53,14 +52,15 @@ export function openRollback(chosen) {
     const snapshot = all.find(one => one.name === state.snapshot);
     const named = state.snapshot.includes('@') ? { vm: state.snapshot }
       : { ...vmParams(wanted, 'vm'), snapshot: state.snapshot };
-    const values = { ...named, restart: true, save_as: state.keeps && saved };
+    const values = { ...named, restart: true, discard: !state.keeps };
     const step = { command: 'snapshot restore', values, text: `Rolling back; the VM is ${vm?.phase}` };
     return {
       body: [
         selectInput(form, 'snapshot', 'Go back to',
           all.map(one => ({ value: one.name, title: `${shortName(one)}, ${timeText(one.created_ms)}` })),
           { wide: true }),
-        checkbox(form, 'keeps', 'Keep the present state as a snapshot', 'You can then undo the rollback.'),
+        checkbox(form, 'keeps', 'Keep the present state as a snapshot',
+          'You can then undo the rollback, for as long as the trash keeps VMs.'),
       ],
       button: 'Roll back',
       danger: !state.keeps,

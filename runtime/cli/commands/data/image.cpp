@@ -1,12 +1,13 @@
 // The `image` commands: definitions, requests and output. An image is a stored disk or ISO file
 // from which VMs are created.
-#include "runtime/cli/commands/data/image.hpp"
+#include "messages/domain/kept_states.hpp"
 
 #include <algorithm>
 #include <array>
 #include <utility>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/kept_states.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/checksum_list.hpp"
@@ -251,6 +252,7 @@ json image_json(const pb::Image& image) {
                  {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
                  {"snapshot_of", image.source().vm()},
                  {"vm_deleted", image.source().vm_deleted()},
+                 {"expires_ms", expiry_ms_of(image)},
                  {"frozen", image.source().frozen()},
                  {"space_bytes", space_of(image)},
                  {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}},

@@ -5,6 +5,7 @@
 
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/kept_states.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -17,6 +18,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
+#include "runtime/describe/reasons.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -40,8 +42,12 @@ constexpr std::array snapshot_restore_flags{
                       "than the snapshot stay as they are"},
     flag_spec{.name = "--save-as",
               .value = "NAME",
-              .help = "first save the present state as the snapshot VM@NAME",
+              .help = "keep the present state as the snapshot VM@NAME, which does not expire",
               .kind = completes::name},
+    flag_spec{.name = "--discard",
+              .help =
+                  "do not keep the present state; by default it stays as a snapshot for as long "
+                  "as the trash keeps VMs"},
     flag_spec{.name = "--cold", .help = "boot normally, even if the snapshot has saved memory"},
     flag_spec{
         .name = "--force",
@@ -178,12 +184,15 @@ tl::expected<pb::SnapshotRestore, error> rollback_of(const invocation& i) {
   if (!wanted) return tl::unexpected(wanted.error());
   if (const auto saved = i.value("--save-as"); saved && !is_dns_label(*saved))
     return refuse("--save-as: " + build::quoted(*saved) + " is not a name", label_hint(*saved));
+  if (i.has("--save-as") && i.has("--discard"))
+    return refuse("--save-as and --discard cannot be combined");
   pb::SnapshotRestore out;
   out.set_tenant(wanted->tenant);
   out.set_vm(wanted->vm);
   out.set_image(wanted->name);
   out.set_cold(i.has("--cold"));
   out.set_force(i.has("--force"));
+  out.set_discard(i.has("--discard") || i.has("--dry-run"));  // a dry run takes no snapshot
   return out;
 }
 
@@ -199,6 +208,7 @@ std::unique_ptr<procedure> make_snapshot_restore(const procedure_plan& plan) {
   const auto wanted = rollback_of(plan.inv);
   if (!wanted) return nullptr;
   if (plan.inv.has("--restart") || plan.inv.has("--save-as")) return make_rollback(plan, *wanted);
+  if (!wanted->discard()) return make_keeping_rollback(plan, *wanted);
   return make_confirmation(
       plan, "Roll back " + wanted->vm() + ", and lose what it has written since the snapshot?");
 }
@@ -240,7 +250,13 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
   if (any_memory) titles.insert(titles.begin() + memory_column, ">MEMORY");
   text_table table(std::move(titles));
   std::string warning;
+  std::string expiries;
   for (const auto& one : snapshots) {
+    if (const auto until_ms = expiry_ms_of(one); until_ms != 0)
+      expiries += printable(one.name()) + " was kept by a rollback, " +
+                  (one.source().kept().is_superseded() ? "and is deleted once no disk needs it"
+                                                       : "until " + format_utc(until_ms)) +
+                  "\n";
     if (is_suspect(one.source()))
       warning =
           "warning: " + suspect_warning("each marked snapshot", one.source().provenance()) + "\n";
@@ -260,7 +276,7 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
                    dash_if(!one.has_memory(), format_size(one.memory().memory_bytes())));
     table.add(std::move(cells));
   }
-  return table.str() + warning + truncation_note(images.truncated(), images.next());
+  return table.str() + expiries + warning + truncation_note(images.truncated(), images.next());
 }
 
 std::string rolled_back_text(const command_result& r, const invocation& inv,
@@ -268,8 +284,10 @@ std::string rolled_back_text(const command_result& r, const invocation& inv,
   const auto& vm = r.answer->vm();
   std::string out = vm_line(vm, inv.names());
   for (const auto& event : vm.events()) {
-    if (event.index() != r.index.value() || event.why().code() != pb::Why::BACK_WITHOUT_DISK)
-      continue;
+    if (event.index() != r.index.value()) continue;
+    if (event.why().code() == pb::Why::STATE_KEPT)
+      out += printable(describe::sentence_for(event.why())) + "\n";
+    if (event.why().code() != pb::Why::BACK_WITHOUT_DISK) continue;
     for (const auto& disk : event.why().names())
       out += printable("disk '" + disk +
                        "' of the snapshot is not attached and was not rolled back: if it still "

@@ -4,7 +4,8 @@
 //
 // The disk quota counts disks by their size, and images and snapshots by the data in their files.
 // The trash may hold as much data again, so that a tenant at its limit can still replace a VM. The
-// rest of the trash counts too. The limit for a pool counts only the disks in that pool.
+// rest of the trash counts too. The state that a rollback has kept does not count, except as trash
+// once its VM is deleted. The limit for a pool counts only the disks in that pool.
 #include "runtime/state/rules/access/quotas.hpp"
 
 #include <algorithm>
@@ -42,17 +43,21 @@ struct other_storage {
   std::uint64_t trash_bytes = 0;
 
   /// The temporary image of an import or a restore counts only until a VM's disks stand for it.
-  void add(const pb::Image& image, const image_index& users) {
+  void add(const pb::Image& image, const machine::tables& t) {
+    const auto& users = t.vms_and_nodes.by<image_index>();
+    const bool is_kept = t.level() >= kept_states_level && image.source().has_kept();
+    if (is_kept && t.vms_and_nodes.vm(vm_id{image.source().vm_id()})) return;
     for (const auto* list : {&image.files(), &image.memory_files()})
       for (const auto& file : *list) {
         const bool has_disk = !users.unwritten_from_base(file.hash()).empty() ||
                               !users.written_from_base(file.hash()).empty();
-        if ((image.passing() && has_disk) || !files.insert(file.hash()).second) continue;
+        if ((image.passing() && has_disk) || (!is_kept && !files.insert(file.hash()).second))
+          continue;
         auto bytes =
             file.used_bytes() != 0 ? std::min(file.used_bytes(), file.bytes()) : file.bytes();
         // A restore must not need more quota than the VM that it creates.
         if (image.passing()) bytes = std::min(bytes, file.disk_bytes());
-        image_bytes += std::min(bytes, spec_limits::disk_max);
+        (is_kept ? trash_bytes : image_bytes) += std::min(bytes, spec_limits::disk_max);
       }
   }
   [[nodiscard]] std::uint64_t charged_trash_bytes(const pb::Quota& quota) const {
@@ -74,7 +79,7 @@ std::map<std::string_view, other_storage> storage_by_tenant(const machine::table
     const pb::Image& image = *i.message;
     if (!only.empty() && tenant_of(image) != only) return;
     if (image.passing() && temporary == temporary_images::ignore) return;
-    out[tenant_of(image)].add(image, t.vms_and_nodes.by<image_index>());
+    out[tenant_of(image)].add(image, t);
   });
   const auto& trash = std::get<trash_table>(t.all).items();
   if (trash.empty()) return out;
@@ -273,7 +278,7 @@ bool check_image_quota(const command_context& w, const pb::Image& image, pb::Ans
   if (w.level() < storage_quota_level || quota == nullptr || !quota->has_disk_bytes()) return true;
   const auto before = storage_by_tenant(w.tables, tenant, temporary_images::count_unused)[tenant];
   auto after = before;
-  after.add(image, w.vms_and_nodes.by<image_index>());
+  after.add(image, w.tables);
   return fits_quota(w, *quota, before, {tenant, 0, {0, 0, after.image_bytes - before.image_bytes}},
                     image.has_source() ? "snapshot" : "image", answer);
 }

@@ -162,14 +162,12 @@ advice_list problem_search::rescue_advice(const pb::Vm& vm, const subject& about
                                                 protection_steps(vm, about, "on"))),
                         "to use the backup of " + format_utc(newer.backup_ms())));
   out.push_back(lossy_advice_of(accept, rescue_purpose(plan)));
-  // A rollback keeps nothing, so --accept-loss keeps what is lost, and a snapshot the rest.
-  const auto kept = "before-rollback-" + std::to_string(vm.copies_generation());
+  // --accept-loss keeps what is lost, and the rollback the rest.
   if (!newer.snapshot().empty())
     out.push_back(lossy_advice_of(
         followed_by(
             accept,
             {run_step({"wait", "vm", name}), run_step({"vm", "stop", name, "--force", "--wait"}),
-             run_step({"snapshot", "create", name, kept}),
              run_step({"snapshot", "restore", newer.snapshot()}), run_step({"vm", "start", name})}),
         "to return all disks to the snapshot of " + format_utc(newer.snapshot_ms())));
   return out;

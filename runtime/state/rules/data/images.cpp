@@ -111,6 +111,45 @@ pb::Image shown(const machine::tables& t, const pb::Image& image, const permissi
   return out;
 }
 
+/// Returns the image without the files that another image keeps on some node. Disks refer to files
+/// by hash, so those files stay available when this image is deleted.
+pb::Image without_shared_files(const machine::tables& t, const pb::Image& image) {
+  pb::Image out = image;
+  auto& files = *out.mutable_files();
+  const auto key = key_of_image(image);
+  images(t).items().for_each([&](const image_table::item& i) {
+    const pb::Image& other = *i.message;
+    if (other.passing() || (other.name() == image.name() && key_of_image(other) == key)) return;
+    const auto is_shared = [&](const pb::ImageFile& file) {
+      return std::ranges::any_of(other.files(), [&](const pb::ImageFile& f) {
+        return f.hash() == file.hash() && !f.nodes().empty();
+      });
+    };
+    files.erase(std::remove_if(files.begin(), files.end(), is_shared), files.end());
+  });
+  return out;
+}
+
+/// Returns the name of a detached disk that has yet to be created from the image, or an empty
+/// string.
+std::string detached_disk_waiting_for(const machine::tables& t, const pb::Image& image) {
+  std::string found;
+  t.vms_and_nodes.detached_disks().items().for_each([&](const auto& i) {
+    const auto& disk = i.message->disk();
+    for (const auto& file : image.files())
+      if (disk.format().empty() && disk.base() == file.hash())
+        found = t.caller_permissions.sees(i.message->key().substr(0, i.message->key().find('/')))
+                    ? disk.name()
+                    : "(of another tenant)";
+  });
+  return found;
+}
+
+bool has_waiting_disk(const machine::tables& t, const pb::Image& image) {
+  return !waiting_for(t.vms_and_nodes, image).empty() ||
+         !detached_disk_waiting_for(t, image).empty() || is_needed_by_trash(t, image);
+}
+
 class image_commands : command_context {
  public:
   explicit image_commands(const command_context& w) : command_context(w) {}
@@ -118,10 +157,6 @@ class image_commands : command_context {
   void add(const pb::ImageAdd& request, pb::Answer& answer);
   void files(const pb::ImageFiles& report, pb::Answer& answer);
   void remove(const std::string& name, pb::Answer& answer);
-  [[nodiscard]] bool is_needed(const pb::Image& image) const {
-    return !waiting_for(vms_and_nodes, image).empty() ||
-           !detached_disk_waiting_for(image).empty() || is_needed_by_trash(*this, image);
-  }
 
  private:
   [[nodiscard]] image_table& table() const { return std::get<image_table>(tables.all); }
@@ -130,8 +165,6 @@ class image_commands : command_context {
   }
   [[nodiscard]] bool is_valid_image(const pb::Image& image, pb::Answer& answer) const;
   [[nodiscard]] bool is_obsolete_temporary(const pb::Image& image) const;
-  [[nodiscard]] std::string detached_disk_waiting_for(const pb::Image& image) const;
-  [[nodiscard]] pb::Image without_shared_files(const pb::Image& image) const;
 };
 
 bool image_commands::is_valid_image(const pb::Image& image, pb::Answer& answer) const {
@@ -184,7 +217,7 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
     return finish_task(*this, request.task());
   }
   if (!check_task_may_finish(*this, request.task(), answer) ||
-      !record_memory_config(*this, image, answer))
+      !record_memory_config(*this, image, answer) || !prepare_kept_state(*this, image, answer))
     return;
   if (table().items().size() >= images_max)
     return refuse(answer, errc::quota_exceeded,
@@ -193,6 +226,7 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   if (!tables.has_capacity(image.ByteSizeLong(), answer) ||
       !check_image_quota(*this, image, answer))
     return;
+  drop_unused_kept_states(*this, image);
   record_lineage(*this, image);
   image.set_created_ms(time_ms);
   image.set_created_index(applied.value());
@@ -258,7 +292,7 @@ void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
 /// Returns true if the temporary image of a restore can be deleted: its disks have been written to,
 /// or no VM was created from it in time.
 bool image_commands::is_obsolete_temporary(const pb::Image& image) const {
-  if (!image.passing() || is_needed(image)) return false;
+  if (!image.passing() || has_waiting_disk(tables, image)) return false;
   // Ignore VMs that an earlier restore of the same backup created.
   const auto is_newer = [&](vm_id id) {
     return vms_and_nodes.vm(id)->created_index() > image.created_index();
@@ -269,24 +303,6 @@ bool image_commands::is_obsolete_temporary(const pb::Image& image) const {
            return std::ranges::any_of(vms_and_nodes.by<image_index>().written_from_base(f.hash()),
                                       is_newer);
          });
-}
-
-/// Returns the image without the files that another image keeps on some node. Disks refer to files
-/// by hash, so those files stay available when this image is deleted.
-pb::Image image_commands::without_shared_files(const pb::Image& image) const {
-  pb::Image out = image;
-  auto& files = *out.mutable_files();
-  table().items().for_each([&](const image_table::item& i) {
-    const pb::Image& other = *i.message;
-    if (other.passing() || &other == &image) return;
-    const auto is_shared = [&](const pb::ImageFile& file) {
-      return std::ranges::any_of(other.files(), [&](const pb::ImageFile& f) {
-        return f.hash() == file.hash() && !f.nodes().empty();
-      });
-    };
-    files.erase(std::remove_if(files.begin(), files.end(), is_shared), files.end());
-  });
-  return out;
 }
 
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
@@ -306,7 +322,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
         cancel_rollback(*this, *vm);
   if (is_damaged(*old) && level() >= rescue_level) cancel_detached_rollbacks(*this, *old);
   const bool own_copies = level() >= independent_disks_level;
-  const auto exclusive = own_copies ? without_shared_files(*old) : *old;
+  const auto exclusive = own_copies ? without_shared_files(tables, *old) : *old;
   const auto users =
       own_copies ? waiting_for(vms_and_nodes, exclusive) : users_of(vms_and_nodes, exclusive);
   if (!users.empty()) {
@@ -330,7 +346,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
                       (users.size() == 1 ? " has" : " have") + " yet to start from it",
                   user->desired() == pb::DESIRED_RUNNING ? wait : start);
   }
-  if (const auto disk = detached_disk_waiting_for(exclusive); !disk.empty())
+  if (const auto disk = detached_disk_waiting_for(tables, exclusive); !disk.empty())
     return refuse(answer, errc::invalid_state,
                   image_label(*old) + " is in use: disk " + quote(disk) +
                       worded(" has yet to be created from it", " is still to be made of it"),
@@ -340,22 +356,6 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
   emit_deletion_event(*this);
   table().erase(key_of_image(*old));
   answer.mutable_done();
-}
-
-/// Returns the name of a detached disk that has yet to be created from the image, or an empty
-/// string.
-std::string image_commands::detached_disk_waiting_for(const pb::Image& image) const {
-  std::string found;
-  vms_and_nodes.detached_disks().items().for_each([&](const auto& i) {
-    const auto& disk = i.message->disk();
-    for (const auto& file : image.files())
-      if (disk.format().empty() && disk.base() == file.hash())
-        found =
-            tables.caller_permissions.sees(i.message->key().substr(0, i.message->key().find('/')))
-                ? disk.name()
-                : "(of another tenant)";
-  });
-  return found;
 }
 
 void show_image(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
@@ -575,7 +575,11 @@ void set_base_image(const command_context& w, pb::Vm& vm, const pb::Image& image
 }
 
 bool is_image_needed(const command_context& w, const pb::Image& image) {
-  return image_commands{w}.is_needed(image);
+  return has_waiting_disk(w.tables, image);
+}
+
+bool is_only_source_of_a_disk(const machine::tables& t, const pb::Image& image) {
+  return has_waiting_disk(t, without_shared_files(t, image));
 }
 
 void set_base_image(pb::Disk& disk, const pb::ImageFile& file) {

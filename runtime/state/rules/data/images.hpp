@@ -65,6 +65,8 @@ void set_base_image(const command_context& w, pb::Vm& vm, const pb::Image& image
 
 /// Returns true if a disk has yet to be created from the image, so that it cannot be deleted.
 [[nodiscard]] bool is_image_needed(const command_context& w, const pb::Image& image);
+/// The same, but not for files that another image has too.
+[[nodiscard]] bool is_only_source_of_a_disk(const machine::tables& t, const pb::Image& image);
 
 /// Makes `file` the base from which the disk is created.
 void set_base_image(pb::Disk& disk, const pb::ImageFile& file);

@@ -313,6 +313,7 @@ void find_restore_points(const inventory& in, const restore_points& all, const p
   all.images.items().for_each([&](const image_table::item& i) {
     const pb::Image& image = *i.message;
     if (image.source().vm_id() != vm.id() || image.passing() || is_damaged(image) ||
+        image.source().has_kept() ||  // the VM has abandoned that state
         image.created_ms() <= std::max(since_ms, out.snapshot_ms()) ||
         !std::ranges::all_of(image.files(), can_be_read))
       return;

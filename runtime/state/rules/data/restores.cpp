@@ -287,6 +287,7 @@ void replace_disks_from_backup(const command_context& w, const pb::BackupReturn&
   restore.set_vm(name);
   restore.set_image(image.name());
   restore.set_force(true);
+  restore.set_discard(true);  // the job has taken a snapshot, unless the disks are lost
   if (rescues && !vm.disks(0).copies().empty()) {
     restore_lost_disks(w, *before, image, vm);
     c.clear_op();

@@ -2,11 +2,14 @@
 #include "runtime/state/rules/data/rollback.hpp"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/image_holders.hpp"
+#include "messages/domain/kept_states.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pci_layout.hpp"
@@ -22,6 +25,8 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
@@ -36,6 +41,107 @@
 
 namespace blixard::state {
 namespace {
+
+// ---------------------------------------------------------------- the state that is kept
+
+using image_ptr = std::shared_ptr<const pb::Image>;
+
+image_table& snapshots_in(const command_context& w) { return std::get<image_table>(w.tables.all); }
+
+/// Takes O(images).
+std::vector<image_ptr> snapshots_of(const command_context& w, std::uint64_t vm) {
+  std::vector<image_ptr> out;
+  snapshots_in(w).items().for_each([&](const image_table::item& i) {
+    if (i.message->source().vm_id() == vm && !i.message->passing()) out.push_back(i.message);
+  });
+  return out;
+}
+
+/// Every start, and every change of the set of disks, increments the generation.
+bool is_of_present_state(const pb::SnapshotSource& source, const pb::Vm& vm) {
+  return source.stopped() && source.generation() == vm.generation();
+}
+
+/// Returns the snapshot that has the VM's disks as they are, or null. That of a policy does not
+/// count, because the policy may prune it at any time. Nor does `target`: whoever rolls back to it
+/// expects the disks to differ from it.
+image_ptr snapshot_of_present_state(const command_context& w, const pb::Vm& vm,
+                                    const pb::Image& target) {
+  image_ptr out;
+  for (const auto& image : snapshots_of(w, vm.id()))
+    if (is_of_present_state(image->source(), vm) && image->source().policy().empty() &&
+        image->created_index() != target.created_index() && !is_damaged(*image) &&
+        !is_lost(*image) && (!out || image->source().has_kept()))
+      out = image;
+  return out;
+}
+
+/// A disk that has yet to be created or rolled back has nothing that its image lacks, but the
+/// temporary image of a restore or an import goes away with it.
+bool has_state_to_keep(const command_context& w, const pb::Vm& vm) {
+  if (std::ranges::any_of(vm.disks(), [](const pb::Disk& d) { return !d.format().empty(); }))
+    return true;
+  bool out = false;
+  snapshots_in(w).items().for_each([&](const image_table::item& i) {
+    const auto& files = i.message->files();
+    out = out || (i.message->passing() &&
+                  std::ranges::find_first_of(vm.disks(), files, {}, &pb::Disk::base,
+                                             &pb::ImageFile::hash) != vm.disks().end());
+  });
+  return out;
+}
+
+void delete_kept_state(const command_context& w, const pb::Image& image) {
+  const auto& source = image.source();
+  const auto vm = w.vms_and_nodes.vm(vm_id{source.vm_id()});
+  emit_event(w, {"vm", source.tenant(), vm ? vm->spec().name() : source.vm()},
+             make_reason(reason::KEPT_STATE_DELETED, {source.kept().is_superseded() ? 1U : 0U},
+                         {image.name()}));
+  snapshots_in(w).erase(key_of_image(image));
+}
+
+void supersede_kept_state(const command_context& w, pb::Image image) {
+  image.mutable_source()->mutable_kept()->set_is_superseded(true);
+  if (is_only_source_of_a_disk(w.tables, image))
+    snapshots_in(w).put(std::move(image));
+  else
+    delete_kept_state(w, image);
+}
+
+bool check_state_is_kept(const command_context& w, const pb::SnapshotRestore& request,
+                         const pb::Vm& vm, const pb::Image& target, pb::Answer& answer) {
+  if (w.level() < kept_states_level || request.discard() ||
+      settings_in_effect(w.tables).keep_deleted_seconds() == 0 || !has_state_to_keep(w, vm) ||
+      snapshot_of_present_state(w, vm, target))
+    return true;
+  refuse(answer, errc::invalid_state,
+         "no snapshot has the present state of " + vm_label(vm) + ", so a rollback would lose it",
+         "run the command again, with a client of this release, or take a snapshot of the stopped "
+         "VM first; --discard gives that state up");
+  return false;
+}
+
+/// Stores the VM that a rollback has made of `before`. Its events name the snapshot that has the
+/// replaced state, which supersedes that of an earlier rollback.
+void store_rolled_back_vm(const command_context& w, const pb::Vm& before, const pb::Image& target,
+                          pb::Vm& after) {
+  const auto kept =
+      w.level() < kept_states_level ? nullptr : snapshot_of_present_state(w, before, target);
+  if (kept)
+    emit_event(after, w.now(),
+               make_reason(reason::STATE_KEPT, {static_cast<std::uint64_t>(expiry_ms_of(*kept))},
+                           {kept->name()}));
+  w.vms_and_nodes.put_vm(after);  // first, because it may be rolled back to an earlier kept state
+  if (!kept || !kept->source().has_kept()) return;
+  pb::Image used = *kept;
+  used.mutable_source()->mutable_kept()->set_is_used(true);
+  snapshots_in(w).put(std::move(used));
+  for (const auto& other : snapshots_of(w, before.id()))
+    if (other->source().has_kept() && other->created_index() != kept->created_index())
+      supersede_kept_state(w, *other);
+}
+
+// ---------------------------------------------------------------- the disks
 
 bool reads_before_deleting(std::uint32_t level) {
   return level >= rescue_level && !injected(replication_bug::deleted_before_rollback);
@@ -189,8 +295,8 @@ removal_lists disk_rollback::replace_disks(pb::Vm& vm, const pb::SnapshotRestore
   return lists;
 }
 
-/// A rollback in place skips the blocks that the guest has not written since the snapshot. That is
-/// wrong for replicas that have been found to differ.
+/// Replicas that have been found to differ are replaced, because a resynchronisation leaves known
+/// differences alone.
 bool disk_rollback::can_keep_disks(const pb::Vm& vm, const pb::Image& image) const {
   if (level() >= damage_level && has_unrepaired_difference(vm)) return false;
   const auto can_keep = [&](const pb::Disk& disk) {
@@ -216,7 +322,8 @@ void disk_rollback::plan_in_place(pb::Vm& vm, const pb::Image& image) const {
   for (auto& disk : *vm.mutable_disks()) {
     const auto* file = file_for(*this, image, vm, disk);
     disk.mutable_rollback()->set_index(applied.value());
-    disk.mutable_rollback()->set_mark(file->disk_id() == disk.id() ? file->mark() : 0);
+    const bool is_marked = level() < kept_states_level && file->disk_id() == disk.id();
+    disk.mutable_rollback()->set_mark(is_marked ? file->mark() : 0);
     if (level() >= rescue_level) continue;
     for (auto& replica : *disk.mutable_copies()) replica.clear_stamp();
   }
@@ -234,7 +341,8 @@ void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answ
                 .find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
   if (image == nullptr) return refuse_image_for_vm(*this, request.image(), answer);
   if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
-      !check_can_restore(*this, *vm, *image, answer))
+      !check_can_restore(*this, *vm, *image, answer) ||
+      !check_state_is_kept(*this, request, *vm, *image, answer))
     return;
   pb::Vm next = *vm;
   next.clear_keys_index();  // the UEFI variables come from the snapshot
@@ -267,8 +375,8 @@ void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answ
     *next.mutable_layout()->mutable_ports() = had.ports();
     *next.mutable_layout() = pci_layout_of(next);
   }
-  *answer.mutable_vm() = next;
-  vms_and_nodes.put_vm(std::move(next));
+  store_rolled_back_vm(*this, *vm, *image, next);
+  *answer.mutable_vm() = std::move(next);
   request_removals(vms_and_nodes, lists);
 }
 
@@ -354,6 +462,56 @@ bool has_reachable_replica(const command_context& w, const pb::Vm& vm) {
   return std::ranges::any_of(locations_of(vm, w.level()), [&](std::uint64_t node) {
     return w.vms_and_nodes.is_present(node_id{node});
   });
+}
+
+bool prepare_kept_state(const command_context& w, pb::Image& image, pb::Answer& answer) {
+  if (w.level() < kept_states_level || !image.source().has_kept()) return true;
+  auto& source = *image.mutable_source();
+  if (const auto vm = w.vms_and_nodes.vm(vm_id{source.vm_id()});
+      !vm || !is_of_present_state(source, *vm)) {
+    refuse(answer, errc::conflict,
+           "VM " + quote(source.vm()) + " was started or changed while its disks were copied",
+           "stop it, and run the command again");
+    return false;
+  }
+  source.mutable_kept()->Clear();
+  source.mutable_kept()->set_seconds(settings_in_effect(w.tables).keep_deleted_seconds());
+  return true;
+}
+
+void drop_unused_kept_states(const command_context& w, const pb::Image& image) {
+  if (w.level() < kept_states_level || !image.source().has_kept()) return;
+  for (const auto& other : snapshots_of(w, image.source().vm_id()))
+    if (other->source().has_kept() && !other->source().kept().is_used())
+      supersede_kept_state(w, *other);
+}
+
+void expire_kept_state(const command_context& w, const pb::TrashExpire& request,
+                       pb::Answer& answer) {
+  const auto* image = snapshots_in(w).find(request.key());
+  if (image == nullptr || image->created_index() != request.snapshot() ||
+      !image->source().has_kept())
+    return refuse(answer, errc::not_found, "no rollback has kept that snapshot");
+  if (is_only_source_of_a_disk(w.tables, *image))
+    return refuse(answer, errc::invalid_state, "a disk has yet to be created from the snapshot");
+  delete_kept_state(w, pb::Image{*image});
+  answer.mutable_done();
+}
+
+std::vector<std::shared_ptr<const pb::Image>> machine::images_after(const std::string& after,
+                                                                    std::size_t max) const {
+  std::vector<image_ptr> out;
+  std::get<image_table>(t_->all).items().for_each_from(std::string_view{after},
+                                                       [&](const image_table::item& i) {
+                                                         if (key_of_image(*i.message) != after)
+                                                           out.push_back(i.message);
+                                                         return out.size() < max;
+                                                       });
+  return out;
+}
+
+bool machine::is_only_source_of_a_disk(const pb::Image& image) const {
+  return state::is_only_source_of_a_disk(*t_, image);
 }
 
 }  // namespace blixard::state

@@ -8,6 +8,16 @@
 //
 // New disks are used for a qcow2 image, for replicas that differ, and if no replica can be read.
 // Either way the snapshot is checked first, and deleting a damaged one cancels the rollback.
+//
+// A rollback keeps the state that it replaces, so that it can be undone.
+//
+//   a node takes a snapshot ─► ImageAdd, with a KeptState ─► SnapshotRestore ─► TrashExpire
+//
+// Only a node can copy the disks, and tell whether there is room for that. The state therefore
+// refuses a rollback unless some snapshot has the disks as they are now, or the request discards
+// them. A snapshot that is taken for this purpose is outside the quota, so each VM has only that of
+// its latest rollback, and at most one for a rollback that has yet to follow. It expires after the
+// trash's retention time, but stays for as long as a disk has yet to be created from it.
 #pragma once
 
 #include <cstdint>
@@ -43,4 +53,16 @@ void cancel_detached_rollbacks(const command_context& w, const pb::Image& image)
 /// Deletes the files that a rollback has replaced, once a guest has run on the new ones.
 void drop_former_disks(const command_context& w, vm_id id);
 
+/// Prepares a new snapshot with a KeptState for being stored; does nothing for other images.
+/// Returns false and sets the error in `answer` if its VM has changed since the disks were read.
+[[nodiscard]] bool prepare_kept_state(const command_context& w, pb::Image& image,
+                                      pb::Answer& answer);
+/// Deletes the states that were kept for rollbacks of the image's VM that did not follow. Call it
+/// before the image is stored.
+void drop_unused_kept_states(const command_context& w, const pb::Image& image);
+/// The leader decides when the time is over (housekeeping_controller.hpp).
+void expire_kept_state(const command_context& w, const pb::TrashExpire& request,
+                       pb::Answer& answer);
+
 }  // namespace blixard::state
+

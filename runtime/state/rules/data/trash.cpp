@@ -21,6 +21,7 @@
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/rollback.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/dry_run.hpp"
@@ -245,6 +246,8 @@ void delete_from_trash(const command_context& w, const pb::TrashRef& which, pb::
 
 /// The key identifies one deletion, so a delayed entry cannot expire a later one.
 void expire(const command_context& w, const pb::TrashExpire& request, pb::Answer& answer) {
+  if (request.snapshot() != 0 && w.level() >= kept_states_level)
+    return expire_kept_state(w, request, answer);
   const auto* deleted = trash_of(w).find(request.key());
   if (deleted == nullptr) return refuse(answer, errc::not_found, "the VM is not in the trash");
   const auto until_ms = kept_until_ms(*deleted);
@@ -486,14 +489,14 @@ const pb::DeletedVm* deleted_with_files(const machine::tables& t, std::string_vi
   return found;
 }
 
-bool is_needed_by_trash(const command_context& w, const pb::Image& image) {
-  if (w.level() < trash_keeps_images_level) return false;
+bool is_needed_by_trash(const machine::tables& t, const pb::Image& image) {
+  if (t.level() < trash_keeps_images_level) return false;
   const auto waits_for_image = [&](const pb::Disk& disk) {
     return disk.format().empty() &&
            std::ranges::count(image.files(), disk.base(), &pb::ImageFile::hash) != 0;
   };
   bool found = false;
-  trash_of(w).items().for_each([&](const trash_table::item& i) {
+  trash_of(t).items().for_each([&](const trash_table::item& i) {
     found = found || std::ranges::any_of(i.message->vm().disks(), waits_for_image);
   });
   return found;

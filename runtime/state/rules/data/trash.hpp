@@ -75,7 +75,7 @@ void store_trashed_replicas(const command_context& w, const std::string& key, co
 
 /// Returns true if a VM in the trash has a disk that has yet to be created from the image. For an
 /// imported VM, the image is the only copy of its data.
-[[nodiscard]] bool is_needed_by_trash(const command_context& w, const pb::Image& image);
+[[nodiscard]] bool is_needed_by_trash(const machine::tables& t, const pb::Image& image);
 
 /// Fills in pb::Node.trash for a node that has just started, so that it checks for those files.
 void list_trash(const machine::tables& t, pb::Node& node);

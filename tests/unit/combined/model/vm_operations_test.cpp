@@ -65,7 +65,7 @@ std::optional<std::string> line_of(operation what) {
       {operation::move_disk, "disk move db --pool word"},
       {operation::new_tpm, "vm set db --tpm --new-tpm"},
       {operation::expire, "vm set db --ttl 1h"},
-      {operation::restore_snapshot, "snapshot restore db base"}};
+      {operation::restore_snapshot, "snapshot restore db base --discard"}};
   if (what == operation::snapshot || what == operation::snapshot_memory) return std::nullopt;
   if (lines.contains(what)) return lines.at(what);
   return std::string{vm_operations()[static_cast<std::size_t>(what)].commands} + " db";

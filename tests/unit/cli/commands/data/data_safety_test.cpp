@@ -24,7 +24,7 @@ TEST(trash_delete, prompts_an_interactive_user_unless_yes_is_given) {
 }
 
 TEST(confirmation, deleting_a_disk_and_rolling_back_ask_a_person) {
-  for (const std::string line : {"disk delete data", "snapshot restore web before"}) {
+  for (const std::string line : {"disk delete data", "snapshot restore web before --discard"}) {
     task asked(test::command(line), {}, 1000);
     EXPECT_THAT(asked.start({}).question, HasSubstr("?")) << line;
     EXPECT_TRUE(asked.on_confirmation(false, {}).send.empty());

@@ -163,7 +163,7 @@ TEST_F(vm_requests, a_snapshot_name_resolves_in_the_commands_tenant) {
   EXPECT_EQ(created().image(), "acme/db@before");
   ASSERT_TRUE(run("vm create x --image default/db@before --tenant acme").ok());
   EXPECT_EQ(created().image(), "db@before");
-  ASSERT_TRUE(run("snapshot restore db db@before --tenant acme --yes").ok());
+  ASSERT_TRUE(run("snapshot restore db db@before --tenant acme --discard --yes").ok());
   EXPECT_EQ(commands.back().snapshot_restore().image(), "acme/db@before");
   ASSERT_TRUE(run("snapshot delete db@before --tenant acme").ok());
   EXPECT_EQ(commands.back().image_delete(), "acme/db@before");

@@ -160,7 +160,7 @@ class shop_and_lab {
         "image_add { node: 1 image { " + file + "} }",
         "backup_return { adopts: true task: " + std::to_string(task_) + " image { " + file +
             "} create { " + ids + "spec { disk_bytes: 1048576 } restored {} } }",
-        "snapshot_restore { force: true }",
+        "snapshot_restore { force: true discard: true }",
         "disk_create { bytes: 1048576 }",
         "disk_attach { vm: 'db' }",
         "image_delete: 'gold' tenant: 'lab'",

@@ -55,6 +55,7 @@ struct images : ::testing::Test {
     pb::Command c;
     c.mutable_snapshot_restore()->set_vm(vm);
     c.mutable_snapshot_restore()->set_image(image);
+    c.mutable_snapshot_restore()->set_discard(true);
     return f.run(c);
   }
   pb::Answer create(const std::string& image, std::uint64_t disk_bytes = 0) {

@@ -40,7 +40,7 @@ struct in_place : testing::named_disks {
         .message();
   }
   std::string roll_back(const std::string& image = "db@good") {
-    return execute("snapshot_restore { vm: 'db' image: '" + image + "' }").message();
+    return execute("snapshot_restore { discard: true vm: 'db' image: '" + image + "' }").message();
   }
   void lose_replica_nodes() {
     for (const auto node : replicas) f.node_down(node, node * 100);
@@ -76,7 +76,7 @@ struct in_place : testing::named_disks {
 TEST_F(in_place, the_replica_that_starts_is_rolled_back_and_the_other_is_resynchronised) {
   ASSERT_EQ(roll_back(), "");
   EXPECT_TRUE(has_its_disk());
-  EXPECT_EQ(disk("db").rollback().mark(), 7U);
+  EXPECT_EQ(disk("db").rollback().mark(), testing::tested_level() < kept_states_level ? 7U : 0U);
   EXPECT_EQ(in_sync_nodes(disk("db")), replicas);
   EXPECT_EQ(removals(), 0U);
   EXPECT_THAT(execute("image_delete: 'db@good'").message(), HasSubstr("is in use"));

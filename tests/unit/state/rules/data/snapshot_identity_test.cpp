@@ -36,7 +36,8 @@ struct rollback : testing::named_disks {
   }
   pb::Answer restore(const std::string& image, const std::string& vm = "db",
                      const std::string& more = "") {
-    return execute("snapshot_restore { vm: '" + vm + "' image: '" + image + "' " + more + " }");
+    return execute("snapshot_restore { discard: true vm: '" + vm + "' image: '" + image + "' " +
+                   more + " }");
   }
   void clone(const std::string& name, const std::string& image) {
     ASSERT_EQ(execute("vm_create { spec { name: '" + name + "' desired: DESIRED_STOPPED image: '" +

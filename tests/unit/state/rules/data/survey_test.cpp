@@ -77,7 +77,8 @@ struct survey : testing::named_disks {
     execute("image_add { node: 1 image { name: 'db@good' files { hash: '" + std::string(32, 'h') +
             "' disk_bytes: 1 format: 'raw' disk_id: '" + before.disks(0).id() +
             "' } source { vm: 'db' vm_id: " + std::to_string(before.id()) + " } } }");
-    ASSERT_EQ(execute("snapshot_restore { vm: 'db' image: 'db@good' }").message(), "");
+    ASSERT_EQ(execute("snapshot_restore { discard: true vm: 'db' image: 'db@good' }").message(),
+              "");
     before = f.vm("db");
     ASSERT_TRUE(before.disks(0).has_rollback());
   }

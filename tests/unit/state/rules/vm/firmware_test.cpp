@@ -170,7 +170,7 @@ TEST_F(firmware, a_snapshot_keeps_the_firmware_and_the_uefi_variables_of_its_vm)
   run_and_stop();
   ASSERT_EQ(code_of(set("renew_keys: true")), errc::ok);
   const auto restore = [&](const std::string& image) {
-    return run_text("snapshot_restore { vm: 'web' image: '" + image + "' }");
+    return run_text("snapshot_restore { discard: true vm: 'web' image: '" + image + "' }");
   };
   const auto back = restore("good").vm();
   EXPECT_EQ(back.disks(1).base(), std::string(32, 'b'));

@@ -55,7 +55,8 @@ struct templates : live_cluster {
                     spec + " } }");
   }
   pb::Answer restore(const std::string& name, const std::string& how = {}) {
-    return run_text("snapshot_restore { vm: '" + name + "' image: 'base@warm' " + how + " }");
+    return run_text("snapshot_restore { discard: true vm: '" + name + "' image: 'base@warm' " +
+                    how + " }");
   }
   void stop(const std::string& name) {
     f.act(name, pb::VM_STOP);
@@ -214,7 +215,8 @@ TEST_F(templates, each_restore_replaces_the_warm_start_plan) {
   image.clear_memory();
   image.clear_memory_files();
   ASSERT_EQ(f.run(plain).message(), "");
-  ASSERT_EQ(run_text("snapshot_restore { vm: 'base' image: 'base@plain' }").message(), "");
+  ASSERT_EQ(run_text("snapshot_restore { discard: true vm: 'base' image: 'base@plain' }").message(),
+            "");
   EXPECT_EQ(start_of("base"), "none");
 }
 
