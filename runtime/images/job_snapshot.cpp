@@ -70,7 +70,7 @@ bool is_unchanged_on(node_id here, const pb::Vm& before, const pb::Vm& after) {
 }
 
 /// A backup reads all its data anyway. A snapshot that shares the disk's blocks reads none, unless
-/// a restore is about to delete the other replicas.
+/// a restore or a rollback is about to replace the other replicas.
 void check_blocks(const disks::mender_fn& mender, bool reads_all, disks::vm_view& view) {
   for (auto& disk : view.disks) {
     auto mend = disk.file.ends_with(disk.id + "/data") ? mender(disk.id) : nullptr;
@@ -218,7 +218,9 @@ tl::expected<vm::snapshot_info, error> jobs::capture_disks(job& j, const pb::Sna
   info->view.blixard_version = services_.version;
   *info->view.has_damage = replicas_differ;
   if (services_.mender)
-    check_blocks(services_.mender, what.name().empty() || j.wanted.has_restore(), info->view);
+    check_blocks(services_.mender,
+                 what.name().empty() || j.wanted.has_restore() || what.before_rollback(),
+                 info->view);
   if (info->view.is_stopped) mark_stopped_disks(files_.data_dir(), mark, info->view);
   return info;
 }

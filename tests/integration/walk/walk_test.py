@@ -69,6 +69,12 @@ class Walk(unittest.TestCase):
         self.lose_hosts_during_moves(2)
 
     @full
+    def test_the_state_that_a_rollback_keeps_has_the_good_version_of_a_damaged_block(self):
+        moves = "create:web:1 snapshot_create:web:2 power_off:web:3 rot_before_copy:web:13".split()
+        if failure := walk.run(lambda world: map(walk.Move.parse, moves)):
+            self.fail(failure.report())
+
+    @full
     def test_saved_blocks_do_not_draw_a_new_replica_into_the_old_pool(self):
         def add_replica(s):
             drive_steps.add_replica(s)

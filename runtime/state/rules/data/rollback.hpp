@@ -65,4 +65,3 @@ void expire_kept_state(const command_context& w, const pb::TrashExpire& request,
                        pb::Answer& answer);
 
 }  // namespace blixard::state
-
