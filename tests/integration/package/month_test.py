@@ -47,7 +47,7 @@ RELEASE, LEVEL = "8cf9d70", 6  # the release that is updated, and the feature le
 GUEST, FLOATING = f"{lan.PREFIX}20", f"{lan.PREFIX}50"
 KERNEL = "linux-image-test"  # upgrading a package with such a name makes the example hook request a reboot
 SECONDS = 600
-INVALID_USAGE, REPLICAS_DIFFER = 2, 6
+INVALID_USAGE = 2
 SHORTEST_OUTAGE_SECONDS = 1
 AFTER_MAX_MS = 290_000  # a little less than the time for which `--after` waits
 
@@ -441,12 +441,7 @@ class Month(unittest.TestCase):
         with self.step("repair a replica"):
             self.rot_archive(self.hosts[number])
             self.assertRaisesRegex(AssertionError, "archive: FAILED", self.check_files)
-            verified = self.any_host().run("blixard", "disk", "verify", "db", check=False, timeout=SECONDS)
-            self.assertEqual(verified.returncode, REPLICAS_DIFFER, verified.stdout)
-            self.assertEqual([copy["node"] for copy in self.query("disk show db")["copies"]
-                              if copy.get("problem") == "damaged"], [number])
-            self.wait_for_problems("disk.damaged")
-            self.blixard("disk verify db --repair")
+            self.blixard("disk verify db")
             self.check_files()
             [problem] = self.wait_for_problems("disk.damaged")  # it stays for a day
             self.assertIn("check the drive", problem["fix"])

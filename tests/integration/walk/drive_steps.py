@@ -132,11 +132,11 @@ def rot_after_verification(s):
 
 @operation
 def rot_block(s):
-    """The repair follows the checksums, or the user's choice of an intact replica."""
+    """Every verification follows the checksums, or the user's choice of an intact replica."""
     intact = rot_after_verification(s)
     s.hurry_guest()
     chooses = s.vm.state == "stopped" and s.random.random() < 0.5
-    verify_disk(s, "--repair", *(("--from", str(min(intact))) if chooses else ()))
+    verify_disk(s, *(("--repair", "--from", str(min(intact))) if chooses else s.random.choice(((), ("--repair",)))))
 
 
 def blocks_that_differ(a, b):
@@ -211,7 +211,7 @@ def rot_before_copy(s):
     if s.slot in s.world.snapshots and s.vm and s.vm.state == "stopped":
         copy = restore_and_start
     else:
-        # verify-and-undelete.md: "A snapshot that shares its blocks with the disk is not checked"
+        # verify-and-undelete.md: a reflinked snapshot "is checked only before a rollback or a restore"
         shares = s.vm and s.rig.has_reflinks and any(
             "ssd" in (disk["pool"], *(one.get("move", {}).get("from") for one in disk["copies"]))
             for disk in s.shown()["disks"] if not disk["name"])

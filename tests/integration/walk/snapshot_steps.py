@@ -68,7 +68,7 @@ def snapshot_restore(s):
     snapshot = s.world.snapshots.get(s.slot)
     disks = s.vm.disks if s.vm and snapshot else {}
     saved = {name: snapshot.disks[name][0] for name in disks if name in snapshot.disks}
-    flags = ["--discard"] if s.world.last_marker % 4 == 0 else []
+    flags = ["--discard"] if s.random.random() < 0.25 else []
     must_keep = disks and not flags and any(disk["format"] for disk in s.shown()["disks"])
     earlier = kept_states(s) if must_keep else []
     # troubleshooting.md: "a snapshot is restored only while a node with its files is up"
