@@ -4,15 +4,16 @@
 #include <sys/prctl.h>
 
 #include <algorithm>
-#include <bit>
 #include <chrono>
 #include <optional>
 #include <utility>
 
 #include "actors/frames.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/generation.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/net/io/loop.hpp"
+#include "runtime/network/host/own_addresses.hpp"
 
 namespace blixard::apps {
 namespace {
@@ -20,7 +21,7 @@ namespace {
 using namespace std::chrono_literals;
 constexpr auto replacement_poll_interval = 2s;
 constexpr std::uint32_t member_timeout_ms = 400;  // per member
-constexpr std::uint64_t name_check_every = 32;    // in checks; more often at first
+constexpr std::uint64_t record_retry_every = 4;   // in checks
 
 struct caller {
   cluster_id cluster;
@@ -100,11 +101,16 @@ replacement_check::~replacement_check() {
 void replacement_check::run() {
   prctl(PR_SET_NAME, "blixard-succ");
   bool was_isolated = false;
-  bool is_named = !info_.witness;
-  for (std::uint64_t round = 1; wait(); ++round) {
+  std::optional<std::string> recorded;  // a witness's addresses, as the cluster has them
+  for (std::uint64_t round = 0, next_attempt = 0; wait(); ++round) {
     const bool isolated = is_isolated();
-    const bool is_due = std::has_single_bit(round) || round % name_check_every == 0;
-    if (!is_named && !isolated && is_due) is_named = update_name();
+    if (info_.witness && !isolated && round >= next_attempt) {
+      const auto addresses = network::host_addresses_from(network::read_link_addresses(), {});
+      if (recorded == addresses.SerializeAsString() || update_witness(addresses))
+        recorded = addresses.SerializeAsString();
+      else
+        next_attempt = round + record_retry_every;
+    }
     if (!std::exchange(was_isolated, isolated) || !isolated) continue;
     if (const auto why = query_members(); !why.empty()) return on_found_(why);
   }
@@ -175,8 +181,8 @@ void replacement_check::update_address(const endpoint& member, const slice& ques
     spdlog::info("the cluster has recorded this node's new address {}", address_);
 }
 
-/// Updates the name with a join request too. Such a request never re-adds a removed witness.
-bool replacement_check::update_name() const {
+/// This is a join request too. Such a request never re-adds a removed witness.
+bool replacement_check::update_witness(const pb::HostAddresses& addresses) const {
   const auto links = info_.links.load();
   if (!links) return false;
   const auto leader =
@@ -192,13 +198,20 @@ bool replacement_check::update_name() const {
   const auto& members = seen->status().members();
   const auto self = std::ranges::find(members, info_.self.value(), &pb::MemberStatus::id);
   if (self == members.end()) return false;
-  if (self->name() == name_) return true;
+  q.mutable_node_show()->set_id(info_.self.value());
+  const auto shown = query_member(*where, as, to_slice(q));
+  if (!shown || shown->nodes().nodes_size() != 1) return false;
+  const bool has_addresses =
+      std::ranges::equal(shown->nodes().nodes(0).host_addresses().own(), addresses.own());
+  const bool takes_addresses = seen->status().level() >= host_protection_level;
+  if (self->name() == name_ && (has_addresses || !takes_addresses)) return takes_addresses;
   pb::AdminRequest request;
+  if (takes_addresses) *request.mutable_join()->mutable_host_addresses() = addresses;
   request.mutable_join()->set_node(info_.self.value());
   request.mutable_join()->set_address(self->address());
   request.mutable_join()->set_name(name_);
   const auto result = query_member(*where, as, to_slice(request), frame_kind::admin);
-  return result && result->error() == 0;
+  return takes_addresses && result && result->error() == 0;
 }
 
 }  // namespace blixard::apps

@@ -30,8 +30,8 @@
 // - It corrects this node's registered address. Peers that this node has connected to already have
 //   the new address (runtime/net/transport/peer_address.hpp), but clients and future members do
 //   not.
-// - It corrects a witness's name, if the witness was renamed or joined before the cluster stored
-//   such names.
+// - It keeps a witness's name and its host's addresses up to date, because a witness does not
+//   register. The other hosts keep their guests away from those addresses.
 #pragma once
 
 #include <condition_variable>
@@ -89,7 +89,7 @@ class replacement_check {
   [[nodiscard]] std::string query_members();
   void update_address(const endpoint& member, const slice& question) const;
   /// Returns false if the update must be retried.
-  [[nodiscard]] bool update_name() const;
+  [[nodiscard]] bool update_witness(const pb::HostAddresses& addresses) const;
 
   const actors::shared_info& info_;
   const std::uint64_t disk_;

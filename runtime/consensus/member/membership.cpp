@@ -86,7 +86,10 @@ void membership::join(const origin& from, const pb::AdminRequest& request) {
   context.set_address(joiner.address());
   if (joiner.witness() && joiner.itself()) context.set_disk(joiner.disk());
   const auto& conf = ctx_.core.configuration();
-  if (joiner.witness() || conf.is_witness(node_id{joiner.node()})) context.set_name(joiner.name());
+  if (joiner.witness() || conf.is_witness(node_id{joiner.node()})) {
+    context.set_name(joiner.name());
+    if (joiner.has_host_addresses()) *context.mutable_host_addresses() = joiner.host_addresses();
+  }
   const bool member = conf.contains(node_id{joiner.node()});
   const auto fresh = joiner.witness() ? raft::conf_op::witness : raft::conf_op::learner;
   change(from, {.changes = {{member ? raft::conf_op::update : fresh, node_id{joiner.node()}}},

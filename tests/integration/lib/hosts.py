@@ -83,16 +83,20 @@ class Hosts(Cluster):
         self.without_wireguard = without_wireguard
 
     def start(self, count):
-        for number in range(1, count + 1):
-            how = ["--join", f"{lan.PREFIX}1:7001"] if number > 1 else ["--bootstrap"]
-            node = Node(self.directory, number, self.flags, self.env)
-            node.client_env = self.client_env
-            node.program = self._host(number)
-            node.address, node.metrics = f"{lan.PREFIX}{number}:7001", f"{lan.PREFIX}{number}:9464"
-            node.http = f"{lan.PREFIX}{number}:7080"
-            self.nodes.append(node)
-            node.start(*how)
+        for _ in range(count):
+            self.add()
         return self.wait_ready().wait_voters()
+
+    def add(self, *flags):
+        number = len(self.nodes) + 1
+        node = Node(self.directory, number, [*flags] or self.flags, self.env)
+        node.client_env = self.client_env
+        node.program = self._host(number)
+        node.address, node.metrics = f"{lan.PREFIX}{number}:7001", f"{lan.PREFIX}{number}:9464"
+        node.http = f"{lan.PREFIX}{number}:7080"
+        self.nodes.append(node)
+        node.start(*(["--join", f"{lan.PREFIX}1:7001"] if number > 1 else ["--bootstrap"]))
+        return node
 
     def _host(self, number):
         """Creates the host and returns a wrapper script that runs Blixard on it."""

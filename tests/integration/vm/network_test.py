@@ -233,6 +233,21 @@ class Network(Case):
             self.assertNotIn("bx", run_on_host(second, "ip", "link"))
             self.assertNotIn("blixard", run_on_host(second, "nft", "list", "tables"))
 
+    def test_a_guest_reaches_none_of_a_witness_s_addresses(self):
+        cluster = self.hosts(2)
+        witness = cluster.add("--witness")
+        web = self.create(cluster, "web", "--node", "1")["address"]
+        self.serve(lan.on_host(3, lambda: http.server.ThreadingHTTPServer(("", 22), AddressEcho)))
+        wait_for_guest(cluster[0], web)
+
+        def is_reached(address):
+            return run_in_guest(cluster[0], web, f"wget -qO- http://{address}:22/ 2>/dev/null") == f"{PREFIX}1"
+        addresses = (f"{PREFIX}3", f"{PREFIX}33")
+        run_on_host(witness, "ip", "address", "add", f"{addresses[1]}/24", "dev", "br0")
+        eventually("nothing answers", lambda: not any(map(is_reached, addresses)))
+        cluster[0].ok("rule", "create", "hosts", "--outbound", "--host-access", "--port", "22")
+        eventually("all answer", lambda: all(map(is_reached, addresses)))
+
 
 if __name__ == "__main__":
     main()

@@ -487,7 +487,11 @@ void node_commands::record_address(const pb::ConfChange& change) {
   const bool other_disk = who.disk() != 0 && (!old || old->disk() != who.disk());
   const bool other_name = level() >= witness_name_level && !who.name().empty() &&
                           who.name().size() <= text_max_bytes && who.name() != now.name();
-  if (old && now.address() == who.address() && !now.removed() && !other_disk && !other_name) return;
+  const bool has_addresses = level() >= host_protection_level && who.has_host_addresses();
+  if (old && now.address() == who.address() && !now.removed() && !other_disk && !other_name &&
+      !has_addresses)
+    return;
+  if (has_addresses) *now.mutable_host_addresses() = who.host_addresses();
   if (other_name) now.set_name(who.name());
   if (other_disk) replace_disk(old.get(), who.disk(), now);
   if (level() >= drains_level && now.removed()) {  // it was drained only to be removed
