@@ -17,7 +17,8 @@ import tempfile
 import typing
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-import backup_steps  # noqa: E402,F401  (registers its operations)
+import access_steps  # noqa: E402,F401  (registers its operations)
+import backup_steps  # noqa: E402,F401
 import cluster_steps  # noqa: E402,F401
 import drive_steps  # noqa: E402,F401
 import link_steps  # noqa: E402
