@@ -146,11 +146,15 @@ copy_writer::result copy_writer::sync() const {
   });
 }
 
-std::set<std::uint32_t> damaged_pieces(const std::string& path, std::uint64_t bytes,
-                                       const std::function<bool(std::uint32_t)>& is_wanted,
-                                       const std::function<bool()>& should_continue) {
+tl::expected<std::set<std::uint32_t>, error> damaged_pieces(
+    const std::string& path, std::uint64_t bytes,
+    const std::function<bool(std::uint32_t)>& is_wanted,
+    const std::function<bool()>& should_continue) {
+  const auto sums_path = path + sums_suffix;
   const unique_fd disk{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  const unique_fd sums_file{::open((path + sums_suffix).c_str(), O_RDONLY | O_CLOEXEC)};
+  const unique_fd sums_file{disk ? ::open(sums_path.c_str(), O_RDONLY | O_CLOEXEC) : -1};
+  if (const int code = errno; !sums_file && code != ENOENT && !is_data_error(code))
+    return tl::unexpected(system_error("cannot check the copy " + path, code));
   std::set<std::uint32_t> out;
   piece_sums sums{};
   for (std::uint32_t piece = 0; piece < piece_count_of(bytes) && should_continue(); ++piece)

@@ -51,7 +51,8 @@ class copy_writer {
 
 /// Reads the pieces of a copy's disk that `is_wanted` selects, and returns those that cannot be
 /// read or have other checksums. The result is incomplete if `should_continue` has returned false.
-[[nodiscard]] std::set<std::uint32_t> damaged_pieces(
+/// Errors: those of a file that may be intact but cannot be opened.
+[[nodiscard]] tl::expected<std::set<std::uint32_t>, error> damaged_pieces(
     const std::string& path, std::uint64_t bytes,
     const std::function<bool(std::uint32_t)>& is_wanted,
     const std::function<bool()>& should_continue);

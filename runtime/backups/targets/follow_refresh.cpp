@@ -54,7 +54,7 @@ class copy_refresh : follow_context {
 
   store::done run() {
     find_local_copies();
-    check_copies();
+    if (auto checked = check_copies(); !checked) return as_done(std::move(checked));
     auto newest = newest_good_backup(from_);
     if (!newest) return tl::unexpected(newest.error());
     if (newest->id().empty() && row_.followed().is_outdated()) return {};
@@ -127,7 +127,7 @@ class copy_refresh : follow_context {
   }
 
   /// Older copies share blocks with the last one, so they are checked where that is damaged.
-  void check_copies() {
+  tl::expected<void, error> check_copies() {
     const auto parts = work.run.check_parts();
     for (auto copy = local_.rbegin(); copy != local_.rend(); ++copy) {
       const bool is_last = copy == local_.rbegin();
@@ -142,11 +142,13 @@ class copy_refresh : follow_context {
         };
         auto found = damaged_pieces(copy->paths[disk.name()], disk.bytes(), is_wanted,
                                     options.should_continue);
-        is_damaged = is_damaged || !found.empty();
-        if (is_last) known = std::move(found);
+        if (!found) return tl::unexpected(found.error());
+        is_damaged = is_damaged || !found->empty();
+        if (is_last) known = std::move(*found);
       }
       if (is_damaged) result.add_damaged(copy->about->key());
     }
+    return {};
   }
 
   /// A target that has lost its newest backups must not take the copies back in time.

@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 
 namespace blixard::backups {
@@ -208,6 +209,7 @@ diagnosis diagnose(std::string_view output, int exit_code) {
   if (exit_code == 12) return {problem::wrong_passphrase};
   const auto refused = refusal_in(output);
   for (const auto& one : error_patterns) {
+    if (one.cause == problem::damaged && mentions_shortage(output)) continue;
     const bool is_explained = one.cause == problem::damaged || one.words == "Access Denied";
     if (const auto at = output.find(one.words);
         at != std::string_view::npos && !(is_explained && !refused.reason.empty()))

@@ -76,10 +76,11 @@ tl::expected<void, error> grow_data_file(const std::string& directory, std::uint
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot create " + path));
   if (::lseek(fd.get(), 0, SEEK_END) >= static_cast<off_t>(bytes)) return {};
-  if (const auto mark = read_stamp(directory);
-      mark.status == replication::stamp::condition::shortened) {
+  const auto mark = read_stamp(directory);
+  if (!mark) return tl::unexpected(mark.error());
+  if (mark->status == replication::stamp::condition::shortened) {
     if (auto ok = discard_change_map(directory); !ok) return ok;
-    if (auto ok = write_stamp(directory, mark); !ok) return ok;
+    if (auto ok = write_stamp(directory, *mark); !ok) return ok;
   }
   if (::ftruncate(fd.get(), static_cast<off_t>(bytes)) != 0)
     return tl::unexpected(system_error("cannot resize " + path));

@@ -22,9 +22,26 @@ constexpr std::size_t text_max_bytes = 512;
 constexpr const char* name = "stamp";
 constexpr unsigned condition_bits = 8;
 
-storage::file_identity identity_in(const std::string& directory) {
-  const unique_fd data{::open((directory + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
-  return data ? storage::identity_of(data.get()) : storage::file_identity{};
+/// A file that is missing, or that the drive has lost, is not an error.
+bool is_lost(const error& why) {
+  return why.code == errc::not_found || why.system_code == ENOTDIR ||
+         is_data_error(why.system_code);
+}
+
+tl::expected<storage::file_identity, error> identity_in(const std::string& directory) {
+  const auto path = directory + "/data";
+  const unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (data) return storage::identity_of(data.get());
+  const int code = errno;
+  if (auto why = system_error("cannot open " + path, code); !is_lost(why))
+    return tl::unexpected(std::move(why));
+  return storage::file_identity{};
+}
+
+tl::expected<json, error> stamp_json_in(const std::string& directory) {
+  const auto text = read_file(directory + "/" + name, text_max_bytes);
+  if (!text && !is_lost(text.error())) return tl::unexpected(text.error());
+  return json::parse(text.value_or(""), nullptr, false);
 }
 
 std::uint64_t data_size_in(const std::string& directory) {
@@ -39,10 +56,10 @@ std::string disk_of(const std::string& directory) {
 
 }  // namespace
 
-replication::stamp read_stamp(const std::string& directory) {
-  const auto text = read_file(directory + "/" + name, text_max_bytes);
-  if (!text) return {};
-  const json j = json::parse(*text, nullptr, false);
+tl::expected<replication::stamp, error> read_stamp(const std::string& directory) {
+  const auto stored = stamp_json_in(directory);
+  if (!stored) return tl::unexpected(stored.error());
+  const json& j = *stored;
   if (!j.is_object()) return {};
   try {
     const storage::file_identity written_for{j.at("born").get<std::uint64_t>(),
@@ -50,29 +67,31 @@ replication::stamp read_stamp(const std::string& directory) {
                                              j.at("volume").get<std::uint64_t>()};
     if (j.at("disk") != disk_of(directory) || ::access((directory + "/data").c_str(), F_OK) != 0)
       return {};
-    const bool is_original = !storage::differ(written_for, identity_in(directory));
+    const auto file = identity_in(directory);
+    if (!file) return tl::unexpected(file.error());
+    const bool is_original = !storage::differ(written_for, *file);
     // Stamps of earlier releases have no size.
     const bool is_shortened =
         j.value("shortened", false) || data_size_in(directory) < j.value("bytes", std::uint64_t{0});
-    return {j.at("generation").get<std::uint64_t>(),
-            is_shortened                 ? condition::shortened
-            : !j.at("whole").get<bool>() ? condition::inconsistent
-            : is_original                ? condition::complete
-                                         : condition::restored,
-            j.value("basis", std::uint64_t{0})};
+    return replication::stamp{j.at("generation").get<std::uint64_t>(),
+                              is_shortened                 ? condition::shortened
+                              : !j.at("whole").get<bool>() ? condition::inconsistent
+                              : is_original                ? condition::complete
+                                                           : condition::restored,
+                              j.value("basis", std::uint64_t{0})};
   } catch (const json::exception&) {
     return {};
   }
 }
 
-std::uint64_t last_written(const std::string& directory) {
-  const auto text = read_file(directory + "/" + name, text_max_bytes);
-  const json j = text ? json::parse(*text, nullptr, false) : json{};
-  const auto number = [&j](const char* key) {
-    const auto at = j.is_object() ? j.find(key) : j.end();
-    return at != j.end() && at->is_number_unsigned() ? at->get<std::uint64_t>() : 0;
-  };
-  return std::max(number("generation"), number("writer"));
+tl::expected<std::uint64_t, error> last_written(const std::string& directory) {
+  return stamp_json_in(directory).map([](const json& j) {
+    const auto number = [&j](const char* key) {
+      const auto at = j.is_object() ? j.find(key) : j.end();
+      return at != j.end() && at->is_number_unsigned() ? at->get<std::uint64_t>() : 0;
+    };
+    return std::max(number("generation"), number("writer"));
+  });
 }
 
 std::uint64_t encode_stamp_state(const replication::stamp& s) noexcept {
@@ -96,24 +115,26 @@ replication::stamp common(const replication::stamp& a, const replication::stamp&
   return {std::min(a.generation, b.generation), worst, std::min(a.basis, b.basis)};
 }
 
-replication::stamp read_stamps(std::span<const std::string> directories) {
+tl::expected<replication::stamp, error> read_stamps(std::span<const std::string> directories) {
   if (directories.empty()) return {};
   auto all = read_stamp(directories.front());
-  for (const auto& directory : directories.subspan(1)) all = common(all, read_stamp(directory));
+  for (const auto& directory : directories.subspan(1))
+    if (all) all = read_stamp(directory).map([&](const auto& one) { return common(*all, one); });
   return all;
 }
 
 tl::expected<void, error> write_stamp(const std::string& directory, const replication::stamp& s,
                                       std::uint64_t writer) {
   const auto file = identity_in(directory);
+  if (!file) return tl::unexpected(file.error());
   const json j{{"disk", disk_of(directory)},
                {"generation", s.generation},
                {"whole", s.status == condition::complete},
                {"shortened", s.status == condition::shortened},
                {"bytes", data_size_in(directory)},
-               {"born", file.born_ns},
-               {"number", file.number},
-               {"volume", file.volume},
+               {"born", file->born_ns},
+               {"number", file->number},
+               {"volume", file->volume},
                {"basis", s.basis},
                {"writer", writer}};
   const auto text = j.dump() + "\n";

@@ -22,14 +22,17 @@ namespace blixard::disks {
 /// the mark, the replica's content says nothing about the disk.
 inline constexpr const char* prefilled_name = "/prefilled";
 
-/// Reads the stamp in `directory` (disks/UUID). Returns an empty stamp if it is missing or invalid.
-[[nodiscard]] replication::stamp read_stamp(const std::string& directory);
+/// Reads the stamp in `directory` (disks/UUID). Returns an empty stamp if it is missing or invalid,
+/// or the drive has lost it. Other failures, such as a lack of descriptors, are errors here and in
+/// the next two functions, because they say nothing about the replica.
+[[nodiscard]] tl::expected<replication::stamp, error> read_stamp(const std::string& directory);
 /// Returns the generation at which the replica was last stamped, by a VM's relay or by the node
 /// that created the replica. This can exceed the stamp's own generation, because a new replica of a
 /// detached disk inherits the stamp of its source.
-[[nodiscard]] std::uint64_t last_written(const std::string& directory);
+[[nodiscard]] tl::expected<std::uint64_t, error> last_written(const std::string& directory);
 /// Returns the combined stamp of a VM's disks: the lowest generation and the worst condition.
-[[nodiscard]] replication::stamp read_stamps(std::span<const std::string> directories);
+[[nodiscard]] tl::expected<replication::stamp, error> read_stamps(
+    std::span<const std::string> directories);
 /// Packs a stamp's basis and condition into the `length` field of a message.
 [[nodiscard]] std::uint64_t encode_stamp_state(const replication::stamp& s) noexcept;
 /// Unpacks a stamp from a message. Returns an empty stamp if the condition is unknown.

@@ -161,7 +161,9 @@ tl::expected<void, error> detached_replicator::undo(const task& t, const worker&
   const auto path = to + "/filling";
   const auto held = take_read_lock(from + "/lock");
   if (!held) return tl::unexpected(held.error());
-  if (const auto* why = replication::why_unusable_as_source(read_stamp(from), 0); why != nullptr)
+  const auto mark = read_stamp(from);
+  if (!mark) return tl::unexpected(mark.error());
+  if (const auto* why = replication::why_unusable_as_source(*mark, 0); why != nullptr)
     return tl::unexpected(make_error(errc::invalid_state, why));
   std::error_code missing;
   const view_source source{.bytes = std::filesystem::file_size(from + "/data", missing),
@@ -205,7 +207,8 @@ tl::expected<void, error> detached_replicator::replicate(const task& t, const wo
       !only_checks ? take_read_lock(directory + "/lock") : tl::expected<unique_fd, error>{};
   if (!held) return tl::unexpected(held.error());
   const auto mark = read_stamp(directory);
-  if (const auto* why = replication::why_unusable_as_source(mark, t.stamp); why != nullptr)
+  if (!mark) return tl::unexpected(mark.error());
+  if (const auto* why = replication::why_unusable_as_source(*mark, t.stamp); why != nullptr)
     return report_unusable(t, why);
   if (only_checks) return {};
   const auto owner = owner_in(directory);

@@ -162,7 +162,9 @@ class real_idle_files final : public replication::idle_files {
   /// A target's writes must have succeeded before it is stamped as complete.
   result<> write_stamp(node_id node, const replication::stamp& mark) override {
     if (node == self())
-      return disks::write_stamp(disk_.directory, mark, last_written(disk_.directory));
+      return last_written(disk_.directory).and_then([&](std::uint64_t writer) {
+        return disks::write_stamp(disk_.directory, mark, writer);
+      });
     if (auto ok = await_replies(node); !ok) return ok;
     links_.at(node).send(
         {.what = verb::stamp, .offset = mark.generation, .length = encode_stamp_state(mark)});

@@ -176,7 +176,8 @@ tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {
   for (const auto& f : files_) {
     // Skip the sync if only the basis changes, because guest writes wait for that stamp.
     const auto current = read_stamp(f.directory);
-    if (current.status == mark.status && current.generation == mark.generation) continue;
+    if (current && current->status == mark.status && current->generation == mark.generation)
+      continue;
     if (auto ok = sync_data(f.data.fd.get(), "cannot sync " + f.directory + "/data"); !ok)
       return ok;
   }

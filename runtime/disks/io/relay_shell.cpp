@@ -83,7 +83,7 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
   }
   if (auto ok = made->open_files(disks); !ok) return tl::unexpected(ok.error());
   if (!closed) made->allow_writes();
-  made->make_relay();
+  if (auto ok = made->make_relay(); !ok) return tl::unexpected(ok.error());
   made->closing_ = closed;
   if (closed) made->relay_->quiesce(made->now());
   return made;
@@ -149,7 +149,8 @@ bool relay_shell::close_files() {
   return true;
 }
 
-void relay_shell::make_relay() {
+/// After an error there is a relay too, which must stay closed.
+tl::expected<void, error> relay_shell::make_relay() {
   const auto count = static_cast<std::uint32_t>(ops_per_disk * files_.size());
   ops_.assign(count, {});
   has_common_mark_ = false;
@@ -159,11 +160,12 @@ void relay_shell::make_relay() {
   std::vector<std::string> directories;
   for (std::size_t i = 0; i < files_.size(); ++i)
     if (!writer_.disks[i].unstamped) directories.push_back(files_[i].directory);
+  const auto own = read_stamps(directories);
   relay_ = std::make_unique<replication::relay>(
       replication::relay::settings{.self = writer_.self,
                                    .ranges = layout_.ranges(),
                                    .ops_max = count,
-                                   .own = read_stamps(directories),
+                                   .own = own.value_or(replication::stamp{}),
                                    .opener = random_bits(),
                                    .lag_ms = lag_ms_,
                                    .disks = static_cast<std::uint32_t>(files_.size()),
@@ -176,6 +178,7 @@ void relay_shell::make_relay() {
     const std::uint64_t one = 1;
     [[maybe_unused]] const auto n = ::write(wake_, &one, sizeof one);
   });
+  return own.map([](const auto&) {});
 }
 
 /// Replaces the relay. The previous one must have finished, so that no guest request is in flight
@@ -199,9 +202,9 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
     process_file_results();
   }
   (void)close_files();
-  const auto opened = open_files(disks);
+  auto opened = open_files(disks);
+  if (auto made = make_relay(); opened) opened = std::move(made);
   if (opened) allow_writes();
-  make_relay();
   if (!opened) {  // stay closed, so that the guard can retry
     note(opened.error().message);
     return relay_->quiesce(now_ms_);

@@ -148,7 +148,7 @@ class relay_shell {
   relay_shell(relay_thread::settings s, int wake);
   [[nodiscard]] tl::expected<void, error> open_files(std::vector<relay_thread::disk>& disks);
   void allow_writes();
-  void make_relay();
+  [[nodiscard]] tl::expected<void, error> make_relay();
   void reopen(std::vector<relay_thread::disk>& disks);
 
   // relay_shell.cpp: the event loop, the relay and the guard

@@ -391,8 +391,9 @@ tl::expected<void, error> replica_server::open(const worker_job& job, result& to
   auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text, fill);
   if (!file) return tl::unexpected(file.error());
   const auto current = read_stamp(file->directory());
-  to.reply.offset = current.generation;
-  to.reply.length = encode_stamp_state(current);
+  if (!current) return tl::unexpected(current.error());
+  to.reply.offset = current->generation;
+  to.reply.length = encode_stamp_state(*current);
   to.body = slice::copy_of(std::span{&feature::change_maps, 1});
   to.opened = std::make_unique<replica_file>(std::move(*file));
   return {};
@@ -429,7 +430,7 @@ tl::expected<void, error> replica_server::peek(const worker_job& job, result& to
   const unique_fd data{::open((directory + "/data").c_str(), O_RDONLY | O_CLOEXEC)};
   return read_text_at(data.get(), job.what.offset, job.what.length, "cannot read the replica")
       .map([&](const std::string& block) {
-        const auto mark = read_stamp(directory);
+        const auto mark = read_stamp(directory).value_or(replication::stamp{});  // unusable
         const bool is_complete = mark.status == replication::stamp::condition::complete;
         to.reply.offset = is_complete ? mark.generation : 0;
         to.body = slice::copy_of(block);

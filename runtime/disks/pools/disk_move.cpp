@@ -50,9 +50,11 @@ move_result copy_records(const std::string& from, const std::string& to) {
 /// A stamp that did not match the old file must not match the new one.
 move_result copy_stamp(const std::string& from, const std::string& to) {
   const auto stamp = read_stamp(from);
-  return stamp.status == replication::stamp::condition::complete
-             ? write_stamp(to, stamp, last_written(from))
-             : copy_record(from, to, "/stamp");
+  if (!stamp) return tl::unexpected(stamp.error());
+  if (stamp->status != replication::stamp::condition::complete)
+    return copy_record(from, to, "/stamp");
+  return last_written(from).and_then(
+      [&](std::uint64_t writer) { return write_stamp(to, *stamp, writer); });
 }
 
 /// Keeps the old file under a new id, for `disk recover`.

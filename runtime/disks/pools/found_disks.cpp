@@ -62,11 +62,13 @@ pb::HeldDisk::Condition condition_of(const replication::stamp& mark) {
                                                 : pb::HeldDisk::COMPLETE;
 }
 
-pb::HeldDisk held_disk(const std::string& data_dir, const std::string& disk) {
+tl::expected<pb::HeldDisk, error> held_disk(const std::string& data_dir, const std::string& disk) {
   const auto directory = directory_of(data_dir, disk);
   auto room = description_max_bytes;
   const auto found = examine_disk(directory, room);
-  const auto mark = read_stamp(directory);
+  const auto stored = read_stamp(directory);
+  if (!stored) return tl::unexpected(stored.error());
+  const auto& mark = *stored;
   const auto opened = parse_unsigned(read_file(directory + opened_name).value_or(""));
   pb::HeldDisk out;
   out.set_id(found.id());
@@ -95,7 +97,7 @@ void keep_under_new_id(const std::string& data_dir, const pb::HeldDisk& file) {
   const auto disk = uuid_text(file.id());
   const auto directory = directory_of(data_dir, disk);
   const auto lock = lock_replica(directory);
-  if (lock && held_disk(data_dir, disk).generation() == file.generation() &&
+  if (lock && held_disk(data_dir, disk).map(&pb::HeldDisk::generation) == file.generation() &&
       write_file(directory + diverged_name, {}, true))
     (void)rename_disk(data_dir, disk, uuid_text(file.new_id()));
 }
@@ -147,7 +149,9 @@ std::optional<pb::ReplicaFile> examine_replica(const std::string& data_dir, cons
   struct stat file {};
   const bool exists = ::stat((directory + "/data").c_str(), &file) == 0;
   if (!exists && errno != ENOENT && errno != EIO && errno != EUCLEAN) return std::nullopt;
-  const auto status = read_stamp(directory).status;
+  const auto mark = read_stamp(directory);
+  if (!mark) return std::nullopt;
+  const auto status = mark->status;
   const bool is_shortened =
       status == condition::shortened || std::cmp_less(file.st_size, least_bytes);
   // A writer that connects creates a file in place of the missing one.
@@ -166,11 +170,14 @@ tl::expected<void, error> keep_if_written_before(const std::string& data_dir,
                                                  std::uint64_t generation) {
   const auto directory = directory_of(data_dir, disk);
   auto file = held_disk(data_dir, disk);
-  const auto written = std::max(file.generation(), last_written(directory));
+  if (!file) return tl::unexpected(file.error());
+  const auto stamped = last_written(directory);
+  if (!stamped) return tl::unexpected(stamped.error());
+  const auto written = std::max(file->generation(), *stamped);
   if (written == 0 || written >= generation) return {};
   const std::array random{random_bits(), random_bits()};
-  file.set_new_id(random.data(), sizeof random);
-  keep_under_new_id(data_dir, file);
+  file->set_new_id(random.data(), sizeof random);
+  keep_under_new_id(data_dir, *file);
   if (::access(directory.c_str(), F_OK) != 0) return {};
   return tl::unexpected(
       make_error(errc::unavailable, "it has a copy that may be newer, and cannot rename it"));
@@ -247,10 +254,13 @@ pb::NodeDisks list_disks(const std::string& data_dir, const pb::NodeSurvey& requ
         std::filesystem::read_symlink(pool_root(data_dir, name), no_link).parent_path());
     if (!check_pool(data_dir, name)) out.set_is_partial(true);
   }
-  for (const auto& disk : names_in(data_dir + "/disks"))
-    if (!uuid_of(disk).empty())
-      if (auto file = held_disk(data_dir, disk); file.bytes() != 0)
-        *out.add_held() = std::move(file);
+  for (const auto& disk : names_in(data_dir + "/disks")) {
+    if (uuid_of(disk).empty()) continue;
+    auto file = held_disk(data_dir, disk);
+    if (!file && mentions_shortage(file.error().message)) return {};
+    if (!file) out.set_is_partial(true);
+    if (file && file->bytes() != 0) *out.add_held() = std::move(*file);
+  }
   std::sort(out.mutable_held()->pointer_begin(), out.mutable_held()->pointer_end(),
             [](const auto* a, const auto* b) { return a->id() < b->id(); });
   return out;

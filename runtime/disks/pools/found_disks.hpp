@@ -59,6 +59,7 @@ struct expected_file {
                                                                const std::set<node_id>& members);
 
 /// Carries out the node's part of `request`, and lists all disks and pools, as one page.
+/// During a shortage of descriptors or memory the result is empty, without the request's index.
 [[nodiscard]] pb::NodeDisks list_disks(const std::string& data_dir, const pb::NodeSurvey& request,
                                        const std::vector<pb::Pool>& pools);
 

@@ -573,7 +573,8 @@ void vm_store::run_removals() {
     const auto found = requested.find(one.id);
     // A newer stamp means that the disk was written here after the removal was requested: keep it.
     return deleted.contains(one.id) ||
-           (found != requested.end() && disks::last_written(one.path) <= found->second);
+           (found != requested.end() &&
+            disks::last_written(one.path).value_or(UINT64_MAX) <= found->second);
   };
   for (const auto& found : scan()) {
     if (!should_remove(found)) continue;

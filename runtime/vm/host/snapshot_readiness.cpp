@@ -38,7 +38,11 @@ tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
   for (std::size_t i = 0; i < files.disks.size(); ++i)
     if (!is_unstamped(vm.disks(static_cast<int>(i))))
       directories.push_back(data_dir + "/disks/" + files.disks[i]);
-  const auto stamp = disks::read_stamps(directories);
+  const auto stored = disks::read_stamps(directories);
+  if (!stored)
+    return tl::unexpected(
+        make_error(errc::unavailable, "cannot be copied now: " + stored.error().message));
+  const auto& stamp = *stored;
   const auto reject = [&](const std::string& why) {
     return tl::unexpected(make_error(errc::invalid_state,
                                      "has a disk on node " + to_string(here) + " that " + why,

@@ -148,7 +148,8 @@ class layers : public testing::Test {
 
   std::set<std::uint32_t> damage() const {
     return damaged_pieces(
-        copy, disk_bytes, [](auto) { return true; }, [] { return true; });
+               copy, disk_bytes, [](auto) { return true; }, [] { return true; })
+        .value();
   }
 
   /// 0.9.0 does not know the ids.

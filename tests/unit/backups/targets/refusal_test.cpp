@@ -60,6 +60,9 @@ TEST(refusal, is_quoted_and_only_missing_or_wrong_data_is_damage) {
                          " failed: file is too short\n"
                          "Fatal: cannot dump file: ReadFull(<data/ee82>): file is too short\n";
   EXPECT_TRUE(blames_backup(failure_of(diagnose(shortened), target, "s")));
+  for (const std::string shortage : {"too many open files", "cannot allocate memory"})
+    EXPECT_FALSE(blames_backup(
+        failure_of(diagnose("error: open /b/index/90e8: " + shortage + verdict), target, "s")));
 }
 
 TEST(refusal, of_a_deletion_or_of_a_listed_snapshot_is_a_failure_whatever_the_exit_code) {

@@ -2,11 +2,13 @@
 #include "runtime/disks/io/block_repair.hpp"
 
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 
 #include <filesystem>
 #include <fstream>
 
 #include "messages/domain/saved_blocks.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/file_time.hpp"
@@ -188,16 +190,30 @@ TEST_F(repairable_replica, a_long_list_reaches_another_replica_whole_and_only_on
   EXPECT_EQ(send(), 1);
 }
 
+TEST_F(repairable_replica, a_lack_of_descriptors_does_not_make_a_replica_look_new) {
+  ASSERT_TRUE(write_stamp(file.directory(), {5, replication::stamp::condition::complete}));
+  rlimit before{};
+  ::getrlimit(RLIMIT_NOFILE, &before);
+  const rlimit none{0, before.rlim_max};
+  ::setrlimit(RLIMIT_NOFILE, &none);
+  const auto stamp = read_stamp(file.directory());
+  const auto written = last_written(file.directory());
+  ::setrlimit(RLIMIT_NOFILE, &before);
+  ASSERT_FALSE(stamp || written);
+  EXPECT_TRUE(mentions_shortage(stamp.error().message));
+  EXPECT_EQ(last_written(file.directory()), 5U);
+}
+
 TEST_F(repairable_replica, a_file_that_has_lost_its_end_is_known_as_such_after_it_has_grown) {
   using condition = replication::stamp::condition;
   ASSERT_TRUE(write_stamp(file.directory(), {5, condition::complete}));
   ASSERT_TRUE(grow_data_file(file.directory(), 2 * size));
-  EXPECT_EQ(read_stamp(file.directory()).status, condition::complete);
+  EXPECT_EQ(read_stamp(file.directory())->status, condition::complete);
   std::filesystem::resize_file(file.directory() + "/data", size - 1);
   EXPECT_FALSE(file.sync());
-  EXPECT_EQ(read_stamp(file.directory()).status, condition::shortened);
+  EXPECT_EQ(read_stamp(file.directory())->status, condition::shortened);
   ASSERT_TRUE(grow_data_file(file.directory(), size));
-  EXPECT_EQ(read_stamp(file.directory()).status, condition::shortened);
+  EXPECT_EQ(read_stamp(file.directory())->status, condition::shortened);
 }
 
 }  // namespace

@@ -68,10 +68,10 @@ struct detached : ::testing::Test {
     return seen;
   }
   replication::stamp local_stamp() const {
-    return read_stamp(directory_of(local.path(), disk_uuid));
+    return read_stamp(directory_of(local.path(), disk_uuid)).value();
   }
   replication::stamp remote_stamp() const {
-    return read_stamp(directory_of(remote.path(), disk_uuid));
+    return read_stamp(directory_of(remote.path(), disk_uuid)).value();
   }
 };
 

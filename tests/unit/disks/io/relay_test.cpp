@@ -239,8 +239,8 @@ TEST(relay, after_a_clean_stop_both_replicas_are_in_sync_and_have_matching_stamp
   ASSERT_TRUE(t.one->vm.await([](const auto& n) { return n.finished; }));
   EXPECT_FALSE(t.cluster_state.decided().open);
   EXPECT_TRUE(t.cluster_state.is_in_sync(2));
-  const auto remote = read_stamp(directory_of(t.remote.path(), disk_uuid));
-  const auto local = read_stamp(directory_of(t.local.path(), disk_uuid));
+  const auto remote = read_stamp(directory_of(t.remote.path(), disk_uuid)).value();
+  const auto local = read_stamp(directory_of(t.local.path(), disk_uuid)).value();
   EXPECT_EQ(remote.generation, local.generation);
   EXPECT_EQ(remote.status, local.status);
   EXPECT_LT(remote.basis, local.basis) << "the stamps show which node wrote last";

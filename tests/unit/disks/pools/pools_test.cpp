@@ -163,7 +163,7 @@ TEST_F(node_pools, a_file_that_was_restored_from_a_backup_stays_suspect_after_a_
   ASSERT_TRUE(write_stamp(disk(), {5, replication::stamp::condition::complete}));
   replace_with_copy(disk() + "/data");
   ASSERT_TRUE(move_to("ssd"));
-  EXPECT_EQ(read_stamp(disk()).status, replication::stamp::condition::restored);
+  EXPECT_EQ(read_stamp(disk())->status, replication::stamp::condition::restored);
 }
 
 TEST_F(node_pools, a_move_that_is_cancelled_or_locked_out_changes_nothing) {
