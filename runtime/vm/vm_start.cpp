@@ -8,6 +8,7 @@
 #include "messages/domain/vm_pending.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/disks/pools/pool_manager.hpp"
 
 namespace blixard::vm {
@@ -142,6 +143,8 @@ bool vm_start::prepare_plan() {
 }
 
 void vm_start::fail(const error& e, bool is_permanent) {
+  // Giving up would lose the saved memory.
+  if (suspension_.resumes() && mentions_shortage(e.message)) return wait(e.message);
   vm_.lifecycle_state.exited(
       {ended_by::start, e.message + (e.hint.empty() ? "" : "; " + e.hint), {}, is_permanent},
       vm_.now_ms);

@@ -131,7 +131,9 @@ void guard::record_failed_start(ended_by by, std::string reason) {
   state_.phase = guard_phase::exited;
   state_.by = by;
   state_.reason = std::move(reason);
-  if (by == ended_by::start && !plan_.warm.ram.empty())  // a cold boot may still work
+  // Instead of a warm start, a boot may still work. Saved memory must outlast a shortage.
+  if (by == ended_by::start &&
+      (!plan_.warm.ram.empty() || (plan_.resumes && mentions_shortage(state_.reason))))
     state_.saver = {.status = saver_state::step::not_loaded, .why = state_.reason};
   files_->note("not started: " + state_.reason);
 }

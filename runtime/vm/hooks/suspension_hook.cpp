@@ -5,10 +5,21 @@
 #include "messages/domain/identity.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/host/last_run.hpp"
 
 namespace blixard::vm {
+namespace {
+
+constexpr std::uint64_t load_retry_ms = 5000;
+
+/// Returns false if the failure is the host's, and says nothing about the saved memory.
+bool is_fault_of_file(const error& why) {
+  return why.system_code == 0 || is_data_error(why.system_code);
+}
+
+}  // namespace
 
 // ------------------------------------------------------------------ the memory file
 
@@ -27,7 +38,7 @@ void suspension_hook::inspect_file() {
   if (!file_ && is_expected && discard_reason_.code() == describe::reason::NOTHING)
     discard_reason_ =
         describe::make_reason(describe::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
-  if (!file_ || is_expected) return;
+  if (!file_ || is_expected || !host_failure().empty()) return;
   if (const auto why = why_unusable(); !why.empty() && discard(name_of::memory)) {
     vm_.log().info("removed its saved memory: " + why);
     file_.reset();
@@ -44,6 +55,20 @@ std::string suspension_hook::why_unusable() const {
   if (!can_resume_from(*vm_.wanted, {saved.placed, saved.machine.run.restarts}))
     return "its memory file is from an earlier run";
   return is_refused() ? refusal_ : std::string{};
+}
+
+/// Returns why the file cannot be used at the moment, although it may be intact.
+std::string suspension_hook::host_failure() const {
+  if (!file_) return {};
+  if (!*file_ && !is_fault_of_file(file_->error())) return file_->error().message;
+  return vm_.now_ms < retry_ms_ ? load_failure_ : std::string{};
+}
+
+void suspension_hook::on_load_failure(std::string why) {
+  if (vm_.wanted->suspension().asked() || !mentions_shortage(why)) return refuse(std::move(why));
+  vm_.log().warn("its saved memory cannot be loaded at the moment: " + why);
+  load_failure_ = std::move(why);
+  retry_ms_ = vm_.now_ms + load_retry_ms;
 }
 
 bool suspension_hook::discard(const std::string& name) {
@@ -65,6 +90,8 @@ bool suspension_hook::is_refused() const { return refused_at_ == vm_.wanted->gen
 std::string suspension_hook::start_blocker() {
   has_current_run_ = false;
   inspect_file();
+  if (const auto why = host_failure(); !why.empty() && !vm_.wanted->suspension().asked())
+    return "waiting to load its saved memory: " + why;
   auto why = file_ ? why_unusable() : std::string{};
   if (why.empty()) return {};
   refuse(why);
@@ -79,7 +106,7 @@ tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context 
   context.incoming = &(*file_)->machine;
   auto plan = make_plan(*vm_.wanted, context);
   if (!plan) {
-    refuse(plan.error().message);
+    on_load_failure(plan.error().message);
     return plan;
   }
   plan->resumes = true;
@@ -150,7 +177,7 @@ void suspension_hook::on_exit() {
   if (!state || state->saver.status != saver_state::step::not_loaded) return;
   const auto output =
       state->exit_code > 0 ? read_exit_info(vm_.directory, vm_.plan.backend).tail : "";
-  refuse(state->saver.why + (output.empty() ? "" : ": " + output));
+  on_load_failure(state->saver.why + (output.empty() ? "" : ": " + output));
 }
 
 // ------------------------------------------------------------------ reporting

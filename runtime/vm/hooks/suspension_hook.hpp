@@ -5,7 +5,7 @@
 // Every start removes the file before the guest runs: the guard removes it after loading it, and
 // this hook removes it before a boot. Unusable memory is discarded automatically only if it was
 // saved for a host shutdown. If a user suspended the VM, the start is blocked and the reason is
-// reported.
+// reported. A failure of the host, such as a lack of descriptors, never discards the file.
 #pragma once
 
 #include <cstdint>
@@ -49,6 +49,8 @@ class suspension_hook final : public vm_hook {
  private:
   void inspect_file();
   [[nodiscard]] std::string why_unusable() const;
+  [[nodiscard]] std::string host_failure() const;
+  void on_load_failure(std::string why);
   [[nodiscard]] bool discard(const std::string& name);
   void refuse(std::string why);
   [[nodiscard]] bool is_refused() const;
@@ -70,6 +72,8 @@ class suspension_hook final : public vm_hook {
   std::uint64_t refused_at_ = 0;
   std::optional<std::uint64_t> release_deadline_ms_;  // for the guest to release an attached backup
   std::string refusal_;                               // why the file could not be used
+  std::string load_failure_;                          // a shortage; loading waits until retry_ms_
+  std::uint64_t retry_ms_ = 0;
   describe::reason
       discard_reason_;  // why this run, or the next one, boots without the saved memory
 };

@@ -115,7 +115,11 @@ class Suspend(Case):
         self.assertEqual(self.host.process.wait(BOOT_SECONDS), 0)
         eventually("the VM is waiting", lambda: "it resumes when that node is back" in self.vm("show")["reason"],
                    BOOT_SECONDS)
+        saved = self.memory.rename(self.files / "saved")
+        self.memory.symlink_to("memory")  # opening it fails, which says nothing about the file
         self.host.start()
+        eventually("the start waits", lambda: "waiting to load its saved memory" in self.vm("show")["reason"])
+        saved.rename(self.memory)
         self.assertEqual(self.wait_for_phase("running")["node"], self.host.number)
 
     def check_damaged_file_is_rejected(self):
