@@ -187,7 +187,9 @@ class image_store {
   // Defined in image_store_disks.cpp.
   void disk_loop();
   [[nodiscard]] std::shared_ptr<disk_request> next_disk_request();
-  [[nodiscard]] bool check_bases(const disk_request& o, const std::function<bool()>& is_wanted);
+  [[nodiscard]] bool has_checksum(const std::string& hash) const;
+  [[nodiscard]] tl::expected<bool, error> check_bases(const disk_request& o,
+                                                      const std::function<bool()>& is_wanted);
   [[nodiscard]] checked make_disk(const vm::disk_base& disk,
                                   const std::function<bool()>& is_wanted) const;
   [[nodiscard]] checked create_disk(const vm::disk_base& disk,
@@ -200,7 +202,7 @@ class image_store {
   // Defined in image_store_checks.cpp.
   [[nodiscard]] bool has_intact(const std::string& hash) const;
   [[nodiscard]] bool awaits_checksum(const std::string& hash, clock::time_point since) const;
-  [[nodiscard]] bool is_checked_afterwards(const vm::disk_base& disk) const;
+  [[nodiscard]] bool is_check_costly(const vm::disk_base& disk) const;
   [[nodiscard]] tl::expected<bool, error> check_file(const std::string& hash,
                                                      const std::set<std::string>& clones,
                                                      const progress_fn& progress);
@@ -210,7 +212,7 @@ class image_store {
   void check_later(const std::string& hash, const std::string& clone);
   void refresh_checks();
   void check_loop();
-  void compute_checksum(const std::string& hash, const progress_fn& progress);
+  [[nodiscard]] bool compute_checksum(const std::string& hash, const progress_fn& progress);
   void report_damage();
   // Defined in offline_disks.cpp. These run in a job's thread.
   [[nodiscard]] tl::expected<disks::vm_view, error> view_offline_disks(const pb::Vm& vm,

@@ -1,7 +1,8 @@
 // Keeps damage in an image or snapshot from being passed on.
 //
-// - A copy or a rollback follows a check. If that fails, it waits for another node's file.
-// - A reflink is made at once. The file is checked afterwards, and a failure is an event of the VM.
+// - A new disk or a rollback follows a check. If that fails, it waits for another node's file.
+// - If the check takes much longer than making the disk, as for a reflink, it counts for an hour.
+// - A file without a checksum is checked once it has one, and a failure is an event of the VM.
 // - A fetch is checked by the receiver. If that fails, it asks the sender to check its own file.
 // - Every file is checked as often as replicas are verified.
 //
@@ -15,6 +16,7 @@
 #include "messages/domain/file_ids.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/background.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/images/image_store.hpp"
@@ -27,6 +29,7 @@ using namespace std::chrono_literals;
 /// Background reads leave the drive to the guests for three quarters of the time.
 constexpr auto check_slice = 50ms;
 constexpr auto check_rest = 150ms;
+constexpr auto check_retry_interval = 5s;
 constexpr auto damage_report_interval = 10s;
 
 bool is_on_same_file_system(const std::string& a, const std::string& b) {
@@ -43,9 +46,9 @@ bool image_store::has_intact(const std::string& hash) const {
   return store_.has(hash) && !damaged_.contains(hash);
 }
 
-/// A reflink must stay instant. So must a copy of a thin image, whose SHA-256 takes minutes because
-/// it includes every hole. Neither holds once the file has failed a check.
-bool image_store::is_checked_afterwards(const vm::disk_base& disk) const {
+/// A reflink is instant. So is a copy of a thin image, whose SHA-256 takes minutes because it
+/// includes every hole.
+bool image_store::is_check_costly(const vm::disk_base& disk) const {
   if (disk.format == "qcow2" || disk.rollback != 0 || disk.has_former) return false;
   const auto path = store_.path_of(disk.hash);
   const auto made = vm::path_of_created_disk(settings_.data_dir, disk.disk);
@@ -59,7 +62,8 @@ bool image_store::is_checked_afterwards(const vm::disk_base& disk) const {
 }
 
 /// Returns true if the file is intact, or has no checksum. `clones` are the UUIDs of the disks that
-/// have already been made from it. Errors: unavailable if `progress` cancels.
+/// have already been made from it. Errors: unavailable if `progress` cancels, and those that say
+/// nothing about the file.
 tl::expected<bool, error> image_store::check_file(const std::string& hash,
                                                   const std::set<std::string>& clones,
                                                   const progress_fn& progress) {
@@ -73,11 +77,12 @@ tl::expected<bool, error> image_store::check_file(const std::string& hash,
   }
   if (file.checksum.empty() || !store_.has(hash)) return true;
   const auto found = hash_file(store_.path_of(hash), progress, file.kind);
-  if (!found && !progress(0)) return tl::unexpected(found.error());
+  if (!found && !is_data_error(found.error().system_code)) return tl::unexpected(found.error());
   if (found != file.checksum) {
     note_damage(hash, found ? "it has the wrong checksum" : found.error().message, clones);
     return false;
   }
+  verified_.mark_verified(hash);
   const std::scoped_lock lock{mutex_};
   was_intact_[hash] = true;
   return true;
@@ -178,21 +183,25 @@ void image_store::check_loop() {
       const std::scoped_lock held{mutex_};
       return !stopping_ && (check || known_files_.contains(hash));
     };
-    if (check)
-      (void)check_file(hash, check.mapped(), paced);
-    else
-      compute_checksum(hash, paced);
+    const bool is_done =
+        check ? check_file(hash, check.mapped(), paced).has_value() : compute_checksum(hash, paced);
     lock.lock();
+    if (is_done) continue;
+    if (check) pending_checks_[hash].insert(check.mapped().begin(), check.mapped().end());
+    changed_.wait_for(lock, check_retry_interval, [this] { return stopping_.load(); });
   }
 }
 
-void image_store::compute_checksum(const std::string& hash, const progress_fn& progress) {
+/// Returns false if it has to be tried again.
+bool image_store::compute_checksum(const std::string& hash, const progress_fn& progress) {
   const auto found = hash_file(store_.path_of(hash), progress, digest_kind::sparse);
+  if (!found && !is_data_error(found.error().system_code)) return !progress(0);
   {
     const std::scoped_lock lock{mutex_};
     checksums_[hash] = found.value_or("");
   }
-  if (!found && progress(0)) note_damage(hash, found.error().message, {});
+  if (!found) note_damage(hash, found.error().message, {});
+  return true;
 }
 
 /// Repeats each report until the cluster has recorded it.

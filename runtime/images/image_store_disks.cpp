@@ -101,12 +101,17 @@ void image_store::disk_loop() {
       is_interrupted = is_interrupted || o->is_cancelled;
       return !is_interrupted && !stopping_;
     };
-    if (!is_interrupted && !check_bases(*o, is_wanted)) is_interrupted = true;
+    std::set<std::string> unchecked;
+    for (const auto& disk : o->disks)
+      if (!has_checksum(disk.hash)) unchecked.insert(disk.hash);
     checked done;
+    if (!is_interrupted)
+      done =
+          check_bases(*o, is_wanted).map([&](bool are_intact) { is_interrupted |= !are_intact; });
     for (const auto& disk : o->disks) {
       if (!done || is_interrupted || !is_disk(disk)) continue;
       done = make_disk(disk, is_wanted);
-      if (done && is_checked_afterwards(disk)) check_later(disk.hash, disk.disk);
+      if (done && unchecked.contains(disk.hash)) check_later(disk.hash, disk.disk);
     }
     lock.lock();
     if (is_interrupted) {  // the request starts over, unless it is still cancelled
@@ -126,13 +131,23 @@ void image_store::disk_loop() {
   }
 }
 
-/// Returns false if the request has to wait for an intact file, or is no longer wanted.
-bool image_store::check_bases(const disk_request& o, const std::function<bool()>& is_wanted) {
-  return std::ranges::all_of(o.disks, [&](const vm::disk_base& disk) {
-    return !is_disk(disk) || is_checked_afterwards(disk) ||
-           size_of(store_.unpacked_path_of(disk.hash)) != 0 ||
-           check_file(disk.hash, {}, [&](std::uint64_t) { return is_wanted(); }).value_or(false);
-  });
+bool image_store::has_checksum(const std::string& hash) const {
+  const std::scoped_lock lock{mutex_};
+  return known_files_.contains(hash) && !known_files_.at(hash).checksum.empty();
+}
+
+/// Returns false if the request has to wait for an intact file. Errors: those of check_file().
+tl::expected<bool, error> image_store::check_bases(const disk_request& o,
+                                                   const std::function<bool()>& is_wanted) {
+  for (const auto& disk : o.disks) {
+    if (!is_disk(disk) || (is_check_costly(disk) && verified_.is_verified(disk.hash)) ||
+        size_of(store_.unpacked_path_of(disk.hash)) != 0)
+      continue;
+    if (auto is_intact = check_file(disk.hash, {}, [&](std::uint64_t) { return is_wanted(); });
+        is_intact != true)
+      return is_intact;
+  }
+  return true;
 }
 
 checked image_store::make_disk(const vm::disk_base& disk,

@@ -35,6 +35,11 @@ void verified_files::mark_verified(const std::string& hash) {
   if (const auto metadata = stamp_of(hash)) remember(hash, *metadata);
 }
 
+bool verified_files::is_verified(const std::string& hash) {
+  const auto metadata = stamp_of(hash);
+  return metadata && is_verified(hash, *metadata);
+}
+
 bool verified_files::claim_recheck(const std::string& hash) {
   const std::scoped_lock lock{mutex_};
   const auto now = clock::now();
@@ -46,8 +51,7 @@ bool verified_files::claim_recheck(const std::string& hash) {
 
 verified_files::verdict verified_files::check(const std::string& hash,
                                               const progress_fn& progress) {
-  if (const auto metadata = stamp_of(hash); metadata && is_verified(hash, *metadata))
-    return verdict::intact;
+  if (is_verified(hash)) return verdict::intact;
   const std::scoped_lock lock{read_mutex_};
   const auto metadata = stamp_of(hash);
   if (!metadata) return verdict::missing;

@@ -1,7 +1,8 @@
 // Remembers which stored files are known to match their hashes. A corrupt byte in a disk image
 // damages one guest file, but a corrupt byte in a saved memory may be executed, so memory files are
 // verified before use. Hashing takes longer than a warm start, so the result is cached until the
-// file's metadata changes. It also expires after an hour, to catch silent corruption.
+// file's metadata changes. It also expires after an hour, to catch silent corruption. The same
+// holds for a disk image whose clones share its blocks.
 #pragma once
 
 #include <chrono>
@@ -22,8 +23,9 @@ class verified_files {
 
   explicit verified_files(const store& files) : files_(files) {}
 
-  /// Marks a file as verified, because it was hashed just before it was stored.
+  /// Marks a file as verified, because it was hashed a moment ago.
   void mark_verified(const std::string& hash);
+  [[nodiscard]] bool is_verified(const std::string& hash);
   /// Verifies the file unless the cached result is valid. Only one file is read at a time. A
   /// damaged file is deleted. An unreadable file is kept and reported as `missing`, as is a check
   /// that `progress` cancels.

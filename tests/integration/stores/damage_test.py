@@ -111,17 +111,17 @@ class Snapshots(Damage):
         self.assert_content(first, self.model, "the first copy")
 
     @full
-    def test_a_reflink_clone_is_checked_afterwards(self):
+    def test_a_reflink_clone_waits_for_an_intact_copy(self):
         self.start_on("xfs", 2, 4)
         self.nodes.ok("snapshot", "create", "web@good")
         first, second = self.snapshot_files("web@good")
         self.wait_for_checksum()
         damage(second)
-        self.clone("intact", self.node_of(first))
-        self.clone("damaged", self.node_of(second))
-        self.wait_until_intact(second, first)
-        eventually("the clone has an event", lambda: self.events("vm.disk_damaged"))
-        self.assertEqual([e["name"] for e in self.events("vm.disk_damaged")], ["damaged"])
+        self.clone("clone", self.node_of(second))
+        self.nodes.ok("wait", "vm", "clone", timeout=TIMEOUT)
+        self.assert_content(self.replica_files("clone")[0], self.model, "the clone")
+        events = eventually("the damage has an event", lambda: self.events("image.damaged"))
+        self.assertEqual([event["node"] for event in events], [self.node_of(second)])
         self.assert_content(second, self.model, "the second copy")
 
 

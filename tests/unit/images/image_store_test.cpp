@@ -1,6 +1,7 @@
 // Tests one node's image store: which files it keeps or deletes, its jobs, and creating disks from
 // images.
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -398,6 +399,31 @@ TEST_F(one_node, a_file_is_not_used_before_its_checksum_is_known) {
   refresh(hash);
   while (!has_ended()) continue;
   EXPECT_NE(result.get().message.find("is damaged"), std::string::npos);
+}
+
+TEST_F(one_node, a_file_that_cannot_be_opened_is_not_damaged) {
+  start(std::chrono::seconds{60});
+  const auto hash = put("a disk");
+  refresh(hash);
+  const auto make_disk = [&] {
+    std::promise<error> made;
+    node_store->make_disks({{.disk = "D", .hash = hash, .format = "raw", .bytes = 4096}},
+                           [&](const vm::disk_progress& updates) {
+                             if (updates.ended) made.set_value(updates.failure);
+                           });
+    auto result = made.get_future();
+    while (result.wait_for(std::chrono::milliseconds{100}) != std::future_status::ready)
+      node_store->tick();
+    return result.get();
+  };
+  rlimit before{};
+  ::getrlimit(RLIMIT_NOFILE, &before);
+  const rlimit none{0, before.rlim_max};
+  ::setrlimit(RLIMIT_NOFILE, &none);
+  const auto failure = make_disk();
+  ::setrlimit(RLIMIT_NOFILE, &before);
+  EXPECT_EQ(failure.system_code, EMFILE) << failure.message;
+  EXPECT_EQ(make_disk().code, errc::ok);
 }
 
 TEST_F(one_node, a_cancelled_request_for_a_disk_is_dropped) {
