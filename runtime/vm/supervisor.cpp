@@ -24,6 +24,7 @@
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/guest/screen_budget.hpp"
+#include "runtime/vm/host/second_fence.hpp"
 #include "runtime/vm/vm_entry.hpp"
 
 namespace blixard::vm {
@@ -50,7 +51,10 @@ class supervisor::impl final : public vm_environment {
   explicit impl(supervisor_options o) : options_(std::move(o)), store_(absolute(options_)) {
     if (options_.guard_argv.empty()) options_.guard_argv = {"/proc/self/exe", "guard"};
   }
-  ~impl() override { stop(); }
+  ~impl() override {
+    stop();
+    entries_.clear();  // start() may have adopted some before it failed
+  }
 
   tl::expected<void, error> start(cluster_id cluster);
   void stop();
@@ -86,6 +90,7 @@ class supervisor::impl final : public vm_environment {
   void make_disks(std::uint64_t vm, std::vector<disk_base> disks) override;
   void later(std::uint64_t vm, std::function<void()> work) override;
   bool lease_is_valid() override;
+  second_fence* fence() override { return open_lease() ? &*fence_ : nullptr; }
   const supervisor_options& options() const override { return options_; }
   vm_store& store() override { return store_; }
   cluster_id cluster() const override { return cluster_; }
@@ -98,6 +103,7 @@ class supervisor::impl final : public vm_environment {
   void on_time(std::uint64_t now_ms);
   void sweep();
   void check_stale_vms();
+  [[nodiscard]] bool open_lease();
   [[nodiscard]] int wait_ms(std::uint64_t now_ms) const;
   tl::expected<void, error> adopt_all();
   /// Makes data_dir absolute, because guards and QEMU have other working directories.
@@ -113,7 +119,8 @@ class supervisor::impl final : public vm_environment {
   std::thread thread_;
   std::map<std::uint64_t, std::thread> claims_;  // by VM; loop thread only
   std::atomic<bool> stopping_{false};            // set by stop(), read by the loop after a wake-up
-  std::optional<lease_page> lease_;
+  std::shared_ptr<const lease_page> lease_;
+  std::optional<second_fence> fence_;                           // exists together with `lease_`
   screen_budget screens_;                                       // shared by all entries
   std::map<std::uint64_t, std::unique_ptr<vm_entry>> entries_;  // loop thread only
   std::map<std::uint64_t, std::uint32_t> priorities_;           // by VM, from the desired state
@@ -180,6 +187,8 @@ void supervisor::impl::stop() {
   for (auto& [vm, claim] : claims_) claim.join();
   claims_.clear();
   entries_.clear();
+  fence_.reset();
+  lease_.reset();
   store_.stop();
 }
 
@@ -419,14 +428,17 @@ void supervisor::impl::make_disks(std::uint64_t vm, std::vector<disk_base> disks
   notify({.ended = true, .failure = make_error(errc::unsupported, "this node has no images")});
 }
 
+bool supervisor::impl::open_lease() {
+  if (lease_ || !options_.use_lease) return lease_ != nullptr;
+  auto page = lease_page::open_readonly(options_.data_dir + "/lease");
+  if (!page) return false;
+  lease_ = std::make_shared<const lease_page>(std::move(*page));
+  fence_.emplace(lease_);
+  return true;
+}
+
 bool supervisor::impl::lease_is_valid() {
-  if (!options_.use_lease) return true;
-  if (!lease_) {
-    auto page = lease_page::open_readonly(options_.data_dir + "/lease");
-    if (!page) return false;
-    lease_.emplace(std::move(*page));
-  }
-  return lease_->valid_at(boottime_ns());
+  return !options_.use_lease || (open_lease() && lease_->valid_at(boottime_ns()));
 }
 
 void supervisor::impl::count(counter which) {

@@ -2,6 +2,7 @@
 
 #include <poll.h>
 #include <pthread.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <future>
@@ -21,7 +22,7 @@ fence::fence(pid_t vm, const vm_cgroup& group, std::shared_ptr<const lease_page>
       group_(group),
       timer_(std::move(timer)),
       lease_(std::move(lease)),
-      freezer_(group.path()) {
+      freezer_(::getpid(), group.path()) {
   // The thread's first check allocates its heap, which must exist when the guard locks its memory.
   std::promise<void> has_begun;
   const auto begun = has_begun.get_future();

@@ -28,13 +28,28 @@ bool wait_for(Done&& done) {
   return true;
 }
 
-bool is_any_thread_runnable() {
-  return std::ranges::any_of(descendants_of(::getpid()), [](const descendant& process) {
+bool is_any_thread_runnable(pid_t guard) {
+  return std::ranges::any_of(descendants_of(guard), [](const descendant& process) {
     return std::ranges::any_of(awake_threads_of(process.pid), &awake_thread::is_runnable);
   });
 }
 
 }  // namespace
+
+bool freezer::is_frozen() const {
+  if (!cgroup_.empty() && read_file(cgroup_ + "/cgroup.freeze", 1) == "1") return true;
+  return std::ranges::all_of(descendants_of(guard_), &descendant::is_stopped_or_frozen);
+}
+
+void freezer::request() {
+  if (cgroup_.empty() || !write_control(cgroup_ + "/cgroup.freeze", "1")) (void)stop_all();
+}
+
+void freezer::take_over() {
+  by_cgroup_ = !cgroup_.empty();
+  for (const auto& p : descendants_of(guard_))
+    if (p.is_stopped_or_frozen) stopped_[p.pid] = p.start_time;
+}
 
 bool freezer::freeze() {
   by_cgroup_ = freeze_cgroup();
@@ -57,7 +72,7 @@ bool freezer::freeze_cgroup() const {
     const auto events = read_file(cgroup_ + "/cgroup.events", 256);
     // The kernel never reports a group as frozen that contains a thread of KVM or vhost. But a
     // thread that has slept since the request cannot return to user space before the thaw.
-    return events && (events->find("frozen 1") != std::string::npos || !is_any_thread_runnable());
+    return events && (events->contains("frozen 1") || !is_any_thread_runnable(guard_));
   });
   if (!frozen) write_control(cgroup_ + "/cgroup.freeze", "0");
   return frozen;
@@ -67,7 +82,7 @@ bool freezer::freeze_cgroup() const {
 /// means that none can have forked during the scan.
 bool freezer::stop_all() {
   bool all = true;
-  for (const auto& p : descendants_of(::getpid())) {
+  for (const auto& p : descendants_of(guard_)) {
     if (p.is_stopped_or_frozen) continue;
     // Signal each thread separately. A signal to the process may go to a thread that is blocked on
     // I/O.

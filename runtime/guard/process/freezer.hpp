@@ -24,16 +24,24 @@ class freezer {
   static constexpr std::uint64_t freeze_within_ms = 500;
 
   /// `cgroup` is the directory of the VM's cgroup, or empty if it has none.
-  explicit freezer(std::string cgroup = {}) : cgroup_(std::move(cgroup)) {}
+  freezer(pid_t guard, std::string cgroup) : guard_(guard), cgroup_(std::move(cgroup)) {}
 
+  /// Returns true if any process has frozen the VM. For a cgroup the request counts, because the
+  /// kernel never reports one as frozen that contains a thread of KVM or vhost.
+  [[nodiscard]] bool is_frozen() const;
+  /// Begins to freeze the VM, without waiting. freeze() must follow.
+  void request();
   /// Blocks until the VM is frozen. Returns false if some process may still be running.
   [[nodiscard]] bool freeze();
   void thaw();
+  /// Makes thaw() undo a freeze by another process.
+  void take_over();
 
  private:
   [[nodiscard]] bool freeze_cgroup() const;
   [[nodiscard]] bool stop_all();
 
+  pid_t guard_;
   std::string cgroup_;
   bool by_cgroup_ = false;
   std::map<pid_t, std::uint64_t> stopped_;  // processes stopped by us, with their start times

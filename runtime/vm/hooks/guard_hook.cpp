@@ -14,6 +14,7 @@
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/replication/entries.hpp"
 #include "runtime/guard/process/child.hpp"
 #include "runtime/guard/shared/disk_replicas.hpp"
@@ -43,6 +44,10 @@ bool has_ended(const unique_fd& process) {
 void guard_hook::adopt() {
   // The previous supervisor may not have forwarded the guard's proposal.
   if (!vm_.state.proposal.empty()) proposal_ms_ = vm_.now_ms;
+  // A stopped guard does not answer, so its last state.json has to identify it.
+  const bool is_frozen = ::access(vm_.path(name_of::fenced).c_str(), F_OK) == 0;
+  vm_.state.frozen = vm_.state.frozen || is_frozen;
+  arm_fence(vm_.state, is_frozen);
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (control) return watch_control(std::move(*control));
   vm_.log().warn("its guard is gone, killing its remaining processes");
@@ -53,6 +58,7 @@ tl::expected<void, error> guard_hook::start(unique_fd lock,
                                             const std::vector<unique_fd>& disk_locks) {
   if (auto written = write_file(vm_.path(name_of::spec), encode(vm_.plan), false); !written)
     return written;
+  ::unlink(vm_.path(name_of::fenced).c_str());
   // Listen before the guard exists, so that any later connection attempt reaches the guard.
   auto listener = listen_unix(vm_.directory, name_of::socket);
   if (!listener) return tl::unexpected(listener.error());
@@ -69,6 +75,9 @@ tl::expected<void, error> guard_hook::start(unique_fd lock,
   (void)BLIXARD_FAULT("vm.after_start");
   pid_ = *pid;
   is_child_ = true;
+  arm_fence({.guard_pid = static_cast<std::uint64_t>(pid_),
+             .guard_start = process_start_time(pid_).value_or(0)},
+            false);
   // The guard is an unreaped child of this process, so its pid cannot have been reused.
   process_ = unique_fd{static_cast<int>(::syscall(SYS_pidfd_open, *pid, 0))};
   vm_.environment.watch(vm_.id, fd_role::guard, process_.get());
@@ -155,6 +164,8 @@ void guard_hook::receive() {
 void guard_hook::apply_state(const guard_state& state) {
   const auto before = std::exchange(vm_.state, state);
   if (state.proposal != before.proposal) forward_proposal();
+  if (state.guard_start != before.guard_start || state.cgroup != before.cgroup)
+    arm_fence(state, false);
   if (!process_ && pid_ == 0) {
     // For an adopted VM, this message is the first reliable source of the guard's pid.
     pid_ = static_cast<pid_t>(state.guard_pid);
@@ -167,6 +178,44 @@ void guard_hook::apply_state(const guard_state& state) {
   if (!runs && state.phase != guard_phase::paused) return;
   vm_.lifecycle_state.started(vm_.now_ms);
   runs ? vm_.lifecycle_state.resumed(vm_.now_ms) : vm_.lifecycle_state.paused(vm_.now_ms);
+}
+
+void guard_hook::arm_fence(const guard_state& processes, bool is_frozen) {
+  if (!fence_ && processes.guard_pid != 0)
+    if (auto* const fence = vm_.environment.fence())
+      fence_ = std::make_shared<second_fence*>(fence);
+  if (!fence_) return;
+  const auto notify = [this, run = std::weak_ptr{fence_}](second_fence::action done) {
+    vm_.environment.later(vm_.id, [this, run, done] {
+      if (!run.expired()) on_fence(done);
+    });
+  };
+  (*fence_)->watch(vm_.id, {static_cast<pid_t>(processes.guard_pid), processes.guard_start,
+                            processes.cgroup, is_frozen, notify});
+}
+
+void guard_hook::disarm_fence() {
+  if (const auto fence = std::exchange(fence_, nullptr)) (*fence)->forget(vm_.id);
+}
+
+/// Reports the freeze as the guard would have, which suspends the VM's timeouts and health checks.
+void guard_hook::on_fence(second_fence::action done) {
+  if (done == second_fence::action::kills) {
+    vm_.environment.count(vm_environment::counter::lease_kill);
+    return vm_.log().warn("killed by the node: the lease has expired, and it cannot be frozen");
+  }
+  auto state = vm_.state;
+  state.frozen = done == second_fence::action::froze;
+  if (state.frozen) {
+    vm_.log().warn("frozen by the node: the lease has expired, and its guard does not react");
+    (void)write_file(vm_.path(name_of::fenced), {}, false);  // for the next node process
+    state.frozen_since_ms = unix_time_ms();
+  } else {
+    vm_.log().info("thawed by the node, which has its lease again");
+    ::unlink(vm_.path(name_of::fenced).c_str());
+    state.frozen_for_ms = unix_time_ms() - state.frozen_since_ms;
+  }
+  if (is_present() && kills_ == 0) apply_state(state);
 }
 
 /// Forwards the guard's proposal to the cluster. A proposal can be lost, so it is repeated until
@@ -207,6 +256,7 @@ void guard_hook::finish_after_exit() {
     conclude_ms_ = vm_.now_ms + std::max(conclude_retry_ms, waited / 10);
     return;
   }
+  disarm_fence();
   conclude_ms_.reset();
   proposal_ms_.reset();
   process_.reset();

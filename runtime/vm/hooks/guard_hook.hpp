@@ -1,11 +1,12 @@
 // The connection to a VM's guard. This hook starts or adopts the guard, receives its state, sends
 // it commands and detects its exit. The VM counts as exited only once its lock is free, because
-// then none of its processes remain.
+// then none of its processes remain. The hook also gives the guard's VM to the second fence.
 #pragma once
 
 #include <sys/types.h>
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -13,12 +14,16 @@
 
 #include "runtime/guard/shared/commands.hpp"
 #include "runtime/vm/hooks/hook.hpp"
+#include "runtime/vm/host/second_fence.hpp"
 
 namespace blixard::vm {
 
 class guard_hook final : public vm_hook {
  public:
   using vm_hook::vm_hook;
+  ~guard_hook() override { disarm_fence(); }
+  guard_hook(const guard_hook&) = delete;
+  guard_hook& operator=(const guard_hook&) = delete;
 
   /// Connects to a guard that an earlier supervisor started.
   void adopt();
@@ -50,6 +55,9 @@ class guard_hook final : public vm_hook {
   void watch_control(unique_fd control);
   void receive();
   void apply_state(const guard_state& state);
+  void arm_fence(const guard_state& processes, bool is_frozen);
+  void disarm_fence();
+  void on_fence(second_fence::action done);
   void forward_proposal();
   void reap();
   void on_guard_exit();
@@ -60,6 +68,8 @@ class guard_hook final : public vm_hook {
   bool is_child_ = false;  // if so, this process must reap the guard
   unique_fd process_;      // pidfd
   unique_fd control_;
+  /// Set while the fence watches this run. Its late notifications about an earlier run are ignored.
+  std::shared_ptr<second_fence*> fence_;
   std::string input_;                         // an incomplete line from the guard
   std::string sent_decision_;                 // the decision last sent to this guard
   std::uint32_t kills_ = 0;                   // calls of kill() during this run

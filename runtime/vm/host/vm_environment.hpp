@@ -12,6 +12,8 @@
 
 namespace blixard::vm {
 
+class second_fence;
+
 /// Identifies which of a VM's file descriptors an event belongs to.
 enum class fd_role : std::uint8_t {
   control = 1,
@@ -41,6 +43,8 @@ class vm_environment {
   /// Thread-safe.
   virtual void later(std::uint64_t vm, std::function<void()> work) = 0;
   [[nodiscard]] virtual bool lease_is_valid() = 0;
+  /// Returns null if the node uses no lease, or has no lease page yet.
+  [[nodiscard]] virtual second_fence* fence() = 0;
   [[nodiscard]] virtual const supervisor_options& options() const = 0;
   [[nodiscard]] virtual vm_store& store() = 0;
   [[nodiscard]] virtual cluster_id cluster() const = 0;

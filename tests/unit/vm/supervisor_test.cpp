@@ -420,6 +420,45 @@ TEST_F(vm_supervisor, a_vm_is_frozen_when_the_lease_expires_and_resumes_with_the
   EXPECT_EQ(supervisor_->stats().crashes, 0U);
 }
 
+TEST_F(vm_supervisor, the_node_freezes_and_thaws_a_vm_whose_guard_is_stopped_even_across_restarts) {
+  auto lease = lease_page::open(dir_ / "lease");
+  ASSERT_TRUE(lease);
+  const auto vm = shell_vm(1, forever);
+  const auto pid = run_with_short_lease(*lease, vm);
+  ASSERT_TRUE(eventually([&] { return state_on_disk(1).pid == pid; }));
+  const auto guard = static_cast<pid_t>(state_on_disk(1).guard_pid);
+  const auto restart_node = [&] {
+    supervisor_.reset();
+    begin(options(true));
+  };
+  const auto is_recorded = [&] { return std::filesystem::exists(dir_ / "vms/1/fenced"); };
+  lease->extend(1, boottime_ns() + 2'000'000'000U);
+  ::kill(guard, SIGSTOP);
+  for (const bool restarts : {false, true}) {
+    if (restarts) restart_node();
+    EXPECT_TRUE(eventually([&] { return is_paused(pid) && is_recorded(); }));
+    EXPECT_GE(boottime_ns(), lease->current().deadline_ns) << "frozen before the lease expired";
+    if (restarts) restart_node();
+    EXPECT_TRUE(is_paused(pid));
+    lease->extend(1, boottime_ns() + (restarts ? 3600 : 2) * 1'000'000'000UL);
+    EXPECT_TRUE(eventually([&] { return !is_recorded(); }));
+  }
+  EXPECT_FALSE(is_paused(pid));
+  ::kill(guard, SIGCONT);
+  EXPECT_EQ(run(vm), pid);
+  EXPECT_EQ(supervisor_->stats().lease_kills, 0U);
+}
+
+TEST_F(vm_supervisor, the_node_leaves_a_vm_to_the_guard_that_has_frozen_it) {
+  auto lease = lease_page::open(dir_ / "lease");
+  ASSERT_TRUE(lease);
+  const auto pid = run_with_short_lease(*lease, shell_vm(1, forever));
+  const auto after_fence = lease->current().deadline_ns + 2 * second_fence::delay_ns;
+  ASSERT_TRUE(eventually([&] { return is_paused(pid) && boottime_ns() > after_fence; }));
+  EXPECT_FALSE(std::filesystem::exists(dir_ / "vms/1/fenced"));
+  EXPECT_TRUE(is_alive(pid));
+}
+
 TEST_F(vm_supervisor, a_vm_on_a_removed_node_is_killed_and_not_counted_as_a_crash) {
   auto lease = lease_page::open(dir_ / "lease");
   ASSERT_TRUE(lease);

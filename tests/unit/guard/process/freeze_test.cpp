@@ -52,7 +52,7 @@ TEST(freezer, stops_all_descendants_even_without_a_cgroup) {
     return std::ranges::count(descendants_of(::getpid()), true, &descendant::is_stopped_or_frozen);
   };
   ASSERT_TRUE(eventually([&] { return stopped_count() == 1; }));
-  freezer f;
+  freezer f{::getpid(), {}};
   ASSERT_TRUE(f.freeze());
   EXPECT_EQ(stopped_count(), 3);
   f.thaw();
@@ -71,7 +71,7 @@ TEST(freezer, a_process_blocked_in_the_kernel_counts_as_stopped_and_stops_when_i
     return std::ranges::any_of(awake_threads_of(blocked), &awake_thread::is_in_kernel) &&
            children_of(blocked).size() == 1;
   }));
-  freezer f;
+  freezer f{::getpid(), {}};
   EXPECT_TRUE(f.freeze());
   for (const pid_t child : children_of(blocked)) ::kill(child, SIGKILL);
   EXPECT_TRUE(eventually([&] { return awake_threads_of(blocked).empty(); }));

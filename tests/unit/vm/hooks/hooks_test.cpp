@@ -42,6 +42,7 @@ class fake_environment final : public vm_environment {
   }
   void later(std::uint64_t /*vm*/, std::function<void()> work) override { work(); }
   bool lease_is_valid() override { return true; }
+  second_fence* fence() override { return nullptr; }
   const supervisor_options& options() const override { return settings; }
   vm_store& store() override { return store_; }
   cluster_id cluster() const override { return cluster_id{1}; }
