@@ -6,6 +6,7 @@
 #include "actors/frames.hpp"
 #include "actors/host/remote_console.hpp"
 #include "actors/watchdog.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/vm_incoming.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -213,6 +214,9 @@ void vm_manager::observe(const vm_observed& o) {
   const vm_id id{o.report->vm()};
   update_metrics(o.report);
   unacknowledged_[id] = o.report;
+  early_reports_.erase(id);
+  if (o.report->has_files() && info_.level.load(std::memory_order_relaxed) < process_files_level)
+    early_reports_[id] = o.report;
   report();
 }
 
@@ -416,6 +420,8 @@ void vm_manager::tick() {
   if (const auto now = info_.detours.load(); std::exchange(detours_, now) != now)
     update_nodes(nodes_, resync_bandwidth_);
   send_lease_terms();
+  if (info_.level.load(std::memory_order_relaxed) >= process_files_level)
+    unacknowledged_.merge(std::exchange(early_reports_, {}));
   report();
   report_files();
   if (const auto command = pools_.tick(terms_.incarnation, net::monotonic_ns()))

@@ -73,6 +73,8 @@ class vm_manager final : public vm_actor::base {
                          // nodes
   std::shared_ptr<const state::inventory> nodes_;  // null until the first update
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> unacknowledged_;
+  /// The last reports of processes with files, to be repeated at process_files_level.
+  std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> early_reports_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> in_flight_;
   consensus::proposal_throttle throttle_;  // limits this node's reports about its VMs
   /// 0 if there is none. The router answers by the request's deadline at the latest.

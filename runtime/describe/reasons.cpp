@@ -260,7 +260,9 @@ std::string placement_sentence(const text_context& v, const reason& why, const s
       return "migrated from " + node + " to " + v.node(number_of(why, 1));
     case reason::STAYS:
       return "stays on " + node +
-             " because the other replicas of its disk are missing some of its writes";
+             (why.n_size() > 1
+                  ? " because its working directory has files"
+                  : " because the other replicas of its disk are missing some of its writes");
     case reason::GOES_ON_AS_IT_WAS:
       return "no node has capacity for its new settings: it keeps the previous ones";
     case reason::WOULD_NEED:

@@ -2,6 +2,7 @@
 
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/inotify.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -9,6 +10,7 @@
 #include <atomic>
 #include <charconv>
 #include <chrono>
+#include <cstring>
 #include <filesystem>
 #include <map>
 #include <mutex>
@@ -33,6 +35,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::uint64_t wake_tag = 0;
+constexpr auto directories_tag = static_cast<std::uint64_t>(fd_role::directory);  // of no VM
 constexpr std::uint64_t lease_poll_ms = 100;  // only while a VM waits for the lease
 constexpr unsigned role_bits = 3;
 
@@ -82,6 +85,7 @@ class supervisor::impl final : public vm_environment {
 
   // vm_environment
   void watch(std::uint64_t vm, fd_role role, int fd) override;
+  bool watch_directory(std::uint64_t vm, const std::string& path) override;
   void report(const pb::VmReport_One& report) override;
   void propose(std::uint64_t vm, const replication::proposal& w) override {
     if (options_.on_proposal) options_.on_proposal(vm_id{vm}, w);
@@ -100,6 +104,7 @@ class supervisor::impl final : public vm_environment {
   void run();
   void take_posted(std::uint64_t now_ms);
   void dispatch(std::uint64_t tag, std::uint64_t now_ms);
+  void take_directory_events(std::uint64_t now_ms);
   void on_time(std::uint64_t now_ms);
   void sweep();
   void check_stale_vms();
@@ -116,6 +121,8 @@ class supervisor::impl final : public vm_environment {
   cluster_id cluster_;
   unique_fd epoll_;
   unique_fd wake_;
+  unique_fd directories_;                 // inotify; opened for the first process VM
+  std::map<int, std::uint64_t> watches_;  // the VM of each of its watches
   std::thread thread_;
   std::map<std::uint64_t, std::thread> claims_;  // by VM; loop thread only
   std::atomic<bool> stopping_{false};            // set by stop(), read by the loop after a wake-up
@@ -232,6 +239,7 @@ void supervisor::impl::dispatch(std::uint64_t tag, std::uint64_t now_ms) {
     take_posted(now_ms);
     return;
   }
+  if (tag == directories_tag) return take_directory_events(now_ms);
   const auto found = entries_.find(tag >> role_bits);
   if (found != entries_.end())
     found->second->on_event(static_cast<fd_role>(tag & ((1U << role_bits) - 1)), now_ms);
@@ -388,6 +396,30 @@ void supervisor::impl::watch(std::uint64_t vm, fd_role role, int fd) {
   event.data.u64 = vm << role_bits | static_cast<std::uint64_t>(role);
   if (::epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, fd, &event) != 0)
     options_.log.warn(system_error("epoll_ctl").message);
+}
+
+bool supervisor::impl::watch_directory(std::uint64_t vm, const std::string& path) {
+  if (!directories_) {
+    directories_ = unique_fd{::inotify_init1(IN_CLOEXEC | IN_NONBLOCK)};
+    if (!directories_) return false;
+    watch(0, fd_role::directory, directories_.get());
+  }
+  const int id = ::inotify_add_watch(directories_.get(), path.c_str(),
+                                     IN_CREATE | IN_DELETE | IN_MOVE | IN_ONESHOT);
+  if (id >= 0) watches_[id] = vm;
+  return id >= 0;
+}
+
+/// Each watch fires once, so the kernel's queue cannot overflow.
+void supervisor::impl::take_directory_events(std::uint64_t now_ms) {
+  std::array<char, 4096> events{};
+  const ssize_t size = ::read(directories_.get(), events.data(), events.size());
+  inotify_event event{};
+  for (std::size_t at = 0; std::cmp_less(at, size); at += sizeof event + event.len) {
+    std::memcpy(&event, &events[at], sizeof event);
+    if (const auto fired = watches_.extract(event.wd))
+      dispatch(fired.mapped() << role_bits | directories_tag, now_ms);
+  }
 }
 
 void supervisor::impl::report(const pb::VmReport_One& report) {

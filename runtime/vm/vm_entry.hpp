@@ -151,7 +151,9 @@ class vm_entry {
   job_hook job_{vm_};
   guest_hook guest_{vm_, make_agent_sender(), job_};
   screen_hook screen_;
-  vm_reports reports_{vm_, suspension_, job_};  // last, so that it reports the others' work
+  work_files_hook work_files_{vm_};
+  // Last, so that it reports the others' work.
+  vm_reports reports_{vm_, suspension_, job_, work_files_};
 
   std::uint64_t crashes_seen_ = 0;
   std::optional<snapshot_request> waiting_snapshot_;  // waits for a change of the disks

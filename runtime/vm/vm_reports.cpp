@@ -124,6 +124,7 @@ pb::VmReport_One vm_reports::build_report() const {
   r.set_drained_opener(vm_.state.drained_opener);
   suspension_.add_status(r);
   job_.add_status(r);
+  work_files_.add_status(r);
   if (!was_reported_running_) r.set_off_since_ms(vm_.environment.options().off_since_ms);
   if (!vm_.is_alive()) return r;
   r.set_pid(vm_.state.pid);

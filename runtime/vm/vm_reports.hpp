@@ -9,6 +9,7 @@
 #include "runtime/describe/reasons.hpp"
 #include "runtime/vm/hooks/job_hook.hpp"
 #include "runtime/vm/hooks/suspension_hook.hpp"
+#include "runtime/vm/hooks/work_files_hook.hpp"
 
 namespace blixard::vm {
 
@@ -29,8 +30,9 @@ class report_budget {
 
 class vm_reports final : public vm_hook {
  public:
-  vm_reports(vm_common& vm, const suspension_hook& suspension, const job_hook& job)
-      : vm_hook(vm), suspension_(suspension), job_(job) {}
+  vm_reports(vm_common& vm, const suspension_hook& suspension, const job_hook& job,
+             const work_files_hook& work_files)
+      : vm_hook(vm), suspension_(suspension), job_(job), work_files_(work_files) {}
 
   /// Sends a report if the VM's state has changed.
   void reconcile() override;
@@ -43,6 +45,7 @@ class vm_reports final : public vm_hook {
 
   const suspension_hook& suspension_;
   const job_hook& job_;
+  const work_files_hook& work_files_;
   std::string last_;                   // the last report, serialized
   std::uint64_t generation_ = 0;       // generation in the last report
   bool was_reported_running_ = false;  // since this node started

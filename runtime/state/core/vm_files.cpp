@@ -195,6 +195,17 @@ void record_disk_formats(pb::Vm& vm, std::string_view image_format, bool runs) {
   }
 }
 
+bool is_bound_by_work_files(const pb::Vm& vm) noexcept {
+  return vm.backend() == pb::BACKEND_PROCESS && vm.disks_size() == 1 && !has_disk(vm.spec());
+}
+
+void bind_to_work_files(pb::Vm& vm, std::string id) {
+  vm.set_backend(pb::BACKEND_PROCESS);
+  vm.add_disks()->set_id(std::move(id));
+  record_disk_location(vm);
+  record_disk_formats(vm, {}, true);
+}
+
 void leave_files(pb::Vm& vm, bool untouched) {
   adopt_disks(vm);
   record_disk_location(vm);

@@ -3,8 +3,9 @@
 // A disk binds a VM: the VM runs only on a node that has its data, unless the user gives up that
 // data. The first node that the VM is assigned to gets a replica of the disk (pb::Disk.copies), and
 // other nodes may get one later (replicas.hpp). The VM can run on any node whose replica is in
-// sync. A working directory does not bind a VM. It stays behind, and pb::Vm.traces records where,
-// so that it can be deleted with the VM.
+// sync. The working directory of a process counts as a disk without a size while it has files. Any
+// other directory stays behind, and pb::Vm.traces records where, so that it can be deleted with the
+// VM.
 //
 //   event                                  replicas    the VM runs
 //   created                                none        on any node
@@ -76,6 +77,11 @@ void record_disk_location(pb::Vm& vm);
 /// Records the disk formats from a report. A known format means that the disk has been written to.
 /// From then on no node creates the disk again: it is either in its replicas or lost.
 void record_disk_formats(pb::Vm& vm, std::string_view image_format, bool runs);
+
+/// Returns true if the VM's only disk stands for the files in its working directory.
+[[nodiscard]] bool is_bound_by_work_files(const pb::Vm& vm) noexcept;
+/// Adds that disk, on the VM's node.
+void bind_to_work_files(pb::Vm& vm, std::string id);
 
 /// Records that the node may still have a directory of the VM.
 void remember_trace(pb::Vm& vm, std::uint64_t node);

@@ -21,7 +21,8 @@ enum class fd_role : std::uint8_t {
   qmp = 3,
   agent = 4,
   probe = 5,
-  screen = 6
+  screen = 6,
+  directory = 7  // see vm_environment::watch_directory()
 };
 
 /// The locks of a VM's disk directories, in disk order. They exclude all other writers.
@@ -33,6 +34,9 @@ class vm_environment {
   /// Adds the descriptor to the event loop, for reading. Closing the descriptor removes it. The
   /// roles `agent`, `probe` and `screen` are edge-triggered and also report writability.
   virtual void watch(std::uint64_t vm, fd_role role, int fd) = 0;
+  /// Delivers one event when an entry is added to the directory or removed from it. Returns false
+  /// if it cannot be watched.
+  [[nodiscard]] virtual bool watch_directory(std::uint64_t vm, const std::string& path) = 0;
   virtual void report(const pb::VmReport_One& report) = 0;
   virtual void propose(std::uint64_t vm, const replication::proposal& w) = 0;
   /// Locks the disks in the background. The result goes to vm_entry::on_disks_claimed().

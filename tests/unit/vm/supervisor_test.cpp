@@ -459,6 +459,16 @@ TEST_F(vm_supervisor, the_node_leaves_a_vm_to_the_guard_that_has_frozen_it) {
   EXPECT_TRUE(is_alive(pid));
 }
 
+TEST_F(vm_supervisor, a_process_reports_whether_its_working_directory_has_files) {
+  begin();
+  run(shell_vm(1, forever));
+  auto seen = reports_.wait([](const auto& r) { return r.has_has_files() && !r.has_files(); });
+  ASSERT_TRUE(write_file(dir_ / "vms/1/work/accounts", "", false));
+  seen = reports_.wait([](const auto& r) { return r.has_files(); }, seen);
+  std::filesystem::remove(dir_ / "vms/1/work/accounts");
+  reports_.wait([](const auto& r) { return r.has_has_files() && !r.has_files(); }, seen);
+}
+
 TEST_F(vm_supervisor, a_vm_on_a_removed_node_is_killed_and_not_counted_as_a_crash) {
   auto lease = lease_page::open(dir_ / "lease");
   ASSERT_TRUE(lease);

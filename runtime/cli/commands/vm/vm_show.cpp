@@ -325,7 +325,9 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
       nodes += (nodes.empty() ? " on node " : ", ") + replica_text(shown_replica(c), names);
     f.add(d.name().empty() ? "disk" : "disk " + d.name(),
           uuid_text(d.id()) + (d.bytes() == 0 ? "" : ", " + format_size(d.bytes())) +
-              (d.format().empty() ? "" : ", " + d.format()) +
+              (vm.backend() == pb::BACKEND_PROCESS ? ", its working directory"
+               : d.format().empty()                ? ""
+                                                   : ", " + d.format()) +
               (d.pool().empty() ? "" : ", in pool " + d.pool()) +
               (nodes.empty() ? ", not used yet" : "," + nodes));
   }

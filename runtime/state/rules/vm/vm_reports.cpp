@@ -7,6 +7,7 @@
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"
@@ -163,6 +164,7 @@ class vm_report_applier : command_context {
   [[nodiscard]] pb::Vm after_clean_exit(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
   void note_outages(pb::Vm& vm, const pb::VmReport::One& one) const;
+  [[nodiscard]] bool apply_work_files(const pb::Vm& vm, const pb::VmReport::One& one);
   void release_target_reservation(const pb::Vm& vm);
   [[nodiscard]] pb::Vm after_cold_migration(const pb::Vm& vm, const pb::VmReport::One& one) const;
 };
@@ -313,6 +315,23 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   return out;
 }
 
+/// Binds a process to its node while it has files there, unless it is a job, whose files end with
+/// it. Returns true if the VM has changed.
+bool vm_report_applier::apply_work_files(const pb::Vm& vm, const pb::VmReport::One& one) {
+  if (level() < process_files_level || one.backend() != pb::BACKEND_PROCESS ||
+      !one.has_has_files() || vm.desired() == pb::DESIRED_DELETED)
+    return false;
+  const bool binds = one.has_files() && !is_deleted_on_exit(vm.spec());
+  if (binds ? !vm.disks().empty() : !is_bound_by_work_files(vm)) return false;
+  pb::Vm out = vm;
+  if (binds)
+    bind_to_work_files(out, derive_disk_id(applied, time_ms, "work/" + std::to_string(vm.id())));
+  else
+    out.clear_disks();
+  vms_and_nodes.put_vm(std::move(out));
+  return true;
+}
+
 /// Releases the capacity reserved on the migration target, so that the VM itself can use it.
 void vm_report_applier::release_target_reservation(const pb::Vm& vm) {
   if (!vm.has_move()) return;
@@ -332,12 +351,18 @@ pb::Vm vm_report_applier::after_cold_migration(const pb::Vm& vm,
       emit_event(out, now(), because(make_reason(reason::STOPPED), reported(one, level())));
   }
   // With replica lag, disks that were neither closed nor drained may have writes only on this node.
-  // The VM then stays, unless its owner has given up this replica.
+  // The VM then stays, unless its owner has given up this replica. So does a process that has
+  // written its first file since the migration began.
   const bool is_drained = out.drained_opener() != 0 && out.drained_opener() == vm.disks_opener();
   const bool has_disk_here = replica_on(vm, node_id{vm.node()}) != nullptr;
-  if (vm.disks_open() && !is_drained && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
+  const bool has_lagging_writes =
+      vm.disks_open() && !is_drained && vm.spec().copy_lag_seconds() != 0;
+  const bool has_work_files = level() >= process_files_level && is_bound_by_work_files(vm);
+  if (has_disk_here && (has_lagging_writes || has_work_files)) {
     out.set_generation(vm.generation() + 1);
-    emit_event(out, now(), make_reason(reason::STAYS, {vm.node()}));
+    auto why = make_reason(reason::STAYS, {vm.node()});
+    if (has_work_files) why.add_n(1);
+    emit_event(out, now(), std::move(why));
     assign_with_fitting_spec(*this, out, node_id{vm.node()}, {.resident = node_id{vm.node()}});
     if (!is_desired_running_or_paused(vm)) enter_phase(out, now(), pb::PHASE_STOPPED);
     return out;
@@ -390,6 +415,7 @@ std::string vm_report_applier::apply_one(node_id from, const pb::VmReport::One& 
     apply_arrival_report(*this, *vm, one);
     vm = vms_and_nodes.vm(id);
   }
+  if (apply_work_files(*vm, one)) vm = vms_and_nodes.vm(id);
   if (apply_warm_start_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (apply_device_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (apply_job_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);

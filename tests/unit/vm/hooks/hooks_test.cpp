@@ -43,6 +43,7 @@ class fake_environment final : public vm_environment {
   void later(std::uint64_t /*vm*/, std::function<void()> work) override { work(); }
   bool lease_is_valid() override { return true; }
   second_fence* fence() override { return nullptr; }
+  bool watch_directory(std::uint64_t /*vm*/, const std::string& /*path*/) override { return true; }
   const supervisor_options& options() const override { return settings; }
   vm_store& store() override { return store_; }
   cluster_id cluster() const override { return cluster_id{1}; }
@@ -114,7 +115,8 @@ TEST_F(hook_fixture, a_hook_receives_lifecycle_events_once_it_is_constructed) {
 
 TEST_F(hook_fixture, only_changes_are_reported_and_a_report_over_the_budget_is_delayed) {
   job_hook job{vm_};
-  vm_reports reports{vm_, suspension_, job};
+  work_files_hook files{vm_};
+  vm_reports reports{vm_, suspension_, job, files};
   reports.reconcile();
   reports.reconcile();
   ASSERT_EQ(environment_.reports.size(), 1U);
@@ -136,7 +138,8 @@ TEST_F(hook_fixture, only_changes_are_reported_and_a_report_over_the_budget_is_d
 
 TEST_F(hook_fixture, a_guest_that_is_about_to_resume_has_no_reason_that_looks_like_a_stall) {
   job_hook job{vm_};
-  vm_reports reports{vm_, suspension_, job};
+  work_files_hook files{vm_};
+  vm_reports reports{vm_, suspension_, job, files};
   const auto reported_reason = [&] {
     reports.reconcile();
     return environment_.reports.back().why().said();
