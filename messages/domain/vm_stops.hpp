@@ -30,8 +30,9 @@ inline constexpr std::string_view killed_while_stalled =
 /// to a disk that outlives it.
 [[nodiscard]] inline bool shuts_down_before_deletion(const pb::Vm& vm) {
   return vm.desired() == pb::DESIRED_DELETED && !vm.force_stop() && !is_job(vm.spec()) &&
-         std::ranges::any_of(vm.disks(),
-                             [&](const pb::Disk& d) { return vm.keep_disks() || d.leaving(); });
+         std::ranges::any_of(vm.disks(), [&](const pb::Disk& d) {
+           return vm.keep_disks() || d.leaving() || !d.image().empty();
+         });
 }
 
 }  // namespace blixard

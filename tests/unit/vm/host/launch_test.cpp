@@ -16,6 +16,15 @@ launch_context context(const temp_dir& dir) {
   return {dir.path(), dir / "lease", "", "", {backend_kind::process}};
 }
 
+TEST(launch, a_deleted_guest_shuts_down_first_if_it_writes_to_a_file_of_the_user) {
+  pb::Vm vm;
+  vm.set_desired(pb::DESIRED_DELETED);
+  vm.add_disks();
+  EXPECT_FALSE(desired_of(vm).shuts_down_first);
+  vm.add_disks()->set_image("/srv/mine.qcow2");
+  EXPECT_TRUE(desired_of(vm).shuts_down_first);
+}
+
 TEST(launch, defaults_of_the_restart_policy_are_filled_in) {
   pb::Vm vm;
   EXPECT_EQ(desired_of(vm).policy, (restart_policy{3, 5'000, 300'000}));
