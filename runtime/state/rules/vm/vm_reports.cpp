@@ -315,8 +315,8 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   return out;
 }
 
-/// Binds a process to its node while it has files there, unless it is a job, whose files end with
-/// it. Returns true if the VM has changed.
+/// Binds a process to its node while it has files there, unless they are deleted when it
+/// exits. Returns true if the VM has changed.
 bool vm_report_applier::apply_work_files(const pb::Vm& vm, const pb::VmReport::One& one) {
   if (level() < process_files_level || one.backend() != pb::BACKEND_PROCESS ||
       !one.has_has_files() || vm.desired() == pb::DESIRED_DELETED)
