@@ -19,10 +19,9 @@ constexpr int poll_interval_ms = 1;
 
 /// Polls until `done` returns true. Returns false on timeout.
 template <class Done>
-bool wait_for(Done&& done) {
-  const auto until = monotonic_ms() + freezer::freeze_within_ms;
+bool wait_for(std::uint64_t until_ms, Done&& done) {
   while (!done()) {
-    if (monotonic_ms() >= until) return false;
+    if (monotonic_ms() >= until_ms) return false;
     ::poll(nullptr, 0, poll_interval_ms);
   }
   return true;
@@ -42,7 +41,13 @@ bool freezer::is_frozen() const {
 }
 
 void freezer::request() {
-  if (cgroup_.empty() || !write_control(cgroup_ + "/cgroup.freeze", "1")) (void)stop_all();
+  by_cgroup_ = !cgroup_.empty() && write_control(cgroup_ + "/cgroup.freeze", "1");
+  if (!by_cgroup_) (void)stop_all();
+}
+
+bool freezer::await_request(std::uint64_t until_ms) {
+  // Scan twice, because the kernel's process lists can skip an entry while other processes exit.
+  return by_cgroup_ || wait_for(until_ms, [this] { return stop_all() && stop_all(); });
 }
 
 void freezer::take_over() {
@@ -53,8 +58,7 @@ void freezer::take_over() {
 
 bool freezer::freeze() {
   by_cgroup_ = freeze_cgroup();
-  // Scan twice, because the kernel's process lists can skip an entry while other processes exit.
-  return by_cgroup_ || wait_for([this] { return stop_all() && stop_all(); });
+  return await_request(monotonic_ms() + freeze_within_ms);
 }
 
 void freezer::thaw() {
@@ -68,7 +72,7 @@ void freezer::thaw() {
 
 bool freezer::freeze_cgroup() const {
   if (cgroup_.empty() || !write_control(cgroup_ + "/cgroup.freeze", "1")) return false;
-  const bool frozen = wait_for([this] {
+  const bool frozen = wait_for(monotonic_ms() + freeze_within_ms, [this] {
     const auto events = read_file(cgroup_ + "/cgroup.events", 256);
     // The kernel never reports a group as frozen that contains a thread of KVM or vhost. But a
     // thread that has slept since the request cannot return to user space before the thaw.

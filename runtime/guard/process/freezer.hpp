@@ -29,8 +29,10 @@ class freezer {
   /// Returns true if any process has frozen the VM. For a cgroup the request counts, because the
   /// kernel never reports one as frozen that contains a thread of KVM or vhost.
   [[nodiscard]] bool is_frozen() const;
-  /// Begins to freeze the VM, without waiting. freeze() must follow.
+  /// Freezes the cgroup, or else signals the processes, without waiting.
   void request();
+  /// After request(), returns true if the VM is frozen, or is by then (monotonic_ms()).
+  [[nodiscard]] bool await_request(std::uint64_t until_ms);
   /// Blocks until the VM is frozen. Returns false if some process may still be running.
   [[nodiscard]] bool freeze();
   void thaw();

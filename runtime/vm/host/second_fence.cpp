@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "messages/limits.hpp"
+#include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/guard/process/child.hpp"
 
@@ -66,16 +67,19 @@ void second_fence::freeze_all() {
   for (auto& [id, vm] : vms_) {
     const auto& guard = vm.processes;
     // If /proc cannot be read for lack of descriptors, the next check tries again.
-    if (vm.is_checked || process_start_time(guard.guard) != guard.guard_start) continue;
+    if (vm.is_checked || process_start_time(guard.guard) != guard.guard_start ||
+        descendants_of(guard.guard).empty())
+      continue;
     vm.is_checked = true;
     if (vm.own_freezer.is_frozen()) continue;
     vm.own_freezer.request();  // first for all VMs, so that none waits for a slow one
     running.push_back(&vm);
   }
+  const auto until_ms = monotonic_ms() + freezer::freeze_within_ms;
   for (auto* vm : running) {
     auto& processes = vm->processes;
     processes.is_frozen = true;
-    if (vm->own_freezer.freeze() || lease_->valid_at(boottime_ns())) {
+    if (vm->own_freezer.await_request(until_ms) || lease_->valid_at(boottime_ns())) {
       processes.notify(action::froze);
       continue;
     }
