@@ -212,7 +212,7 @@ class image_store {
   void check_later(const std::string& hash, const std::string& clone);
   void refresh_checks();
   void check_loop();
-  [[nodiscard]] bool compute_checksum(const std::string& hash, const progress_fn& progress);
+  [[nodiscard]] checked compute_checksum(const std::string& hash, const progress_fn& progress);
   void report_damage();
   // Defined in offline_disks.cpp. These run in a job's thread.
   [[nodiscard]] tl::expected<disks::vm_view, error> view_offline_disks(const pb::Vm& vm,

@@ -29,7 +29,7 @@ using namespace std::chrono_literals;
 /// Background reads leave the drive to the guests for three quarters of the time.
 constexpr auto check_slice = 50ms;
 constexpr auto check_rest = 150ms;
-constexpr auto check_retry_interval = 5s;
+constexpr auto check_retry_interval = 1min;
 constexpr auto damage_report_interval = 10s;
 
 bool is_on_same_file_system(const std::string& a, const std::string& b) {
@@ -158,17 +158,22 @@ void image_store::refresh_checks() {
 
 void image_store::check_loop() {
   const background low_priority;
+  std::set<std::string> postponed;  // files that could not be read, until `retry_at`
+  clock::time_point retry_at;
   std::unique_lock lock{mutex_};
   while (!stopping_) {
-    const auto lacks_checksum = std::ranges::find_if(known_files_, [this](const auto& one) {
-      return one.second.needs_checksum && !checksums_.contains(one.first) && store_.has(one.first);
+    if (clock::now() >= retry_at) postponed.clear();
+    const auto lacks_checksum = std::ranges::find_if(known_files_, [&](const auto& one) {
+      return one.second.needs_checksum && !checksums_.contains(one.first) &&
+             store_.has(one.first) && !postponed.contains(one.first);
     });
     std::erase_if(pending_checks_, [this](const auto& one) { return !store_.has(one.first); });
-    const auto ready = std::ranges::find_if(pending_checks_, [this](const auto& one) {
-      return known_files_.contains(one.first) && !known_files_.at(one.first).checksum.empty();
+    const auto ready = std::ranges::find_if(pending_checks_, [&](const auto& one) {
+      return known_files_.contains(one.first) && !known_files_.at(one.first).checksum.empty() &&
+             !postponed.contains(one.first);
     });
     if (ready == pending_checks_.end() && lacks_checksum == known_files_.end()) {
-      changed_.wait(lock);
+      postponed.empty() ? changed_.wait(lock) : (void)changed_.wait_until(lock, retry_at);
       continue;
     }
     const auto check = ready == pending_checks_.end() ? decltype(pending_checks_)::node_type{}
@@ -183,25 +188,28 @@ void image_store::check_loop() {
       const std::scoped_lock held{mutex_};
       return !stopping_ && (check || known_files_.contains(hash));
     };
-    const bool is_done =
-        check ? check_file(hash, check.mapped(), paced).has_value() : compute_checksum(hash, paced);
+    const auto done = check ? check_file(hash, check.mapped(), paced).map([](bool) {})
+                            : compute_checksum(hash, paced);
+    if (!done && done.error().system_code != 0)
+      settings_.log.warn("an image is checked later: " + done.error().message);
     lock.lock();
-    if (is_done) continue;
+    if (done) continue;
     if (check) pending_checks_[hash].insert(check.mapped().begin(), check.mapped().end());
-    changed_.wait_for(lock, check_retry_interval, [this] { return stopping_.load(); });
+    if (postponed.empty()) retry_at = clock::now() + check_retry_interval;
+    postponed.insert(hash);
   }
 }
 
-/// Returns false if it has to be tried again.
-bool image_store::compute_checksum(const std::string& hash, const progress_fn& progress) {
+/// Errors: as for check_file().
+checked image_store::compute_checksum(const std::string& hash, const progress_fn& progress) {
   const auto found = hash_file(store_.path_of(hash), progress, digest_kind::sparse);
-  if (!found && !is_data_error(found.error().system_code)) return !progress(0);
+  if (!found && !is_data_error(found.error().system_code)) return tl::unexpected(found.error());
   {
     const std::scoped_lock lock{mutex_};
     checksums_[hash] = found.value_or("");
   }
   if (!found) note_damage(hash, found.error().message, {});
-  return true;
+  return {};
 }
 
 /// Repeats each report until the cluster has recorded it.
