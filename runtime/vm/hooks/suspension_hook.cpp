@@ -1,12 +1,14 @@
 #include "runtime/vm/hooks/suspension_hook.hpp"
 
 #include <algorithm>
+#include <array>
 
 #include "messages/domain/identity.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/console.hpp"
+#include "runtime/vm/host/host.hpp"
 #include "runtime/vm/host/last_run.hpp"
 
 namespace blixard::vm {
@@ -17,6 +19,13 @@ constexpr std::uint64_t load_retry_ms = 5000;
 /// Returns false if the failure is the host's, and says nothing about the saved memory.
 bool is_fault_of_file(const error& why) {
   return why.system_code == 0 || is_data_error(why.system_code);
+}
+
+/// The same for what the guard and QEMU have reported.
+bool blames_host(std::string_view message) {
+  return mentions_shortage(message) ||
+         std::ranges::any_of(std::array{EACCES, EPERM, ENOSPC},
+                             [message](int code) { return message.contains(system_text(code)); });
 }
 
 }  // namespace
@@ -64,8 +73,9 @@ std::string suspension_hook::host_failure() const {
   return vm_.now_ms < retry_ms_ ? load_failure_ : std::string{};
 }
 
-void suspension_hook::on_load_failure(std::string why) {
-  if (vm_.wanted->suspension().asked() || !mentions_shortage(why)) return refuse(std::move(why));
+void suspension_hook::on_load_failure(std::string why, bool is_hosts_fault) {
+  if (vm_.wanted->suspension().asked() || !(is_hosts_fault || blames_host(why)))
+    return refuse(std::move(why));
   vm_.log().warn("its saved memory cannot be loaded at the moment: " + why);
   load_failure_ = std::move(why);
   retry_ms_ = vm_.now_ms + load_retry_ms;
@@ -106,7 +116,8 @@ tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context 
   context.incoming = &(*file_)->machine;
   auto plan = make_plan(*vm_.wanted, context);
   if (!plan) {
-    on_load_failure(plan.error().message);
+    on_load_failure(plan.error().message,
+                    !is_fault_of_file(plan.error()) || detect_qemu().binary.empty());
     return plan;
   }
   plan->resumes = true;
@@ -177,7 +188,7 @@ void suspension_hook::on_exit() {
   if (!state || state->saver.status != saver_state::step::not_loaded) return;
   const auto output =
       state->exit_code > 0 ? read_exit_info(vm_.directory, vm_.plan.backend).tail : "";
-  on_load_failure(state->saver.why + (output.empty() ? "" : ": " + output));
+  on_load_failure(state->saver.why + (output.empty() ? "" : ": " + output), false);
 }
 
 // ------------------------------------------------------------------ reporting

@@ -50,7 +50,7 @@ class suspension_hook final : public vm_hook {
   void inspect_file();
   [[nodiscard]] std::string why_unusable() const;
   [[nodiscard]] std::string host_failure() const;
-  void on_load_failure(std::string why);
+  void on_load_failure(std::string why, bool is_hosts_fault);
   [[nodiscard]] bool discard(const std::string& name);
   void refuse(std::string why);
   [[nodiscard]] bool is_refused() const;
@@ -72,7 +72,7 @@ class suspension_hook final : public vm_hook {
   std::uint64_t refused_at_ = 0;
   std::optional<std::uint64_t> release_deadline_ms_;  // for the guest to release an attached backup
   std::string refusal_;                               // why the file could not be used
-  std::string load_failure_;                          // a shortage; loading waits until retry_ms_
+  std::string load_failure_;                          // the host's; loading waits until retry_ms_
   std::uint64_t retry_ms_ = 0;
   describe::reason
       discard_reason_;  // why this run, or the next one, boots without the saved memory
