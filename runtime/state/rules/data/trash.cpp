@@ -176,8 +176,8 @@ using trash_entries = std::vector<const pb::DeletedVm*>;
 /// Chooses the entry that makes room for `vm` (trash_max). `all` is in the order of eviction.
 /// Returns null for a VM without a disk if all entries have one.
 const pb::DeletedVm* entry_to_evict(const command_context& w, const pb::Vm& vm, trash_entries all) {
-  if (!has_any_disk(vm))
-    std::erase_if(all, [](const auto* deleted) { return !deleted->vm().disks().empty(); });
+  const auto has_disks = [](const pb::DeletedVm* one) { return !one->vm().disks().empty(); };
+  if (!has_any_disk(vm) || !std::ranges::all_of(all, has_disks)) std::erase_if(all, has_disks);
   if (all.empty()) return nullptr;
   if (w.level() < trash_promise_level) return all.front();
   const auto tenant_of_entry = [](const pb::DeletedVm* deleted) -> std::string_view {
@@ -187,9 +187,7 @@ const pb::DeletedVm* entry_to_evict(const command_context& w, const pb::Vm& vm, 
   for (const auto* deleted : all) ++counts[tenant_of_entry(deleted)];
   if (counts.contains(vm.spec().tenant()))
     return *std::ranges::find(all, std::string_view{vm.spec().tenant()}, tenant_of_entry);
-  return std::ranges::max(all, {}, [&](const pb::DeletedVm* deleted) {
-    return std::pair{deleted->vm().disks().empty(), counts[tenant_of_entry(deleted)]};
-  });
+  return std::ranges::max(all, {}, [&](const auto* one) { return counts[tenant_of_entry(one)]; });
 }
 
 /// Discards one of the entries, because the cluster's or a node's trash is full. Returns false if

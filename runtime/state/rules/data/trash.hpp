@@ -32,8 +32,8 @@ namespace blixard::state {
 
 inline constexpr std::uint32_t default_keep_deleted_seconds = 24 * 3600;
 /// Beyond this limit, or a node's (node_trash_max), a VM of the deleting tenant is discarded, or
-/// else one of the tenant that has the most there. Those without a disk go first, and then the
-/// oldest.
+/// else one of the tenant that has the most there. That is the oldest, but none with a disk goes
+/// while any without one is left.
 inline constexpr std::size_t trash_max = 10'000;
 inline constexpr int early_purges_max = 16;  // tenants in pb::Node.purges
 

@@ -669,5 +669,17 @@ TEST_F(trash, a_full_trash_drops_vms_without_a_disk_first) {
   EXPECT_EQ(undelete().message(), "");
 }
 
+TEST_F(trash_promise, a_tenant_s_disks_outlast_the_vms_without_a_disk_of_another_tenant) {
+  auto spec = fixture::spec_of("web");
+  spec.set_desired(pb::DESIRED_STOPPED);
+  for (std::size_t i = 0; i < trash_max; ++i) {
+    f.create(spec);
+    act("web", pb::VM_DELETE);
+  }
+  for (const int number : {1, 2}) churn("shop", number);
+  EXPECT_TRUE(is_in_trash("v1"));
+  EXPECT_TRUE(is_in_trash("v2"));
+}
+
 }  // namespace
 }  // namespace blixard::state
