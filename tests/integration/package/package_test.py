@@ -287,9 +287,10 @@ class Service(InContainer):
         self.assertTrue((data / "disks").exists() or (data / "vms").exists())
         (data / "disks/kept").mkdir(parents=True)
         (data / "disks/kept/data").write_text("precious")
+        (data / "mine.qcow2").touch()
         self.assertRegex(self.run_inside("dpkg", "--purge", "blixard"), r"disks in /var/lib/blixard/disks .* are kept")
         self.assertEqual((data / "disks/kept/data").read_text(), "precious")
-        self.assertLessEqual({path.name for path in data.iterdir()}, {"disks", "images", "vms"})
+        self.assertEqual({path.name for path in data.iterdir()} - {"disks", "images", "vms"}, {"mine.qcow2"})
         self.assertFalse((self.root / "etc/blixard").exists())
         shutil.rmtree(data)
 
