@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <linux/fs.h>
+#include <mntent.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -13,6 +14,7 @@
 #include <array>
 #include <cstdio>
 #include <filesystem>
+#include <memory>
 #include <sstream>
 #include <string_view>
 
@@ -227,9 +229,9 @@ pool_result attach_pool(const std::string& data_dir, const pool_address& pool, b
   if (exists || may_create)
     if (auto local = check_local_directory(pool.directory); !local) return local;
   if (!exists && may_create)
-    if (auto created = check_outside_of_node(data_dir, pool.directory).and_then([&] {
-          return create_root(root, pool);
-        });
+    if (auto created = check_outside_of_node(data_dir, pool.directory)
+                           .and_then([&] { return check_mounted(pool.directory); })
+                           .and_then([&] { return create_root(root, pool); });
         !created)
       return created;
   for (const char* name : {"/disks", "/pools"})
@@ -386,6 +388,25 @@ pool_result check_local_directory(const std::string& directory) {
   return tl::unexpected(make_error(
       errc::unsupported, directory + " is on a network file system (" + system->type +
                              "), where a write could arrive after its VM has failed over"));
+}
+
+pool_result check_mounted(const std::string& directory, const char* table) {
+  const auto close = [](FILE* file) { ::endmntent(file); };
+  const std::unique_ptr<FILE, decltype(close)> file{::setmntent(table, "re")};
+  std::error_code ignored;
+  const auto path = std::filesystem::weakly_canonical(directory, ignored).string() + "/";
+  std::array<char, 4096> line{};
+  for (mntent entry{};
+       file && ::getmntent_r(file.get(), &entry, line.data(), line.size()) != nullptr;) {
+    const auto point = std::filesystem::canonical(entry.mnt_dir, ignored).string();
+    struct statx status {};
+    if (entry.mnt_dir[0] == '/' && !point.empty() && path.starts_with(point + "/") &&
+        ::statx(AT_FDCWD, point.c_str(), 0, 0, &status) == 0 &&
+        (status.stx_attributes_mask & ~status.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0)
+      return tl::unexpected(make_error(
+          errc::invalid_state, point + " is in " + table + ", but is not mounted: mount it first"));
+  }
+  return {};
 }
 
 tl::expected<file_system, error> file_system_of(const std::string& directory) {

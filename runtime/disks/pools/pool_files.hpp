@@ -131,6 +131,10 @@ struct file_system {
 [[nodiscard]] tl::expected<file_system, error> file_system_of(const std::string& directory);
 /// Errors: unsupported if the directory is on a network file system.
 [[nodiscard]] tl::expected<void, error> check_local_directory(const std::string& directory);
+/// Errors: invalid_state if the directory is at or below a mount point of `table` where nothing is
+/// mounted. A later mount would hide the files in it.
+[[nodiscard]] tl::expected<void, error> check_mounted(const std::string& directory,
+                                                      const char* table = "/etc/fstab");
 /// Returns true if files in the directory can share blocks.
 [[nodiscard]] bool has_reflinks(const std::string& directory);
 

@@ -319,5 +319,22 @@ TEST_F(managed_pools, a_report_has_a_bounded_number_of_replicas) {
   EXPECT_EQ(manager_.changes().replicas_size(), pool_report_replicas_max);
 }
 
+TEST_F(node_pools, a_mount_point_without_its_mount_is_refused) {
+  const auto table = data_.path() + "/fstab";
+  const auto point = data_.path() + "/new drive";
+  fs::create_directories(point + "/inside");
+  fs::create_directory(point + "2");
+  ASSERT_TRUE(write_file(table,
+                         "proc /proc proc defaults\n/dev/a / ext4 defaults\n/dev/b " +
+                             data_.path() + "/new\\040drive xfs nofail\n",
+                         false));
+  for (const auto& refused : {point, point + "/inside"})
+    EXPECT_THAT(check_mounted(refused, table.c_str()).error().message,
+                HasSubstr("new drive is in " + table + ", but is not mounted"));
+  for (const auto& accepted : {point + "2", std::string{"/proc/sys"}})
+    EXPECT_TRUE(check_mounted(accepted, table.c_str()));
+  EXPECT_TRUE(check_mounted(point, "/no/such/table"));
+}
+
 }  // namespace
 }  // namespace blixard::disks
